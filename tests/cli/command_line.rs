@@ -2,12 +2,12 @@
 //! offline tools.
 
 use std::fs;
-use std::net::TcpListener;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::{SAMPLE, SCRIPT, raft_server, run};
+use crate::support::{SAMPLE, SCRIPT, free_base_port, raft_server, run};
 
 #[test]
 fn version_is_one_line_with_everything_a_bug_report_needs() {
@@ -242,10 +242,7 @@ fn a_closed_stdout_is_no_error() {
 
 #[test]
 fn status_of_an_unreachable_server_fails() {
-    let address = {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        listener.local_addr().expect("a local address").to_string()
-    };
+    let address = format!("127.0.0.1:{}", free_base_port() + 1);
     let (code, stdout, _) = run(&mut raft_server(&["status", &address]));
     assert_eq!(code, Some(1));
     assert!(stdout.contains("cannot be reached"), "{stdout}");

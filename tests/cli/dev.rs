@@ -10,8 +10,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::run_cluster::taken_port;
-use crate::support::raft_server;
+use crate::support::{free_base_port, raft_server};
 
 /// Dropping it stops the process.
 struct Process(Child);
@@ -48,7 +47,7 @@ fn first_line(port: u16, request: &str) -> String {
 #[test]
 fn a_local_cluster_needs_no_files_reports_a_killed_server_and_keeps_its_data() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (_, base_port) = taken_port();
+    let base_port = free_base_port();
     let start = || {
         let mut dev = raft_server(&["dev", "3", "--base-port", &base_port.to_string()]);
         dev.current_dir(directory.path()).stdout(Stdio::piped());
@@ -82,7 +81,7 @@ fn a_local_cluster_needs_no_files_reports_a_killed_server_and_keeps_its_data() {
 fn the_command_of_the_unit_reports_when_it_serves_and_when_it_stops() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (config, socket) = (directory.path().join("cluster.toml"), directory.path().join("notify"));
-    let port = taken_port().1 + 1;
+    let port = free_base_port() + 1;
     let addresses = format!("client = '127.0.0.1:{port}'\npeer = '127.0.0.1:{}'", port + 100);
     fs::write(&config, format!("[cluster]\nid = 'unit'\n[[server]]\nid = 1\n{addresses}\n"))
         .expect("a file");

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{SAMPLE, SCRIPT, raft_server, run};
+use crate::support::{SAMPLE, SCRIPT, free_base_port, raft_server, run};
 
 #[test]
 fn the_script_refuses_wrong_arguments_with_one_line() {
@@ -41,23 +41,11 @@ pub fn script_in(directory: &Path) -> Command {
     command
 }
 
-/// Returns a base port P and a listener on P + 1, the first server's client port. The other ports
-/// of three servers are free, and all are below the ephemeral range.
-pub fn taken_port() -> (TcpListener, u16) {
-    let mut ports = std::iter::repeat_with(|| fastrand::u16(10_000..30_000));
-    let free = ports.find_map(|port| {
-        for offset in [1, 2, 100, 101, 102, 200, 201, 202] {
-            TcpListener::bind(("127.0.0.1", port + offset)).ok()?;
-        }
-        Some((TcpListener::bind(("127.0.0.1", port)).ok()?, port - 1))
-    });
-    free.expect("a free port")
-}
-
 #[test]
 fn the_script_names_a_port_in_use() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (_listener, base_port) = taken_port();
+    let base_port = free_base_port();
+    let _listener = TcpListener::bind(("127.0.0.1", base_port + 1)).expect("a free port");
     let mut script = script_in(directory.path());
     let (code, _, stderr) = run(script.args(["1", "--base-port", &base_port.to_string()]));
     assert_eq!(code, Some(6));
@@ -70,7 +58,7 @@ fn the_script_names_a_port_in_use() {
 #[test]
 fn the_script_can_move_to_other_ports() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (listener, base_port) = taken_port();
+    let base_port = free_base_port();
     let data = directory.path().join("data/1");
     fs::create_dir_all(data.join("1")).expect("directories");
     let old_config = format!(
@@ -82,15 +70,14 @@ fn the_script_can_move_to_other_ports() {
     );
     fs::write(data.join("cluster.toml"), old_config).expect("a file");
     let elsewhere = |script: &mut Command| {
-        let (free, other_port) = taken_port();
-        drop(free);
+        let other_port = free_base_port();
         run(script.args(["1", "--base-port", &other_port.to_string()]))
     };
     let config = data.join("cluster.toml");
     let mut by_hand = raft_server(&["serve", "--id", "1", "--config"]);
     let init = raft_server(&["init", "--id", "1", "--config"]).arg(&config).output();
     assert!(init.expect("start the program").status.success());
-    drop(listener);
+
     let mut server = by_hand.arg(&config).stderr(Stdio::null()).spawn().expect("start the program");
     let lock = data.join("1/LOCK");
     while fs::read_to_string(&lock).unwrap_or_default().trim() != server.id().to_string() {
@@ -107,8 +94,7 @@ fn the_script_can_move_to_other_ports() {
     let mut script = script_in(directory.path());
     script.env("RAFT_SERVER_ID", "7").env("RAFT_SERVER_DATA", directory.path().join("wrong"));
     script.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let (free, other_port) = taken_port();
-    drop(free);
+    let other_port = free_base_port();
     let mut running =
         script.args(["1", "--base-port", &other_port.to_string()]).spawn().expect("start bash");
     let message = BufReader::new(running.stdout.take().expect("a pipe"));
@@ -128,8 +114,7 @@ fn the_script_can_move_to_other_ports() {
 #[test]
 fn the_script_names_what_is_wrong_in_cluster_toml() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (listener, base_port) = taken_port();
-    drop(listener);
+    let base_port = free_base_port();
     let mut script = script_in(directory.path());
     fs::write(directory.path().join("cluster.toml"), "[cluster]\nidd = \"x\"\n").expect("a file");
     let (code, _, stderr) = run(script.args(["1", "--base-port", &base_port.to_string()]));
@@ -143,8 +128,7 @@ fn the_script_names_what_is_wrong_in_cluster_toml() {
 #[test]
 fn the_script_cleans_only_what_it_created() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (listener, base_port) = taken_port();
-    drop(listener);
+    let base_port = free_base_port();
     let precious = directory.path().join("data/1/1/precious");
     fs::create_dir_all(precious.parent().expect("a path")).expect("directories");
     fs::write(&precious, "mine").expect("a file");
@@ -159,8 +143,7 @@ fn the_script_cleans_only_what_it_created() {
 #[test]
 fn the_script_does_not_reinitialize_a_server_that_lost_its_data() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (listener, base_port) = taken_port();
-    drop(listener);
+    let base_port = free_base_port();
     let data = directory.path().join("data/3");
     fs::create_dir_all(&data).expect("a directory");
     fs::write(data.join("2.log"), "an earlier run\n").expect("a file");

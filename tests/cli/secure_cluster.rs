@@ -14,7 +14,8 @@ use raft_server::connector::{Connector, Login};
 use raft_server::tls;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::run_cluster::{script_in, taken_port};
+use crate::run_cluster::script_in;
+use crate::support::free_base_port;
 
 /// The script with one server. Dropping it stops both.
 struct Running {
@@ -27,7 +28,7 @@ struct Running {
 
 impl Running {
     fn start(directory: &Path, options: &[&str]) -> Running {
-        let (_, base_port) = taken_port();
+        let base_port = free_base_port();
         let mut script = script_in(directory);
         script.args(options).args(["1", "--base-port", &base_port.to_string()]);
         script.env("REDISCLI_AUTH", "of another cluster").stdout(Stdio::piped());
@@ -48,7 +49,10 @@ impl Running {
             stream.write_all(format!("{request}\n").as_bytes())?;
             BufReader::new(stream).lines().next().unwrap_or(Ok(String::new()))
         };
-        call().unwrap_or_else(|error| error.to_string())
+        // On a busy machine, the slow hash of a password can miss the deadline of the login.
+        let mut replies = (0..10).map(|_| call().unwrap_or_else(|error| error.to_string()));
+        let is_checked = |reply: &String| !reply.contains("passwords are waiting to be checked");
+        replies.find(is_checked).expect("the password is checked")
     }
 }
 

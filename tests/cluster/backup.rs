@@ -16,7 +16,8 @@ use std::{env, fs, thread};
 use raft_server::storage::snapshot::format::{FRAME_HEAD_BYTES, Kind, finish};
 
 use crate::support::{
-    Answer, BINARY, Client, Cluster, Driver, StopOnDrop, authorize, output_within, text, wait_for,
+    Answer, BINARY, Client, Cluster, Driver, StopOnDrop, authorize, free_ports, output_within,
+    text, wait_for,
 };
 
 /// Longer than a backup of a small cluster takes on a busy machine.
@@ -230,6 +231,7 @@ fn a_surviving_data_directory_restores_a_lost_cluster() {
     let old = Cluster::start(3);
     old.client(1).retry("SET color blue");
     old.client(3).retry("RAFT SNAPSHOT");
+    wait_for("a snapshot", TIMEOUT, || old.status(3).filter(|status| status.snapshot > 0));
     old.client(1).retry("INCR count");
     let last = old.client(2).retry("INCR count");
     assert_eq!(last, ":2");
@@ -373,10 +375,7 @@ fn a_backup_that_fails_leaves_nothing_behind() {
     assert_eq!(leftovers(&file), Vec::<String>::new());
 
     let other = cluster.path().join("other");
-    let closed_port = {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        listener.local_addr().expect("a local address").to_string()
-    };
+    let closed_port = format!("127.0.0.1:{}", free_ports(1)[0]);
     let output = raft_server(&["backup", "--to", path_text(&other), &closed_port]);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     assert_eq!(raft_server(&["backup", &closed_port]).status.code(), Some(2));

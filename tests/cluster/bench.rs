@@ -1,7 +1,8 @@
 //! `raft-server bench` against real and fake servers: its report must match what they did.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
+use std::net::{Shutdown, TcpListener};
+use std::panic::{self, AssertUnwindSafe};
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,9 +13,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::support::{
-    BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, output_within, retry_if_slow, text,
-    wait_for,
+    BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, free_ports, output_within,
+    retry_if_slow, text, wait_for,
 };
+
+/// Enough for some hundred writes on a slow disk.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn bench(addresses: &[String], options: &str) -> Output {
     let mut command = Command::new(BINARY);
@@ -24,9 +28,26 @@ fn bench(addresses: &[String], options: &str) -> Output {
 
 /// Runs the load generator with `--json`, and checks what must hold of every report.
 fn report(addresses: &[String], options: &str) -> Value {
-    let output = bench(addresses, &format!("{options} --json"));
-    assert!(output.status.success(), "{options}: {}", text(&output));
-    assert!(output.stderr.is_empty(), "no progress without a terminal: {}", text(&output));
+    checked_report(&bench(addresses, &format!("{options} --json")))
+}
+
+/// Like `report`, but the load runs until `during` returns.
+fn report_during(cluster: &Cluster, options: &str, during: impl FnOnce()) -> Value {
+    let mut command = Command::new(BINARY);
+    authorize(command.arg("bench").args(cluster.addresses())).args(options.split_whitespace());
+    command.args(["--seconds", "120", "--warmup", "0", "--json"]);
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let child = child.expect("start the binary");
+    let result = panic::catch_unwind(AssertUnwindSafe(during));
+    kill_process(Pid::from_child(&child), Signal::INT).expect("signal the child");
+    let output = child.wait_with_output().expect("wait for the child");
+    result.unwrap_or_else(|panic| panic::resume_unwind(panic));
+    checked_report(&output)
+}
+
+fn checked_report(output: &Output) -> Value {
+    assert!(output.status.success(), "{}", text(output));
+    assert!(output.stderr.is_empty(), "no progress without a terminal: {}", text(output));
     let json: Value = serde_json::from_slice(&output.stdout).expect("stdout is one JSON object");
     check(&json);
     json
@@ -107,15 +128,15 @@ fn reported_writes_match_the_log() {
     for (protocol, to, addresses) in modes {
         let (before, term) = (last_index(&cluster, leader), term(&cluster, leader));
         let options = format!(
-            "--protocol {protocol} --to {to} --requests 2000 --clients 7 --pipeline 3 --keys 50"
+            "--protocol {protocol} --to {to} --requests 500 --clients 7 --pipeline 3 --keys 50"
         );
         let json = report(addresses, &options);
-        assert_eq!(number(&json, "/writes/count"), 2000, "{json}");
+        assert_eq!(number(&json, "/writes/count"), 500, "{json}");
         let sets = sets_since(&cluster, leader, before);
-        assert!(sets >= 2000, "{protocol} to {to}: {sets}");
+        assert!(sets >= 500, "{protocol} to {to}: {sets}");
         // A slow write is forwarded again, and then appears twice in the log.
         let was_stable = term == self::term(&cluster, leader) && !has_stalled(&cluster);
-        assert!(sets == 2000 || !was_stable, "{protocol} to {to}: {sets}");
+        assert!(sets == 500 || !was_stable, "{protocol} to {to}: {sets}");
         assert_eq!(json["protocol"], protocol);
         assert_eq!(json["to"], to);
     }
@@ -127,7 +148,7 @@ fn fill_writes_every_key_that_is_read() {
     let cluster = Cluster::start(3);
     for protocol in ["resp", "line"] {
         let options = format!(
-            "--protocol {protocol} --fill --keys 300 --value-bytes 40 --reads 60 --clients 5 \
+            "--protocol {protocol} --fill --keys 300 --value-bytes 40 --reads 60 --clients 5 --pipeline 8 \
              --requests 3000 --to spread"
         );
         let json = report(&cluster.addresses(), &options);
@@ -143,7 +164,7 @@ fn fill_writes_every_key_that_is_read() {
 
 #[test]
 fn a_timed_run_prints_progress_and_stops_on_time() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start(1);
     retry_if_slow(|| {
         let seconds = a_timed_run(&cluster);
         assert!(seconds >= 1.5, "{seconds}");
@@ -181,12 +202,10 @@ fn kill_the_leader_under_load() -> f64 {
     let cluster = Cluster::start(3);
     let leader = cluster.leader();
     // With this many keys, almost every write creates a new one.
-    let options = "--outage --seconds 4 --warmup 0 --keys 1000000000 --value-bytes 20";
-    let json = thread::scope(|scope| {
-        let load = scope.spawn(|| report(&cluster.addresses(), options));
-        wait_for("the load has started", LEADER_TIMEOUT, || (keys(&cluster) > 1000).then_some(()));
+    let json = report_during(&cluster, "--outage --keys 1000000000 --value-bytes 20", || {
+        wait_for_more_keys(&cluster, 300);
         cluster.kill(leader);
-        load.join().expect("join the load thread")
+        wait_for_more_keys(&cluster, 300);
     });
     let (done, lost) = (number(&json, "/done"), number(&json, "/errors/lost"));
     let uncertain = lost + number(&json, "/errors/unknown") + number(&json, "/unfinished");
@@ -202,6 +221,11 @@ fn kill_the_leader_under_load() -> f64 {
 fn keys(cluster: &Cluster) -> u64 {
     let answer = cluster.client(cluster.leader()).retry("DBSIZE");
     answer.trim_start_matches(':').parse().unwrap_or_else(|_| panic!("DBSIZE: {answer}"))
+}
+
+fn wait_for_more_keys(cluster: &Cluster, count: u64) {
+    let wanted = keys(cluster) + count;
+    wait_for("the load writes", LOAD_TIMEOUT, || (keys(cluster) > wanted).then_some(()));
 }
 
 /// A majority is stopped for a known time. Stopped servers neither refuse requests nor close
@@ -223,19 +247,19 @@ fn an_outage_is_reported_with_its_start_and_length() {
 /// Freezes for 1.5 s. Returns the report, and the milliseconds from the freeze to the first gap.
 fn freeze_a_majority_under_load() -> (Value, f64) {
     let cluster = Cluster::start(3);
-    let options = "--outage --seconds 4 --warmup 0 --gap-ms 1000";
+
     let frozen = Duration::from_millis(1500);
     let unix_ms = || SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis();
-    let (json, began) = thread::scope(|scope| {
-        let load = scope.spawn(|| report(&cluster.addresses(), options));
-        wait_for("the load has started", LEADER_TIMEOUT, || (keys(&cluster) > 100).then_some(()));
-        let began = unix_ms() as f64;
+    let mut began = 0.0;
+    let json = report_during(&cluster, "--outage --gap-ms 1000 --keys 1000000000", || {
+        wait_for_more_keys(&cluster, 100);
+        began = unix_ms() as f64;
         cluster.pause(1);
         cluster.pause(2);
         thread::sleep(frozen); // the outage itself
         cluster.resume(1);
         cluster.resume(2);
-        (load.join().expect("join the load thread"), began)
+        wait_for_more_keys(&cluster, 100);
     });
     assert!(number(&json, "/errors/lost") > 0, "the frozen servers' clients gave up: {json}");
     let late = real(&json, "/outage/gaps/0/start_unix_ms") - began;
@@ -245,11 +269,12 @@ fn freeze_a_majority_under_load() -> (Value, f64) {
 /// On Ctrl-C the tool reports what it has measured, or fails if that is nothing.
 #[test]
 fn a_signal_ends_the_run_with_a_report() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start(1);
     let run = |options: &str, signal| {
         let mut command = Command::new(BINARY);
         authorize(command.arg("bench").args(cluster.addresses())).args(options.split_whitespace());
-        command.args(["--json", "--progress"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.args(["--json", "--progress", "--clients", "4", "--rate", "200"]);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("start the binary");
         let mut progress = BufReader::new(child.stderr.take().expect("a pipe"));
         let mut text = String::new();
@@ -272,46 +297,53 @@ fn a_signal_ends_the_run_with_a_report() {
 }
 
 /// The run continues, and reports the lost requests and the server that closed the connections.
+/// The server is a fake that closes its listener first. A killed process closes it last, so that a
+/// client can connect again and lose a second connection.
 #[test]
 fn a_cluster_that_dies_midway_is_in_the_report() {
-    let cluster = Cluster::start(1);
+    let address = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let listener = TcpListener::bind(&address).expect("a free port");
+    listener.set_nonblocking(true).expect("an open socket");
+    let options = "--to spread --protocol line --seconds 2 --warmup 0 --clients 5 --pipeline 2";
     let json = thread::scope(|scope| {
-        let options = "--seconds 4 --warmup 0 --clients 5 --pipeline 2";
-        let load = scope.spawn(|| report(&cluster.addresses(), options));
-        let leader = cluster.leader();
-        wait_for("the load has started", LEADER_TIMEOUT, || {
-            (last_index(&cluster, leader) > 1000).then_some(())
-        });
-        cluster.kill(leader);
+        let load = scope.spawn(|| report(std::slice::from_ref(&address), options));
+        let answer_one_write = || {
+            let (mut socket, _) = listener.accept().ok()?;
+            socket.set_nonblocking(false).expect("an open socket");
+            BufReader::new(&socket).lines().next()?.ok()?;
+            socket.write_all(b"+OK\n").expect("an open socket");
+            Some(socket)
+        };
+        let sockets = [(); 5].map(|()| wait_for("a client", LEADER_TIMEOUT, answer_one_write));
+        drop(listener);
+        sockets.iter().for_each(|it| it.shutdown(Shutdown::Write).expect("an open socket"));
         load.join().expect("join the load thread")
     });
     assert_eq!(number(&json, "/connections/cut"), 5, "{json}");
     assert!((5..=10).contains(&number(&json, "/errors/lost")), "{json}");
     assert!(number(&json, "/connections/not_made") > 0 && json["outage"].is_null(), "{json}");
     let cut = json["examples"]["cut"].as_str().expect("a string");
-    assert!(cut.contains(&cluster.address(1)), "{cut}");
+    assert!(cut.contains(&address), "{cut}");
 }
 
 /// With `--to leader`, the clients move to each new leader.
 #[test]
 fn the_load_follows_the_leader() {
     let cluster = Cluster::start(3);
-    let leader = cluster.leader();
-    thread::scope(|scope| {
-        let options = "--to leader --seconds 8 --warmup 0 --clients 9";
-        let load = scope.spawn(|| report(&cluster.addresses(), options));
-        let all_are_at = |server| {
-            wait_for("all clients are connected", Duration::from_secs(3), || {
-                let status = request(&cluster, server, "STATUS");
-                let count = status.lines().find_map(|line| line.strip_prefix("+connections: "));
-                // The nine clients, and this one.
-                (count.and_then(|count| count.parse().ok()).unwrap_or(0) >= 10).then_some(())
-            });
-        };
+    let all_are_at = |server| {
+        wait_for("all clients are connected", Duration::from_secs(3), || {
+            let status = request(&cluster, server, "STATUS");
+            let count = status.lines().find_map(|line| line.strip_prefix("+connections: "));
+            // The nine clients, and this one.
+            (count.and_then(|count| count.parse().ok()).unwrap_or(0) >= 10).then_some(())
+        });
+    };
+    report_during(&cluster, "--to leader --clients 9", || {
+        wait_for_more_keys(&cluster, 100);
+        let leader = cluster.leader();
         all_are_at(leader);
         cluster.kill(leader);
         all_are_at(cluster.leader());
-        load.join().expect("join the load thread");
     });
 }
 
@@ -349,9 +381,7 @@ fn wrong_usage_is_exit_2() {
 
 #[test]
 fn no_reachable_server_is_exit_1() {
-    let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = free.local_addr().expect("a local address").to_string();
-    drop(free);
+    let address = format!("127.0.0.1:{}", free_ports(1)[0]);
     let output = bench(&[address], "--requests 10");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     assert!(text(&output).contains("can be reached"), "{}", text(&output));

@@ -12,7 +12,8 @@ use raft_server::storage::snapshot::{self, Snapshots, file_name};
 use rustix::process::Signal;
 
 use crate::support::{
-    Answer, Cluster, Connection, LEADER_TIMEOUT, Load, retry_if_slow, wait_for, wide,
+    Answer, Cluster, Connection, LEADER_TIMEOUT, Load, SMALL_REQUESTS, retry_if_slow, wait_for,
+    wide,
 };
 
 /// A snapshot every 40 entries, tiny segments and no log tail, so any follower that was down needs
@@ -26,6 +27,7 @@ fn tiny_cluster_keeping(log_tail_bytes: u64, count: usize) -> Cluster {
     let cluster = Cluster::prepare(count);
     let tiny = "segment_bytes = 4096\nsnapshot_bytes = 4096\nsnapshot_entries = 40";
     cluster.set("storage", &format!("{tiny}\nlog_tail_bytes = {log_tail_bytes}"));
+    cluster.limit(SMALL_REQUESTS);
     cluster.start_all();
     cluster
 }
@@ -107,7 +109,7 @@ fn a_server_that_missed_everything_is_sent_a_snapshot() {
         std::thread::sleep(Duration::from_millis(400)); // let clients use the follower
     });
     observed.check();
-    assert!(cluster.log_text(absent).contains("installed snapshot="));
+    cluster.wait_for_log(absent, "installed snapshot=");
     cluster.assert_expired(&observed.expiring_keys());
     assert_eq!(cluster.client(absent).retry("DBSIZE"), { cluster.client(leader).retry("DBSIZE") });
     let keys: Vec<String> = (0..3000).step_by(100).map(|i| format!("old{i}")).collect();
@@ -131,7 +133,7 @@ fn recovery_starts_from_the_snapshot() {
     assert!(status.first_index > 2500, "{status:?}");
     assert_eq!(cluster.client(1).retry("DBSIZE"), ":3000");
     assert_eq!(cluster.client(1).retry("GET key1234"), "+value1234");
-    assert!(cluster.log_text(1).contains("loaded snapshot="));
+    cluster.wait_for_log(1, "loaded snapshot=");
 }
 
 /// A crash between renaming a new snapshot and deleting the old one leaves both. Recovery must
@@ -167,12 +169,16 @@ fn a_retry_is_recognized_after_a_snapshot_install() {
     assert_eq!(client.retry("ONCE till 1 INCRBY balance 10"), ":10");
     assert_eq!(client.retry("SET brief x PX 1500"), "+OK");
     let version = client.retry("GETV balance");
-    pipeline(&cluster.address(leader), (0..500).map(|i| format!("SET key{i} x")));
+    // The leader retains the log for one election timeout, in case the follower returns.
+    wait_for("compaction while a follower is down", LEADER_TIMEOUT, || {
+        pipeline(&cluster.address(leader), (0..100).map(|i| format!("SET key{i} x")));
+        cluster.status(cluster.leader()).filter(|status| status.first_index > 500)
+    });
     cluster.serve(absent);
     wait_for("the follower catches up", LEADER_TIMEOUT, || {
         cluster.status(absent).filter(|status| status.applied > 500)
     });
-    assert!(cluster.log_text(absent).contains("installed snapshot="));
+    cluster.wait_for_log(absent, "installed snapshot=");
     // Make it the leader, so that replies depend on the installed snapshot.
     wait_for("the follower leads", LEADER_TIMEOUT, || {
         let led = cluster.leader();

@@ -65,9 +65,7 @@ fn a_client_that_never_reads_is_disconnected_when_polled() {
 fn check_client_that_never_reads(driver: Driver) {
     let cluster = Cluster::prepare(1);
     cluster.limit("request_arrival_ms = 1000");
-    cluster.init(1);
-    cluster.serve(1);
-    cluster.leader();
+    cluster.start_all();
     let _idle = driver.select(&cluster);
     let mut client = cluster.client(1);
     let mut silent = Connection::open(&cluster.address(1));

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for, wide};
 
 fn connect_to_all(cluster: &Cluster) -> Vec<Connection> {
     cluster.addresses().iter().map(|address| Connection::open(address)).collect()
@@ -77,7 +77,7 @@ fn a_returning_follower_reports_the_right_ttl() {
 fn a_server_pause_does_not_shorten_a_ttl() {
     let cluster = Cluster::start(1);
     let mut client = Connection::open(&cluster.address(1));
-    for round in 0..5 {
+    for round in 0..if wide() { 5 } else { 2 } {
         cluster.pause(1);
         client.send(&format!("SET k{round} v PX 1000\n"));
         std::thread::sleep(Duration::from_millis(800)); // the pause itself
@@ -180,9 +180,7 @@ fn check_feed(driver: Driver) {
 fn a_feed_that_falls_behind_gets_an_error() {
     let cluster = Cluster::prepare(1);
     cluster.limit("feed_history_bytes = 100000");
-    cluster.init(1);
-    cluster.serve(1);
-    cluster.leader();
+    cluster.start_all();
     let mut writer = Connection::open(&cluster.address(1));
     let mut feed = Connection::open(&cluster.address(1));
     let from = feed.integer("FEED k");
@@ -391,9 +389,7 @@ fn introspection_sees_earlier_pipelined_commands() {
 fn request_size_limits_are_configurable() {
     let cluster = Cluster::prepare(1);
     cluster.limit("key_bytes = 10\nvalue_bytes = 100\narguments = 9\ntransaction_commands = 2");
-    cluster.init(1);
-    cluster.serve(1);
-    cluster.leader();
+    cluster.start_all();
     let mut client = Connection::open(&cluster.address(1));
     let (key, value) = ("k".repeat(10), "v".repeat(100));
     assert_eq!(client.call(&format!("SET {key} {value}")), "+OK");

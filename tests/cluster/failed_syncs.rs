@@ -3,9 +3,11 @@
 //! A preloaded library makes one chosen sync fail. It is built with `cc`, which Rust needs anyway.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
+
+use tempfile::TempDir;
 
 use crate::support::{BINARY, Cluster, authorize, output_within, text, wait_for};
 
@@ -44,17 +46,21 @@ int fdatasync(int descriptor) { return fsync(descriptor); }
 struct FailingSync {
     library: PathBuf,
     rule: PathBuf,
+    _directory: TempDir,
 }
 
 impl FailingSync {
-    fn build(directory: &Path) -> FailingSync {
+    fn build() -> FailingSync {
+        // The cluster's file system may be mounted with `noexec`.
+        let temporary = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+        let directory = temporary.path();
         let (source, library) = (directory.join("sync.c"), directory.join("sync.so"));
         fs::write(&source, SOURCE).expect("a writable directory");
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source);
         let output = compiler.output().expect("start cc");
         assert!(output.status.success(), "{}", text(&output));
-        FailingSync { library, rule: directory.join("sync-rule") }
+        FailingSync { library, rule: directory.join("sync-rule"), _directory: temporary }
     }
 
     /// `$` in `part` matches the end of a path.
@@ -97,7 +103,7 @@ fn assert_disk_error(cluster: &Cluster, id: usize) {
 #[test]
 fn every_failed_sync_ends_init_backup_and_restore() {
     let cluster = Cluster::start(1);
-    let sync = FailingSync::build(cluster.path());
+    let sync = FailingSync::build();
     sync.fail_each(|nth| cluster.command("init", 1, &cluster.path().join(format!("init{nth}"))));
     let backup = cluster.path().join("backup.snap");
     sync.fail_each(|_| {
@@ -118,7 +124,7 @@ fn every_failed_sync_ends_init_backup_and_restore() {
 #[test]
 fn every_failed_sync_ends_a_starting_server() {
     let cluster = Cluster::prepare(1);
-    let sync = FailingSync::build(cluster.path());
+    let sync = FailingSync::build();
     for nth in 1.. {
         cluster.init(1);
         sync.arm(nth, "/");
@@ -140,7 +146,7 @@ fn every_failed_sync_ends_a_starting_server() {
 fn a_failed_sync_of_a_snapshot_ends_the_server() {
     let cluster = Cluster::prepare(1);
     cluster.init(1);
-    let sync = FailingSync::build(cluster.path());
+    let sync = FailingSync::build();
     // The new file, its name, the removal of the old file's name, and that of its blocks.
     for (nth, part) in [(1, "/snapshots/"), (1, "/snapshots$"), (2, "/snapshots$"), (1, "deleted")]
     {
@@ -164,7 +170,7 @@ fn a_failed_sync_of_a_snapshot_ends_the_server() {
 fn a_failed_sync_of_the_known_peers_ends_the_server() {
     let cluster = Cluster::prepare(2);
     (1..=2).for_each(|id| cluster.init(id));
-    let sync = FailingSync::build(cluster.path());
+    let sync = FailingSync::build();
     // The new version, its name, and the space reserved for the next one.
     let directory = format!("{}$", cluster.data(1).file_name().expect("a name").display());
     for (nth, part) in [(1, "met.json"), (1, directory.as_str()), (2, "met.json")] {

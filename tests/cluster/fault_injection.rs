@@ -32,10 +32,6 @@ fn wait_for_reason(cluster: &Cluster, id: usize, reason: &str) {
     wait_for(reason, TIMEOUT, || reply(cluster, id, "WHY").contains(reason).then_some(()));
 }
 
-fn wait_for_log(cluster: &Cluster, id: usize, words: &str) {
-    wait_for(words, TIMEOUT, || cluster.log_text(id).contains(words).then_some(()));
-}
-
 /// A follower's client sees only a pause.
 #[test]
 fn stepdown_causes_an_election() {
@@ -45,7 +41,7 @@ fn stepdown_causes_an_election() {
     let refused = cluster.client(follower).request("RAFT STEPDOWN");
     assert!(matches!(&refused, Answer::Refused(it) if it.starts_with("-NOTLEADER")), "{refused:?}");
     assert!(reply(&cluster, leader, "RAFT STEPDOWN").starts_with('+'));
-    wait_for_log(&cluster, leader, "reason=\"its operator asked\"");
+    cluster.wait_for_log(leader, "reason=\"its operator asked\"");
     assert_eq!(cluster.client(follower).retry("INCR n"), ":1");
     assert!(cluster.status(follower).expect("a running server").term > term);
 }
@@ -108,7 +104,7 @@ fn a_leader_with_a_hung_disk_steps_down() {
     let leader = cluster.leader();
     assert!(reply(&cluster, leader, "FAULT DISK 5000").contains("5000 ms longer"));
     assert_eq!(cluster.client(leader).retry("INCR n"), ":1");
-    wait_for_log(&cluster, leader, "reason=\"own disk hangs\"");
+    cluster.wait_for_log(leader, "reason=\"own disk hangs\"");
 }
 
 /// A server whose disk hangs for longer than the request deadline receives no more entries, so it
@@ -119,7 +115,7 @@ fn a_server_with_a_hung_disk_refuses() {
     let old = cluster.leader();
     reply(&cluster, old, "FAULT DISK 60000");
     assert_eq!(cluster.client(old).retry("INCR n"), ":1");
-    wait_for_log(&cluster, old, "reason=\"own disk hangs\"");
+    cluster.wait_for_log(old, "reason=\"own disk hangs\"");
     let mut client = cluster.client(old);
     let behind = "-TRYAGAIN this server lacks committed entries";
     // Until then, each request waits for its whole deadline.

@@ -9,11 +9,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::support::{Answer, Client, Cluster, Connection, LEADER_TIMEOUT, wait_for};
-
-/// Small request limits, which keep the space reserved for the largest request small.
-const LIMITS: &str = "key_bytes = 1024\nvalue_bytes = 4096\nline_bytes = 16384\n\
-                      request_bytes = 16384\ntransaction_bytes = 16384";
+use crate::support::{
+    Answer, Client, Cluster, Connection, LEADER_TIMEOUT, SMALL_REQUESTS, wait_for,
+};
 
 /// The size of the values that fill a disk.
 const VALUE_BYTES: usize = 4000;
@@ -27,18 +25,14 @@ fn prepared(servers: usize, quota_bytes: u64) -> Cluster {
         "[storage]\nsegment_bytes = 65536\nsnapshot_bytes = 131072\nquota_bytes = {quota_bytes}\n"
     );
     let text = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    fs::write(cluster.config(), format!("[limits]\n{LIMITS}\n\n{storage}\n{text}"))
+    fs::write(cluster.config(), format!("[limits]\n{SMALL_REQUESTS}\n\n{storage}\n{text}"))
         .expect("a writable directory");
     cluster
 }
 
 fn started(servers: usize, quota_bytes: u64) -> Cluster {
     let cluster = prepared(servers, quota_bytes);
-    for id in 1..=servers {
-        cluster.init(id);
-        cluster.serve(id);
-    }
-    cluster.leader();
+    cluster.start_all();
     cluster
 }
 

@@ -27,6 +27,7 @@ impl Site {
         let site = Site::prepare(count);
         site.list(founders);
         founders.iter().for_each(|id| site.init_and_serve(*id));
+        site.wait_until_settled();
         assert_eq!(site.client(site.leader()).retry("SET lock first"), "+OK");
         site
     }
@@ -73,12 +74,6 @@ impl Site {
         });
     }
 
-    fn await_log(&self, id: usize, words: &str) {
-        wait_for(&format!("server {id} logs {words}"), LEADER_TIMEOUT, || {
-            self.log_text(id).contains(words).then_some(())
-        });
-    }
-
     fn assert_forms_no_cluster(&self, id: usize) {
         self.await_ping(id, "init --join");
         let reply = self.reply(id, "SET lock second NX");
@@ -105,7 +100,7 @@ impl Site {
 
     fn assert_knows_of_removal(&self, id: usize) {
         self.await_ping(id, "was removed");
-        self.await_log(id, "was removed");
+        self.wait_for_log(id, "was removed");
         for request in ["GET lock", "GET lock STALE", "SET lock second", "FEED lock"] {
             let reply = self.reply(id, request);
             assert!(reply.starts_with('-') && reply.contains("was removed"), "{request}: {reply}");
@@ -176,7 +171,7 @@ fn a_stale_server_does_not_stop_a_cluster_that_has_data() {
     assert_eq!(site.client(3).retry("GET n"), "+1");
     site.serve(1);
     for id in [2, 3] {
-        site.await_log(id, "different majorities");
+        site.wait_for_log(id, "different majorities");
         assert_eq!(site.reply(id, "PING"), "+PONG");
     }
     assert_eq!(site.client(3).retry("INCR n"), ":2");
@@ -231,11 +226,11 @@ fn a_stale_server_does_not_stop_new_servers_that_have_replaced_its_majority() {
 #[test]
 fn only_the_operator_resumes_new_servers_beside_a_cluster_that_may_have_a_majority() {
     let site = recreate_beside_a_stale_server(5);
-    site.await_log(1, "all initial members agree, but");
+    site.wait_for_log(1, "all initial members agree, but");
     site.assert_forms_no_cluster(1);
 
     let file = site.data(1).join("conflicts.json");
-    site.await_log(1, &format!("delete {}", file.display()));
+    site.wait_for_log(1, &format!("delete {}", file.display()));
     site.kill(1);
     fs::remove_file(file).expect("a writable directory");
     site.serve(1);
@@ -263,7 +258,7 @@ fn a_retired_id_is_refused_by_a_server_that_has_never_met_it() {
     site.leader();
 
     site.join(1);
-    site.await_log(1, "an id is never reused");
+    site.wait_for_log(1, "an id is never reused");
     let reply = site.reply(3, "RAFT ADD 1");
     assert!(reply.starts_with("-ERR server id 1 is retired"), "{reply}");
 }
@@ -301,6 +296,6 @@ fn a_server_that_was_down_learns_of_its_removal_even_if_no_file_names_it() {
     let (own_file, data) = (own_file.display(), site.data(3));
     let data = data.display();
     site.serve_after(3, &format!("set -- \"$1\" serve --config {own_file} --id 3 --data {data}"));
-    site.await_log(3, "is not among our peers");
+    site.wait_for_log(3, "is not among our peers");
     site.assert_knows_of_removal(3);
 }

@@ -16,7 +16,7 @@ fn serve(servers: usize, limits: &str) -> Cluster {
     cluster.init(1);
     cluster.serve(1);
     if servers == 1 {
-        cluster.leader();
+        cluster.wait_until_settled();
     } else {
         wait_for("the server is up", REPLY_TIMEOUT, || cluster.status(1));
     }
@@ -154,8 +154,7 @@ fn keys_and_values_take_bounded_memory() {
     const VALUE_BYTES: usize = 1000;
     let cluster = Cluster::prepare(3);
     cluster.limit("store_bytes = 100000");
-    (1..=3).for_each(|id| cluster.init(id));
-    (1..=3).for_each(|id| cluster.serve(id));
+    cluster.start_all();
     let leader = cluster.leader();
     let mut client = cluster.client(leader);
     let value = "v".repeat(VALUE_BYTES);
@@ -220,6 +219,7 @@ fn pending_requests_per_connection_are_bounded() {
             let started = Instant::now();
             while started.elapsed() < Duration::from_millis(300) {
                 assert!(!has_client(&next), "{count} of {bytes} bytes");
+                std::thread::sleep(Duration::from_millis(10));
             }
         }
         clients.push((client, count));
@@ -341,6 +341,7 @@ fn clients_cannot_exhaust_the_descriptors() {
         cluster.init(id);
         cluster.serve_after(id, "ulimit -n 64");
     }
+    cluster.wait_until_settled();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let address = cluster.address(leader);
     let mut clients: Vec<Connection> = (0..100).map(|_| Connection::open(&address)).collect();
@@ -366,10 +367,7 @@ fn a_leader_takes_larger_requests_than_its_own_limit() {
     cluster.set("raft", "election_ms = [3000, 4000]"); // keeps the leader stable
     let file = std::fs::read_to_string(cluster.config()).expect("read cluster.toml");
     cluster.limit("value_bytes = 4096\nrequest_bytes = 16384\nline_bytes = 16384");
-    for id in 1..=3 {
-        cluster.init(id);
-        cluster.serve(id);
-    }
+    cluster.start_all();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.kill(follower);
     std::fs::write(cluster.config(), file).expect("a writable directory");

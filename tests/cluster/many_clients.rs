@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, Connection, REPLY_TIMEOUT, retry_if_slow, wait_for};
+use crate::support::{Cluster, Connection, REPLY_TIMEOUT, wait_for};
 
 /// Well above the number of connections that get their own thread with fast paths.
 const CLIENTS: usize = 200;
@@ -55,8 +55,9 @@ fn a_feed_skips_other_keys_and_misses_nothing() {
     assert!(feed.call("FEED config:").starts_with(':'));
     let mut writer = Connection::open(&cluster.address(1));
     assert_eq!(writer.call("SET k 0"), "+OK");
-    for number in 0..3000 {
-        assert_eq!(writer.call(&format!("SET k {number}")), "+OK");
+    for _ in 0..100 {
+        writer.send(&"INCR k\n".repeat(30));
+        (0..30).for_each(|_| assert!(writer.read_integer() > 0));
     }
     assert_eq!(writer.call("SET config:a 1"), "+OK");
     assert!(feed.line().contains("SET config:a 1"));
@@ -72,22 +73,19 @@ fn forwarded_writes_do_not_wait_for_a_local_write() {
     let followers: Vec<usize> = (1..=3).filter(|id| *id != leader).collect();
     let at = |id: &usize| Connection::open(&cluster.address(*id));
     let mut clients: Vec<Connection> = followers.iter().map(at).collect();
-    let mut counted = 0;
-    retry_if_slow(|| {
+    let mut slow_batches = Vec::new();
+    for counted in (0..50).map(|batch| batch * EACH) {
         let started = Instant::now();
-        for _ in 0..50 {
-            for (client, key) in clients.iter_mut().zip(["a", "b"]) {
-                client.send(&format!("INCR {key}\n").repeat(EACH));
-            }
-            for client in &mut clients {
-                let counts = counted + 1..=counted + EACH;
-                counts.for_each(|count| assert_eq!(client.line(), format!(":{count}")));
-            }
-            counted += EACH;
+        for (client, key) in clients.iter_mut().zip(["a", "b"]) {
+            client.send(&format!("INCR {key}\n").repeat(EACH));
         }
-        let took = started.elapsed();
-        if took < Duration::from_secs(2) { Ok(()) } else { Err(format!("it took {took:?}")) }
-    });
+        for client in &mut clients {
+            let counts = counted + 1..=counted + EACH;
+            counts.for_each(|count| assert_eq!(client.line(), format!(":{count}")));
+        }
+        slow_batches.extend(Some(started.elapsed()).filter(|took| took.as_millis() >= 400));
+    }
+    assert!(slow_batches.len() < 4, "{slow_batches:?}");
 }
 
 /// With one core, no thread may rely on another one running in parallel, or on a later request to

@@ -14,7 +14,7 @@ fn three_of_four() -> Cluster {
         cluster.init(id);
         cluster.serve(id);
     }
-    cluster.leader();
+    cluster.wait_until_settled();
     fs::write(cluster.config(), four).expect("a writable directory");
     cluster
 }
@@ -98,6 +98,6 @@ fn a_voter_without_an_address_does_not_stop_the_others() {
     assert_eq!(cluster.client(cluster.leader()).retry("SET color blue"), "+OK");
     for id in 1..=2 {
         assert_eq!(cluster.client(id).retry("GET color"), "+blue");
-        assert!(cluster.log_text(id).contains("has no address for it"));
+        cluster.wait_for_log(id, "has no address for it");
     }
 }

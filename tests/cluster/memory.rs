@@ -8,20 +8,20 @@ use std::time::{Duration, Instant};
 
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 
-/// S76: small requests produce a gigabyte of replies, which must never all be in memory.
+/// S76: small requests produce 300 MB of replies, which must never all be in memory.
 #[test]
 fn a_pipeline_of_large_replies_takes_bounded_memory() {
-    let (peak_kib, received) = peak_after("GET large\n", 1000);
-    assert_eq!(received, 1000 * (LARGE_BYTES + "+\n".len()));
-    assert!(peak_kib < 300 * 1024, "1000 replies of 1 MB took {peak_kib} KiB");
+    let (peak_kib, received) = peak_after("GET large\n", 300);
+    assert_eq!(received, 300 * (LARGE_BYTES + "+\n".len()));
+    assert!(peak_kib < 90 * 1024, "300 replies of 1 MB took {peak_kib} KiB");
 }
 
 /// S76: here every GET returns a different version of the value, so the replies share no memory.
 #[test]
 fn a_pipeline_of_changes_to_a_large_value_takes_bounded_memory() {
-    let (peak_kib, received) = peak_after("SETRANGE large 0 y\nGET large\n", 2000);
-    assert_eq!(received, 2000 * (format!(":{LARGE_BYTES}\n+\n").len() + LARGE_BYTES));
-    assert!(peak_kib < 400 * 1024, "2000 values of 1 MB took {peak_kib} KiB");
+    let (peak_kib, received) = peak_after("SETRANGE large 0 y\nGET large\n", 400);
+    assert_eq!(received, 400 * (format!(":{LARGE_BYTES}\n+\n").len() + LARGE_BYTES));
+    assert!(peak_kib < 80 * 1024, "400 values of 1 MB took {peak_kib} KiB");
 }
 
 /// S76: here each reply consists of many small keys.
@@ -42,8 +42,10 @@ const LARGE_BYTES: usize = 16 * 60_000;
 /// Sends `requests` the given number of times before reading any reply. Returns the server's peak
 /// memory in KiB and the total length of the replies in bytes.
 fn peak_after(requests: &str, times: usize) -> (usize, usize) {
-    let cluster = Cluster::start(1);
-    cluster.leader();
+    let cluster = Cluster::prepare(1);
+    // The change buffer would otherwise keep 192 MiB of old values, whatever the client does.
+    cluster.limit("feed_history_bytes = '4MiB'");
+    cluster.start_all();
     let mut setter = Connection::open(&cluster.address(1));
     let part = "x".repeat(LARGE_BYTES / 16);
     for _ in 0..16 {
@@ -79,11 +81,11 @@ fn queued_replies_take_bounded_memory() {
     let mut client = Connection::open(&cluster.address(1));
     let before = cluster.peak_memory_kib(1);
     client.send("WAITINDEX 99999999 1500\n");
-    client.send(&"COMMAND DOCS\n".repeat(1000));
+    client.send(&"COMMAND DOCS\n".repeat(200));
     assert!(client.read_integer() > 0);
-    for _ in 0..1000 {
+    for _ in 0..200 {
         assert!(client.reply().len() > 100);
     }
     let grown = cluster.peak_memory_kib(1) - before;
-    assert!(grown < 100 * 1024, "{grown} KiB for a thousand replies");
+    assert!(grown < 20 * 1024, "{grown} KiB for 200 replies");
 }

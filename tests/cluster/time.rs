@@ -69,7 +69,7 @@ fn a_damaged_clock_file_expires_no_key_and_is_replaced() {
     std::fs::write(&file, r#"{"offset_ms":-3600000,"crc32":1}"#).expect("a writable directory");
     cluster.serve(1);
     assert_eq!(cluster.client(1).retry("GET lock"), "+v");
-    assert!(cluster.log_text(1).contains("clock.json: its checksum is wrong"));
+    cluster.wait_for_log(1, "clock.json: its checksum is wrong");
     wait_for("the file is replaced", REPLY_TIMEOUT, read);
 }
 

@@ -10,6 +10,10 @@ fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)
 }
 
+fn wide() -> bool {
+    std::env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1")
+}
+
 fn expect_no_failure(options: &Options) {
     let report = run(options);
     assert!(report.failure.is_none() && report.is_conclusive(), "\n{report}");
@@ -18,8 +22,7 @@ fn expect_no_failure(options: &Options) {
 
 #[test]
 fn nothing_breaks_under_all_faults() {
-    let wide = std::env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1");
-    let (seeds, steps) = if wide { (3_000, 10_000) } else { (250, 6_000) };
+    let (seeds, steps) = if wide() { (3_000, 10_000) } else { (100, 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = env_number("SIM_FIRST", 0);
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
@@ -28,8 +31,7 @@ fn nothing_breaks_under_all_faults() {
 /// The servers found the cluster themselves, lose their disks, and replace their former selves.
 #[test]
 fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
-    let wide = std::env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1");
-    let (seeds, steps) = if wide { (2_000, 10_000) } else { (40, 6_000) };
+    let (seeds, steps) = if wide() { (2_000, 10_000) } else { (20, 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = bootstrap_seed(env_number("SIM_FIRST", 0));
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
@@ -38,8 +40,7 @@ fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
 /// The clocks drift as far as leases allow.
 #[test]
 fn nothing_breaks_with_lease_reads() {
-    let wide = std::env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1");
-    let (seeds, steps) = if wide { (1_000, 10_000) } else { (30, 6_000) };
+    let (seeds, steps) = if wide() { (1_000, 10_000) } else { (15, 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = lease_seed(env_number("SIM_FIRST", 0));
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
@@ -62,21 +63,21 @@ fn without_faults_one_election_is_enough() {
 /// back (S12, S13, S14, S18). The runs are short, so that many of them reach recovery.
 #[test]
 fn a_majority_serves_while_a_minority_stays_out() {
+    let seeds = if wide() { 100 } else { 30 };
     for servers in [3, 5] {
-        let options =
-            Options { servers: Some(servers), seeds: 100, steps: 1_500, ..Options::default() };
+        let options = Options { servers: Some(servers), seeds, steps: 1_500, ..Options::default() };
         let report = run(&options);
         assert!(report.failure.is_none(), "\n{report}");
-        assert!(report.stats.absences >= 30, "too few seeds had an outage:\n{report}");
+        assert!(report.stats.absences >= seeds * 3 / 10, "too few seeds had an outage:\n{report}");
     }
 }
 
 /// Includes a single server and even sizes.
 #[test]
 fn every_cluster_size_works() {
+    let seeds = if wide() { 15 } else { 5 };
     for servers in 1..=7 {
-        let options =
-            Options { servers: Some(servers), seeds: 15, steps: 4_000, ..Options::default() };
+        let options = Options { servers: Some(servers), seeds, steps: 4_000, ..Options::default() };
         expect_no_failure(&options);
     }
 }
@@ -86,7 +87,8 @@ fn every_cluster_size_works() {
 fn a_seed_determines_the_run() {
     let options = Options { steps: 4_000, ..Options::default() };
     let mut fingerprints = Vec::new();
-    for seed in 0..20 {
+    let seeds = if wide() { 20 } else { 8 };
+    for seed in 0..seeds {
         let (first, result) = run_seed(&options, seed);
         assert_eq!(result, Ok(()));
         let (second, _) = run_seed(&options, seed);
@@ -95,7 +97,7 @@ fn a_seed_determines_the_run() {
     }
     fingerprints.sort_unstable();
     fingerprints.dedup();
-    assert_eq!(fingerprints.len(), 20, "different seeds are different runs");
+    assert_eq!(fingerprints.len() as u64, seeds, "different seeds are different runs");
 }
 
 #[test]

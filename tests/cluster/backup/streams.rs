@@ -77,7 +77,7 @@ fn a_backup_travels_through_pipes() {
     assert_exits(&run(&new, &restore, &taken.stdout, |_| {}), 0, "keys=3");
     new.serve_after(1, &format!("exec <{:?}; set -- \"${{@/*.toml/-}}\"", new.config()));
     assert_eq!(new.client(1).retry("GET color"), "+blue");
-    assert!(new.log_text(1).contains("config=- "), "{}", new.log_text(1));
+    new.wait_for_log(1, "config=- ");
 }
 
 #[test]

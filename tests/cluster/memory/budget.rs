@@ -15,7 +15,7 @@ const BUDGET_BYTES: usize = 8 * MIB;
 
 /// The growth that passes: the budget, one overdraft, and what the allocator and the log keep. Each
 /// test offers the server more than this.
-const GROWTH_BYTES_MAX: usize = 56 * MIB;
+const GROWTH_BYTES_MAX: usize = 48 * MIB;
 
 /// One server with a small budget, and a well-behaved client.
 struct Server {
@@ -34,7 +34,12 @@ impl Server {
         // No other timeout may close a connection in the meantime.
         let timeout = "request_arrival_ms = 600000";
         cluster.limit(&format!("client_memory_bytes = {BUDGET_BYTES}\n{timeout}\n{limits}"));
-        cluster.start_all();
+        cluster.init(1);
+        // By default glibc keeps a few MiB of freed buffers in each arena, and has up to eight arenas per
+        // core. The peak would then depend on the machine, and on which threads happened to run. With a
+        // fixed threshold it returns large buffers, so the peak is what the server holds.
+        cluster.serve_after(1, "export MALLOC_MMAP_THRESHOLD_=131072");
+        cluster.wait_until_settled();
         let (client, baseline_kib) = (open(&cluster), cluster.peak_memory_kib(1));
         Server { cluster, client, baseline_kib }
     }
@@ -175,7 +180,13 @@ fn replies_behind_a_pending_one_share_one_budget() {
 #[test]
 fn unread_changes_share_one_budget() {
     Server::start().survives(100, &(resp("HELLO 3") + &resp("FEED big")), |server| {
-        server.wait_until("total_commands_processed", |commands| commands > 200);
+        wait_for("all feeds have begun", REPLY_TIMEOUT, || {
+            server
+                .client
+                .call("INFO commandstats")
+                .contains("cmdstat_feed:calls=100,")
+                .then_some(())
+        });
         (0..8).for_each(|_| server.set("big", MIB));
     });
 }
@@ -207,12 +218,6 @@ fn unread_replies_with_the_same_value_take_its_memory_once() {
 #[test]
 fn idle_connections_keep_nothing_of_a_large_request() {
     let mut server = Server::start();
-    // glibc keeps a few MiB of freed memory in each arena, and has eight arenas per core.
-    server.cluster.kill(1);
-    server.cluster.serve_after(1, "export MALLOC_ARENA_MAX=1");
-    server.cluster.leader();
-    (server.client, server.baseline_kib) =
-        (open(&server.cluster), server.cluster.peak_memory_kib(1));
     let mut clients: Vec<Connection> = (0..80).map(|_| open(&server.cluster)).collect();
     let request = resp(&format!("ECHO {}", "v".repeat(MIB)));
     for client in &mut clients {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::quiet::{await_log, warnings};
+use super::quiet::warnings;
 use crate::support::{Answer, BINARY, Cluster, LEADER_TIMEOUT, wait_for};
 
 /// Starts servers 1 to 3 of `count` under TLS. `cluster.toml` names only those, `all.toml` all.
@@ -99,7 +99,7 @@ fn a_server_that_knows_none_of_the_members_accepts_them_and_catches_up() {
     change(&cluster, "RAFT REMOVE 1", 4);
     stop(&cluster, 1);
     change(&cluster, "RAFT REMOVE 2", 3);
-    await_log(&cluster, 2, "was removed");
+    cluster.wait_for_log(2, "was removed");
     stop(&cluster, 2);
     await_senders(&cluster, 4, &[3, 5]);
     assert_eq!(cluster.client(4).retry("SET color blue"), "+OK");
@@ -114,7 +114,7 @@ fn a_server_that_knows_none_of_the_members_accepts_them_and_catches_up() {
     change(&cluster, "RAFT REMOVE 5", 2);
     [(3, 4), (4, 3)].into_iter().for_each(|(id, other)| await_senders(&cluster, id, &[other]));
     cluster.serve(5);
-    await_log(&cluster, 5, "was removed");
+    cluster.wait_for_log(5, "was removed");
     change(&cluster, "RAFT ADD 5", 3);
     assert_eq!(cluster.client(5).retry("GET color"), "+blue");
 }
@@ -129,7 +129,7 @@ fn a_replacement_moves_without_an_edit_and_its_predecessor_is_told_to_stop() {
     bootstrap.arg("--bootstrap");
     cluster.spawn(2, bootstrap);
     assert_eq!(cluster.client(1).retry("SET color blue"), "+OK");
-    await_log(&cluster, 1, "peer=n1002 connected");
+    cluster.wait_for_log(1, "peer=n1002 connected");
     change(&cluster, "PING", 3);
     assert_eq!(cluster.client(2).retry("GET color"), "+blue");
     await_senders(&cluster, 1, &[3, 1002]);
@@ -143,14 +143,14 @@ fn a_replacement_moves_without_an_edit_and_its_predecessor_is_told_to_stop() {
     repeat(&cluster, &request, |_| cluster.log_text(2).contains("restart it to listen there"));
     stop(&cluster, 2);
     cluster.serve(2);
-    await_log(&cluster, 2, &format!("listening for peers address={moved}"));
+    cluster.wait_for_log(2, &format!("listening for peers address={moved}"));
 
     // It finds its old peer port free.
     let mut stale = serve_command(&cluster.config(), 2, &former);
     stale.args(["--client-listen", &cluster.address(4)]);
     cluster.spawn(4, stale);
-    await_log(&cluster, 4, "n2 has been replaced by n1002");
-    await_log(&cluster, 4, "was removed");
+    cluster.wait_for_log(4, "n2 has been replaced by n1002");
+    cluster.wait_for_log(4, "was removed");
     assert_eq!(cluster.client(2).retry("INCR n"), ":1");
     await_senders(&cluster, 1, &[3, 1002]);
 }

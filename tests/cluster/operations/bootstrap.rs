@@ -40,12 +40,6 @@ fn server_id(cluster: &Cluster, place: usize) -> Option<u32> {
     read_identity(&cluster.data(place)).ok().map(|identity| identity.server_id.0)
 }
 
-fn wait_for_log(cluster: &Cluster, place: usize, words: &str) {
-    wait_for(&format!("place {place} logs {words:?}"), TIMEOUT, || {
-        cluster.log_text(place).contains(words).then_some(())
-    });
-}
-
 /// Waits until the first places have these servers, and each has exactly them as its voters.
 fn wait_for_voters(cluster: &Cluster, servers: &[u32]) {
     let sorted: BTreeSet<&u32> = servers.iter().collect();
@@ -110,7 +104,7 @@ fn one_command_founds_restarts_and_replaces_a_wiped_leader_under_tls_and_a_passw
     };
     fs::create_dir_all(cluster.data(3).join("lost+found")).expect("a writable directory");
     [3, 1].into_iter().for_each(start);
-    wait_for_log(&cluster, 3, "waiting for an answer from place 2");
+    cluster.wait_for_log(3, "waiting for an answer from place 2");
     cluster.wait_for_probe(3, "/livez", 200);
     assert!(cluster.wait_for_probe(3, "/readyz", 503).contains("waiting for the other servers"));
     cluster.signal(1, Signal::TERM);
@@ -211,7 +205,7 @@ fn a_founding_survives_kill_9_at_every_stage() {
 fn a_server_that_failed_to_found_follows_the_record_of_the_others() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|place| bootstrap(&cluster, place));
-    wait_for_log(&cluster, 2, "directory is empty");
+    cluster.wait_for_log(2, "directory is empty");
     let obstacle = cluster.data(2).join("founders.json.new");
     fs::create_dir(&obstacle).expect("a writable directory");
     // If it is the first to decide, the others may miss its answer and need it once more.

@@ -62,11 +62,7 @@ fn start(running: usize, listed: usize, count: usize) -> Cluster {
     list(running);
     (1..=running).for_each(|id| cluster.init(id));
     (1..=running).for_each(|id| cluster.serve(id));
-    cluster.leader();
-    cluster.wait_for_first_password();
-    wait_for("cluster version 6", LEADER_TIMEOUT, || {
-        (json(&cluster, "member list --json", 0)["cluster_version"] == 6).then_some(())
-    });
+    cluster.wait_until_settled();
     list(listed);
     cluster
 }

@@ -14,12 +14,6 @@ pub fn warnings(cluster: &Cluster, id: usize) -> Vec<String> {
     cluster.log_text(id).lines().filter(is_warning).filter(is_ours).map(String::from).collect()
 }
 
-pub fn await_log(cluster: &Cluster, id: usize, words: &str) {
-    wait_for(&format!("server {id} logs {words}"), LEADER_TIMEOUT, || {
-        cluster.log_text(id).contains(words).then_some(())
-    });
-}
-
 fn stop(cluster: &Cluster, ids: &[usize]) {
     ids.iter().for_each(|id| cluster.signal(*id, Signal::TERM));
     for id in ids {
@@ -37,7 +31,7 @@ fn assert_quiet(cluster: &Cluster) {
 fn start_and_stop(cluster: &Cluster) -> usize {
     (1..=3).for_each(|id| cluster.init(id));
     cluster.serve(3);
-    await_log(cluster, 3, "waiting for peer=n1");
+    cluster.wait_for_log(3, "waiting for peer=n1");
     for address in [cluster.address(3), cluster.peer_address(3)] {
         drop(TcpStream::connect(address).expect("it listens"));
     }
@@ -66,7 +60,7 @@ fn starting_and_stopping_is_no_reason_for_a_warning_but_a_crash_is() {
     cluster.serve(crashes);
     assert_eq!(cluster.client(crashes).retry("GET color"), "+blue");
     cluster.kill(crashes);
-    await_log(&cluster, last, &format!("cannot reach peer=n{crashes}"));
+    cluster.wait_for_log(last, &format!("cannot reach peer=n{crashes}"));
     assert!(warnings(&cluster, last).iter().any(|line| line.contains("cannot reach")));
     let has_left = format!("cannot reach peer=n{}", crashes % 3 + 1);
     assert!(!cluster.log_text(last).contains(&has_left), "it has said goodbye");
@@ -80,10 +74,10 @@ fn probing_a_server_that_waits_to_found_a_cluster_causes_no_warning() {
         let mut bootstrap = cluster.command("serve", id, &cluster.data(id));
         bootstrap.arg("--bootstrap");
         cluster.spawn(id, bootstrap);
-        await_log(&cluster, id, "listening for peers");
+        cluster.wait_for_log(id, "listening for peers");
         drop(TcpStream::connect(cluster.peer_address(id)).expect("it listens"));
     }
-    (1..=2).for_each(|id| await_log(&cluster, id, "connected to peer"));
+    (1..=2).for_each(|id| cluster.wait_for_log(id, "connected to peer"));
     stop(&cluster, &[1, 2]);
     assert_quiet(&cluster);
 }

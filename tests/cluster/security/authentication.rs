@@ -32,10 +32,6 @@ fn auth(cluster: &Cluster, id: usize, arguments: &str) -> String {
     })
 }
 
-fn wait_for_log(cluster: &Cluster, id: usize, words: &str) {
-    wait_for(words, TIMEOUT, || cluster.log_text(id).contains(words).then_some(()));
-}
-
 /// Waits for the end of a connection, and fails if a reply comes instead.
 #[track_caller]
 fn assert_closed(connection: &mut Connection) {
@@ -57,7 +53,7 @@ fn passwords_are_checked_and_appear_nowhere() {
     let cluster = cluster_with_password(1, "");
     cluster.init(1);
     cluster.serve_after(1, "export RUST_LOG=trace");
-    cluster.leader();
+    cluster.wait_until_settled();
     let mut client = cluster.connect_unauthenticated(1);
     assert_eq!(client.call("RAFT SNAPSHOT"), "-NOAUTH Authentication required.");
     client.send(&format!("GET a\nAUTH {PASSWORD}\nINCR a\nACL WHOAMI\n"));
@@ -76,9 +72,9 @@ fn passwords_are_checked_and_appear_nowhere() {
     assert_eq!(auth(&cluster, 1, "alice hunter2-a"), wrong);
     assert_eq!(alice.call("AUTH hunter2-as-name hunter2-b"), wrong);
     assert_eq!(alice.call("ACL WHOAMI"), "+alice", "a failed AUTH changes nothing");
-    wait_for_log(&cluster, 1, "authentication failed for user=\"alice\" client=127.0.0.1:");
+    cluster.wait_for_log(1, "authentication failed for user=\"alice\" client=127.0.0.1:");
     assert!(client.call("AUTH hunter2-as-name x").starts_with("-WRONGPASS"));
-    wait_for_log(&cluster, 1, "authentication failed for an unknown user");
+    cluster.wait_for_log(1, "authentication failed for an unknown user");
 
     let requests =
         ["ACL LOG", "ACL LIST", "CLIENT LIST", "STATUS", "INFO", "LOG 1", "CONFIG GET *"];
@@ -110,12 +106,12 @@ fn the_password_file_matters_only_at_first_and_a_lost_password_can_be_reset() {
 
     cluster.enable_password("");
     cluster.serve(1);
-    wait_for_log(&cluster, 1, "the user default has its first password");
+    cluster.wait_for_log(1, "the user default has its first password");
     let mut admin = Connection::open(&cluster.address(1));
     assert_eq!(admin.call("ACL SETUSER default off -@all"), "+OK");
     fs::remove_file(cluster.password_file()).expect("the file exists");
     cluster.restart(1);
-    wait_for_log(&cluster, 1, "[auth] password_file is ignored");
+    cluster.wait_for_log(1, "[auth] password_file is ignored");
 
     let (new, reset) = (cluster.path().join("new"), cluster.data(1).join("reset-password.json"));
     fs::write(&new, "a-new-password\n").expect("a writable directory");
@@ -127,7 +123,7 @@ fn the_password_file_matters_only_at_first_and_a_lost_password_can_be_reset() {
     assert!(!fs::read_to_string(&reset).expect("the file").contains("a-new-password"));
     assert_eq!(cluster.connect_unauthenticated(1).call("PING"), "-NOAUTH Authentication required.");
     cluster.reload(1);
-    wait_for_log(&cluster, 1, "the user default has been reset");
+    cluster.wait_for_log(1, "the user default has been reset");
     assert!(!reset.exists());
     assert_eq!(cluster.connect_as(1, "default", "a-new-password").call("INCR a"), ":1");
     assert!(auth(&cluster, 1, PASSWORD).starts_with("-WRONGPASS"));
@@ -201,7 +197,7 @@ fn a_flood_of_guesses_is_throttled_and_locks_nobody_out() {
                 }
             });
         }
-        wait_for_log(&cluster, 1, "times=32");
+        cluster.wait_for_log(1, "times=32");
         // With a slow hash each, these would take far longer than their deadline.
         let mut pool: Vec<_> = (0..200).map(|_| cluster.connect_unauthenticated(1)).collect();
         pool.iter_mut().for_each(|connection| connection.send("AUTH alice secret\n"));

@@ -17,7 +17,7 @@ fn peer_links(cluster: &Cluster, id: usize) -> Option<String> {
 }
 
 fn wait_for_links(cluster: &Cluster, id: usize, expected: &str) {
-    wait_for(&format!("server {id} has the links {expected}"), LEADER_TIMEOUT, || {
+    wait_for(&format!("server {id} has the links {expected}"), cluster.start_timeout(), || {
         peer_links(cluster, id).filter(|links| links == expected)
     });
 }
@@ -85,7 +85,7 @@ fn a_fault_reaches_every_server_of_a_secure_cluster_that_allows_it() {
     cluster.enable_password("");
     (1..=3).for_each(|id| cluster.init(id));
     cluster.serve(3);
-    wait_for("server 3 has read its settings", LEADER_TIMEOUT, || cluster.status(3));
+    wait_for("server 3 has read its settings", cluster.start_timeout(), || cluster.status(3));
     cluster.set("teaching", "faults = true");
     (1..=2).for_each(|id| cluster.serve(id));
     wait_until_all_links_are_encrypted(&cluster);

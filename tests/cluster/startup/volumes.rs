@@ -48,7 +48,7 @@ fn init_restore_and_serve_accept_the_root_of_a_volume() {
     let fs_group = format!("chmod -R g+rw {:?}/", old.data(1));
     old.serve_after(1, &format!("{fs_group}; export RAFT_SERVER_0_SERVICE_PORT=1"));
     assert_eq!(old.client(1).retry("SET color blue"), "+OK");
-    assert!(old.log_text(1).contains("can be written by other users"), "{}", old.log_text(1));
+    old.wait_for_log(1, "can be written by other users");
     let backup = old.path().join("blue.snap");
     succeeds(Command::new(BINARY).args(["backup", &old.address(1), "--to"]).arg(&backup));
 

@@ -7,7 +7,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use raft_server::protocol::introspect::StatusReport;
+use raft_server::protocol::introspect::{PeerState, StatusDetails, StatusReport};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
@@ -15,26 +15,33 @@ use super::access::Access;
 use super::client::Client;
 use super::connection::{Connection, Protocol};
 use super::security::Security;
-use super::system::{free_ports, output_within, raise_descriptor_limit, text};
+use super::system::{cluster_directory, free_ports, output_within, raise_descriptor_limit, text};
 use super::{BINARY, LEADER_TIMEOUT, fast_paths, secure, wait_for};
 
-/// The output of `raft-server status` for one server.
+/// Enough for a log line that follows several slow password hashes, or the delays of a bootstrap.
+const LOG_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// One server's reply to STATUS.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
     pub role: String,
     pub term: u64,
     pub commit: u64,
     pub applied: u64,
+    pub durable_index: u64,
     pub committed_in_term: bool,
     pub first_index: u64,
     pub snapshot: u64,
     /// The number of voters in this server's configuration.
     pub voters: usize,
+    /// It is connected to all its peers, and has applied the newest cluster version.
+    pub is_settled: bool,
 }
 
 /// One server process, which may be down.
 struct Server {
     child: Option<Child>,
+    is_paused: bool,
     client_address: String,
     peer_address: String,
     log: PathBuf,
@@ -52,7 +59,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Writes cluster.toml, initializes and starts `count` servers, and waits for a leader.
+    /// Writes cluster.toml, initializes and starts `count` servers, and waits until they settle.
     pub fn start(count: usize) -> Cluster {
         let cluster = Cluster::prepare(count);
         cluster.start_all();
@@ -67,16 +74,31 @@ impl Cluster {
         cluster
     }
 
-    /// Initializes and starts all servers, and waits for a leader.
+    /// Initializes and starts all servers, and waits until they have settled.
     pub fn start_all(&self) {
-        for id in 1..=self.len() {
-            self.init(id);
-            self.serve(id);
-        }
+        (1..=self.len()).for_each(|id| self.init(id));
+        (1..=self.len()).for_each(|id| self.serve(id));
+        self.wait_until_settled();
+    }
+
+    /// Waits until the running servers have finished forming a cluster. A leader alone does not
+    /// show that: it needs only a majority, and raises the cluster version and stores the first
+    /// password after its election.
+    pub fn wait_until_settled(&self) {
         self.leader();
-        if secure() {
-            self.wait_for_first_password();
+        for id in self.running() {
+            wait_for(&format!("server {id} has settled"), self.start_timeout(), || {
+                self.status(id).filter(|status| status.is_settled && status.committed_in_term)
+            });
         }
+        self.wait_for_first_password();
+    }
+
+    /// The servers that have been started, and are not paused.
+    fn running(&self) -> Vec<usize> {
+        let servers = self.servers();
+        let runs = |id: &usize| servers[id - 1].child.is_some() && !servers[id - 1].is_paused;
+        (1..=servers.len()).filter(runs).collect()
     }
 
     /// Makes the first start of an initialized server block in recovery, on a segment that is a
@@ -99,7 +121,7 @@ impl Cluster {
     /// Writes cluster.toml for servers at these client and peer addresses, in these namespaces.
     pub fn prepare_at(places: Vec<(String, String, Option<String>)>) -> Cluster {
         raise_descriptor_limit();
-        let dir = TempDir::new().expect("a temporary directory");
+        let dir = cluster_directory();
         let unique = dir.path().file_name().expect("a file name").to_string_lossy();
         let id = format!("test-{}", unique.trim_start_matches('.').to_lowercase());
         let mut text = format!("[cluster]\nid = \"{id}\"\n");
@@ -112,7 +134,8 @@ impl Cluster {
             text += &format!("\n[[server]]\nid = {number}\nclient = \"{client_address}\"\n");
             text += &format!("peer = \"{peer_address}\"\n");
             let log = dir.path().join(format!("{number}.log"));
-            servers.push(Server { child: None, client_address, peer_address, log, namespace });
+            let (child, is_paused) = (None, false);
+            servers.push(Server { child, is_paused, client_address, peer_address, log, namespace });
         }
         fs::write(dir.path().join("cluster.toml"), text).expect("a writable directory");
         let security = Security::default();
@@ -214,7 +237,7 @@ impl Cluster {
         let log = log.expect("a writable directory");
         let copy = log.try_clone().expect("clone the descriptor");
         let child = command.stdout(copy).stderr(log).spawn().expect("start the binary");
-        server.child = Some(child);
+        (server.child, server.is_paused) = (Some(child), false);
     }
 
     /// Runs a `serve` that must refuse to start, and returns its output.
@@ -270,10 +293,12 @@ impl Cluster {
         self.signal(id, Signal::STOP);
         let stopped = waitid(WaitId::Pid(self.pid(id)), WaitIdOptions::STOPPED);
         stopped.expect("wait for the child");
+        self.servers()[id - 1].is_paused = true;
     }
 
     pub fn resume(&self, id: usize) {
         self.signal(id, Signal::CONT);
+        self.servers()[id - 1].is_paused = false;
     }
 
     pub fn restart(&self, id: usize) {
@@ -298,45 +323,43 @@ impl Cluster {
         fs::read_to_string(&self.servers()[id - 1].log).unwrap_or_default()
     }
 
-    /// Returns `None` if the server does not respond.
-    pub fn status(&self, id: usize) -> Option<Status> {
-        let json = self.status_json(id)?;
-        let number = |name: &str| json[name].as_u64().unwrap_or_default();
-        let votes = |server: &serde_json::Value| usize::from(server["votes"] == true);
-        Some(Status {
-            role: json["role"].as_str()?.to_owned(),
-            term: number("term"),
-            commit: number("commit"),
-            applied: number("applied"),
-            first_index: number("first_index"),
-            snapshot: number("snapshot"),
-            voters: votes(&json) + json["peers"].as_array()?.iter().map(votes).sum::<usize>(),
-            committed_in_term: json["committed_in_term"].as_bool().unwrap_or_default(),
-        })
+    /// A server writes its log on a separate thread, so a line can appear after its effects.
+    pub fn wait_for_log(&self, id: usize, words: &str) {
+        wait_for(&format!("server {id} logs {words:?}"), LOG_TIMEOUT, || {
+            self.log_text(id).contains(words).then_some(())
+        });
     }
 
-    fn status_json(&self, id: usize) -> Option<serde_json::Value> {
-        let (address, access) = (self.address(id), self.access(id));
-        if access.ca_file.is_none() && access.login.is_none() {
-            let mut command = Command::new(BINARY);
-            command.args(["status", &address, "--json"]);
-            let output = output_within(command, Duration::from_secs(5));
-            return serde_json::from_slice(&output.stdout).ok();
-        }
-        let timeout = Duration::from_secs(2);
+    /// Returns `None` if the server does not respond.
+    pub fn status(&self, id: usize) -> Option<Status> {
+        let (address, timeout) = (self.address(id), Duration::from_secs(2));
         let mut connection = Connection::try_open(&address, Protocol::Line, timeout).ok()?;
         connection.try_send("STATUS\n").ok()?;
         let reply = connection.try_reply().ok()?;
         let lines = reply.iter().filter_map(|line| line.strip_prefix('+').map(String::from));
-        serde_json::to_value(StatusReport::parse_lines(&lines.collect::<Vec<_>>()).ok()?).ok()
+        let lines: Vec<String> = lines.collect();
+        let report = StatusReport::parse_lines(&lines).ok()?;
+        let details = StatusDetails::parse_lines(&lines).ok()?;
+        let voting_peers = report.peers.iter().filter(|peer| peer.votes).count();
+        Some(Status {
+            role: report.role.to_string(),
+            term: report.term,
+            commit: report.commit,
+            applied: report.applied,
+            durable_index: report.durable_index,
+            first_index: report.first_index,
+            snapshot: report.snapshot,
+            voters: usize::from(report.votes) + voting_peers,
+            committed_in_term: report.committed_in_term,
+            is_settled: details.cluster_version == details.cluster_version_max
+                && report.peers.iter().all(|peer| peer.state != PeerState::Down),
+        })
     }
 
     /// Waits for a leader that has committed an entry of its term. The highest term wins.
     pub fn leader(&self) -> usize {
-        wait_for("a leader that has committed in its term", LEADER_TIMEOUT, || {
-            let ids = 1..=self.len();
-            let running = ids.filter(|id| self.servers()[id - 1].child.is_some());
-            let answers = running.filter_map(|id| Some((id, self.status(id)?)));
+        wait_for("a leader that has committed in its term", self.start_timeout(), || {
+            let answers = self.running().into_iter().filter_map(|id| Some((id, self.status(id)?)));
             let leads = |s: &Status| s.role == "leader" && s.committed_in_term;
             answers.filter(|(_, s)| leads(s)).max_by_key(|(_, s)| s.term).map(|(id, _)| id)
         })

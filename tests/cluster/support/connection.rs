@@ -6,11 +6,15 @@ use std::time::Duration;
 
 use super::access::Access;
 use super::stream::Stream;
+use super::{HASH_TIMEOUT, wait_for};
 
 /// Longer than any reply takes.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Part of the refusal of a login whose slow hash has missed the request's deadline.
+pub(super) const UNCHECKED_PASSWORD: &str = "passwords are waiting to be checked";
 
 /// How requests are encoded. The server replies in the same protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,8 +82,12 @@ impl Connection {
         };
         let mut connection = Connection { stream: BufReader::new(stream), protocol };
         if let Some((user, password)) = &access.login {
-            connection.try_send(&protocol.encode(&format!("AUTH {user} {password}")))?;
-            let reply = connection.try_reply()?.concat();
+            let request = protocol.encode(&format!("AUTH {user} {password}"));
+            let reply = wait_for("the password is checked", HASH_TIMEOUT, || {
+                let reply = connection.try_send(&request).and_then(|()| connection.try_reply());
+                let reply = reply.map(|lines| lines.concat());
+                (!reply.as_ref().is_ok_and(|it| it.contains(UNCHECKED_PASSWORD))).then_some(reply)
+            })?;
             if reply != "+OK" {
                 return Err(io::Error::other(reply));
             }

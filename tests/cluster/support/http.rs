@@ -6,8 +6,9 @@ use std::net::TcpStream;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 
+use super::connection::UNCHECKED_PASSWORD;
 use super::system::free_ports;
-use super::{Access, Cluster, LEADER_TIMEOUT, REPLY_TIMEOUT, Stream, wait_for};
+use super::{Access, Cluster, HASH_TIMEOUT, REPLY_TIMEOUT, Stream, wait_for};
 
 /// A complete response.
 #[derive(Clone, Debug)]
@@ -28,7 +29,17 @@ pub fn http_get(address: &str, path: &str, access: &Access) -> io::Result<HttpRe
 }
 
 /// Sends these bytes with the TLS of `access`, and reads until the server closes the connection.
+/// Repeats a request whose password the server had no time to check.
 pub fn http_exchange(address: &str, request: &[u8], access: &Access) -> io::Result<HttpResponse> {
+    wait_for("the password is checked", HASH_TIMEOUT, || {
+        let response = exchange_once(address, request, access);
+        let is_unchecked =
+            |it: &HttpResponse| it.status == 503 && it.body.contains(UNCHECKED_PASSWORD);
+        (!response.as_ref().is_ok_and(is_unchecked)).then_some(response)
+    })
+}
+
+fn exchange_once(address: &str, request: &[u8], access: &Access) -> io::Result<HttpResponse> {
     let socket = TcpStream::connect(address)?;
     socket.set_read_timeout(Some(REPLY_TIMEOUT))?;
     let mut stream = match access.tls_config() {
@@ -71,7 +82,7 @@ impl Cluster {
 
     /// Waits until a GET in plain text, without a login, has this status. Returns the body.
     pub fn wait_for_probe(&self, id: usize, path: &str, status: u16) -> String {
-        wait_for(&format!("{path} of server {id} is {status}"), LEADER_TIMEOUT, || {
+        wait_for(&format!("{path} of server {id} is {status}"), self.start_timeout(), || {
             let response = http_get(&self.http_address(id), path, &Access::default()).ok()?;
             (response.status == status).then_some(response.body)
         })

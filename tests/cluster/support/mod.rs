@@ -36,6 +36,14 @@ pub const BINARY: &str = env!("CARGO_BIN_EXE_raft-server");
 /// The longest a cluster may take to elect a leader that has committed an entry of its term.
 pub const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// `[limits]` for clusters with small disks or segments. Each new segment is preallocated for the
+/// largest request, so with the default limits every rotation would write megabytes of zeros.
+pub const SMALL_REQUESTS: &str = "key_bytes = 1024\nvalue_bytes = 4096\nline_bytes = 16384\n\
+    request_bytes = 16384\ntransaction_bytes = 16384";
+
+/// The longest that a few password hashes may take while other tests keep the processors busy.
+const HASH_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Whether `RAFT_TEST_WIDE=1` asks for more repetitions of each fault.
 pub fn wide() -> bool {
     env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1")
@@ -61,9 +69,9 @@ pub fn wait_for<T>(what: &str, timeout: Duration, mut poll: impl FnMut() -> Opti
             return value;
         }
         assert!(start.elapsed() < timeout, "timed out after {timeout:?} waiting for: {what}");
-        // Back off, because many polls start a process.
+        // Back off, because some polls start a process.
         let backoff = start.elapsed() / 8;
-        std::thread::sleep(backoff.clamp(Duration::from_millis(10), Duration::from_millis(50)));
+        std::thread::sleep(backoff.clamp(Duration::from_millis(5), Duration::from_millis(50)));
     }
 }
 

@@ -3,12 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
 
 use rustix::process::Signal;
 
 use super::access::Access;
 use super::certificates::{Authority, Identity, Subject, write_private};
-use super::{Cluster, Connection, LEADER_TIMEOUT, secure, wait_for};
+use super::{Cluster, Connection, HASH_TIMEOUT, LEADER_TIMEOUT, secure, wait_for};
 
 /// The password of `default` in a cluster that has one.
 pub const PASSWORD: &str = "correct-horse-battery-staple";
@@ -49,12 +50,19 @@ impl Cluster {
             Access::default().as_user("default", PASSWORD).login;
     }
 
+    /// How long servers may take to start and elect a leader. With a password, each first computes
+    /// hashes that are slow by design, and that take longer the more servers share a core.
+    pub fn start_timeout(&self) -> Duration {
+        let has_password = self.security.login.lock().expect("an unpoisoned lock").is_some();
+        LEADER_TIMEOUT + if has_password { HASH_TIMEOUT } else { Duration::ZERO }
+    }
+
     /// Waits until a new cluster has stored its password, if it has one. A test would otherwise
     /// find that write among its own.
     pub fn wait_for_first_password(&self) {
         let is_open = self.security.login.lock().expect("an unpoisoned lock").is_none();
         let has_stored = |id| self.log_text(id).contains("has its first password");
-        wait_for("the first password is stored", LEADER_TIMEOUT, || {
+        wait_for("the first password is stored", self.start_timeout(), || {
             (is_open || (1..=self.len()).any(has_stored)).then_some(())
         });
     }

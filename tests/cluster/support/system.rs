@@ -1,14 +1,16 @@
 //! Operating system helpers: ports, descriptors, child processes and files.
 
-use std::fs;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
+use std::{env, fs};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use socket2::{Domain, Socket, Type};
+use tempfile::TempDir;
 
 /// Below the ephemeral range. An outgoing connection could take an ephemeral port before its server
 /// listens, or while the server is down.
@@ -23,10 +25,32 @@ pub fn free_ports(count: usize) -> Vec<u16> {
         u16::try_from(PORTS.start + offset).expect("a port number")
     };
     let all = std::iter::repeat_with(port).take(PORTS.len());
-    let free = all.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    let free = all.filter(|port| is_free(*port));
     let ports: Vec<u16> = free.take(count).collect();
     assert_eq!(ports.len(), count, "no free loopback ports in {PORTS:?}");
     ports
+}
+
+/// Binds without listening. A process that another test is starting holds a copy of every socket
+/// until its `exec`, and a copy of a listener would keep the server from binding the port.
+fn is_free(port: u16) -> bool {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
+    socket.set_reuse_address(true).expect("a socket option");
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into()).is_ok()
+}
+
+/// A directory for one cluster: in `TMPDIR` if that is set, and otherwise in memory if possible.
+///
+/// The tests run dozens of servers at once. On one disk, the syncs of one test can stall the servers
+/// of another for longer than an election timeout. No test here can tell whether a sync has reached
+/// a disk, because a killed process loses no page cache; `tests/storage` covers power failures.
+pub fn cluster_directory() -> TempDir {
+    const MEMORY: &str = "/dev/shm";
+    const FREE_BYTES_MIN: u64 = 2 << 30;
+    let free_bytes = rustix::fs::statvfs(MEMORY).map_or(0, |it| it.f_bavail * it.f_frsize);
+    let uses_memory = env::var_os("TMPDIR").is_none() && free_bytes >= FREE_BYTES_MIN;
+    let in_memory = uses_memory.then(|| TempDir::new_in(MEMORY).ok()).flatten();
+    in_memory.unwrap_or_else(|| TempDir::new().expect("a temporary directory"))
 }
 
 /// All tests share one process, and several hold hundreds of connections. The default soft limit is

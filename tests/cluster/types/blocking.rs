@@ -91,6 +91,8 @@ fn pipelines_and_unblock(cluster: &Cluster, other: &mut Connection) {
         assert!(other.request(&format!("CLIENT LIST ID {id}")).concat().contains(" flags=b "));
         assert_eq!(cluster.metrics(1).get("blocked_clients"), 1.0);
         assert_eq!(other.integer("LLEN q"), 0, "the later requests wait");
+        // Longer than the request's own work, even on a busy machine.
+        std::thread::sleep(Duration::from_millis(200));
         let blocked_seconds = blocked_at.elapsed().as_secs_f64();
         assert_eq!(other.integer(&format!("CLIENT UNBLOCK {id} {reason}")), 1);
         assert_eq!(reply(&mut client), expected);

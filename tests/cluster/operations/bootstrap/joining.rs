@@ -3,8 +3,7 @@
 use std::fs;
 
 use super::{
-    command, server_id, shorten_file, start_with_file, wait_for_log, wait_for_voters, wipe,
-    write_and_check,
+    command, server_id, shorten_file, start_with_file, wait_for_voters, wipe, write_and_check,
 };
 use crate::operations::member::run;
 use crate::support::Cluster;
@@ -26,17 +25,17 @@ fn a_joiner_waits_for_the_operator_and_then_listens_where_the_cluster_expects_it
     let stale = (file.replace(&cluster.address(2), &cluster.address(4)))
         .replace(&cluster.peer_address(2), &cluster.peer_address(4));
     start_with_file(&cluster, 2, &stale, "--join");
-    wait_for_log(&cluster, 2, "waiting for admission");
+    cluster.wait_for_log(2, "waiting for admission");
     assert_eq!(server_id(&cluster, 2), None);
     let addresses =
         |at| format!("--client {} --peer {}", cluster.address(at), cluster.peer_address(at));
     run(&cluster, &format!("member replace 2 {}", addresses(2)), 0);
-    wait_for_log(&cluster, 2, "restarting to listen on them");
+    cluster.wait_for_log(2, "restarting to listen on them");
     wait_for_voters(&cluster, &[1, 1002, 3]);
 
     // No file has a block for place 4.
     cluster.spawn(4, command(&cluster, 4, "--join"));
-    wait_for_log(&cluster, 4, "waiting for admission");
+    cluster.wait_for_log(4, "waiting for admission");
     run(&cluster, &format!("member add 4 {}", addresses(4)), 0);
     wait_for_voters(&cluster, &[1, 1002, 3, 4]);
     cluster.restart(4);

@@ -1,7 +1,7 @@
 //! An empty server of a running cluster joins under a new id.
 
 use super::{
-    TIMEOUT, assert_no_warning, bootstrap, server_id, shorten_file, start_with_file, wait_for_log,
+    TIMEOUT, assert_no_warning, bootstrap, server_id, shorten_file, start_with_file,
     wait_for_voters, wipe, write_and_check,
 };
 use crate::support::{Cluster, wait_for};
@@ -35,7 +35,7 @@ fn a_frozen_server_does_not_hold_up_a_replacement() {
     cluster.pause(5);
     wipe(&cluster, 2);
     bootstrap(&cluster, 2);
-    wait_for_log(&cluster, 2, "as server=n1002");
+    cluster.wait_for_log(2, "as server=n1002");
     cluster.resume(5);
     wait_for_voters(&cluster, &[1, 1002, 3, 4, 5]);
     write_and_check(&cluster, 5, &mut keys);

@@ -30,8 +30,7 @@ fn every_server_enforces_a_change_to_the_users() {
         cluster.init(id);
         cluster.serve(id);
     }
-    cluster.leader();
-    wait_for("all have started", TIMEOUT, || cluster.status(2).and(cluster.status(3)));
+    cluster.wait_until_settled();
     early.extend([admin(&cluster, 2), admin(&cluster, 3)]);
     assert_eq!(retry(&cluster, 1, "ACL SETUSER alice on nopass ~* +@all"), "+OK");
     for connection in &mut early {
@@ -94,6 +93,11 @@ fn a_server_restarted_alone_refuses_an_old_password(cluster: &Cluster) {
     let mut admin = admin(cluster, 1);
     assert_eq!(admin.call("ACL SETUSER default resetpass >rotated"), "+OK");
     assert_eq!(admin.call("PING"), "+PONG");
+    // The other two are a majority, so the change can commit before this server has stored it.
+    cluster.log_in_as("default", "rotated");
+    wait_for("the change is on the disk of server 1", TIMEOUT, || {
+        cluster.status(1).filter(|status| status.durable_index >= status.applied)
+    });
     (1..=3).for_each(|id| cluster.kill(id));
     cluster.serve(1);
     wait_for("the port is open", TIMEOUT, || std::net::TcpStream::connect(cluster.address(1)).ok());
