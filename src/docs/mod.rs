@@ -49,6 +49,7 @@ chapters! {
     storage = "internals/storage.md",
     budgets = "internals/budgets.md",
     simulator = "internals/simulator.md",
+    extending = "internals/extending.md",
     testing = "internals/testing.md",
     performance = "internals/performance.md",
 }
