@@ -39,7 +39,7 @@
 //! The rest need a fault that the simulator never or rarely produces, and have other tests:
 //!
 //! - *A snapshot is verified before its predecessor is deleted, and loaded before it is renamed; a
-//!   follower that restarts a transfer gets the newest one.* Unit tests corrupt files and memory.
+//!   follower whose transfer restarts gets the newest one.* Unit tests corrupt files and memory.
 //! - *A follower that has lost the end of its log is sent the entries again, or a snapshot.* No
 //!   simulated disk loses synced data.
 //! - *An abandoned write is not executed after later writes of its connection.* Only about one seed

@@ -155,7 +155,7 @@ impl Growth {
             }
             "INCRBYFLOAT" | "HINCRBYFLOAT" | "MOVE" => Growth::keys(1, 0),
             "SORT" if !has("STORE") => Growth::keys(1, 0),
-            // Each GET can repeat one stored value for every element.
+            // Each GET can repeat one stored value for each element.
             "SORT" if has("GET") => Growth::keys(1, CREATED_BYTES_MAX),
             _ if call.spec().complexity(arguments.len()) == Complexity::Unbounded => Growth::copy(),
             _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),

@@ -55,7 +55,7 @@ pub(super) struct Buffer<'a> {
 }
 
 impl<'a> Buffer<'a> {
-    /// Asking the meter for every few bytes would be slower than copying them.
+    /// Charging the meter every few bytes would be slower than copying them.
     const GRANT_BYTES: usize = 128;
 
     pub(super) fn new(lua: &'a Lua) -> Self {

@@ -23,7 +23,7 @@ pub(super) fn to_unsigned(number: f64) -> u64 {
     }
 }
 
-/// The bits of a double, with those of x86-64's `0/0` for every NaN.
+/// The bits of a double. Any NaN gets the bits of x86-64's `0/0`.
 pub(super) fn double_bits(number: f64) -> u64 {
     if number.is_nan() { 0xfff8 << 48 } else { number.to_bits() }
 }

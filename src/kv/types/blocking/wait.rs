@@ -81,7 +81,7 @@ impl BlockingCall {
         self.count
     }
 
-    /// `None` if it waits for ever.
+    /// `None` if it has no timeout.
     pub(crate) fn timeout_ms(&self) -> Option<u64> {
         (self.timeout_ms > 0).then_some(self.timeout_ms)
     }

@@ -18,7 +18,7 @@ use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Wr
 /// The options of an XREAD or XREADGROUP, and where its keys and ids are among the arguments.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamRead {
-    /// How long to wait. 0 is for ever.
+    /// How long to wait. 0 means no timeout.
     pub(crate) block_ms: Option<u64>,
     /// The most entries to return of each stream. 0 is all.
     pub(crate) count: usize,

@@ -303,7 +303,7 @@ impl Connection {
     fn has_repaid_overdraft(&self) -> bool {
         let continues_transaction =
             self.session.has_large_transaction(SLACK_BYTES) && !self.memory.is_waiting();
-        // A blocked client may wait for ever.
+        // A blocked client may wait indefinitely.
         (self.has_no_replies() || self.is_blocked_on_keys()) && !continues_transaction
     }
 

@@ -3,7 +3,7 @@
 //! Elections, snapshots and the like are rare, and always recorded, so that a page which opens
 //! later shows them. Commits and messages come with every write. They are recorded only while there
 //! is a viewer, and then at a limited rate. Each class of message has a rate of its own for each
-//! peer, so appends never crowd out a vote.
+//! peer, so appends never displace a vote.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
