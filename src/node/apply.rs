@@ -3,62 +3,135 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
 
 use super::client::Client;
-use super::context::Node;
+use super::context::{AppliedState, Node};
 use super::shared::ApplyBatch;
 use super::{blocking, users};
+use crate::gateway::ClientId;
+use crate::gateway::answer::Answered;
+use crate::kv::StateMachine;
+use crate::kv::command::Event;
 use crate::raft::types::Index;
-use crate::server::{self, ApplyLimits, Server};
+use crate::server::apply::run_tasks;
+use crate::server::executed::Executed;
+use crate::server::{ApplyLimits, Server, StoreStats};
 
 /// Executes `batch` outside the server mutex. `wake` is called with the clients that then have
 /// something to send.
 ///
 /// A large batch is executed in parts. That bounds the memory of the answers, and lets the first
 /// clients continue while the rest is executed.
-pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
+pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
     let ApplyBatch { tasks, answers, mut clock, compacted_index } = batch;
+    if !answers.is_empty() {
+        wake(&answer(node, answers));
+    }
     let reply_bytes_max = node.config.limits.reply_bytes;
-    let bounds = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
-    let slow_since = node.replay_time.start(&tasks);
+    let limits = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
+    let is_simple = tasks.iter().all(|task| task.reader().is_some() || task.is_short());
+    let slow_since = if is_simple { None } else { node.replay_time.start(&tasks) }; // ext::replay
     let mut tasks = VecDeque::from(tasks);
-    wake(&blocking::complete(node, answers));
     loop {
-        let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
-        let earlier_expirations = machine.expirations();
-        let (executed, mut events) =
-            server::apply::run_tasks(&mut machine, &mut tasks, clock, bounds, &mut handoff);
-        let cluster = machine.cluster().clone();
-        let (applied_index, memory_bytes) = (machine.applied_index(), machine.memory_bytes());
-        let (users, channels) = (machine.users().clone(), machine.channels().clone());
-        let earlier = if executed.restored_at.is_some() { 0 } else { earlier_expirations };
-        node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
-        node.key_counts.update(&machine);
-        node.clients.settings.scripts.follow(&mut machine);
-        node.clients.settings.observe_notifications(machine.notifications());
-        let is_restored = executed.restored_at.is_some();
-        node.waiters.update_if_any(|waiters| waiters.observe(&machine, &events, is_restored));
-        drop(machine);
-        node.clients.settings.store_bytes.store(executed.store.memory_bytes(), Relaxed);
-        node.clients.version().raise(cluster.version());
-        users::publish(node, users, Index(applied_index));
-        // After the users, so that nobody gets a message or a change that follows a revocation.
-        node.pubsub.append(&mut events, channels, executed.restored_at);
-        let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
-        subscribers.extend(node.changes.append(events, applied_index, compacted_index.0));
+        let (mut state, mut handoff) = (node.applied.lock(), &node.snapshot_handoff);
+        let (executed, events) =
+            run_tasks(&mut state.machine, &mut tasks, clock, limits, &mut handoff);
+        let memory_bytes = executed.applied.map(|_| state.machine.memory_bytes());
+        let changes = Changes { executed: &executed, events, is_simple, compacted_index };
+        let feeds = publish(node, &mut state, changes);
+        drop(state);
 
         let answers;
-        let applied = (&cluster, Index(applied_index), memory_bytes);
-        (answers, clock) = node.server.report_executed(executed, applied, tasks.is_empty());
-        let mut clients = blocking::complete(node, answers);
-        clients.extend(node.clients.announce_changes(subscribers));
+        (answers, clock) = node.server.report_executed(executed, memory_bytes, tasks.is_empty());
+        let mut clients = answer(node, answers);
+        if !feeds.is_empty() {
+            clients.extend(node.clients.announce_changes(feeds)); // ext::feed
+        }
         wake(&clients);
         if tasks.is_empty() {
-            if slow_since.is_some_and(|it| node.replay_time.add(it.elapsed(), memory_bytes)) {
-                node.server.update(Server::request_snapshot);
-            }
-            return;
+            break;
         }
     }
+    // ext::replay
+    if let Some(since) = slow_since
+        && node.replay_time.add(since.elapsed(), node.server.read(Server::store_memory_bytes))
+    {
+        node.server.update(Server::request_snapshot);
+    }
+}
+
+/// Gives each answer to its connection. Returns the clients whose drivers must be woken.
+fn answer(node: &Node, answers: Vec<Answered>) -> Vec<Arc<Client>> {
+    match node.waiters.is_empty.load(Acquire) {
+        true => node.clients.complete(answers),
+        false => blocking::complete(node, answers), // ext::blocking
+    }
+}
+
+/// What some tasks have done to the state machine.
+struct Changes<'a> {
+    executed: &'a Executed,
+    events: Vec<Event>,
+    /// The batch has only reads and short commands, so it has run and loaded no script.
+    is_simple: bool,
+    /// The log has been compacted up to this index.
+    compacted_index: Index,
+}
+
+/// Passes the changes to everything that follows the state machine, before any client is answered.
+/// Returns the feeds that have something to read.
+fn publish(node: &Node, state: &mut AppliedState, changes: Changes<'_>) -> Vec<ClientId> {
+    let Changes { executed, mut events, is_simple, compacted_index } = changes;
+    let (machine, restored_at) = (&mut state.machine, executed.restored_at);
+    // The state is hashed after every change to the users.
+    let is_unusual = restored_at.is_some() || executed.hash.is_some();
+    if !node.waiters.is_empty.load(Acquire) {
+        // ext::blocking
+        node.waiters.update(|waiters| waiters.observe(machine, &events, restored_at.is_some()));
+    }
+    if let Some(cluster) = &executed.cluster {
+        node.clients.version().raise(cluster.version()); // ext::upgrade
+    }
+    if is_unusual || state.has_recovered_users {
+        state.has_recovered_users = !users::publish(node, machine); // ext::users
+    }
+    let Some((applied_index, store)) = executed.applied else { return Vec::new() };
+
+    let earlier = std::mem::replace(&mut state.expirations, machine.expirations());
+    node.expired_keys.fetch_add(state.expirations - restored_at.map_or(earlier, |_| 0), Relaxed);
+    publish_gauges(node, machine, &store);
+    if is_unusual || !is_simple {
+        node.clients.settings.scripts.follow(machine); // ext::scripts
+    }
+    // After the users, so that nobody gets a message or a change that follows a revocation.
+    if restored_at.is_some() || events.iter().any(Event::is_message) {
+        node.pubsub.append(&mut events, machine.channels(), restored_at); // ext::pubsub
+    }
+    // ext::feed: a client may ask for these changes later, so they are kept in any case.
+    let mut feeds = restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
+    feeds.extend(node.changes.append(events, applied_index.0, compacted_index.0));
+    feeds
+}
+
+/// Publishes the state that the server has recovered.
+pub fn publish_initial_state(node: &Node) {
+    let machine = &mut node.applied.lock().machine;
+    publish_gauges(node, machine, &StoreStats::of(machine));
+    node.clients.settings.scripts.follow(machine);
+}
+
+/// Copies the numbers that INFO and the connections read, since they may not access the store.
+fn publish_gauges(node: &Node, machine: &StateMachine, store: &StoreStats) {
+    // A database stays in use once it is, also in a later snapshot, so no count is left behind.
+    for (database, store) in machine.databases() {
+        let (keys, expiring) = &node.key_counts[usize::from(database.number())];
+        keys.store(store.len(), Relaxed);
+        expiring.store(store.expiring() - (store.len_with_expired() - store.len()), Relaxed);
+    }
+    let settings = &node.clients.settings;
+    settings.store_bytes.store(store.memory_bytes(), Relaxed);
+    settings.observe_notifications(machine.notifications());
+    let excess_bytes = machine.nominal_bytes().wrapping_sub(machine.memory_bytes());
+    settings.scripts.nominal_excess_bytes.store(excess_bytes.cast_signed(), Relaxed);
 }

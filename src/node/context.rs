@@ -1,7 +1,7 @@
 //! What the threads of a running server share.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -15,7 +15,6 @@ use super::shared::change_buffer::ChangeBuffer;
 use super::shared::dashboard::Dashboard;
 use super::shared::discovery::Discovery;
 use super::shared::faults::Faults;
-use super::shared::key_counts::KeyCounts;
 use super::shared::links::Links;
 use super::shared::log_sampler::LogSampler;
 use super::shared::master_watch::MasterWatch;
@@ -28,6 +27,7 @@ use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::waiters::SharedWaiters;
 use crate::config::ServerConfig;
 use crate::kv::StateMachine;
+use crate::limits::DATABASES;
 use crate::tls::TlsCredentials;
 
 /// One running server.
@@ -47,15 +47,15 @@ pub struct Node {
     pub readiness: Readiness,
     /// The key-value store. Only the holder of the current `ApplyBatch` locks it, so no thread ever
     /// waits for this lock.
-    pub state_machine: Mutex<StateMachine>,
+    pub applied: Mutex<AppliedState>,
     /// Recent changes to the store, for FEED.
     pub changes: ChangeBuffer,
     /// Published messages on their way to the subscribers.
     pub pubsub: PubSub,
     /// The keys that have expired in the entries applied since the start.
     pub expired_keys: AtomicU64,
-    /// The number of keys in each database.
-    pub key_counts: KeyCounts,
+    /// For each database, its keys and those among them that have a deadline.
+    pub key_counts: [(AtomicUsize, AtomicUsize); DATABASES],
 
     /// The open client connections.
     pub clients: Clients,
@@ -90,4 +90,13 @@ pub struct Node {
     pub faults: Arc<Faults>,
     /// Limits the log lines about misbehaving clients.
     pub client_warnings: LogSampler,
+}
+
+/// The state machine, and what the applier remembers between batches.
+pub struct AppliedState {
+    pub machine: StateMachine,
+    /// The machine's count of expired keys, after the last batch.
+    pub expirations: u64,
+    /// The users of the recovered log are still in force, in place of the machine's.
+    pub has_recovered_users: bool,
 }

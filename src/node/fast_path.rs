@@ -20,7 +20,7 @@ use super::context::Node;
 use super::shared::{ApplyBatch, SharedServer, links::Link};
 use crate::raft::types::ServerId;
 use crate::server::Server;
-use crate::server::task::Task;
+use crate::server::apply::Task;
 use crate::transport::link::Sent;
 
 /// The largest batch that the calling thread executes. With more, that thread would be kept too
@@ -45,7 +45,7 @@ pub fn update<R>(node: &Node, input: impl FnOnce(&mut Server) -> R) -> R {
         }
     }
     if let Some(batch) = small_batch {
-        apply::execute(node, batch, |clients| send_replies(node, clients));
+        apply::execute(node, batch, &|clients| send_replies(node, clients));
     }
     result
 }

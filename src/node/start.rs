@@ -1,16 +1,17 @@
 //! Creates the channels and starts the threads.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::Mutex;
 
+use super::apply;
 use super::auth::password_file::PasswordFile;
 use super::auth::{Attempt, Auth};
 use super::client::{Clients, MemoryBudget, PollQueue};
-use super::context::Node;
+use super::context::{AppliedState, Node};
 use super::error::{ServeError, ShutdownReason};
 use super::lifecycle::descriptors::Budget;
 use super::lifecycle::options;
@@ -19,7 +20,6 @@ use super::shared::change_buffer::ChangeBuffer;
 use super::shared::dashboard::Dashboard;
 use super::shared::discovery::{Discovery, StartSender};
 use super::shared::founding::Founding;
-use super::shared::key_counts::KeyCounts;
 use super::shared::links::Links;
 use super::shared::notifier::{Notifier, notifier};
 use super::shared::peers::{Peers, peer_tls};
@@ -44,6 +44,7 @@ use crate::config::{Reads, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
 use crate::limits::ATTEMPT_QUEUE_MAX;
+use crate::raft::types::Index;
 use crate::server::StoreStats;
 use crate::server::executed::Executed;
 use crate::storage::disk::Throttle;
@@ -69,7 +70,7 @@ pub fn start_threads(
     let (memory_monitor, memory_wakeups) = notifier();
     let (reset_check, sighups) = notifier();
     let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
-    let (applier, apply_batches) = bounded(1);
+    let (applier, apply_batches) = mpsc::sync_channel(1);
     let (client_timer, due_work) = unbounded();
     let (reclaimer, garbage) = bounded(GARBAGE_QUEUE_MAX);
     let (discovery, discovery_wakeups) = notifier();
@@ -85,6 +86,7 @@ pub fn start_threads(
     let auth = Arc::new(create_auth(config, &state, authenticator, reset_check)?);
     let node =
         Arc::new(build_node(config, state, channels.clone(), poll_queue, clients, tls, auth));
+    apply::publish_initial_state(&node);
     let Storage { journal, format, clock, journal_disk, snapshots, snapshot_urgency } = storage;
     let disk_monitor = options::disk_monitor(config, budget.recycled_segments, snapshot_urgency);
     let throttle = Throttle::Considerate(disk_monitor.space_urgency());
@@ -184,11 +186,10 @@ fn build_node(
     }
     server.observe_cluster(state_machine.cluster());
     clients.version().raise(state_machine.cluster().version());
-    clients.settings.observe_notifications(state_machine.notifications());
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
     server.observe_store_memory(state_machine.memory_bytes());
-    server
-        .report_executed(Executed { store: StoreStats::of(&state_machine), ..Executed::default() });
+    let applied = Some((Index(state_machine.applied_index()), StoreStats::of(&state_machine)));
+    server.report_executed(Executed { applied, ..Executed::default() });
     if let Some(directory) = identity.directory {
         server.report_directory(identity.server, directory, true);
     }
@@ -230,8 +231,12 @@ fn build_node(
         readiness: Readiness::new(&config.raft),
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
         expired_keys: Default::default(),
-        key_counts: KeyCounts::of(&state_machine),
-        state_machine: Mutex::new(state_machine),
+        key_counts: Default::default(),
+        applied: Mutex::new(AppliedState {
+            expirations: state_machine.expirations(),
+            machine: state_machine,
+            has_recovered_users: true,
+        }),
         clients: clients.with_cluster_mode(config.redis.cluster_mode).with_pubsub(&pubsub.status),
         pubsub,
         waiters: Default::default(),

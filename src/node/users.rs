@@ -8,8 +8,9 @@ use super::client::{Connection, wake_all};
 use super::context::Node;
 use crate::gateway::answer::Answer;
 use crate::gateway::request::{Request, RequestKind};
+use crate::kv::StateMachine;
 use crate::kv::request::{Action, Query, Statement};
-use crate::kv::users::{UserChange, Users, UsersError};
+use crate::kv::users::{UserChange, UsersError};
 use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::raft::types::Index;
 use crate::server::Server;
@@ -22,11 +23,15 @@ const DEADLINE_FACTOR: u32 = 2;
 
 /// Puts the state machine's users in force on every connection. The applier calls this before it
 /// passes on the answers and changes that it has produced with them.
-pub fn publish(node: &Node, users: Users, applied_index: Index) {
-    let published = node.auth.directory.publish(users, |recovered| {
-        node.server.read(|server| recovered.is_superseded(server, applied_index))
+///
+/// Returns `false` if the users of the recovered log are newer, and stay in force.
+pub fn publish(node: &Node, machine: &StateMachine) -> bool {
+    let (applied_index, mut is_current) = (Index(machine.applied_index()), true);
+    let published = node.auth.directory.publish(machine.users().clone(), |recovered| {
+        is_current = node.server.read(|server| recovered.is_superseded(server, applied_index));
+        is_current
     });
-    let Some(accounts) = published else { return };
+    let Some(accounts) = published else { return is_current };
     node.clients.settings.generation.advance();
     node.auth.cache.retain(&accounts.users);
     let clients = node.clients.all();
@@ -39,6 +44,7 @@ pub fn publish(node: &Node, users: Users, applied_index: Index) {
         }
     }
     wake_all(clients.iter().map(Arc::as_ref));
+    true
 }
 
 /// Makes a linearizable read. If it is done, the users in force include every earlier change.

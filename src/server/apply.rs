@@ -1,21 +1,49 @@
-//! Runs tasks on the state machine. Nothing else in a server accesses it.
+//! The applier's tasks, and how they run on the state machine. Nothing else in a server accesses
+//! the state machine.
 
+use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::{iter, mem};
 
 use super::divergence::StateHash;
 use super::executed::{Executed, Finished};
-use super::task::{CommittedEntry, Task};
 use super::{SnapshotHandoff, StoreStats};
+use crate::gateway::ClientId;
 use crate::gateway::request::PendingRead;
 use crate::kv::command::Event;
-use crate::kv::request::encoding::EntryBody;
+use crate::kv::reply::ReadResult;
+use crate::kv::request::encoding::{self, EntryBody};
+use crate::kv::request::{Action, Query};
 use crate::kv::{ReadClock, StateMachine};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
-use crate::raft::types::Index;
+use crate::raft::types::{Entry, Index, Payload, SnapshotId};
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
 const PREFETCH_TASKS: usize = 32;
+
+/// The length of the longest command that can be short.
+pub(super) const SHORT_ENTRY_BYTES_MAX: usize = 4096;
+
+/// A task for the state machine. Tasks must run in the order in which they were taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Task {
+    /// Replace the state with that of this installed snapshot.
+    Restore(SnapshotId),
+    /// Take a copy-on-write view of the current state, to be written as this snapshot.
+    Freeze(SnapshotId),
+    /// Apply this committed entry [ALL1].
+    Apply(CommittedEntry),
+    /// Execute this query on the current state.
+    Query(PendingRead),
+}
+
+/// A committed entry on its way to the state machine. Its command is decoded once, by whoever first
+/// needs to know what it does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CommittedEntry {
+    pub(crate) entry: Entry,
+    body: OnceCell<EntryBody>,
+}
 
 /// Limits on one batch of results. Small batches let clients proceed while later tasks execute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +85,10 @@ pub(crate) fn run_tasks(
 ) -> (Executed, Vec<Event>) {
     let outcomes = tasks.len().min(limits.outcomes_max);
     let writes = tasks.iter().take(outcomes).filter(|task| matches!(task, Task::Apply(_))).count();
-    let mut executed = Executed { finished: Vec::with_capacity(outcomes), ..Executed::default() };
+    let finished = Vec::with_capacity(outcomes);
+    let mut executed =
+        Executed { finished, restored_at: None, applied: None, cluster: None, hash: None };
+    let index_before = machine.applied_index();
     let mut events = Vec::with_capacity(writes);
     let (mut answers, mut bytes, mut events_counted) = (0, 0, 0);
     let (mut readers, mut last_reader) = (0, None);
@@ -81,6 +112,7 @@ pub(crate) fn run_tasks(
                 let replaced = mem::replace(machine, handoff.restored(snapshot));
                 handoff.discard(replaced.into_garbage());
                 executed.restored_at = Some(machine.applied_index());
+                executed.cluster = Some(machine.cluster().clone());
                 events.retain(Event::is_message); // a subscriber may wait for its confirmation
                 events_counted = events.len();
                 Some(Finished::Restored { sessions: machine.sessions().clone() })
@@ -89,7 +121,13 @@ pub(crate) fn run_tasks(
                 handoff.freeze(snapshot, machine.clone());
                 None
             }
-            Task::Apply(entry) => apply(machine, entry, &mut executed, &mut events),
+            Task::Apply(entry) => {
+                let done = apply(machine, entry, &mut executed, &mut events);
+                if machine.has_garbage() {
+                    handoff.discard(machine.take_garbage()); // ext::garbage
+                }
+                done
+            }
             Task::Query(PendingRead { client, slot, statement }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
                 answers += statement.requests() - 1;
@@ -97,9 +135,6 @@ pub(crate) fn run_tasks(
                 Some(Finished::Answered { client, slot, result })
             }
         };
-        if machine.has_garbage() {
-            handoff.discard(machine.take_garbage()); // ext::garbage
-        }
         if let Some(done) = done {
             answers += 1;
             bytes += done.bytes();
@@ -108,7 +143,9 @@ pub(crate) fn run_tasks(
         bytes += events[events_counted..].iter().map(Event::bytes).sum::<usize>();
         events_counted = events.len();
     }
-    executed.store = StoreStats::of(machine);
+    if machine.applied_index() != index_before || executed.restored_at.is_some() {
+        executed.applied = Some((Index(machine.applied_index()), StoreStats::of(machine)));
+    }
     (executed, events)
 }
 
@@ -124,6 +161,7 @@ fn apply(
     let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
     let body = committed.into_body();
     let is_user_change = matches!(body, Some(EntryBody::UserChange(..)));
+    let is_control = matches!(body, Some(EntryBody::Control(_)));
     let done = match body {
         Some(body) => (machine.apply_body(index, timestamp_ms, body, events))
             .map(|applied| Finished::Applied { request: applied.request, reply: applied.reply }),
@@ -132,8 +170,11 @@ fn apply(
             None
         }
     };
-    // Periods are in log time, so all servers hash their state at the same indexes. The hash
-    // after a change to the users also tells the peers that the change is in force here.
+    if is_control {
+        executed.cluster = Some(machine.cluster().clone());
+    }
+    // ext::divergence: periods are in log time, so all servers hash their state at the same
+    // indexes. The hash after a change to the users also tells the peers that it is in force here.
     if machine.clock_ms() / STATE_HASH_EVERY_MS > period || is_user_change {
         let (index, hash) = (Index(machine.applied_index()), machine.state_hash());
         executed.hash = Some(StateHash { index, hash });
@@ -141,10 +182,81 @@ fn apply(
     done
 }
 
+impl Task {
+    /// The client, if the task is a query.
+    pub(crate) fn reader(&self) -> Option<ClientId> {
+        match self {
+            Task::Query(read) => Some(read.client),
+            _ => None,
+        }
+    }
+
+    /// The key, if the task is a GET.
+    pub(crate) fn key_to_get(&self) -> Option<&[u8]> {
+        match self {
+            Task::Query(read) if let Action::Query(Query::Get { key }) = &read.statement.action => {
+                Some(key)
+            }
+            _ => None,
+        }
+    }
+
+    /// The key, if the task applies a short SET.
+    fn key_to_set(&self) -> Option<&[u8]> {
+        let Task::Apply(committed) = self else { return None };
+        committed.short_body()?.key_to_set()
+    }
+
+    /// Whether the task is sure to cost about as little as a key lookup.
+    pub(crate) fn is_short(&self) -> bool {
+        match self {
+            Task::Restore(_) | Task::Freeze(_) => false,
+            Task::Apply(committed) => match committed.short_body() {
+                Some(EntryBody::Proposal(_, proposal)) => proposal.is_short(),
+                _ => !matches!(committed.entry.payload, Payload::Command(_)),
+            },
+            Task::Query(read) => read.statement.is_short(),
+        }
+    }
+}
+
+impl From<Entry> for CommittedEntry {
+    fn from(entry: Entry) -> CommittedEntry {
+        CommittedEntry { entry, body: OnceCell::new() }
+    }
+}
+
+impl CommittedEntry {
+    /// The decoded command, unless the entry has none.
+    fn into_body(self) -> Option<EntryBody> {
+        let Payload::Command(command) = &self.entry.payload else { return None };
+        let decode = || encoding::decode_committed(self.entry.id.index.0, &command.0);
+        Some(self.body.into_inner().unwrap_or_else(decode))
+    }
+
+    /// A long command is decoded only when its turn has come, because that takes time and memory.
+    fn short_body(&self) -> Option<&EntryBody> {
+        let Payload::Command(command) = &self.entry.payload else { return None };
+        let decode = || encoding::decode_committed(self.entry.id.index.0, &command.0);
+        (command.len() <= SHORT_ENTRY_BYTES_MAX).then(|| self.body.get_or_init(decode))
+    }
+}
+
+impl Finished {
+    /// About the memory of the reply.
+    fn bytes(&self) -> usize {
+        match self {
+            Finished::Applied { reply: Some(reply), .. }
+            | Finished::Answered { result: ReadResult::Reply(reply), .. } => reply.heap_bytes(),
+            _ => 0,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{Entry, EntryId, Payload, Term, Timestamp};
+    use crate::raft::types::{EntryId, Term, Timestamp};
     use crate::server::{LocalHandoff, Task, execute};
 
     /// The indexes do not depend on how entries are batched, so servers can compare their hashes.

@@ -1,11 +1,14 @@
-//! What the applier reports back to the server.
+//! What the applier reports back to the server, which never accesses the store itself.
 
-use super::StoreStats;
 use super::divergence::StateHash;
 use crate::gateway::{ClientId, Slot};
+use crate::kv::StateMachine;
+use crate::kv::cluster::ClusterState;
 use crate::kv::command::RequestId;
 use crate::kv::dedup::Sessions;
 use crate::kv::reply::{ReadResult, Reply};
+use crate::kv::request::MEMORY_KEY_BYTES;
+use crate::raft::types::{Index, Timestamp};
 
 /// The results of executing tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,8 +18,10 @@ pub(crate) struct Executed {
     /// The log index of the snapshot that replaced the state, if one did. The changes up to that
     /// index are unknown.
     pub(crate) restored_at: Option<u64>,
-    /// The statistics of the store after the tasks.
-    pub(crate) store: StoreStats,
+    /// The applied index and the statistics of the store, unless the tasks were only reads.
+    pub(crate) applied: Option<(Index, StoreStats)>,
+    /// The state of the cluster, if the tasks may have changed it.
+    pub(crate) cluster: Option<ClusterState>,
     /// The latest state hash to compare with peers, if these tasks produced one.
     pub(crate) hash: Option<StateHash>,
 }
@@ -47,13 +52,80 @@ pub(crate) enum Finished {
     },
 }
 
-impl Finished {
-    /// About the memory of the reply.
-    pub(super) fn bytes(&self) -> usize {
-        match self {
-            Finished::Applied { reply: Some(reply), .. }
-            | Finished::Answered { result: ReadResult::Reply(reply), .. } => reply.heap_bytes(),
-            _ => 0,
+/// An upper bound on the per-key overhead in a snapshot.
+const SNAPSHOT_KEY_BYTES: u64 = 40;
+
+/// Statistics of the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoreStats {
+    /// When the next key expires.
+    pub next_deadline: Option<Timestamp>,
+    /// The number of live keys.
+    pub keys: u64,
+    /// The number of keys in memory, including expired ones that have not been removed yet.
+    pub held: u64,
+    /// The number of keys with an expiry time.
+    pub expiring: u64,
+    /// The total size of the keys and values.
+    pub bytes: u64,
+}
+
+impl StoreStats {
+    /// The statistics of all databases of this state machine.
+    pub fn of(machine: &StateMachine) -> StoreStats {
+        let next_deadline = machine.next_deadline_ms().map(Timestamp);
+        let mut stats = StoreStats { next_deadline, ..StoreStats::default() };
+        for (_, store) in machine.databases() {
+            stats.keys += store.len() as u64;
+            stats.held += store.len_with_expired() as u64;
+            stats.expiring += store.expiring() as u64;
+            stats.bytes += store.bytes();
         }
+        stats
+    }
+
+    /// The approximate size of a snapshot of the store.
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.bytes + self.held * SNAPSHOT_KEY_BYTES
+    }
+
+    /// A rough estimate of the memory of the store. [`StateMachine::memory_bytes`] is closer, above
+    /// all for collections.
+    pub fn memory_bytes(&self) -> u64 {
+        self.bytes + self.held * MEMORY_KEY_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::command::{Bytes, Command, Condition, Deadline, Expiry, RequestId, SetReply};
+    use crate::kv::encoding;
+
+    /// Otherwise clients could refill a store whose keys have just expired, and double its memory.
+    #[test]
+    fn expired_keys_take_memory_until_they_are_removed() {
+        let mut machine = StateMachine::default();
+        let set = |serial: u64| {
+            let set = Command::Set {
+                key: Bytes::from(serial.to_string()),
+                value: Bytes::default(),
+                condition: Condition::Always,
+                expiry: Expiry::Set(Deadline::In(10)),
+                answer: SetReply::Done,
+            };
+            let mut command = encoding::encode(&set.into());
+            let request = RequestId { server: 1, incarnation: 1, serial };
+            encoding::tag(&mut command, request, 1);
+            command
+        };
+        for index in 1..=1000 {
+            machine.apply(index, 1, &set(index), &mut Vec::new());
+        }
+        let full = StoreStats::of(&machine).memory_bytes();
+        machine.apply(1001, 100, &set(1001), &mut Vec::new());
+        let stats = StoreStats::of(&machine);
+        assert_eq!(stats.keys, 1);
+        assert!(stats.held > 500 && stats.memory_bytes() > full / 2, "{stats:?}");
     }
 }

@@ -191,10 +191,23 @@ impl Server {
         self.relay();
     }
 
-    /// Reports the results of tasks from `take_tasks`, in order.
-    pub(crate) fn report_executed(&mut self, Executed { finished, store, hash, .. }: Executed) {
-        self.store = store;
-        self.gateway.set_store_bytes(self.store_memory_bytes());
+    /// Reports [`StateMachine::memory_bytes`](crate::kv::StateMachine::memory_bytes), before the
+    /// results of tasks that have changed it. Without it, the limit on the store applies to
+    /// [`StoreStats::memory_bytes`](super::StoreStats::memory_bytes).
+    pub fn observe_store_memory(&mut self, bytes: u64) {
+        self.store_memory_bytes = Some(bytes);
+    }
+
+    /// Reports the results of tasks from `take_apply_tasks`, in order.
+    pub(crate) fn report_executed(&mut self, executed: Executed) {
+        let Executed { finished, applied, cluster, hash, restored_at: _ } = executed;
+        if let Some((index, store)) = applied {
+            (self.places.applied_index, self.store) = (index, store);
+            self.gateway.set_store_bytes(self.store_memory_bytes());
+        }
+        if let Some(cluster) = &cluster {
+            self.observe_cluster(cluster); // ext::upgrade, ext::roster
+        }
         // ext::time, ext::divergence
         if let Some(state) = hash {
             self.time.reported_index = state.index;

@@ -1,33 +1,34 @@
 //! One server without threads or I/O: a Raft core joined to its gateway.
 //!
-//! A [`Server`] is a plain value. Inputs such as `submit`, `receive` and `tick` report what has
-//! happened, and the `take_*` methods return what must be done as a result. `node` keeps one behind
-//! a mutex and drives it from threads. The simulator drives several from a single loop. Both use
-//! the same methods, so the simulator tests the code that serves traffic.
+//! A [`Server`] is a plain value. Inputs such as `submit_requests`, `receive` and `tick` report
+//! what has happened, and the `take_*` methods return what must be done as a result. `node` keeps
+//! one behind a mutex and drives it from threads. The simulator drives several from a single loop.
+//! Both use the same methods, so the simulator tests the code that serves traffic.
 //!
 //! | thread in `node` | takes | reports |
 //! |---|---|---|
-//! | client thread | | `submit` |
+//! | client thread | | `submit_requests` |
 //! | ticker | | `tick` |
 //! | peer receiver | | `receive` |
 //! | peer sender | `take_outgoing` | |
 //! | log writer | `take_write`, `take_clock_offset` | `persisted` |
 //! | applier | `drain_answers` | `report_executed` |
 //!
-//! The state machine is not part of a `Server`. The applier is sent the results of `take_tasks`
-//! and runs [`execute`] outside the mutex, so a slow command does not hold up the protocol.
+//! The state machine is not part of a `Server`. The applier is sent the results of
+//! `take_apply_tasks` and calls `run_tasks` outside the mutex, so a slow command does not hold up
+//! the protocol.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `inputs`, `outputs` | the methods above, and `relay`, which joins the core and the gateway |
 //! | `write`, `read` | how a write and a read get from the gateway to the core |
-//! | `apply` | runs tasks on the state machine |
+//! | `apply`, `executed` | how tasks run on the state machine, and their results |
 //! | `clock` | the timestamps of entries |
 //! | `ext` | everything else. A call into it is marked `// ext::name`, and a reader can skip it |
 //!
 //! # A write
 //!
-//! 1. `submit` passes the encoded command to the gateway, which gives it a request ID.
+//! 1. `submit_requests` passes the encoded command to the gateway, which gives it a request ID.
 //! 2. On the leader, `propose_write` passes it to the core, which appends it to the log [L2]. On a
 //!    follower, `take_outgoing` forwards it to the leader, whose `receive` proposes it.
 //! 3. `take_write` returns the entry for the leader's disk. In parallel, `take_outgoing` returns
@@ -36,26 +37,26 @@
 //!    the acknowledgement only after `persisted`.
 //! 5. The entry commits once it is durable on a majority [L4]. Followers learn this from a later
 //!    message [AE5].
-//! 6. On every server, `take_tasks` returns the entry and [`execute`] applies it [ALL1].
-//! 7. `finished` passes the outcome to the gateway. The gateway that issued the request ID returns
-//!    it from `drain_answers`.
+//! 6. On every server, `take_apply_tasks` returns the entry and `run_tasks` applies it [ALL1].
+//! 7. `report_executed` passes the reply to the gateway. The gateway that issued the request ID
+//!    returns it from `drain_answers`.
 //!
 //! # A read (diss. §6.4)
 //!
-//! 1. `submit` passes the query to the gateway. All waiting reads share one ReadIndex request.
+//! 1. `submit_requests` passes the query to the gateway. Waiting reads share one ReadIndex request.
 //! 2. The request reaches the leader's core, in `confirm_own_reads` or in a message. The core
 //!    records its commit index, or the index of its no-op if that has not committed yet. It
 //!    confirms the request once a majority has acknowledged a later heartbeat, without a disk
 //!    write.
-//! 3. On the server that accepted the read, `take_tasks` returns the query after the entries up to
-//!    that index. It is executed and answered like a write in steps 6 and 7.
+//! 3. On the server that accepted the read, `take_apply_tasks` returns the query after the entries
+//!    up to that index. It is executed and answered like a write in steps 6 and 7.
 //!
 //! A leader that holds a lease (`ext/lease.rs`, off by default) needs no heartbeat in step 2.
 //!
 //! # A key that expires
 //!
 //! The leader stamps every entry with the *log time* ([`clock`]). `SET k v EX 10` expires ten
-//! seconds after the timestamp of its entry, and `finished` reports the next expiry time to the
+//! seconds after the timestamp of its entry, and the applier reports the next expiry time to the
 //! server. If that time comes and no client writes, the leader appends an entry that carries only a
 //! timestamp. Every state machine expires the key when it applies that entry.
 
@@ -70,14 +71,13 @@ mod handoff;
 mod inputs;
 mod outputs;
 mod read;
-mod store_stats;
-pub(crate) mod task;
 mod write;
 
 pub use self::apply::ApplyLimits;
 use self::clock::LogClock;
 #[doc(hidden)]
 pub use self::compat::*;
+pub use self::executed::StoreStats;
 pub use self::ext::divergence;
 pub use self::ext::exclusion::{Exclusion, RemovalNotice};
 pub use self::ext::health::Unhealthy;
@@ -86,7 +86,6 @@ pub(crate) use self::ext::time::{CLOCK_OFFSET_EXCESS_MS_MAX, may_set_deadline};
 pub use self::ext::users::RecoveredUsers;
 pub use self::handoff::{LocalHandoff, SnapshotHandoff};
 pub use self::outputs::Work;
-pub use self::store_stats::StoreStats;
 use crate::gateway::{self, Gateway};
 use crate::kv::cluster::ClusterState;
 use crate::raft::quorum::Membership;

@@ -1,8 +1,8 @@
 //! The outputs of a [`Server`]. Each `take_*` method returns the work that has accumulated for one
 //! worker, so batches grow with the load.
 
+use super::apply::Task;
 use super::divergence::{Difference, StateHash};
-use super::task::Task;
 use super::{Server, StoreStats};
 use crate::gateway::Gateway;
 use crate::gateway::answer::Answered;
@@ -19,7 +19,7 @@ pub struct Work {
     pub write: bool,
     /// Messages to these peers.
     pub send: Vec<ServerId>,
-    /// `take_tasks`.
+    /// `take_apply_tasks`.
     pub apply: bool,
     /// `drain_answers`.
     pub answers: bool,
@@ -41,6 +41,11 @@ impl Server {
     /// The applier's last report on the store.
     pub fn store(&self) -> StoreStats {
         self.store
+    }
+
+    /// The memory of the store, as it counts against the limit.
+    pub fn store_memory_bytes(&self) -> u64 {
+        self.store_memory_bytes.unwrap_or_else(|| self.store.memory_bytes())
     }
 
     /// Which outputs are ready.
@@ -104,7 +109,7 @@ impl Server {
         messages
     }
 
-    /// Whether `take_tasks` would return something.
+    /// Whether `take_apply_tasks` would return something.
     pub fn has_tasks(&self) -> bool {
         self.raft.has_applies() || self.gateway.has_queries(self.raft.last_applied())
     }

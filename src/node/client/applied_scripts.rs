@@ -24,7 +24,7 @@ const SCRIPT_RESERVE_DIVISOR: u64 = 16;
 pub struct AppliedScripts {
     table: RwLock<ScriptTable>,
     /// The nominal size of the store minus its memory, to convert a limit on one to the other.
-    nominal_excess_bytes: AtomicI64,
+    pub nominal_excess_bytes: AtomicI64,
     /// The limit on the memory of the store, or 0 before the first tick.
     store_bytes_max: AtomicU64,
     is_disk_full: AtomicBool,
@@ -32,13 +32,11 @@ pub struct AppliedScripts {
 }
 
 impl AppliedScripts {
-    /// Call after each batch. It also writes the messages of `redis.log` to the server's log.
+    /// Call after a batch that may have changed the scripts. It also logs what `redis.log` wrote.
     pub fn follow(&self, machine: &mut StateMachine) {
         if self.table.read().state_hash() != machine.scripts().state_hash() {
             *self.table.write() = machine.scripts().clone();
         }
-        let excess_bytes = machine.nominal_bytes().wrapping_sub(machine.memory_bytes());
-        self.nominal_excess_bytes.store(excess_bytes.cast_signed(), Relaxed);
         for (level, message) in machine.take_script_log() {
             let level = match level {
                 0 | 1 => Level::Debug,

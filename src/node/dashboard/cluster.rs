@@ -13,7 +13,7 @@ use crate::naming::place;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Condition, Failure, Mirror};
 use crate::node::shared::dashboard::report::Report;
-use crate::node::shared::latest_times::Timing;
+use crate::node::shared::measurements::Timing;
 use crate::raft::types::ServerId;
 
 /// A state that is older than this is marked as stale. A page may poll only once a second.

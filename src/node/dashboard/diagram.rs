@@ -12,7 +12,7 @@ use super::cluster::latest_times;
 use crate::gateway::answer::Answer;
 use crate::node::commands::status;
 use crate::node::context::Node;
-use crate::node::shared::latest_times::{Timed, Timing};
+use crate::node::shared::measurements::{Timed, Timing};
 use crate::node::users;
 use crate::protocol::Route;
 use crate::protocol::commands::CommandId;

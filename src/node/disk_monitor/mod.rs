@@ -197,6 +197,15 @@ impl DiskMonitor {
         self.until_check().min(if self.is_reserving { STEP_INTERVAL } else { Duration::MAX })
     }
 
+    /// When `step` must be called again, in bytes that the journal has written. `None` means after
+    /// every write, because space is short or is still being reserved.
+    pub fn next_step_at_bytes(&self, written_bytes: u64) -> Option<u64> {
+        let is_settled = !self.is_reserving && !self.is_refused && self.space.level == Level::Ample;
+        // The journal extends its segment when half a step is left.
+        let at_bytes = self.check_at_bytes.min(written_bytes + self.reservation.step_bytes / 8);
+        is_settled.then_some(at_bytes)
+    }
+
     fn until_check(&self) -> Duration {
         self.check_at.saturating_duration_since(Instant::now())
     }

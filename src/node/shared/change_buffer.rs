@@ -384,6 +384,7 @@ fn for_each_concerned(
 ) {
     let groups = &mut groups[position_of(change.database)];
     match change.is_gap() {
+        _ if groups.is_empty() => {}
         true => groups.values_mut().for_each(visit),
         false => for_each_match(groups, change.key, visit),
     }

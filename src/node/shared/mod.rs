@@ -14,8 +14,6 @@ pub mod dashboard;
 pub mod discovery;
 pub mod faults;
 pub mod founding;
-pub mod key_counts;
-pub mod latest_times;
 pub mod link_encryption;
 pub mod links;
 pub mod log_sampler;

@@ -3,22 +3,26 @@
 //! A notification carries no data: the woken thread takes all the work that has accumulated. The
 //! channel therefore holds at most one, and sending never blocks.
 
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Select, Sender, bounded};
+use parking_lot::Mutex;
 
 /// The sending end. Any number of threads may hold a clone.
 #[derive(Clone, Debug)]
-pub struct Notifier(Sender<()>);
+pub struct Notifier(SyncSender<()>);
 
-/// The receiving end, owned by the thread to be woken.
+/// The receiving end. Only one thread waits on it; the mutex lets it be part of shared state.
+///
+/// It is the standard library's channel because that one sleeps at once. Crossbeam's yields the
+/// processor first, and on a busy host each yield gives away a whole time slice.
 #[derive(Debug)]
-pub struct Wakeups(Receiver<()>);
+pub struct Wakeups(Mutex<Receiver<()>>);
 
 /// Creates both ends.
 pub fn notifier() -> (Notifier, Wakeups) {
-    let (sender, receiver) = bounded(1);
-    (Notifier(sender), Wakeups(receiver))
+    let (sender, receiver) = sync_channel(1);
+    (Notifier(sender), Wakeups(Mutex::new(receiver)))
 }
 
 impl Notifier {
@@ -31,23 +35,11 @@ impl Notifier {
 impl Wakeups {
     /// Blocks until notified. Returns `false` once every [`Notifier`] has been dropped.
     pub fn wait(&self) -> bool {
-        receive(&self.0).is_some()
+        self.0.lock().recv().is_ok()
     }
 
     /// Blocks until notified, for at most `timeout`. Returns whether it was notified.
     pub fn wait_timeout(&self, timeout: Duration) -> bool {
-        let mut select = Select::new();
-        select.recv(&self.0);
-        select.select_timeout(timeout).is_ok_and(|ready| ready.recv(&self.0).is_ok())
+        self.0.lock().recv_timeout(timeout).is_ok()
     }
-}
-
-/// A blocking receive; `None` once all senders are gone.
-///
-/// `Receiver::recv` yields the processor several times before it sleeps. On a busy host each yield
-/// gives away a whole time slice, which a message cannot cut short. `Select` sleeps at once.
-pub fn receive<T>(receiver: &Receiver<T>) -> Option<T> {
-    let mut select = Select::new();
-    select.recv(receiver);
-    select.select().recv(receiver).ok()
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::server::task::Task;
+use crate::server::apply::Task;
 
 /// A snapshot is taken once slow entries, such as scripts, have taken this long to apply.
 const REPLAY_SECONDS_MAX: u64 = 10;

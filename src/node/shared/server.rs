@@ -6,7 +6,8 @@
 //! peer or client delays only the thread that deals with it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::Sender;
@@ -18,15 +19,15 @@ use super::measurements::{CommitTimer, Measurements};
 use super::notifier::Notifier;
 use crate::gateway::answer::Answered;
 use crate::kv::ReadClock;
-use crate::kv::cluster::ClusterState;
 use crate::kv::store::Garbage;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::node::error::{Diverged, ShutdownReason};
 use crate::observe::events::log_event_with;
+use crate::raft::event::Event;
 use crate::raft::types::{Index, ServerId};
+use crate::server::apply::Task;
 use crate::server::divergence::{Difference, StateHash};
 use crate::server::executed::Executed;
-use crate::server::task::Task;
 use crate::server::{Exclusion, Server};
 
 /// The server behind its mutex, and the channels to the threads that work for it.
@@ -49,7 +50,7 @@ pub struct Channels {
     /// Wakes each peer's sender.
     pub links: Arc<Links>,
     /// Carries work to the applier. Its capacity is one: only one batch is ever in flight.
-    pub applier: Sender<ApplyBatch>,
+    pub applier: SyncSender<ApplyBatch>,
     /// Wakes the snapshotter.
     pub snapshotter: Notifier,
     /// Large values to be freed.
@@ -93,27 +94,33 @@ struct State {
     is_applying: bool,
     /// The state machine is known to be wrong, and the process is about to exit.
     has_diverged: bool,
-    /// The monotonic time at which the wall clock was last reported.
-    wall_clock_read_at_ms: Option<u64>,
+    /// When the current input has locked the server.
+    locked_at: Instant,
+    /// Until this time, the server's clock is up to date.
+    next_millisecond: Instant,
+    /// The difference between the two clocks, as last reported to the server.
+    wall_minus_monotonic_ms: Option<i64>,
     commit_timer: CommitTimer,
 }
 
 impl SharedServer {
     /// Puts `server` behind the mutex.
     pub fn new(server: Server, channels: Channels) -> SharedServer {
-        let id = server.raft().id();
+        let (id, started) = (server.raft().id(), Instant::now());
         let timeline = Arc::new(Timeline::new(id));
         timeline.record_start(server.raft());
         let state = State {
             server,
             is_applying: false,
             has_diverged: false,
-            wall_clock_read_at_ms: None,
+            locked_at: started,
+            next_millisecond: started,
+            wall_minus_monotonic_ms: None,
             commit_timer: CommitTimer::default(),
         };
         let state = Mutex::new(state);
         let is_excluded = AtomicBool::new(false);
-        let (measurements, started) = (Measurements::default(), Instant::now());
+        let measurements = Measurements::default();
         SharedServer { id, state, is_excluded, started, channels, measurements, timeline }
     }
 
@@ -169,7 +176,7 @@ impl SharedServer {
 
     /// Why the server turns its clients away. Takes the mutex only if it does.
     pub fn exclusion(&self) -> Option<Exclusion> {
-        self.is_excluded.load(Ordering::Relaxed).then(|| self.read(Server::exclusion))?
+        self.is_excluded.load(Relaxed).then(|| self.read(Server::exclusion))?
     }
 
     /// Takes an output (`take_write`, `take_outgoing`). That creates no work for other threads, so
@@ -182,26 +189,28 @@ impl SharedServer {
     /// otherwise have to wait for a busy applier.
     pub fn tick(&self) -> Vec<Answered> {
         let mut state = self.lock();
-        state.server.tick(self.now_ms());
+        self.report_wall_clock(&mut state);
+        state.server.tick(self.elapsed_ms(Instant::now()));
         let answers = if state.is_applying { state.take_answers() } else { Vec::new() };
         self.dispatch(self.unlock(state));
         answers
     }
 
-    /// Reports executed tasks of the current [`ApplyBatch`]; `is_last` completes the batch. Returns
-    /// the answers for clients and the current log time.
-    pub fn report_executed(
+    /// Reports executed tasks of the current [`ApplyBatch`], and the memory of the store if they
+    /// have changed it. `is_last` completes the batch. Returns the answers for clients, and the
+    /// clock for the remaining tasks.
+    pub(crate) fn report_executed(
         &self,
         executed: Executed,
-        (cluster, applied_index, memory_bytes): (&ClusterState, Index, u64),
+        memory_bytes: Option<u64>,
         is_last: bool,
     ) -> (Vec<Answered>, ReadClock) {
         let mut state = self.lock();
-        state.server.observe_cluster(cluster);
-        state.server.observe_applied(applied_index);
-        state.server.observe_store_memory(memory_bytes);
+        if let Some(bytes) = memory_bytes {
+            state.server.observe_store_memory(bytes);
+        }
         state.server.report_executed(executed);
-        // A hash that was just reported may prove these very answers wrong.
+        // ext::divergence: a hash that was just reported may prove these very answers wrong.
         let difference = state.take_difference();
         let result = (state.take_answers(), state.server.read_clock());
         state.is_applying = !is_last;
@@ -210,60 +219,93 @@ impl SharedServer {
         result
     }
 
+    /// Locks the server and sets its clocks.
     fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         // The clock is read after locking: the process may be paused while it waits for the lock.
-        let now_ms = self.now_ms();
-        state.server.set_time(now_ms);
-        if state.wall_clock_read_at_ms != Some(now_ms) {
-            self.report_wall_clock(&mut state);
+        state.locked_at = Instant::now();
+        if state.locked_at >= state.next_millisecond {
+            let now_ms = self.elapsed_ms(state.locked_at);
+            state.next_millisecond = self.started + Duration::from_millis(now_ms + 1);
+            state.server.set_time(now_ms);
+            // Rounding alone moves the clocks 1 ms apart.
+            let difference_ms = unix_ms().cast_signed() - now_ms.cast_signed();
+            if state.wall_minus_monotonic_ms.is_none_or(|it| it.abs_diff(difference_ms) > 1) {
+                self.report_wall_clock(&mut state); // ext::time
+            }
         }
         state
+    }
+
+    /// Collects the work that an input has created, and unlocks the server.
+    fn unlock(&self, mut state: MutexGuard<'_, State>) -> Outputs {
+        let difference = state.take_difference(); // ext::divergence
+        let apply = state.take_apply_batch(); // before `work`: it can create messages
+        let work = state.server.work();
+        let write = work.write || state.server.raft().wants_more_space();
+        let events = state.server.take_events();
+
+        let State { server, commit_timer: timer, locked_at, .. } = &mut *state;
+        let has_news = difference.is_some()
+            || server.may_have_trouble()
+            || self.is_excluded.load(Relaxed)
+            || events.iter().any(|event| self.is_of_interest(event));
+        if has_news || timer.is_running || timer.last_index != server.raft().log().last_index() {
+            timer.observe(server.raft(), *locked_at, &self.measurements); // ext::metrics
+        }
+        if has_news {
+            self.unlock_and_report(state, &events, difference);
+        }
+        Outputs { write, send: work.send, apply, snapshot: work.snapshot }
+    }
+
+    /// Commits come with every write, and interest only the dashboard and the most verbose log.
+    fn is_of_interest(&self, event: &Event) -> bool {
+        !matches!(event, Event::Committed { .. })
+            || self.timeline.is_watched.load(Relaxed)
+            || log::max_level() == log::LevelFilter::Trace
+    }
+
+    fn elapsed_ms(&self, now: Instant) -> u64 {
+        let elapsed = now.saturating_duration_since(self.started);
+        elapsed.as_secs() * 1000 + u64::from(elapsed.subsec_millis())
     }
 
     /// A pause between reading the two clocks would look like a step of the wall clock, so such a
     /// reading is dropped.
     fn report_wall_clock(&self, state: &mut State) {
-        let before_ms = self.now_ms();
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        if self.now_ms().saturating_sub(before_ms) <= 1 {
+        let (before_ms, unix_ms) = (self.elapsed_ms(Instant::now()), unix_ms());
+        state.wall_minus_monotonic_ms = None;
+        if self.elapsed_ms(Instant::now()).saturating_sub(before_ms) <= 1 {
             state.server.set_time(before_ms);
-            state.server.set_time_of_day(u64::try_from(since_epoch.as_millis()).unwrap_or(0));
-            state.wall_clock_read_at_ms = Some(before_ms);
+            state.server.set_time_of_day(unix_ms);
+            state.wall_minus_monotonic_ms = unix_ms.checked_signed_diff(before_ms);
         }
     }
 
-    fn unlock(&self, mut state: MutexGuard<'_, State>) -> Outputs {
-        let difference = state.take_difference();
-        let apply = state.take_apply_batch(); // before `work`: it can create messages
-        let work = state.server.work();
-        let write = work.write || state.server.raft().wants_more_space();
-        let events = state.server.take_events();
-        let moment = self.timeline.moment_of(&events, state.server.raft());
+    /// Passes what an input has caused to the log, the metrics and the dashboard.
+    #[cold]
+    fn unlock_and_report(
+        &self,
+        state: MutexGuard<'_, State>,
+        events: &[Event],
+        difference: Option<Difference>,
+    ) {
+        let moment = self.timeline.moment_of(events, state.server.raft());
         let exclusion = state.server.exclusion();
-        let has_changed = self.is_excluded.load(Ordering::Relaxed) != exclusion.is_some();
-        if has_changed {
-            self.is_excluded.store(exclusion.is_some(), Ordering::Relaxed);
-        }
-        let State { server, commit_timer, .. } = &mut *state;
-        commit_timer.observe(server.raft(), &self.measurements);
+        let was_excluded = self.is_excluded.swap(exclusion.is_some(), Relaxed);
         drop(state);
 
         match exclusion {
-            Some(exclusion) if has_changed => log::error!("{}", exclusion.explanation()),
-            None if has_changed => log::info!("this server serves clients again"),
+            Some(exclusion) if !was_excluded => log::error!("{}", exclusion.explanation()),
+            None if was_excluded => log::info!("this server serves clients again"),
             _ => {}
         }
         let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
         events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
         events.iter().for_each(|event| self.measurements.count(event));
-        moment.into_iter().for_each(|moment| self.timeline.record(&events, moment));
+        moment.into_iter().for_each(|moment| self.timeline.record(events, moment));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
-        Outputs { write, send: work.send, apply, snapshot: work.snapshot }
-    }
-
-    fn now_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
     fn report_difference(&self, difference: Difference) {
@@ -280,6 +322,11 @@ impl SharedServer {
             ),
         }
     }
+}
+
+fn unix_ms() -> u64 {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_millis()).unwrap_or(0)
 }
 
 impl State {
@@ -344,10 +391,9 @@ mod tests {
         harness.server.update(|server| server.submit(read(1)));
         harness.batches.try_recv().expect("the first batch");
         harness.server.update(|server| server.submit(read(2)));
-        let applied = (&ClusterState::default(), Index::ZERO, 0);
-        harness.server.report_executed(Executed::default(), applied, false);
-        assert!(harness.batches.is_empty(), "the first batch is not complete");
-        harness.server.report_executed(Executed::default(), applied, true);
+        harness.server.report_executed(Executed::default(), None, false);
+        assert!(harness.batches.try_recv().is_err(), "the first batch is not complete");
+        harness.server.report_executed(Executed::default(), None, true);
         assert_eq!(harness.batches.try_recv().expect("the second batch").tasks.len(), 1);
     }
 
@@ -374,7 +420,7 @@ mod tests {
             }
         });
         harness.server.update(submit_oversized_write);
-        (!harness.batches.is_empty(), !harness.shutdown.is_empty())
+        (harness.batches.try_recv().is_ok(), !harness.shutdown.is_empty())
     }
 
     #[test]

@@ -17,7 +17,8 @@ const TICK_WAIT_MAX: Duration = Duration::from_millis(1);
 /// The [`Waiters`] of a running server, and their clock.
 pub struct SharedWaiters {
     waiters: Mutex<Waiters>,
-    is_empty: AtomicBool,
+    /// Nobody waits, so the lock need not be taken.
+    pub is_empty: AtomicBool,
     started: Instant,
 }
 

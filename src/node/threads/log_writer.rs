@@ -5,6 +5,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,9 +15,8 @@ use crate::limits::WRITE_BYTES_MAX;
 use crate::node::context::Node;
 use crate::node::disk_monitor::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;
-use crate::node::shared::latest_times::Timed;
 use crate::node::shared::notifier::Wakeups;
-use crate::raft::durability::Write;
+use crate::raft::durability::{Write, WriteTicket};
 use crate::server::Server;
 use crate::storage::directory::{ClockFile, DIRECTORY_FORMAT_MAX, FormatMarker};
 use crate::storage::disk::RealDisk;
@@ -29,6 +29,9 @@ const SLOW_SYNC: Duration = Duration::from_millis(500);
 /// The journal is sealed after this long without a write. Recovery can then tell corruption of the
 /// last batch from a torn write.
 const SEAL_AFTER: Duration = Duration::from_millis(10);
+
+/// While space is plentiful, the files are maintained at least this often between writes.
+const UPKEEP_INTERVAL: Duration = Duration::from_millis(20);
 
 const _: () = assert!(DIRECTORY_FORMAT_MAX == ClusterVersion::LATEST.0 + 1);
 
@@ -50,75 +53,125 @@ pub struct LogWriter {
     pub disk_monitor: DiskMonitor,
 }
 
+/// The files need no maintenance before this time, this many written bytes, or another segment.
+struct Upkeep(Option<(Instant, u64, u64)>);
+
+impl Upkeep {
+    const AT_ONCE: Upkeep = Upkeep(None);
+
+    fn is_due(&self, now: Instant, journal: &Journal<RealDisk>) -> bool {
+        self.0.is_none_or(|(at, at_bytes, segment)| {
+            now >= at || journal.written_bytes() >= at_bytes || journal.segment() != segment
+        })
+    }
+}
+
 impl LogWriter {
     /// The body of the thread. It returns only if a write or sync fails. The process must then
     /// exit, because the kernel may have dropped the unwritten pages. A full disk is not a failure.
     pub fn run(mut self) -> Result<Infallible, JournalError> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;
+        let mut upkeep = Upkeep::AT_ONCE;
         loop {
-            while let Some((write, version, clock_offset_ms)) = self.take_write() {
-                self.format.raise_for(version.0)?;
-                self.clock.record(clock_offset_ms)?;
-                self.append_and_sync(&write)?;
-                let available_bytes = self.journal.available_bytes();
-                fast_path::update(&self.node, |server| {
-                    server.set_free_space(available_bytes);
-                    server.persisted(write.ticket); // releases the votes and acknowledgements
-                });
-                self.maintain_files()?;
+            let (write, version, clock_offset_ms) = self.node.server.take(|it| {
+                (it.take_write(WRITE_BYTES_MAX), it.required_version(), it.take_clock_offset())
+            });
+            if write.is_some() && version.0 > self.format.raised_for {
+                self.format.raise_for(version.0)?; // ext::upgrade
             }
-            self.clock.record(self.node.server.take(Server::take_clock_offset))?;
+            self.record_clock_offset(clock_offset_ms)?;
+            let needs_upkeep = match write {
+                Some(write) => {
+                    let synced_at = self.append_and_sync(&write)?;
+                    self.report_persisted(write.ticket)? || upkeep.is_due(synced_at, &self.journal)
+                }
+                None => true, // woken by a timeout, a snapshot or the segment worker
+            };
+            if needs_upkeep {
+                upkeep = self.maintain_files()?; // ext::disk_monitor
+            }
             self.wait()?;
-            self.maintain_files()?;
         }
     }
 
-    /// The next write, the highest cluster version that it may contain, and a new clock offset.
-    fn take_write(&self) -> Option<(Write, ClusterVersion, Option<i64>)> {
-        self.node.server.take(|it| {
-            Some((it.take_write(WRITE_BYTES_MAX)?, it.required_version(), it.take_clock_offset()))
-        })
+    /// Returns when the sync has finished.
+    fn append_and_sync(&mut self, write: &Write) -> Result<Instant, JournalError> {
+        let start = Instant::now();
+        match self.journal.append_and_sync(write) {
+            Err(JournalError::NoSpace { bytes }) => self.retry_until_it_fits(write, bytes)?,
+            result => result?,
+        }
+        let mut end = Instant::now();
+        if end - start > SLOW_SYNC {
+            let (ms, entries) = ((end - start).as_millis(), write.entries.len());
+            log::warn!("slow disk: a write and its sync took ms={ms} entries={entries}");
+        }
+        if self.node.faults.is_active.load(Relaxed) {
+            self.node.faults.delay_disk_write(); // ext::faults
+            end = Instant::now();
+        }
+        self.node.server.measurements().record_fsync(start, end); // ext::metrics
+        Ok(end)
+    }
+
+    /// Releases the votes and acknowledgements that have waited for the write. If more is to be
+    /// written, that notifies this thread. Returns whether the next entry needs more space.
+    fn report_persisted(&mut self, ticket: WriteTicket) -> Result<bool, JournalError> {
+        let available_bytes = self.journal.available_bytes();
+        let input = |server: &mut Server| {
+            server.set_free_space(available_bytes);
+            server.persisted(ticket);
+            let raft = server.raft();
+            let needs_space = raft.wants_more_space() || raft.wanted_bytes() > available_bytes;
+            (needs_space, server.take_clock_offset())
+        };
+        let (needs_space, clock_offset_ms) = match self.node.config.tuning.fast_paths {
+            true => fast_path::update(&self.node, input), // ext::fast_path
+            false => self.node.server.update(input),
+        };
+        self.record_clock_offset(clock_offset_ms)?;
+        Ok(needs_space)
     }
 
     fn wait(&mut self) -> Result<(), JournalError> {
-        if self.journal.needs_seal() {
-            if self.wakeups.wait_timeout(SEAL_AFTER) {
-                return Ok(());
-            }
-            self.journal.seal()?;
+        if !self.journal.needs_seal() {
+            self.wakeups.wait_timeout(self.disk_monitor.until_next_step());
+        } else if !self.wakeups.wait_timeout(SEAL_AFTER) && !self.journal.seal()? {
+            self.wakeups.wait_timeout(self.disk_monitor.until_next_step()); // the disk is full
         }
-        self.wakeups.wait_timeout(self.disk_monitor.until_next_step());
+        Ok(())
+    }
+
+    fn record_clock_offset(&mut self, offset_ms: Option<i64>) -> Result<(), JournalError> {
+        if offset_ms.is_some() || self.clock.pending.is_some() {
+            self.clock.record(offset_ms)?; // ext::time
+        }
         Ok(())
     }
 
     /// The core hands out only writes that fit into reserved space. But if even the reserve for
     /// terms and votes is used up, they wait here.
-    fn append_and_sync(&mut self, write: &Write) -> Result<(), JournalError> {
-        let start = Instant::now();
-        let mut is_logged = false;
-        while let Err(error) = self.journal.append_and_sync(write) {
-            let JournalError::NoSpace { bytes } = error else { return Err(error) };
-            if !std::mem::replace(&mut is_logged, true) {
-                log::error!("disk full: a write of bytes={bytes} is waiting for space");
-            }
+    fn retry_until_it_fits(&mut self, write: &Write, bytes: u64) -> Result<(), JournalError> {
+        log::error!("disk full: a write of bytes={bytes} is waiting for space");
+        loop {
             thread::sleep(CHECK_INTERVAL);
             self.disk_monitor.check(&self.node.server, &mut self.journal)?;
             self.maintain_segments()?;
+            match self.journal.append_and_sync(write) {
+                Err(JournalError::NoSpace { .. }) => {}
+                result => return result,
+            }
         }
-        if start.elapsed() > SLOW_SYNC {
-            let (ms, entries) = (start.elapsed().as_millis(), write.entries.len());
-            log::warn!("slow disk: a write and its sync took ms={ms} entries={entries}");
-        }
-        self.node.faults.delay_disk_write();
-        let (measurements, end) = (self.node.server.measurements(), Instant::now());
-        measurements.fsync.record(end - start, 1);
-        measurements.latest.record(Timed::Fsync, start, end);
-        Ok(())
     }
 
-    fn maintain_files(&mut self) -> Result<(), JournalError> {
+    /// Reserves space and retires segments. Returns when that is due again.
+    fn maintain_files(&mut self) -> Result<Upkeep, JournalError> {
         self.maintain_segments()?;
-        self.disk_monitor.step(&self.node.server, &mut self.journal)
+        self.disk_monitor.step(&self.node.server, &mut self.journal)?;
+        let Some(bytes) = self.disk_monitor.next_step_at_bytes(self.journal.written_bytes()) else {
+            return Ok(Upkeep::AT_ONCE);
+        };
+        Ok(Upkeep(Some((Instant::now() + UPKEEP_INTERVAL, bytes, self.journal.segment()))))
     }
 
     /// Has the segment worker prepare the next segment, or remove one that a snapshot covers.

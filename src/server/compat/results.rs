@@ -123,14 +123,10 @@ pub fn execute_with_events(
     let mut current = tasks.iter().cloned().map(Into::into).collect();
     let (executed, events) = run_tasks(machine, &mut current, clock, limits, handoff);
     tasks.drain(..tasks.len() - current.len());
-    (executed.into(), events)
-}
-
-impl From<executed::Executed> for Executed {
-    fn from(executed::Executed { finished, restored_at, store, hash }: executed::Executed) -> Self {
-        let finished = finished.into_iter().map(Finished::from).collect();
-        Executed { finished, restored_at, changes: Vec::new(), store, hash }
-    }
+    let executed::Executed { finished, restored_at, hash, .. } = executed;
+    let (finished, store) =
+        (finished.into_iter().map(Finished::from).collect(), StoreStats::of(machine));
+    (Executed { finished, restored_at, changes: Vec::new(), store, hash }, events)
 }
 
 impl From<executed::Finished> for Finished {
@@ -172,7 +168,8 @@ impl Server {
         hash: Option<StateHash>,
     ) {
         let finished = finished.into_iter().map(Into::into).collect();
-        self.report_executed(executed::Executed { finished, restored_at: None, store, hash });
+        let applied = Some((self.places.applied_index, store));
+        self.report_executed(executed::Executed { finished, applied, hash, ..Default::default() });
     }
 
     /// Answers for clients, in order of completion. A client's answers need not be in slot order.

@@ -5,7 +5,7 @@ use crate::gateway::{ClientId, PendingRead, Request, Slot};
 use crate::kv::command::Query;
 use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Payload, SnapshotId};
-use crate::server::{Server, task};
+use crate::server::{Server, apply};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -26,31 +26,31 @@ impl Task {
     pub fn is_short(&self) -> bool {
         // The command need not be tagged, or even valid.
         let Task::Apply(Entry { payload: Payload::Command(command), .. }) = self else {
-            return task::Task::from(self.clone()).is_short();
+            return apply::Task::from(self.clone()).is_short();
         };
-        command.len() <= task::SHORT_ENTRY_BYTES_MAX
+        command.len() <= apply::SHORT_ENTRY_BYTES_MAX
             && encoding::decode_untagged(&command.0).is_some_and(|proposal| proposal.is_short())
     }
 }
 
-impl From<Task> for task::Task {
-    fn from(task: Task) -> task::Task {
+impl From<Task> for apply::Task {
+    fn from(task: Task) -> apply::Task {
         match task {
-            Task::Restore(snapshot) => task::Task::Restore(snapshot),
-            Task::Freeze(snapshot) => task::Task::Freeze(snapshot),
-            Task::Apply(entry) => task::Task::Apply(entry.into()),
-            Task::Query(read) => task::Task::Query(read.into()),
+            Task::Restore(snapshot) => apply::Task::Restore(snapshot),
+            Task::Freeze(snapshot) => apply::Task::Freeze(snapshot),
+            Task::Apply(entry) => apply::Task::Apply(entry.into()),
+            Task::Query(read) => apply::Task::Query(read.into()),
         }
     }
 }
 
-impl From<task::Task> for Task {
-    fn from(task: task::Task) -> Task {
+impl From<apply::Task> for Task {
+    fn from(task: apply::Task) -> Task {
         match task {
-            task::Task::Restore(snapshot) => Task::Restore(snapshot),
-            task::Task::Freeze(snapshot) => Task::Freeze(snapshot),
-            task::Task::Apply(committed) => Task::Apply(committed.entry),
-            task::Task::Query(read) => Task::Query(read.into()),
+            apply::Task::Restore(snapshot) => Task::Restore(snapshot),
+            apply::Task::Freeze(snapshot) => Task::Freeze(snapshot),
+            apply::Task::Apply(committed) => Task::Apply(committed.entry),
+            apply::Task::Query(read) => Task::Query(read.into()),
         }
     }
 }

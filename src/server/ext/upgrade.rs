@@ -81,7 +81,7 @@ impl Server {
     }
 
     /// Reports the state machine's [`ClusterState`]: at the start, before the first `set_time` or
-    /// `tick`, and then before each `finished` that may have changed it.
+    /// `tick`, and then before the results of tasks that may have changed it.
     pub fn observe_cluster(&mut self, cluster: &ClusterState) {
         if self.cluster != *cluster {
             self.cluster = cluster.clone();

@@ -3,11 +3,10 @@
 use super::queue::Event;
 use super::{World, describe};
 use crate::kv::request::encoding;
-use crate::raft::types::{Entry, Index, Payload};
+use crate::raft::types::{Entry, Payload};
 use crate::server::ApplyLimits;
-use crate::server::apply::run_tasks;
+use crate::server::apply::{Task, run_tasks};
 use crate::server::executed::Finished;
-use crate::server::task::Task;
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
 
@@ -95,8 +94,6 @@ impl World {
         if applied > applied_before && applied.is_multiple_of(STATE_CHECK_INTERVAL) {
             self.safety.check_state(host, &process.state)?;
         }
-        process.server.observe_cluster(process.state.cluster());
-        process.server.observe_applied(Index(process.state.applied_index()));
         let is_restored = executed.restored_at.is_some();
         process.server.report_executed(executed);
         if is_restored {

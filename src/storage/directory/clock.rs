@@ -35,7 +35,7 @@ struct Stored {
 pub(crate) struct ClockFile<D: Disk = RealDisk> {
     root: D,
     /// An offset for which there was no space, and when to try again.
-    pending: Option<(i64, Instant)>,
+    pub(crate) pending: Option<(i64, Instant)>,
 }
 
 impl ClockFile {

@@ -21,20 +21,23 @@ pub(crate) struct FormatMarker {
     root: RealDisk,
     file: PathBuf,
     identity: Identity,
+    /// `raise_for` has nothing to do up to this cluster version.
+    pub(crate) raised_for: u32,
 }
 
 impl FormatMarker {
     /// `path` must be the locked directory of `identity`.
     pub(crate) fn new(path: &Path, identity: &Identity) -> Result<FormatMarker, DirectoryError> {
         let (root, file) = (open_disk(path)?, path.join(IDENTITY));
-        Ok(FormatMarker { root, file, identity: identity.clone() })
+        let raised_for = identity.format.saturating_sub(1).max(1);
+        Ok(FormatMarker { root, file, identity: identity.clone(), raised_for })
     }
 
     /// Durably records the format for a log of this cluster version, unless that has been done. On
     /// a full disk it does nothing, so that the server can still vote; the next call tries again.
     pub(crate) fn raise_for(&mut self, cluster_version: u32) -> Result<(), JournalError> {
         let format = cluster_version + 1;
-        if cluster_version == 1 || format <= self.identity.format {
+        if cluster_version <= self.raised_for {
             return Ok(());
         }
         let raised = Identity { format, ..self.identity.clone() };
@@ -48,7 +51,7 @@ impl FormatMarker {
         };
         let file = self.file.clone();
         replaced.map_err(|source| JournalError::Io { doing: "replacing", file, source })?;
-        self.identity = raised;
+        (self.identity, self.raised_for) = (raised, cluster_version);
         Ok(())
     }
 }

@@ -29,6 +29,8 @@
 
 use crc32fast::Hasher;
 
+use crate::raft::types::NUMBER_MAX;
+
 /// The format that is written. Version 3 adds the `Head` and `Base` records to version 2.
 pub const FORMAT_VERSION: u16 = 3;
 /// The oldest format that can be read.
@@ -93,6 +95,49 @@ impl Header {
     /// The length of the whole batch.
     pub fn batch_bytes(&self) -> usize {
         HEADER_BYTES + self.payload_bytes as usize
+    }
+}
+
+/// A position in the chain of batches: what the next header must contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Chain {
+    /// The number of the next batch.
+    pub next_batch: u64,
+    /// The CRC of the previous batch.
+    pub previous_crc: u32,
+}
+
+impl Chain {
+    /// The position before a journal's first batch.
+    pub const BEGINNING: Chain = Chain { next_batch: 1, previous_crc: 0 };
+
+    /// The position before a segment's first batch, taken from that batch's header. For the oldest
+    /// segment, whose predecessors have been removed.
+    pub fn before(bytes: &[u8], journal_id: u64, segment: u64) -> Option<Chain> {
+        let header = Header::decode(bytes)?;
+        let is_ours = header.journal_id == journal_id && header.segment == segment;
+        let chain = Chain { next_batch: header.batch, previous_crc: header.previous_crc };
+        (is_ours && header.batch <= NUMBER_MAX).then_some(chain)
+    }
+
+    /// The position after a batch.
+    pub fn after(header: &Header) -> Chain {
+        let next_batch = header.batch.checked_add(1).expect("fewer than 2^64 batches");
+        Chain { next_batch, previous_crc: header.crc }
+    }
+
+    /// Fills in the header of `bytes` as the next batch, and returns the position after it.
+    pub(super) fn append(self, journal_id: u64, segment: u64, bytes: &mut [u8]) -> Chain {
+        let header = Header {
+            version: FORMAT_VERSION,
+            journal_id,
+            segment,
+            batch: self.next_batch,
+            payload_bytes: 0,
+            previous_crc: self.previous_crc,
+            crc: 0,
+        };
+        Chain::after(&Header { crc: finish(&header, bytes), ..header })
     }
 }
 

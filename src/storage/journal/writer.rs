@@ -6,13 +6,12 @@
 
 use std::io;
 
-use super::batch::HEADER_BYTES;
+use super::batch::{Chain, HEADER_BYTES};
 use super::error::{JournalError, io_error};
 use super::maintenance::SegmentTask;
 use super::record::{self, Record, check_base, check_entry, check_hard_state};
 use super::replay::RecoveredState;
 use super::reserve::ReservedSpace;
-use super::scan::Chain;
 use super::segment::segment_name;
 use crate::limits;
 use crate::raft::durability::{WRITE_OVERHEAD_BYTES, Write};

@@ -6,6 +6,8 @@ mod resources;
 mod statistics;
 mod topology;
 
+use std::sync::atomic::Ordering::Relaxed;
+
 pub use self::resources::memory_stats;
 pub use self::statistics::reset as reset_statistics;
 
@@ -31,7 +33,7 @@ const SECTIONS: [Section; 13] = [
     ("Sentinel", |node, _| topology::sentinel(node)),
     ("Cluster", |node, _| topology::cluster(node)),
     ("Raft", raft_section),
-    ("Keyspace", |node, _| node.key_counts.lines()),
+    ("Keyspace", |node, _| keyspace_section(node)),
 ];
 
 /// The lines of the requested sections. As in Redis, the default is all but `commandstats`.
@@ -70,6 +72,14 @@ fn persistence_section(status: &StatusReport) -> Vec<String> {
         "aof_rewrite_in_progress:0".to_owned(),
         format!("aof_last_write_status:{}", if status.disk_full { "err" } else { "ok" }),
     ]
+}
+
+/// One line for database 0, and one for each other that has keys.
+fn keyspace_section(node: &Node) -> Vec<String> {
+    let counts = node.key_counts.iter().map(|(keys, due)| (keys.load(Relaxed), due.load(Relaxed)));
+    let shown = counts.enumerate().filter(|(number, (keys, _))| *number == 0 || *keys > 0);
+    let line = |(number, (keys, due))| format!("db{number}:keys={keys},expires={due},avg_ttl=0");
+    shown.map(line).collect()
 }
 
 fn server_section(node: &Node) -> Vec<String> {

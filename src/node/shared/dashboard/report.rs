@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::shared::faults::FaultState;
-use crate::node::shared::latest_times::Timing;
+use crate::node::shared::measurements::Timing;
 
 /// The events that are kept in all.
 const REPORT_EVENTS_MAX: usize = 512;

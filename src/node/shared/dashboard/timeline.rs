@@ -35,7 +35,7 @@ const VIEWER_IDLE_MS_MAX: u64 = 3000;
 pub struct Timeline {
     id: ServerId,
     /// All that a write costs without a viewer.
-    is_watched: AtomicBool,
+    pub is_watched: AtomicBool,
     state: Mutex<State>,
 }
 

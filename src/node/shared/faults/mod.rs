@@ -43,7 +43,7 @@ const MESSAGES_PER_TIMEOUT_MIN: u64 = 20;
 #[derive(Debug, Default)]
 pub struct Faults {
     /// Lets a healthy server skip the lock.
-    is_active: AtomicBool,
+    pub is_active: AtomicBool,
     inner: Mutex<Inner>,
     /// Signalled at every change of `inner`.
     changed: Condvar,

@@ -92,10 +92,7 @@ impl PubSub {
 
     /// Moves the messages and the changes of subscriptions from `events` to the queue. `channels`
     /// is the table after the events. Call it before the next batch can start.
-    pub fn append(&self, events: &mut Vec<Event>, channels: Channels, restored_at: Option<u64>) {
-        if restored_at.is_none() && !events.iter().any(Event::is_message) {
-            return;
-        }
+    pub fn append(&self, events: &mut Vec<Event>, channels: &Channels, restored_at: Option<u64>) {
         let mut queue = self.queue.lock();
         let (mut restore, mut has_changed) = (restored_at, restored_at.is_some());
         // A batch is admitted whole, so that one large entry does not overflow the queue.

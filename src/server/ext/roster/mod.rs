@@ -50,7 +50,7 @@ pub(in crate::server) struct Places {
     /// server may leave no trace in the replicated state.
     used: BTreeMap<u32, ServerId>,
     /// The state machine's applied index when it last reported the roster.
-    applied_index: Index,
+    pub(in crate::server) applied_index: Index,
     leadership: Leadership,
     directories: Directories,
 }
