@@ -61,6 +61,14 @@ pub fn send_replies(node: &Node, clients: &[Arc<Client>]) {
     wake_all(clients.iter().map(Arc::as_ref));
 }
 
+/// [`send_replies`] on the client's own reader thread.
+pub(crate) fn send_own_replies(node: &Node, client: &Client) {
+    if node.config.tuning.fast_paths {
+        client.flush(&node.changes, &mut Vec::new(), ClientSocket::send_nonblocking);
+    }
+    client.wake_from_reader();
+}
+
 /// Sends the peer's messages without blocking. Returns `false` if its sender still has work.
 fn try_send(server: &SharedServer, link: &Link, peer: ServerId) -> bool {
     let link = link.connection.try_lock_if_up();

@@ -1,7 +1,7 @@
 //! Creates the channels and starts the threads.
 
 use std::io;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Sender, bounded, unbounded};
@@ -70,7 +70,7 @@ pub fn start_threads(
     let (memory_monitor, memory_wakeups) = notifier();
     let (reset_check, sighups) = notifier();
     let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
-    let (applier, apply_batches) = mpsc::sync_channel(1);
+    let (applier, apply_batches) = bounded(1);
     let (client_timer, due_work) = unbounded();
     let (reclaimer, garbage) = bounded(GARBAGE_QUEUE_MAX);
     let (discovery, discovery_wakeups) = notifier();

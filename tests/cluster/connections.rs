@@ -83,6 +83,23 @@ fn check_client_that_never_reads(driver: Driver) {
     assert_eq!(client.retry("STRLEN big"), ":60000");
 }
 
+/// The server has stopped reading at its limit on unread replies, and has nothing to do.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_client_that_does_not_read_keeps_no_thread_busy() {
+    const WINDOW: Duration = Duration::from_millis(500);
+    let cluster = Cluster::start(1);
+    let mut silent = Connection::open(&cluster.address(1));
+    assert_eq!(silent.call("SETRANGE big 999999 x"), ":1000000");
+    silent.send(&"GET big\n".repeat(100));
+    silent.stream.fill_buf().expect("the start of a reply");
+    wait_for("the server is idle", REPLY_TIMEOUT, || {
+        let before = cluster.processor_time(1);
+        std::thread::sleep(WINDOW);
+        (cluster.processor_time(1) - before < WINDOW / 10).then_some(())
+    });
+}
+
 /// S74: the connection ends after every possible prefix of a command.
 #[test]
 fn a_truncated_command_is_never_executed() {

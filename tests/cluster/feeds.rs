@@ -211,27 +211,21 @@ fn ten_thousand_watchers_cost_no_threads_little_memory_and_nothing_per_write() {
     assert!(crate::support::fast_paths(), "without fast paths every client has its threads");
     let cluster = Cluster::start(1);
     let mut writer = Connection::open(&cluster.address(1));
-    let mut cpu_ticks_of_writes = || {
-        let stat = format!("/proc/{}/stat", cluster.pid(1).as_raw_nonzero());
-        let cpu_ticks = || -> u64 {
-            let text = std::fs::read_to_string(&stat).expect("a running server");
-            let fields = text.rsplit(") ").next().expect("the fields").split(' ');
-            fields.skip(11).take(2).map(|it| it.parse::<u64>().expect("utime, stime")).sum()
-        };
-        let before = cpu_ticks();
+    let mut time_of_writes = || {
+        let before = cluster.processor_time(1);
         (0..3000).for_each(|_| assert_eq!(writer.call("SET written 1"), "+OK"));
-        cpu_ticks() - before
+        cluster.processor_time(1) - before
     };
-    let (alone, memory_kib) = (cpu_ticks_of_writes(), cluster.peak_memory_kib(1));
+    let (alone, memory_kib) = (time_of_writes(), cluster.peak_memory_kib(1));
 
     // The prefixes have hundreds of lengths.
     let key = |number: usize| format!("w{number}:{}", "x".repeat(number % 500));
     let watch = |number| watch(&cluster, 1, &format!("FEED {}", key(number)));
     let mut watchers: Vec<Connection> = (0..WATCHERS).map(watch).collect();
-    let beside = cpu_ticks_of_writes();
+    let beside = time_of_writes();
     let grown_kib = cluster.peak_memory_kib(1) - memory_kib;
-    println!("{alone} ticks alone, {beside} beside the watchers, which take {grown_kib} KiB");
-    assert!(beside <= 2 * alone + 5);
+    println!("{alone:?} alone, {beside:?} beside the watchers, which take {grown_kib} KiB");
+    assert!(beside <= 2 * alone + std::time::Duration::from_millis(50));
     assert!(grown_kib < WATCHERS * 8);
     assert!(cluster.threads(1) < 50);
 

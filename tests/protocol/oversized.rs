@@ -1,6 +1,5 @@
 //! S88: an oversized request is refused from its headers, before its body has been sent.
 
-use raft_server::kv::cluster::ClusterVersion;
 use raft_server::protocol::Limits;
 
 use crate::Server;

@@ -1,6 +1,5 @@
 //! SUBSCRIBE and its relatives, and the syntax of SENTINEL and CLUSTER.
 
-use raft_server::kv::cluster::ClusterVersion;
 use raft_server::limits::{CHANNEL_BYTES_MAX, SENTINEL_PATTERNS_MAX};
 use raft_server::protocol::{ClientRequest, ClusterQuery, Introspection, Step, TopologyQuery};
 

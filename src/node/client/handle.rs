@@ -282,6 +282,23 @@ impl Client {
     pub fn wake(&self) {
         wake_all([self]);
     }
+
+    /// Like [`wake`](Self::wake), but while output is unsent it wakes only the writer, which wakes
+    /// the reader after its next write. A reader that woke itself would spin until the client reads.
+    pub(crate) fn wake_from_reader(&self) {
+        let state = self.state.lock();
+        let writer = match &state.driver {
+            Driver::Blocking { writer, .. } if state.connection.unsent_bytes() > 0 => {
+                writer.clone()
+            }
+            _ => {
+                drop(state);
+                return self.wake();
+            }
+        };
+        drop(state);
+        writer.notify();
+    }
 }
 
 /// Like [`Client::wake`] for each client, but interrupts the polling thread only once.

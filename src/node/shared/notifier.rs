@@ -3,26 +3,22 @@
 //! A notification carries no data: the woken thread takes all the work that has accumulated. The
 //! channel therefore holds at most one, and sending never blocks.
 
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use crossbeam_channel::{Receiver, Select, Sender, bounded};
 
 /// The sending end. Any number of threads may hold a clone.
 #[derive(Clone, Debug)]
-pub struct Notifier(SyncSender<()>);
+pub struct Notifier(Sender<()>);
 
-/// The receiving end. Only one thread waits on it; the mutex lets it be part of shared state.
-///
-/// It is the standard library's channel because that one sleeps at once. Crossbeam's yields the
-/// processor first, and on a busy host each yield gives away a whole time slice.
+/// The receiving end, owned by the thread to be woken.
 #[derive(Debug)]
-pub struct Wakeups(Mutex<Receiver<()>>);
+pub struct Wakeups(Receiver<()>);
 
 /// Creates both ends.
 pub fn notifier() -> (Notifier, Wakeups) {
-    let (sender, receiver) = sync_channel(1);
-    (Notifier(sender), Wakeups(Mutex::new(receiver)))
+    let (sender, receiver) = bounded(1);
+    (Notifier(sender), Wakeups(receiver))
 }
 
 impl Notifier {
@@ -35,11 +31,23 @@ impl Notifier {
 impl Wakeups {
     /// Blocks until notified. Returns `false` once every [`Notifier`] has been dropped.
     pub fn wait(&self) -> bool {
-        self.0.lock().recv().is_ok()
+        receive(&self.0).is_some()
     }
 
     /// Blocks until notified, for at most `timeout`. Returns whether it was notified.
     pub fn wait_timeout(&self, timeout: Duration) -> bool {
-        self.0.lock().recv_timeout(timeout).is_ok()
+        let mut select = Select::new();
+        select.recv(&self.0);
+        select.select_timeout(timeout).is_ok_and(|ready| ready.recv(&self.0).is_ok())
     }
+}
+
+/// A blocking receive; `None` once all senders are gone.
+///
+/// `Receiver::recv` yields the processor several times before it sleeps. On a busy host each yield
+/// gives away a whole time slice, which a message cannot cut short. `Select` sleeps at once.
+pub fn receive<T>(receiver: &Receiver<T>) -> Option<T> {
+    let mut select = Select::new();
+    select.recv(receiver);
+    select.select().recv(receiver).ok()
 }

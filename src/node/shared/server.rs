@@ -7,7 +7,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::Sender;
@@ -50,7 +49,7 @@ pub struct Channels {
     /// Wakes each peer's sender.
     pub links: Arc<Links>,
     /// Carries work to the applier. Its capacity is one: only one batch is ever in flight.
-    pub applier: SyncSender<ApplyBatch>,
+    pub applier: Sender<ApplyBatch>,
     /// Wakes the snapshotter.
     pub snapshotter: Notifier,
     /// Large values to be freed.

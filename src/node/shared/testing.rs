@@ -1,6 +1,6 @@
 //! Servers without threads, for the unit tests of `node`.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, bounded};
 
@@ -19,7 +19,7 @@ pub struct Harness {
     pub server: Arc<SharedServer>,
     pub links: Arc<Links>,
     pub log_writer: Wakeups,
-    pub batches: mpsc::Receiver<ApplyBatch>,
+    pub batches: Receiver<ApplyBatch>,
     pub shutdown: Receiver<ShutdownReason>,
 }
 
@@ -31,7 +31,7 @@ impl Harness {
             links.add(peer, Link::new(notifier().0, notifier().0));
         }
         let (log_writer, log_writer_wakeups) = notifier();
-        let (applier, batches) = mpsc::sync_channel(1);
+        let (applier, batches) = bounded(1);
         let (shutdown, reasons) = bounded(4);
         let snapshotter = notifier().0;
         let channels = Channels {

@@ -3,16 +3,17 @@
 //! It works outside the server mutex, so a slow command delays no heartbeat. Entries that commit
 //! in the meantime arrive together as its next batch.
 
-use std::sync::mpsc::Receiver;
+use crossbeam_channel::Receiver;
 
 use crate::node::client::wake_all;
 use crate::node::context::Node;
 use crate::node::shared::ApplyBatch;
+use crate::node::shared::notifier::receive;
 use crate::node::{apply, fast_path};
 
 /// The body of the thread.
 pub fn run(node: &Node, batches: &Receiver<ApplyBatch>) {
-    for batch in batches {
+    while let Some(batch) = receive(batches) {
         apply::execute(node, batch, &|clients| match node.config.tuning.fast_paths {
             true => fast_path::send_replies(node, clients), // ext::fast_path
             false => wake_all(clients.iter().map(AsRef::as_ref)),

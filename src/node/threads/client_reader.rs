@@ -4,7 +4,6 @@
 //! long pipeline before it reads anything.
 
 use std::io::{self, ErrorKind};
-use std::slice;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -58,7 +57,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         client_driver::submit(node, &mut requests);
         client.turns.end();
         if report.has_output {
-            fast_path::send_replies(node, slice::from_ref(client)); // replies to PING and the like
+            fast_path::send_own_replies(node, client); // replies to PING and the like
         }
         match next {
             Next::Read { deadline } => match client_driver::poller_if_busy(node) {

@@ -267,6 +267,16 @@ impl Cluster {
         self.proc_status(id, "Threads:")
     }
 
+    /// The time that a server has spent on a processor, in steps of 10 ms.
+    #[cfg(target_os = "linux")]
+    pub fn processor_time(&self, id: usize) -> Duration {
+        let pid = self.pid(id).as_raw_nonzero();
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("a running server");
+        let fields = stat.rsplit(") ").next().expect("the fields").split(' ');
+        let ticks = fields.skip(11).take(2).map(|it| it.parse::<u64>().expect("utime and stime"));
+        Duration::from_millis(10 * ticks.sum::<u64>())
+    }
+
     /// Reads a numeric field of `/proc/PID/status`.
     #[cfg(target_os = "linux")]
     fn proc_status(&self, id: usize, name: &str) -> usize {

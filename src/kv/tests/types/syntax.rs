@@ -6,6 +6,7 @@ use crate::kv::rights::{Denied, Permissions};
 use crate::kv::scripting::parse::{ParseError, ScriptCommand, parse};
 use crate::kv::types::ParseLimits;
 use crate::kv::users::{Commands, KeyPattern, Rule, User};
+use crate::protocol::commands::CommandId;
 
 const LIMITS: ParseLimits =
     ParseLimits { key_bytes: 8, value_bytes: 32, cluster_version: ClusterVersion::LATEST };
@@ -32,6 +33,15 @@ fn only_a_data_command_of_the_version_has_a_name() {
     let words = ["BLPOP", "k", "0"].map(unescape);
     let limits = ParseLimits { cluster_version: ClusterVersion::V1, ..LIMITS };
     assert_eq!(parse(&words, limits).err(), Some(ParseError::Unknown));
+}
+
+#[test]
+fn a_script_is_not_told_that_a_command_of_version_6_is_unknown() {
+    let commands = CommandId::all().filter(|id| id.subcommand_name().is_none());
+    let is_refused =
+        |id: &CommandId| parsed(id.spec().name).err() == Some(ParseError::NotInScripts);
+    // The host runs PING, ECHO and SELECT. These are all the others about a connection or a server.
+    assert_eq!(commands.filter(is_refused).count(), 48);
 }
 
 #[test]

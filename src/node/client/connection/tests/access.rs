@@ -19,6 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// A server's users. At first authentication is off, and `alice` may do everything.
 struct Server {
     auth: Arc<Auth>,
+    settings: Arc<RuntimeSettings>,
     users: Users,
     index: u64,
 }
@@ -44,7 +45,7 @@ impl Server {
         let recovered = RecoveredUsers { users: users.clone(), last, is_provisional };
         let (attempts, reset_check) = (crossbeam_channel::bounded(0).0, notifier().0);
         let auth = Auth::new(recovered, password_file, TIMEOUT, attempts, reset_check);
-        Server { auth: Arc::new(auth), users, index: 0 }
+        Server { auth: Arc::new(auth), settings: Arc::default(), users, index: 0 }
     }
 
     fn with_authentication() -> Server {
@@ -70,10 +71,12 @@ impl Server {
         self.index += 1;
         self.users.apply(self.index, change).expect("a valid change");
         self.auth.directory.publish(self.users.clone(), |_| true);
+        self.settings.generation.advance();
     }
 
     fn connect(&self) -> Driver {
-        let driver = driver();
+        let mut driver = driver();
+        driver.connection.settings = Arc::clone(&self.settings);
         Driver { connection: driver.connection.with_users(&self.auth), ..driver }
     }
 
