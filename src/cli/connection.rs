@@ -128,11 +128,12 @@ impl ConnectionArguments {
             ([], Some(file)) => file.members().into_iter().map(|it| it.client).collect(),
             _ => given.to_vec(),
         };
-        let mut connector = Connector::default();
-        connector.tls = self.tls_config(file.as_ref())?;
-        connector.server_name = self.sni.clone();
-        connector.login = self.login(file.as_ref())?.map(Arc::new);
-        connector.on_exposed_password = Some(warn_of_exposed_password);
+        let connector = Connector {
+            tls: self.tls_config(file.as_ref())?,
+            server_name: self.sni.clone(),
+            login: self.login(file.as_ref())?.map(Arc::new),
+            on_exposed_password: Some(warn_of_exposed_password),
+        };
         Ok(Target { addresses, connector, file: file.filter(|_| given.is_empty()) })
     }
 

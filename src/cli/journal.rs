@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use crate::config::is_standard_stream;
-use crate::kv::command::encoding;
+use crate::kv::request::encoding;
 use crate::raft::types::{Command, SnapshotId};
 use crate::storage::directory::{self, DirectoryError};
 use crate::storage::disk::RealDisk;

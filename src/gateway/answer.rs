@@ -9,13 +9,6 @@ use crate::raft::types::ServerId;
 pub(crate) enum Answer {
     /// The state machine executed the request. The reply may be an error.
     Done(Reply),
-    /// A WATCH is done, and has observed this state.
-    Watched {
-        /// The index of the last entry applied.
-        seen_at: u64,
-        /// Whether each key existed, in argument order.
-        existed: Vec<bool>,
-    },
     /// A read is as good as done, but too slow for the applier. Running it yields the reply.
     Deferred(Box<SlowQuery>),
     /// The request was not executed and never will be.
@@ -37,7 +30,6 @@ impl From<ReadResult> for Answer {
     fn from(result: ReadResult) -> Answer {
         match result {
             ReadResult::Reply(reply) => Answer::Done(reply),
-            ReadResult::Watched { seen_at, existed } => Answer::Watched { seen_at, existed },
             ReadResult::Slow(query) => Answer::Deferred(query),
             ReadResult::TooOld(too_old) => too_old.result.into(),
         }

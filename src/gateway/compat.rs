@@ -5,9 +5,9 @@ use super::message::ReadRequestId;
 use super::message::legacy::GatewayMessage;
 use super::request::{self, RequestKind};
 use super::{ClientId, Gateway, Refusal, Slot, answer};
-use crate::kv::command::{Outcome, Query, RequestId};
+use crate::kv::command::{Outcome, Query};
 use crate::kv::reply::ReadResult;
-use crate::kv::request::{Cost, encoding};
+use crate::kv::request::{Cost, RequestId, encoding};
 use crate::raft::types::{Command, Entry, Index, ServerId};
 
 pub(super) mod message {
@@ -56,9 +56,6 @@ impl From<answer::Answer> for Answer {
     fn from(answer: answer::Answer) -> Answer {
         match answer {
             answer::Answer::Done(reply) => Answer::Done(reply.into()),
-            answer::Answer::Watched { seen_at, existed } => {
-                Answer::Done(Outcome::Watched { seen_at, existed })
-            }
             answer::Answer::Deferred(query) => Answer::Done(ReadResult::Slow(query).into()),
             answer::Answer::Refused(refusal) => Answer::Refused(refusal),
             answer::Answer::Unknown => Answer::Unknown,

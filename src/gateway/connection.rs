@@ -8,7 +8,7 @@ use super::ext::large;
 use super::request::{Footprint, RequestKind};
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
 use super::{ClientId, Gateway, Refusal, Slot, is_large};
-use crate::kv::command::ReadClock;
+use crate::kv::read_context::ReadClock;
 use crate::kv::request::Statement;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 
 use super::Gateway;
 use super::message::PeerMessage;
-use crate::kv::command::RequestId;
+use crate::kv::request::RequestId;
 use crate::raft::types::ServerId;
 
 /// What one peer has forwarded to us in the current term.

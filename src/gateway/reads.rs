@@ -19,7 +19,7 @@ use super::connection::{Connection, Stage};
 use super::message::{PeerMessage, ReadRequestId};
 use super::request::PendingRead;
 use super::{ClientId, Gateway, Slot};
-use crate::kv::command::ReadClock;
+use crate::kv::read_context::ReadClock;
 use crate::kv::reply::ReadResult;
 use crate::kv::request::{Action, Query, Statement};
 use crate::raft::types::{Index, ServerId};

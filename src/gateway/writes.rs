@@ -14,10 +14,8 @@ use super::message::PeerMessage;
 use super::request::PendingRead;
 use super::sequence_map::SequenceMap;
 use super::{ClientId, Gateway, Slot, is_large};
-use crate::kv::command::RequestId;
 use crate::kv::reply::Reply;
-use crate::kv::request::Statement;
-use crate::kv::request::encoding;
+use crate::kv::request::{RequestId, Statement, encoding};
 use crate::raft::types::{Command, Entry, Payload, ServerId};
 
 /// After a refusal, large writes wait for this fraction of their deadline's extension.

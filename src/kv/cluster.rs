@@ -25,7 +25,7 @@ impl ClusterVersion {
     /// The version of a log without a [`Control`] entry.
     pub const V1: ClusterVersion = ClusterVersion(1);
     /// Adds [`Control`] entries, [users](super::users), the [roster](super::roster),
-    /// [calls](super::command::Call), databases, scripts, channels and leases.
+    /// [calls](super::request::Call), databases, scripts, channels and leases.
     pub const V6: ClusterVersion = ClusterVersion(6);
     /// The highest version that this build supports.
     pub const LATEST: ClusterVersion = ClusterVersion::V6;

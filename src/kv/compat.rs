@@ -2,22 +2,26 @@
 
 use byteview::ByteView;
 
+use super::StateMachine;
+use super::bytes::Bytes;
 use super::cluster::{ClusterVersion, Control};
-use super::command::{Bytes, Change, Event, Outcome, Query, RequestId};
-use super::request::encoding::{self, EntryBody};
-use super::store::Store;
-use super::{DeferredQuery, StateMachine};
+use super::command::{Outcome, Query};
+use super::request::RequestId;
+use super::request::encoding::{EntryBody, decode, decode_committed};
+use super::store::{Change, Event, Store};
 
-pub use super::DeferredQuery as FrozenQuery;
+pub use super::command::{DeferredQuery, DeferredQuery as FrozenQuery, encoding};
 
 #[doc(hidden)]
 pub mod outcome {
-    pub use crate::kv::command::{Change, Outcome};
+    pub use crate::kv::command::Outcome;
+    pub use crate::kv::store::Change;
 }
 
 #[doc(hidden)]
 pub mod query {
-    pub use crate::kv::command::{DeadlineFormat, Query};
+    pub use crate::kv::command::Query;
+    pub use crate::kv::request::DeadlineFormat;
 }
 
 #[doc(hidden)]
@@ -73,7 +77,7 @@ impl StateMachine {
         command: &ByteView,
         events: &mut Vec<Event>,
     ) -> Applied {
-        let body = encoding::decode_committed(index, command);
+        let body = decode_committed(index, command);
         match self.apply_body(index, timestamp_ms, body, events) {
             Some(it) => Applied { request: it.request, outcome: it.reply.map(Outcome::from) },
             None => Applied {
@@ -97,7 +101,7 @@ impl StateMachine {
 
     /// Prefetches the memory that the SETs among the next commands will touch.
     pub fn prefetch_sets<'a>(&mut self, commands: impl Iterator<Item = &'a [u8]>) {
-        let bodies: Vec<_> = commands.filter_map(|it| encoding::decode(&it.into()).ok()).collect();
+        let bodies: Vec<_> = commands.filter_map(|it| decode(&it.into()).ok()).collect();
         self.prefetch_set_keys(bodies.iter().filter_map(EntryBody::key_to_set));
     }
 

@@ -5,9 +5,10 @@
 //! reply. A statement is charged before it changes anything.
 
 use super::cluster::ClusterVersion;
-use super::command::{Database, QueryContext, SetReply};
+use super::database::Database;
+use super::read_context::QueryContext;
 use super::reply::{InvalidRequest, Reply};
-use super::request::{Action, Command, Query, Statement};
+use super::request::{Action, Command, Query, SetReply, Statement};
 use super::store::{Databases, EntryContext, Store, Value};
 use super::types::{Budget, Random};
 use crate::limits::{

@@ -3,14 +3,16 @@
 //! `StateMachine::apply_body` is the main job. Reads outside the log are in `reads.rs`.
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
-use super::command::{Change, Database, Event, Notifications, RequestId};
+use super::database::Database;
 use super::dedup::{OnceTable, Sessions};
 use super::execution::{Exceeded, Execution};
 use super::reply::Reply;
 use super::request::encoding::{EntryBody, Header, legacy};
-use super::request::{Action, Command, Proposal, Statement};
+use super::request::{Action, Command, Proposal, RequestId, Statement};
 use super::scripting::ScriptLog;
-use super::store::{Channels, Databases, EntryContext, Garbage, ScriptTable, Store};
+use super::store::{
+    Change, Channels, Databases, EntryContext, Event, Garbage, Notifications, ScriptTable, Store,
+};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
 use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};

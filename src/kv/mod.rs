@@ -27,7 +27,6 @@
 //! | [`types`] | the commands of each data type: syntax and execution |
 //! | [`glob`] | the patterns of KEYS, SCAN and users' rights |
 //! | `reply` | what a request gets back |
-//! | [`command`] | the public parts of requests, and the released request and reply types |
 //! | `request` | statements and proposals, their cost, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
 //! | [`roster`] | the server in each place, and its addresses |
@@ -35,20 +34,26 @@
 //! | [`store`] | the databases: keys, values, deadlines and their indexes |
 //! | `collections` | the data structures of hashes, lists, sets and sorted sets |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
+//! | `access`, `arity`, `read_context` | a command's rights and arguments; a read's clock |
+//!
+//! [`command`] has only the adapters for released programs.
 
-mod bytes;
+pub(crate) mod access;
+pub(crate) mod arity;
+pub(crate) mod bytes;
 pub mod cluster;
 mod collections;
 pub mod command;
 mod compat;
 mod compound;
-mod database;
+pub(crate) mod database;
 pub mod dedup;
 mod digest;
 mod execution;
 pub mod glob;
 pub(crate) mod machine;
 mod overdue;
+pub(crate) mod read_context;
 mod reads;
 pub(crate) mod reply;
 pub(crate) mod request;
@@ -68,9 +73,9 @@ mod validate;
 #[cfg(test)]
 mod tests;
 
-pub use command::{DeferredQuery, ReadClock, encoding};
 #[doc(hidden)]
 pub use compat::*;
 pub use machine::StateMachine;
+pub use read_context::ReadClock;
 pub use request::encoding::{DecodeError, check};
 pub use restore_index::restore_index;

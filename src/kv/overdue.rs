@@ -7,11 +7,11 @@
 //! So does a read that depends on the time of day, if the leader has appended a correction of it.
 
 use super::glob;
-use crate::kv::bytes::Slice;
+use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, DeadlineFormat, QueryContext, ReadClock};
+use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
-use crate::kv::request::{Action, Query, Statement};
+use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
 use crate::kv::store::{Store, is_time_of_day};
 use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
 

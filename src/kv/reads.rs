@@ -5,11 +5,12 @@
 //! it is returned with a copy-on-write view of its database, for another thread to run.
 
 use super::cluster::ClusterVersion;
-use super::command::{Call, Database, KeySubset, QueryContext, ReadClock};
+use super::database::Database;
 use super::digest::mix;
 use super::machine::StateMachine;
+use super::read_context::{QueryContext, ReadClock};
 use super::reply::{ReadResult, Reply, SlowQuery};
-use super::request::{Action, Query, Statement};
+use super::request::{Action, Call, KeySubset, Query, Statement};
 use super::store::{Databases, Store};
 use super::types::{Budget, Random};
 use crate::limits::{DEFERRED_WORK_MAX, OVERDUE_MS, QUERY_WORK_MAX};
@@ -57,11 +58,6 @@ impl StateMachine {
             version: ClusterVersion::LATEST,
         };
         let (action, seed) = match read {
-            Action::Query(Query::Watch { keys }) => {
-                let store = self.databases.for_query(database);
-                let existed = keys.iter().map(|key| store.find(key).is_some()).collect();
-                return ReadResult::Watched { seen_at: self.applied_index, existed };
-            }
             Action::Query(query) => match self.databases.for_query(database).query(query, &context)
             {
                 Some(reply) => return ReadResult::Reply(reply),
@@ -115,7 +111,6 @@ impl ReadResult {
     pub(crate) fn into_reply(self) -> Reply {
         match self {
             ReadResult::Reply(reply) => reply,
-            ReadResult::Watched { .. } => Reply::Ok,
             ReadResult::Slow(query) => query.run(),
             ReadResult::TooOld(too_old) => too_old.result.into_reply(),
         }

@@ -12,7 +12,7 @@ use super::{blocking, users};
 use crate::gateway::ClientId;
 use crate::gateway::answer::Answered;
 use crate::kv::StateMachine;
-use crate::kv::command::Event;
+use crate::kv::store::Event;
 use crate::raft::types::Index;
 use crate::server::apply::run_tasks;
 use crate::server::executed::Executed;

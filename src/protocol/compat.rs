@@ -8,7 +8,8 @@
 
 use std::sync::Arc;
 
-use crate::kv::command::{Bytes, Query, Write};
+use crate::kv::bytes::Bytes;
+use crate::kv::command::{Query, Write};
 
 pub use super::Protocol as Dialect;
 use super::wire::Parser;

@@ -4,10 +4,9 @@ use super::divergence::StateHash;
 use crate::gateway::{ClientId, Slot};
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterState;
-use crate::kv::command::RequestId;
 use crate::kv::dedup::Sessions;
 use crate::kv::reply::{ReadResult, Reply};
-use crate::kv::request::MEMORY_KEY_BYTES;
+use crate::kv::request::{MEMORY_KEY_BYTES, RequestId};
 use crate::raft::types::{Index, Timestamp};
 
 /// The results of executing tasks.
@@ -99,8 +98,10 @@ impl StoreStats {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::command::{Bytes, Command, Condition, Deadline, Expiry, RequestId, SetReply};
+    use crate::kv::bytes::Bytes;
+    use crate::kv::command::Command;
     use crate::kv::encoding;
+    use crate::kv::request::{Condition, Deadline, Expiry, RequestId, SetReply};
 
     /// Otherwise clients could refill a store whose keys have just expired, and double its memory.
     #[test]

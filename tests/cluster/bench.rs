@@ -148,8 +148,8 @@ fn fill_writes_every_key_that_is_read() {
     let cluster = Cluster::start(3);
     for protocol in ["resp", "line"] {
         let options = format!(
-            "--protocol {protocol} --fill --keys 300 --value-bytes 40 --reads 60 --clients 5 --pipeline 8 \
-             --requests 3000 --to spread"
+            "--protocol {protocol} --fill --keys 300 --value-bytes 40 --reads 60 --clients 5 \
+             --pipeline 8 --requests 3000 --to spread"
         );
         let json = report(&cluster.addresses(), &options);
         assert_eq!(number(&json, "/reads_absent"), 0, "--fill wrote every key");

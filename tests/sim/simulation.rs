@@ -65,7 +65,7 @@ fn without_faults_one_election_is_enough() {
 fn a_majority_serves_while_a_minority_stays_out() {
     let seeds = if wide() { 100 } else { 30 };
     for servers in [3, 5] {
-        let options = Options { servers: Some(servers), seeds, steps: 1_500, ..Options::default() };
+        let options = Options { servers: Some(servers), seeds, steps: 2_500, ..Options::default() };
         let report = run(&options);
         assert!(report.failure.is_none(), "\n{report}");
         assert!(report.stats.absences >= seeds * 3 / 10, "too few seeds had an outage:\n{report}");

@@ -16,7 +16,9 @@ const LAYERS: [(&str, &[&str]); 23] = [
         &[
             "raft::message::Message",
             "raft::types",
+            "kv::bytes",
             "kv::command",
+            "kv::read_context",
             "kv::reply",
             "kv::request",
             "kv::users::UserChange",
@@ -25,8 +27,15 @@ const LAYERS: [(&str, &[&str]); 23] = [
     (
         "protocol",
         &[
+            "kv::access",
+            "kv::arity",
+            "kv::bytes",
             "kv::command",
+            "kv::database",
             "kv::request",
+            "kv::store::Change",
+            "kv::store::Effect",
+            "kv::store::Notifications",
             "kv::cluster::ClusterVersion",
             "kv::reply",
             "kv::rights",

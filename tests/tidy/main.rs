@@ -1,5 +1,6 @@
 //! Rules about the repository that a test can check: structure, purity and documentation.
 
+mod adapters;
 mod assets;
 mod cycles;
 mod figure_2;

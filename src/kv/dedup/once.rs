@@ -23,8 +23,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::evicted::EvictedClients;
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::Bytes;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::validate::{Validation, ensure};

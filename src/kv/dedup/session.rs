@@ -21,8 +21,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::command::RequestId;
 use crate::kv::digest::{Digest, Kind, Sum};
+use crate::kv::request::RequestId;
 use crate::kv::validate::{Validation, ensure};
 
 /// The requests seen from each server's gateway, so that each executes at most once (diss. §6.3).

@@ -174,6 +174,9 @@ impl From<Reply> for Outcome {
         }
         match reply {
             Reply::Ok => Outcome::Done,
+            Reply::Watched { seen_at, existed } => {
+                Outcome::Watched { seen_at, existed: existed.into() }
+            }
             Reply::Nothing => Outcome::Nothing,
             Reply::NullList => Outcome::Aborted,
             Reply::Integer(number) => Outcome::Integer(number),
@@ -219,7 +222,10 @@ fn outcome_of(error: &Error) -> Outcome {
 impl From<Outcome> for Reply {
     fn from(outcome: Outcome) -> Reply {
         match outcome {
-            Outcome::Done | Outcome::Watched { .. } => Reply::Ok,
+            Outcome::Done => Reply::Ok,
+            Outcome::Watched { seen_at, existed } => {
+                Reply::Watched { seen_at, existed: existed.into() }
+            }
             Outcome::Nothing => Reply::Nothing,
             Outcome::Aborted => Reply::NullList,
             Outcome::Integer(number) => Reply::Integer(number),
@@ -255,7 +261,6 @@ impl From<ReadResult> for Outcome {
     fn from(result: ReadResult) -> Outcome {
         match result {
             ReadResult::Reply(reply) => reply.into(),
-            ReadResult::Watched { seen_at, existed } => Outcome::Watched { seen_at, existed },
             ReadResult::Slow(_) | ReadResult::TooOld(_) => {
                 Outcome::Frozen(Box::new(DeferredQuery(result)))
             }
@@ -266,7 +271,6 @@ impl From<ReadResult> for Outcome {
 impl From<Outcome> for ReadResult {
     fn from(outcome: Outcome) -> ReadResult {
         match outcome {
-            Outcome::Watched { seen_at, existed } => ReadResult::Watched { seen_at, existed },
             Outcome::Frozen(query) => query.0,
             outcome => ReadResult::Reply(outcome.into()),
         }

@@ -5,8 +5,8 @@
 //! error has to pick a type, so a typo in a string cannot turn an unknown outcome into a refusal.
 
 use super::Reply;
+use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
-use crate::kv::command::Arity;
 use crate::kv::users::UsersError;
 
 /// An error reply.

@@ -65,6 +65,13 @@ pub(crate) enum Reply {
     Lines(Vec<String>),
     /// The reply to INFO, line by line. Redis clients split it at CR LF.
     Info(Vec<String>),
+    /// The state that WATCH has observed. The client sees only OK.
+    Watched {
+        /// The index of the last entry applied.
+        seen_at: u64,
+        /// Whether each key existed, in argument order.
+        existed: Box<[bool]>,
+    },
     /// A push message: a change sent by FEED.
     Change(Box<Change>),
     /// The request has failed, was not executed, or has an unknown outcome.

@@ -1,7 +1,7 @@
 //! The result of a read outside the log, which is not always a reply yet.
 
 use super::Reply;
-use crate::kv::command::{QueryContext, ReadClock};
+use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::request::{Action, Statement};
 use crate::kv::store::{Databases, Store};
 use crate::limits::OVERDUE_MS;
@@ -10,13 +10,6 @@ use crate::limits::OVERDUE_MS;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ReadResult {
     Reply(Reply),
-    /// The state that WATCH has observed.
-    Watched {
-        /// The index of the last entry applied.
-        seen_at: u64,
-        /// Whether each key existed, in argument order.
-        existed: Vec<bool>,
-    },
     /// The read has not run, because it would block the applier. The client's thread runs it.
     Slow(Box<SlowQuery>),
     /// The read has run, but may have to run again. The gateway decides.

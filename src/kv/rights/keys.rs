@@ -5,9 +5,10 @@
 
 use super::target::{Target, command_target, query_target};
 use super::{Denied, Permissions};
-use crate::kv::command::{Bytes, Call, KeyAccess, ScriptAction};
+use crate::kv::access::KeyAccess;
+use crate::kv::bytes::Bytes;
 use crate::kv::glob;
-use crate::kv::request::{Action, Query};
+use crate::kv::request::{Action, Call, Query, ScriptAction};
 use crate::kv::types::{Keys, after_prefix};
 
 impl Permissions {

@@ -16,7 +16,8 @@ mod target;
 
 pub(crate) use target::{Target, command_target, query_target};
 
-use super::command::{AclCategory, Bytes};
+use super::access::AclCategory;
+use super::bytes::Bytes;
 use super::glob;
 use super::request::Action;
 use super::types::{Spec, is};

@@ -4,7 +4,8 @@
 //! pattern form one range in key order. That makes it possible to tell whether *every* key that
 //! PREFIX, RANGE or FEED could return is readable. Other patterns only answer for single keys.
 
-use crate::kv::command::{Bytes, KeyAccess};
+use crate::kv::access::KeyAccess;
+use crate::kv::bytes::Bytes;
 use crate::kv::glob;
 use crate::kv::types::after_prefix;
 use crate::kv::users::KeyPattern;

@@ -2,8 +2,8 @@
 //!
 //! The matches have no wildcard, so a new command does not compile until its keys are listed.
 
-use crate::kv::command::{Bytes, Condition, SetReply};
-use crate::kv::request::{Command, Query};
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Command, Condition, Query, SetReply};
 
 /// The keys that a request refers to.
 pub(crate) enum Target<'a> {

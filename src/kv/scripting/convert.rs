@@ -3,7 +3,7 @@
 //! A script gets what a client would get in the same version of RESP. The error texts here are part
 //! of the log format, because a script can store them.
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Error, InvalidRequest, Reply, Verbatim};
 use crate::kv::types::{format_double, parse_double};
 use crate::limits::SCRIPT_RESULT_DEPTH_MAX;

@@ -1,7 +1,7 @@
 //! The optional first line of a script, such as `#!lua flags=no-writes`.
 
 use super::OUT_OF_MEMORY;
-use crate::kv::command::ScriptCall;
+use crate::kv::request::ScriptCall;
 
 /// What a script declares about itself.
 #[derive(Clone, Copy, Debug, Default)]

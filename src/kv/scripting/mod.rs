@@ -28,13 +28,14 @@ mod tests;
 use std::cell::OnceCell;
 
 pub(super) use self::log::ScriptLog;
-use super::command::{
-    Bytes, Database, ScriptAction, ScriptCall, ScriptDigest, ScriptSource, digest_from_hex,
-    digest_to_hex,
-};
+use super::bytes::Bytes;
+use super::database::Database;
 use super::execution::{Exceeded, Execution};
 use super::reply::{Refused, Reply};
-use super::request::{Action, Proposal, Statement};
+use super::request::{
+    Action, Proposal, ScriptAction, ScriptCall, ScriptDigest, ScriptSource, Statement,
+    digest_from_hex, digest_to_hex,
+};
 use super::rights::Permissions;
 use super::store::{Databases, EntryContext, ScriptTable};
 use super::users::Users;

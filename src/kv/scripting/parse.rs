@@ -1,8 +1,8 @@
 //! Turns the words of a script's command into an action, with the rows that clients use.
 
-use crate::kv::command::{Bytes, Call};
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::InvalidRequest;
-use crate::kv::request::Action;
+use crate::kv::request::{Action, Call};
 use crate::kv::types::{self, Arguments, ParseLimits, Spec, TABLE, is};
 
 /// The names that get [`ParseError::NotInScripts`]: the commands about a connection or a server

@@ -4,7 +4,7 @@ use super::flags::Flags;
 use super::host::{Caller, ScriptHost};
 use super::*;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::Event;
+use crate::kv::store::Event;
 use crate::limits::{ENTRY_CREATED_BYTES_MAX, ENTRY_WORK_MAX};
 use crate::lua::{Host, Limit, Resp, RespValue};
 

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::byte_slice::ByteSlice;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::legacy::Shape;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::validate::ensure;

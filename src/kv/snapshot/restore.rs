@@ -6,10 +6,9 @@ use super::keys::Keys;
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
 use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
-use crate::kv::command::Notifications;
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
-use crate::kv::store::{Channels, Loader, ScriptTable, StoredScript};
+use crate::kv::store::{Channels, Loader, Notifications, ScriptTable, StoredScript};
 use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
 

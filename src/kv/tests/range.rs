@@ -3,7 +3,8 @@
 use super::*;
 use crate::kv::request::range::cursor_start;
 use crate::limits::{
-    QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX, UNPAGED_RANGE_PAIRS_MAX,
+    ENTRY_REPLY_BYTES_MAX, QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX,
+    UNPAGED_RANGE_PAIRS_MAX,
 };
 
 fn name(number: usize) -> Bytes {
@@ -57,11 +58,13 @@ fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Outcome) -> (Vec<Outco
 #[test]
 fn a_reply_without_a_cursor_is_complete_or_an_error() {
     type Run = fn(&mut Server, Query) -> Outcome;
-    for run in [Server::query as Run, in_transaction] {
+    for (run, bytes_max) in
+        [(Server::query as Run, V1_REPLY_BYTES_MAX), (in_transaction, ENTRY_REPLY_BYTES_MAX)]
+    {
         let count = |server: &mut Server, limit| pairs(run(server, range(bytes(""), limit)));
-        let mut large = fill(Server::at_version_6(), 100, 50_000);
+        let mut large = fill(Server::at_version_6(), 100, bytes_max / 80);
         assert_eq!(count(&mut large, RangeLimit::First(50)), Ok(50));
-        let too_big = Err(Outcome::ReplyTooBig { bytes_max: V1_REPLY_BYTES_MAX });
+        let too_big = Err(Outcome::ReplyTooBig { bytes_max });
         assert_eq!(count(&mut large, RangeLimit::First(90)), too_big);
         assert_eq!(count(&mut large, RangeLimit::All), too_big);
 
@@ -94,7 +97,7 @@ fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
 
 #[test]
 fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
-    let mut server = Server::at_version_6();
+    let mut server = Server::default(); // at version 1, a transaction can visit only few keys
     let expiring = (0..TRANSACTION_WORK_MAX + QUERY_WORK_MAX).map(|it| format!("k{it:05}"));
     let operations = expiring.map(|key| Operation::Command(set_for(&key, "", 5))).collect();
     server.write(Write::Transaction { watches: Vec::new(), operations });

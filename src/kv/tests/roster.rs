@@ -2,7 +2,8 @@
 
 use super::snapshot::{items, restore, round_trip};
 use crate::kv::cluster::{ClusterVersion, Control, IdUse};
-use crate::kv::command::{Command, RequestId};
+use crate::kv::command::Command;
+use crate::kv::request::RequestId;
 use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::kv::{StateMachine, encoding};
 

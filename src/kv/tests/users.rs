@@ -286,15 +286,15 @@ fn a_snapshot_with_impossible_users_is_rejected() {
             other => panic!("{other:?}"),
         }
     };
-    // The records at 3, 4 and 5 are `Users`, ana and default.
-    assert_eq!(error_after(&|it| it.swap(4, 5)), "users are not in order");
-    assert_eq!(error_after(&|it| drop(it.remove(5))), "the default user is missing");
-    assert_eq!(error_after(&|it| drop(it.remove(3))), "a record is out of order");
-    let missing = error_after(&|it| drop(it.drain(3..6)));
+    // The records at 4, 5 and 6 are `Users`, ana and default.
+    assert_eq!(error_after(&|it| it.swap(5, 6)), "users are not in order");
+    assert_eq!(error_after(&|it| drop(it.remove(6))), "the default user is missing");
+    assert_eq!(error_after(&|it| drop(it.remove(4))), "a record is out of order");
+    let missing = error_after(&|it| drop(it.drain(4..7)));
     assert_eq!(missing, "the users do not match the cluster version");
     let twin = error_after(&|it| {
-        let Record::User { user, .. } = it[4].clone() else { panic!("{:?}", it[4]) };
-        it.insert(5, Record::User { name: ByteSlice(b"bob"), user });
+        let Record::User { user, .. } = it[5].clone() else { panic!("{:?}", it[5]) };
+        it.insert(6, Record::User { name: ByteSlice(b"bob"), user });
     });
     assert_eq!(twin, "two users have the same revision");
     let early = |it: &mut Vec<Record<'_>>| {

@@ -4,7 +4,7 @@
 //! sum of these bounds, over all keys whose contents a statement handles, bounds the reply. If it
 //! is within that limit, then it is within the limits on work and on created bytes too.
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Command, Complexity, Query, Statement};
 use crate::kv::store::Databases;
 use crate::kv::types::Budget;

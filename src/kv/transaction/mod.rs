@@ -19,9 +19,9 @@ mod estimate;
 mod version_1;
 
 use super::cluster::ClusterVersion;
-use super::command::{Database, Watch};
+use super::database::Database;
 use super::execution::Execution;
-use super::request::Statement;
+use super::request::{Statement, Watch};
 use super::scripting::Scripting;
 use super::store::{Databases, EntryContext};
 use crate::kv::reply::Reply;

@@ -1,7 +1,7 @@
 //! Transactions at cluster version 1. Old entries must replay with the same outcomes, so these
 //! rules never change. Such a transaction has no budget, only limits on its queries and its reply.
 
-use crate::kv::command::QueryContext;
+use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::{EntryContext, Store};

@@ -7,8 +7,7 @@ use std::ops::Range;
 use super::support::{
     Arguments, Class, Executed, Failure, Reader, Row, Writer, commands, flag, integer, is,
 };
-use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::command::parse_integer;
+use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::reply::Reply;
 
 /// Maximum offset of a bit in a string, as in Redis. A write is also bound by the value limit.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use self::subscriptions::{SubscriptionEdit, SubscriptionUpdate};
 use super::support::{Arguments, Budget, Executed, Failure, Row, Writer, commands, integer, is};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Databases, Effect, SubscriptionKind};

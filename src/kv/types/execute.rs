@@ -9,9 +9,10 @@ use std::convert::identity;
 use super::scan;
 use super::string::get;
 use super::support::{Arguments, Budget, Random, Reader, Run, Writer};
-use crate::kv::command::{Call, Database, KeySubset, QueryContext};
+use crate::kv::database::Database;
+use crate::kv::read_context::QueryContext;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Command, Query};
+use crate::kv::request::{Call, Command, KeySubset, Query};
 use crate::kv::store::{Databases, EntryContext, Store};
 use crate::limits::QUERY_WORK_MAX;
 
@@ -111,8 +112,11 @@ impl Store {
             }
             Query::Echo { message: None } => Reply::Text("PONG"),
             Query::Echo { message: Some(message) } => Reply::Value(message.clone()),
-            // What a WATCH observes is not part of its reply.
-            Query::Acknowledge | Query::Watch { .. } => Reply::Ok,
+            Query::Watch { keys } => Reply::Watched {
+                seen_at: context.applied_index,
+                existed: keys.iter().map(|key| self.find(key).is_some()).collect(),
+            },
+            Query::Acknowledge => Reply::Ok,
         }
     }
 }

@@ -8,9 +8,11 @@
 //! Seconds become milliseconds when a command is parsed, but a relative time stays relative.
 
 use super::support::{Arguments, Class, ParseLimits, Parsed, Row, commands, excerpt, is};
-use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry};
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::request::{Action, Command, Query};
+use crate::kv::request::{
+    Action, Command, Deadline, DeadlineFormat, ExpireCondition, Expiry, Query,
+};
 use crate::kv::store::{EntryContext, Store};
 
 pub(super) const COMMANDS: &[Row] = commands! {

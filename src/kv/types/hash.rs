@@ -5,9 +5,8 @@ use super::support::random::Sample;
 use super::support::{
     Arguments, Executed, Failure, Reader, Row, Writer, commands, flag, integer, scan,
 };
-use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::collections::Hash;
-use crate::kv::command::parse_integer;
 use crate::kv::reply::{Reply, in_pairs};
 
 pub(super) const COMMANDS: &[Row] = commands! {

@@ -4,10 +4,10 @@ use super::support::{
     Arguments, Class, Executed, Failure, ParseLimits, Parsed, Reader, Row, Writer, commands,
     excerpt, flag, form, integer, is,
 };
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
-use crate::kv::command::{Database, parse_integer};
+use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
 use crate::kv::store::{EntryContext, Found, Store, Value};

@@ -10,7 +10,7 @@
 //! | `execute` | from an action to its function |
 //! | `support` | the row, the argument cursor, the budget and the errors |
 //!
-//! The log holds a command as a [`Call`](super::command::Call): its name and arguments. Only those
+//! The log holds a command as a [`Call`](super::request::Call): its name and arguments. Only those
 //! of cluster version 1 are parsed first. A script's commands are parsed while its entry is
 //! applied. **The syntax, the rules, the error texts and the ACL categories of every command are
 //! therefore part of the log format.** A new command or option, or a new result for an old one,

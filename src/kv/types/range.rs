@@ -4,11 +4,11 @@
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
 use super::support::{Arguments, ParseLimits, Parsed, Row, commands, is};
-use crate::kv::bytes::Slice;
-use crate::kv::command::{Bytes, QueryContext, RangeLimit, parse_integer};
+use crate::kv::bytes::{Bytes, Slice, parse_integer};
+use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::range::{cursor_after, cursor_start};
-use crate::kv::request::{Action, Query};
+use crate::kv::request::{Action, Query, RangeLimit};
 use crate::kv::store::{Store, Value};
 use crate::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
 

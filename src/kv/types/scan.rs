@@ -6,12 +6,12 @@
 use super::support::{
     self, Arguments, Executed, Failure, ParseLimits, Parsed, Reader, Row, commands, form, is,
 };
-use crate::kv::bytes::Slice;
+use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, KeySubset, QueryContext, parse_integer};
 use crate::kv::glob;
+use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::request::{Action, Query};
+use crate::kv::request::{Action, KeySubset, Query};
 use crate::kv::store::Store;
 use crate::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX};
 

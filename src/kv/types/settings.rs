@@ -1,9 +1,10 @@
 //! The settings that are part of the replicated state.
 
 use super::support::{Arguments, Executed, Failure, Row, Writer, commands};
-use crate::kv::command::{Call, Database, Notifications};
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Proposal, Statement};
+use crate::kv::request::{Action, Call, Proposal, Statement};
+use crate::kv::store::Notifications;
 
 /// A server proposes this for its client's CONFIG SET, after it has checked the user's rights.
 pub(super) const COMMANDS: &[Row] = commands! {

@@ -12,8 +12,8 @@ use super::support::{
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, List, Member};
-use crate::kv::command::Call;
 use crate::kv::reply::Reply;
+use crate::kv::request::Call;
 use crate::kv::store::{Store, Value};
 
 pub(super) const COMMANDS: &[Row] = commands! {

@@ -14,13 +14,12 @@ use super::support::{
     Arguments, Class, Executed, Failure, ParseLimits, Parsed, Row, Writer, commands, flag, form,
     integer, is,
 };
-use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::command::coalesce::COALESCED_KEYS_MAX;
-use crate::kv::command::{
-    Arity, Condition, Deadline, Expiry, QueryContext, SetReply, parse_integer,
-};
+use crate::kv::arity::Arity;
+use crate::kv::bytes::{Bytes, Slice, parse_integer};
+use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::request::{Action, Command, Query};
+use crate::kv::request::coalesce::COALESCED_KEYS_MAX;
+use crate::kv::request::{Action, Command, Condition, Deadline, Expiry, Query, SetReply};
 use crate::kv::store::{EntryContext, Found, Store, Value};
 
 pub(super) const COMMANDS: &[Row] = commands! {

@@ -8,8 +8,9 @@ use super::{
     bits, blocking, channels, expiry, hash, keys, list, range, scan, set, settings, sort,
     sorted_set, stream, string,
 };
-use crate::kv::command::{Bytes, Call, KeyAccess};
-use crate::kv::request::Action;
+use crate::kv::access::KeyAccess;
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Action, Call};
 
 const FILES: &[&[Row]] = &[
     hash::COMMANDS,

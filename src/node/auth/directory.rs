@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, UserChange, Users};
 use crate::protocol::acl::Rights;
 use crate::server::RecoveredUsers;

@@ -57,7 +57,7 @@ pub use self::throttle::{ClientHost, Throttle};
 pub use self::unauthenticated::{Registration, Unauthenticated};
 use super::shared::notifier::Notifier;
 use crate::gateway::ClientId;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::users::{PasswordHash, User};
 use crate::server::RecoveredUsers;
 

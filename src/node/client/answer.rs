@@ -8,7 +8,6 @@ use crate::kv::reply::{Refused, Reply};
 pub fn to_reply(answer: Answer) -> Reply {
     match answer {
         Answer::Done(reply) => reply,
-        Answer::Watched { .. } => Reply::Ok,
         Answer::Deferred(query) => query.run(),
         Answer::Refused(refusal) => refusal_to_reply(refusal),
         Answer::Unknown => Reply::unknown(

@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 
 use crate::gateway::Gateway;
 use crate::kv::StateMachine;
-use crate::kv::command::{ScriptCall, ScriptSource};
+use crate::kv::request::{ScriptCall, ScriptSource};
 use crate::kv::store::ScriptTable;
 use crate::node::shared::log_sampler::LogSampler;
 

@@ -284,7 +284,7 @@ impl Client {
     }
 
     /// Like [`wake`](Self::wake), but while output is unsent it wakes only the writer, which wakes
-    /// the reader after its next write. A reader that woke itself would spin until the client reads.
+    /// the reader after its next write. A reader that woke itself would spin.
     pub(crate) fn wake_from_reader(&self) {
         let state = self.state.lock();
         let writer = match &state.driver {

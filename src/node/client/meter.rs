@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::activity::{Activity, SlowEntry, slow_log};
 use super::request_stats::{Counters, RequestStats};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Error, Reply};
 use crate::protocol::commands::CommandId;
 

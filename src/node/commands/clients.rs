@@ -5,7 +5,7 @@
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, Connection, ConnectionReport};
 use crate::node::context::Node;

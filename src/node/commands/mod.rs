@@ -20,7 +20,7 @@ pub mod why;
 pub use self::status::{status, status_lines};
 use super::client::Client;
 use super::context::Node;
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::protocol::Introspection;

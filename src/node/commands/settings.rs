@@ -2,9 +2,10 @@
 
 use super::info::store_bytes_max;
 use super::{notifications, slow_log};
-use crate::kv::command::{Bytes, Notifications};
+use crate::kv::bytes::Bytes;
 use crate::kv::glob::Pattern;
 use crate::kv::reply::Reply;
+use crate::kv::store::Notifications;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::Settings;

@@ -16,7 +16,7 @@ const RISE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Replies OK if the applied version is then the cluster's, and otherwise with a refusal.
 pub fn learn(node: &Node) -> Reply {
     match users::catch_up(node, users::gateway_timeout(node)) {
-        Answer::Done(_) | Answer::Watched { .. } | Answer::Deferred(_) => {}
+        Answer::Done(_) | Answer::Deferred(_) => {}
         Answer::Unknown => return Reply::busy(NOT_KNOWN),
         refused @ Answer::Refused(_) => return to_reply(refused),
     }

@@ -23,7 +23,9 @@ use thiserror::Error;
 use self::prefix_map::{PrefixMap, for_each_match};
 use self::queue::{EventQueue, Queued};
 use crate::gateway::ClientId;
-use crate::kv::command::{Bytes, Database, Effect, Event};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
+use crate::kv::store::{Effect, Event};
 use crate::limits::DATABASES;
 use crate::server::Unhealthy;
 

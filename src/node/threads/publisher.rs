@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use std::{iter, mem};
 
 use crate::gateway::ClientId;
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Effect, Event};
 use crate::kv::glob;
 use crate::kv::reply::Reply;
-use crate::kv::store::{SubscriptionChange, SubscriptionKind};
+use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
 use crate::limits::PATTERN_STEPS_MAX;
 use crate::node::blocking;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};

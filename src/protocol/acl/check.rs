@@ -8,7 +8,7 @@ use std::cell::Cell;
 
 use super::denial::Forbidden;
 use super::rights::Rights;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Command, Proposal, Statement};
 use crate::kv::rights::{Denied, Target, command_target};
 use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};

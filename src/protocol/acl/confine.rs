@@ -11,9 +11,9 @@
 use std::sync::Arc;
 
 use super::rights::Rights;
-use crate::kv::command::{Bytes, KeySubset};
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Reply, SlowQuery};
-use crate::kv::request::{Action, Proposal, Query};
+use crate::kv::request::{Action, KeySubset, Proposal, Query};
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;
 use crate::protocol::types::ClientRequest;

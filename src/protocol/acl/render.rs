@@ -6,7 +6,7 @@
 
 use sha1_smol::Sha1;
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::users::{KeyPattern, PasswordHash, User, Users};
 use crate::limits::GENERATED_PASSWORD_BITS_MAX;
 use crate::protocol::types::Reply;

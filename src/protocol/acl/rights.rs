@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use super::denial::Forbidden;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::rights::{Permissions, Target};
 use crate::kv::users::{DEFAULT_USER, User, Users};
 use crate::protocol::commands::SubscriptionKind;

@@ -4,7 +4,7 @@ use super::{
     AclCategory, CommandId, Context, Invocation, Parsed, Server, SessionCommand, help, rules,
     unknown,
 };
-use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::types::{Arguments, Row, commands, is};
 use crate::limits::GENERATED_PASSWORD_BITS_MAX;
 use crate::protocol::types::{AclCommand, ClientRequest, InvalidRequest, Reply, ServerCommand};

@@ -1,8 +1,9 @@
 //! Names from earlier releases.
 #![allow(deprecated, missing_docs)]
 
+use crate::kv::arity::Arity;
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Arity, Bytes};
 use crate::kv::types::{Section, Spec};
 use crate::protocol::compat::{Local, Request, without_users};
 use crate::protocol::types::Limits;

@@ -1,8 +1,9 @@
 //! The commands about a connection.
 
 use super::{Context, Invocation, Parsed, Server, SessionCommand, docs, inspection, unknown};
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database, parse_integer};
+use crate::kv::database::Database;
 use crate::kv::types::{Arguments, Row, commands, is};
 use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;
@@ -237,7 +238,7 @@ fn reply_mode(mut arguments: Arguments<'_>) -> Parsed {
     let modes = [("ON", 0), ("SKIP", 2), ("OFF", u64::MAX)];
     match modes.into_iter().find(|(name, _)| is(word, name)) {
         Some((_, count)) => Ok(Invocation::Session(SessionCommand::SuppressReplies { count })),
-        None => Err(arguments.unexpected("ON, OFF or SKIP", word).into()),
+        None => Err(arguments.unexpected("ON, OFF or SKIP", word)),
     }
 }
 

@@ -4,7 +4,8 @@
 //! Everything is derived from a row's usage string, such as `key value [NX|XX|IFEQ old]`, in which
 //! lower-case words are argument names and upper-case words are literal tokens.
 
-use crate::kv::command::{Arity, Bytes};
+use crate::kv::arity::Arity;
+use crate::kv::bytes::Bytes;
 use crate::kv::types::{Arguments, Section, Spec, is};
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 

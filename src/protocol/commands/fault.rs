@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::server::admin;
 use super::{Context, Parsed, Server};
-use crate::kv::command::parse_integer;
+use crate::kv::bytes::parse_integer;
 use crate::kv::types::{Arguments, Row, commands, is};
 use crate::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
 use crate::protocol::types::{
@@ -105,7 +105,7 @@ fn action(
                 Some(word) if is(word, "FOR") => {
                     Crash { ms: Some(ms(arguments, "FAULT CRASH FOR")?) }
                 }
-                Some(word) => return Err(arguments.unexpected("FOR", word).into()),
+                Some(word) => return Err(arguments.unexpected("FOR", word)),
             }
         }
         _ => {

@@ -1,6 +1,6 @@
 //! HELP, which should be enough to learn the server from netcat alone.
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::types::{Section, Spec, is};
 #[doc(hidden)]
 pub use crate::protocol::compat::functions::help;

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::parse::request;
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
-use crate::kv::command::{Database, parse_integer};
+use crate::kv::bytes::parse_integer;
+use crate::kv::database::Database;
 use crate::kv::types::{Arguments, Row, commands, form, is, sampled_key};
 use crate::protocol::types::{
     AdminCommand, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest, excerpt,
@@ -91,7 +92,7 @@ pub fn client_list(mut arguments: Arguments<'_>) -> Parsed {
                 ids.extend(u64::try_from(id).ok());
             }
         } else {
-            return Err(arguments.unexpected("TYPE type or ID id", option).into());
+            return Err(arguments.unexpected("TYPE type or ID id", option));
         }
     }
     introspect(Introspection::SelectedClients(Box::new(filter)))
@@ -120,10 +121,10 @@ pub fn client_kill(mut arguments: Arguments<'_>) -> Parsed {
             b"USER" => filter.user = Some(value.clone()),
             b"SKIPME" if is(value, "YES") => filter.skips_caller = true,
             b"SKIPME" if is(value, "NO") => filter.skips_caller = false,
-            b"SKIPME" => return Err(arguments.unexpected("YES or NO", value).into()),
+            b"SKIPME" => return Err(arguments.unexpected("YES or NO", value)),
             _ => {
                 let expected = "ID, ADDR, LADDR, USER, TYPE, MAXAGE or SKIPME";
-                return Err(arguments.unexpected(expected, option).into());
+                return Err(arguments.unexpected(expected, option));
             }
         }
     }

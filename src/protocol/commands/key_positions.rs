@@ -3,7 +3,7 @@
 //! Positions count the command name, as in Redis.
 
 use super::table::find;
-use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::types::{Keys, Positions, Spec, is};
 use crate::protocol::types::{InvalidRequest, Reply};
 

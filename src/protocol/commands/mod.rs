@@ -42,8 +42,9 @@ mod topology;
 mod transaction;
 mod unknown;
 
-pub(crate) use crate::kv::command::AclCategory;
-use crate::kv::command::{Bytes, Database};
+pub(crate) use crate::kv::access::AclCategory;
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::types::Arguments;
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
 

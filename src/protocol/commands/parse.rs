@@ -2,8 +2,9 @@
 
 use super::permission::Guard;
 use super::{CommandId, Invocation, Parsed, ScriptCache, Server, help, unknown};
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database};
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::kv::types::{self, Arguments, ParseLimits, Subcommand, is};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits};

@@ -6,7 +6,7 @@
 pub(crate) use super::CommandId;
 use super::Invocation;
 use super::table::ROWS;
-pub(crate) use crate::kv::command::KeyAccess;
+pub(crate) use crate::kv::access::KeyAccess;
 pub(crate) use crate::kv::types::Keys;
 use crate::protocol::types::InvalidRequest;
 

@@ -1,7 +1,7 @@
 //! SUBSCRIBE, UNSUBSCRIBE, and their forms for patterns and shard channels.
 
 use super::{Invocation, Parsed, Server, SessionCommand};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 pub(crate) use crate::kv::types::SubscriptionKind;
 use crate::kv::types::{Arguments, Row, commands};
 use crate::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};

@@ -3,7 +3,7 @@
 use super::fault::server_id;
 use super::server::admin;
 use super::{Context, Parsed, Server};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::roster::Addresses;
 use crate::kv::types::{Arguments, Row, commands, is};
 use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, MemberRequest};
@@ -117,7 +117,7 @@ fn place_request(
             } else {
                 "CLIENT, PEER or HTTP"
             };
-            return Err(arguments.unexpected(expected, word).into());
+            return Err(arguments.unexpected(expected, word));
         };
         *value = Some(arguments.argument_of(name)?);
     }

@@ -4,7 +4,7 @@
 //! its position, unless it is plainly a command or category.
 
 use super::{AclCategory, CommandId, redis_only};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::types::is;
 use crate::kv::users::{Commands, KeyPattern, Rule};
 use crate::limits::ACL_PASSWORD_BYTES_MAX;

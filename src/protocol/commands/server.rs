@@ -2,7 +2,8 @@
 
 use super::parse::{parse_arguments, request, take_command};
 use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings};
-use crate::kv::command::{Database, parse_integer};
+use crate::kv::bytes::parse_integer;
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Query};
 use crate::kv::types::{Arguments, Row, commands, is};
 use crate::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
@@ -267,7 +268,7 @@ fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
         } else {
             let expected =
                 if is(word, "FROM") { "FROM index" } else { "FROM index or PROGRESS ms" };
-            return Err(arguments.unexpected(expected, word).into());
+            return Err(arguments.unexpected(expected, word));
         }
     }
     if progress_ms.is_some_and(|ms| !FEED_PROGRESS_MS.contains(&ms)) {

@@ -6,7 +6,8 @@
 
 use super::server::admin;
 use super::{Context, Invocation, Parsed, unknown};
-use crate::kv::command::{Bytes, Notifications, parse_integer};
+use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::store::Notifications;
 use crate::kv::types::is;
 use crate::limits::SLOW_ENTRIES_MAX;
 use crate::protocol::types::{AdminCommand, InvalidRequest, Settings, SlowLogSettings};

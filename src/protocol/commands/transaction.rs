@@ -2,7 +2,7 @@
 
 use super::parse::{parse_arguments, take_command};
 use super::{Context, Invocation, Parsed, Server, SessionCommand};
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::request::Proposal;
 use crate::kv::types::{Arguments, BlockingCall, Row, commands};
 use crate::protocol::types::{ClientRequest, InvalidRequest};

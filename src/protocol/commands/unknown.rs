@@ -5,7 +5,7 @@
 //! arguments. One without users omits only those that clearly hold a password.
 
 use super::{redis_only, suggest};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::types::{Spec, is};
 use crate::protocol::types::{InvalidRequest, excerpt};
 

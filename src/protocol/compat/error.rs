@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::kv::command::Arity;
+use crate::kv::arity::Arity;
 use crate::kv::reply as new;
 pub use crate::kv::reply::TransactionError;
 pub use crate::kv::types::excerpt as shown;

@@ -2,8 +2,10 @@
 
 use super::error::InvalidRequest;
 pub use super::error::{Error, Refused, Unknown, Wrong};
-use crate::kv::command::{Bytes, Change, Outcome, Shape};
+use crate::kv::bytes::Bytes;
+use crate::kv::command::{Outcome, Shape};
 use crate::kv::reply as new;
+use crate::kv::store::Change;
 
 /// The reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,7 +174,7 @@ impl From<new::InvalidRequest> for Reply {
 impl From<new::Reply> for Reply {
     fn from(reply: new::Reply) -> Reply {
         match reply {
-            new::Reply::Ok => Reply::Ok,
+            new::Reply::Ok | new::Reply::Watched { .. } => Reply::Ok,
             new::Reply::Nothing => Reply::Nothing,
             new::Reply::NullList => Reply::NoList,
             new::Reply::Integer(number) => Reply::Integer(number),

@@ -7,7 +7,9 @@
 
 use super::queueing::QueuedScripts;
 use super::{Session, Step};
-use crate::kv::command::{AclCategory, Bytes, Database};
+use crate::kv::access::AclCategory;
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Cost, Proposal, Query};
 use crate::protocol::acl::{self, KeyFilter};
 use crate::protocol::commands::{self, CommandId, Context, Invocation};

@@ -6,7 +6,9 @@
 use super::admit::Envelope;
 use super::queueing::{is_local_step, not_queueable};
 use super::{Session, admit};
-use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Write};
+use crate::kv::bytes::Bytes;
+use crate::kv::command::{Action, Proposal, Query, Statement, Write};
+use crate::kv::database::Database;
 use crate::protocol;
 use crate::protocol::acl::{AclCommand, KeyFilter, Secret};
 use crate::protocol::commands::{Invocation, SessionCommand};

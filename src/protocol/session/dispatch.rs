@@ -1,8 +1,9 @@
 //! What a command means beyond an ordinary read or write: commands about the connection, invalid
 //! requests, and any command while the session is in a special state.
 
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database};
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::{CommandId, Hello, Invocation, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};

@@ -1,7 +1,8 @@
 //! What a session contributes to CLIENT LIST, SLOWLOG and MEMORY USAGE.
 
 use super::{Session, Step};
-use crate::kv::command::{Bytes, Database};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::admit::Envelope;
 use super::queueing::QueuedScripts;
 use super::{Session, Step};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::users::{DEFAULT_USER, Users};
 use crate::limits::{UNAUTHENTICATED_ARGUMENTS_MAX, UNAUTHENTICATED_REQUEST_BYTES_MAX};
 use crate::protocol::acl::{Checker, Denial, Forbidden, Rights};

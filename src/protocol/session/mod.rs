@@ -21,8 +21,10 @@ mod version;
 
 use std::sync::Arc;
 
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database, Watch};
+use crate::kv::database::Database;
+use crate::kv::request::Watch;
 use crate::protocol::commands::{self, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use super::transaction::LocalStep;
 use super::{Session, Step};
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::protocol::commands::{CommandId, Invocation, ScriptCache, ScriptKind, SessionCommand};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};

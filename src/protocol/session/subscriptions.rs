@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use super::{Session, Step};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::glob::Pattern;
 use crate::kv::types::{SENTINEL_CHANNELS, SubscriptionEdit, is_sentinel_channel};
 use crate::limits::{SENTINEL_PATTERN_BYTES_MAX, SENTINEL_PATTERNS_MAX};

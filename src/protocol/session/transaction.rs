@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::command::{Bytes, Database, Watch};
-use crate::kv::request::{Action, Proposal, Query, Statement};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
+use crate::kv::request::{Action, Proposal, Query, Statement, Watch};
 use crate::protocol::commands::SessionCommand::{LoadScript, Select};
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::commands::{Invocation, ScriptKind};

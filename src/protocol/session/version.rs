@@ -12,8 +12,9 @@ use super::login::ReadOnlyCache;
 use super::subscriptions::is_for_sentinel;
 use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database};
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Command, Cost, Statement};
 use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::protocol::commands::{

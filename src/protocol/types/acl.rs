@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::users::Rule;
 
 /// Bytes that are or may be a password. `Debug` does not show them.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::kv::command::{Bytes, Notifications};
+use crate::kv::bytes::Bytes;
+use crate::kv::store::Notifications;
 
 /// Selects connections. One must meet every condition that is given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

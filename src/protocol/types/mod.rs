@@ -8,7 +8,7 @@ mod member;
 pub(crate) mod request;
 mod topology;
 
-pub use crate::kv::command::Arity;
+pub use crate::kv::arity::Arity;
 pub(crate) use crate::kv::reply::{InvalidRequest, Reply, TransactionError};
 pub(crate) use crate::kv::types::excerpt;
 pub use acl::{AclCommand, Credential, ParsedRule, Secret};

@@ -3,9 +3,11 @@
 //! A new command about the server is a variant of [`Introspection`] or [`AdminCommand`] here, a row
 //! with its parser in `protocol::commands`, and a match arm in `node::commands`.
 
-use crate::kv::command::{Bytes, Database, Notifications};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::glob::Pattern;
 use crate::kv::request::{Action, Proposal, Query, Statement};
+use crate::kv::store::Notifications;
 use crate::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
 
 use super::acl::{AclCommand, Secret};
@@ -234,8 +236,10 @@ impl ClientRequest {
     /// Moves a request that was parsed for the first database to the selected one.
     pub(crate) fn move_to(&mut self, selected: Database) {
         match self {
-            ClientRequest::Read(Statement { action: Action::Query(query), .. })
-                if matches!(query, Query::AppliedIndex | Query::Time) => {}
+            ClientRequest::Read(Statement {
+                action: Action::Query(Query::AppliedIndex | Query::Time),
+                ..
+            }) => {}
             ClientRequest::Write(
                 Proposal::Single(Statement { database, .. })
                 | Proposal::Once { statement: Statement { database, .. }, .. },

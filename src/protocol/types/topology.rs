@@ -1,6 +1,6 @@
 //! The requests with which a Redis client finds a server.
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 
 /// ROLE, or a subcommand of SENTINEL or CLUSTER.
 #[derive(Clone, Debug, PartialEq, Eq)]

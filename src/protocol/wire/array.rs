@@ -11,7 +11,7 @@
 
 use std::fmt;
 
-use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::limits::{SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX};
 use crate::protocol::types::{InvalidRequest, Limits};
 

@@ -26,8 +26,9 @@
 
 use super::line::{self, LineEnd};
 use super::value::Sink;
-use crate::kv::command::{Bytes, Change};
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
+use crate::kv::store::Change;
 
 /// The protocol in which a request is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +53,9 @@ impl Protocol {
         use Protocol::{Line, Resp2, Resp3, Silence};
         match (reply, self) {
             (_, Silence) => {}
-            (Reply::Ok, _) => self.encode_simple(b'+', b"OK", sink.buffer()),
+            (Reply::Ok | Reply::Watched { .. }, _) => {
+                self.encode_simple(b'+', b"OK", sink.buffer())
+            }
             (Reply::Integer(number), _) => self.encode_number(b':', *number, sink.buffer()),
             (Reply::Nothing, Resp2) => sink.buffer().extend_from_slice(b"$-1\r\n"),
             (Reply::NullList, Resp2) => sink.buffer().extend_from_slice(b"*-1\r\n"),

@@ -12,7 +12,7 @@ use std::fmt;
 
 use memchr::memchr;
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::protocol::types::{InvalidRequest, Limits};
 
 use super::array::{Array, IsKey, Progress};

@@ -9,7 +9,7 @@ use std::ops::Range;
 use memchr::{memchr, memchr2};
 use thiserror::Error;
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 
 /// Why a line cannot be split. Columns count bytes from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

@@ -1,7 +1,7 @@
 //! Encodes a reply without copying its values, which are then encoded piece by piece as the socket
 //! takes them.
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 
 use super::encode::Protocol;
 use super::line;

@@ -54,8 +54,9 @@ use crate::gateway::ClientId;
 use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
 use crate::kv::StateMachine;
-use crate::kv::command::{Call, Database, Event};
-use crate::kv::request::{Action, Proposal, Query, Statement};
+use crate::kv::database::Database;
+use crate::kv::request::{Action, Call, Proposal, Query, Statement};
+use crate::kv::store::Event;
 use crate::kv::types::BlockingCall;
 
 /// What the driver must do for a client.

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use crate::kv::StateMachine;
-use crate::kv::command::{Bytes, Database, Effect, Event};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
+use crate::kv::store::{Effect, Event};
 use crate::kv::types::{Demand, Supply};
 
 /// A waiter's place in every line. Lower ones are served first.

@@ -4,9 +4,8 @@ use super::*;
 use crate::gateway::Refusal;
 use crate::gateway::request::RequestKind;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::RequestId;
 use crate::kv::reply::Reply;
-use crate::kv::request::encoding;
+use crate::kv::request::{RequestId, encoding};
 use crate::raft::types::Command;
 
 /// One server's waiters and state machine. Submitted requests wait until the test runs them.
@@ -222,7 +221,7 @@ fn a_change_without_an_event_for_the_key_wakes_its_waiters() {
         let mut it = Harness::blocked_in(&["BLPOP q 0"]);
         it.execute(WaiterRequest { statement: statement("RPUSH q a"), is_stale: false });
         let mut gap = it.events.pop().expect("an event");
-        (gap.key, gap.effect) = (Default::default(), crate::kv::command::Effect::Gap);
+        (gap.key, gap.effect) = (Default::default(), crate::kv::store::Effect::Gap);
         it.waiters.observe(
             &it.machine,
             &Vec::from_iter((!is_restored).then_some(gap)),

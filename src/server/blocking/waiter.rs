@@ -6,7 +6,7 @@ use super::queues::{Queues, Source, Ticket};
 use super::{Order, WaiterRequest};
 use crate::gateway::answer::Answer;
 use crate::gateway::{ClientId, Refusal};
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::types::{BlockingCall, Supply};
 use crate::server::Unhealthy;

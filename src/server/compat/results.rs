@@ -3,9 +3,11 @@
 use std::collections::VecDeque;
 
 use crate::gateway::{Answered, ClientId, Slot};
-use crate::kv::command::{Change, Event, Outcome, RequestId};
+use crate::kv::command::Outcome;
 use crate::kv::dedup::Sessions;
 use crate::kv::reply::Reply;
+use crate::kv::request::RequestId;
+use crate::kv::store::{Change, Event};
 use crate::kv::{ReadClock, StateMachine};
 use crate::raft::types::Timestamp;
 use crate::server::apply::run_tasks;

@@ -8,8 +8,7 @@
 //! The state machine ignores the new server's copy of such an ID as a duplicate, and the write
 //! times out as unknown.
 
-use crate::kv::command::RequestId;
-use crate::kv::request::encoding;
+use crate::kv::request::{RequestId, encoding};
 use crate::raft::Raft;
 use crate::raft::types::{Entry, Index, Payload, ServerId, Term};
 

@@ -7,8 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::command::{Bytes, Effect, Event};
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
+use crate::kv::store::{Effect, Event};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 
 /// The channel and the text of each message of an entry, in order.

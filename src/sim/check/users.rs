@@ -13,8 +13,8 @@ use byteview::ByteView;
 
 use super::{SafetyChecker, version_of_proposal};
 use crate::kv::StateMachine;
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::Bytes;
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, Command, Proposal, encoding};

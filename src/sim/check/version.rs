@@ -6,7 +6,7 @@
 use byteview::ByteView;
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Statement, encoding};
 
 /// The lowest version whose binary can decode this command, not counting its user.

@@ -137,7 +137,7 @@ impl WaitChecker {
                     continue;
                 }
                 Order::Finish(Answer::Done(outcome)) => Ending::of(outcome),
-                Order::Finish(Answer::Watched { .. } | Answer::Deferred(_)) => {
+                Order::Finish(Answer::Deferred(_)) => {
                     unreachable!("a wait ends with a reply")
                 }
                 Order::Finish(Answer::Unknown) => Ending::Unknown,

@@ -8,9 +8,8 @@ use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, TypedProfile, pl
 use crate::gateway::answer::{Answer, Answered};
 use crate::gateway::request::Request;
 use crate::gateway::{ClientId, Slot};
-use crate::kv::command::ScriptDigest;
 use crate::kv::reply::Reply;
-use crate::kv::request::Proposal;
+use crate::kv::request::{Proposal, ScriptDigest};
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure,
     stream,
@@ -304,12 +303,12 @@ impl Clients {
         let entry = &mut self.history[op_id];
         client.state.on_reply(op_id, &entry.asked, &reply.answer);
         let outcome = match reply.answer {
-            Answer::Done(outcome) => outcome,
-            Answer::Deferred(query) => query.run(),
-            Answer::Watched { seen_at, existed } => {
-                entry.watched = Some((seen_at, existed));
+            Answer::Done(Reply::Watched { seen_at, existed }) => {
+                entry.watched = Some((seen_at, existed.into()));
                 Reply::Ok
             }
+            Answer::Done(outcome) => outcome,
+            Answer::Deferred(query) => query.run(),
             Answer::Refused(_) => {
                 entry.refused = true;
                 client.backoff_until = now + BACKOFF;

@@ -3,9 +3,11 @@
 use std::fmt;
 
 use crate::gateway::request::Request;
-use crate::kv::command::{Bytes, Call, ScriptAction, ScriptDigest, ScriptSource};
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Command, Proposal, Query, Statement};
+use crate::kv::request::{
+    Action, Call, Command, Proposal, Query, ScriptAction, ScriptDigest, ScriptSource, Statement,
+};
 use crate::raft::types::Index;
 
 /// A call's limit on the length of a string is this plus its operation id. No run comes near it.

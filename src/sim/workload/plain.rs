@@ -1,8 +1,8 @@
 //! Plain requests: single commands without expiry, which the linearizability checker can model.
 
 use super::{ClientProfile, ClientRequest};
-use crate::kv::command::{Bytes, Condition};
-use crate::kv::request::{Action, Command, Proposal, Query, Statement};
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Action, Command, Condition, Proposal, Query, Statement};
 use crate::sim::base::{PerTenThousand, Random};
 
 /// The clients move to a fresh set of keys after this many requests. Each unknown outcome doubles

@@ -9,12 +9,13 @@
 use super::history::is_not_executed;
 use super::{ClientRequest, TypedProfile};
 use crate::gateway::answer::Answer;
-use crate::kv::command::{
-    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, RangeLimit,
-    SetReply, Watch,
-};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Command, Proposal, Query, Statement};
+use crate::kv::request::{
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
+    RangeLimit, SetReply, Statement, Watch,
+};
 use crate::sim::base::Random;
 
 /// If set, the statements of a request are typed ones.
@@ -125,7 +126,7 @@ impl ClientState {
             return;
         };
         match (query, answer) {
-            (Query::Watch { keys }, Answer::Watched { seen_at, existed }) => {
+            (Query::Watch { keys }, Answer::Done(Reply::Watched { seen_at, existed })) => {
                 let both = keys.iter().zip(existed);
                 let watch = |(key, existed): (&Bytes, &bool)| {
                     (database, Watch { key: key.clone(), seen_at: *seen_at, existed: *existed })

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use crate::gateway::request::Request;
 use crate::kv::StateMachine;
-use crate::kv::command::{Bytes, Condition};
-use crate::kv::request::{Action, Command, Proposal, Statement};
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Action, Command, Condition, Proposal, Statement};
 use crate::kv::users::{Commands, KeyPattern, PasswordHash, Rule, User, UserChange};
 use crate::sim::base::{PerTenThousand, Random, stream};
 

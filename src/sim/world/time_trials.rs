@@ -6,12 +6,14 @@ use super::World;
 use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
 use crate::gateway::{ClientId, Slot};
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{
-    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, SetReply,
-};
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Command, Proposal, Query, Statement};
+use crate::kv::request::{
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
+    SetReply, Statement,
+};
 use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
 use crate::sim::nemesis::CrashKind;

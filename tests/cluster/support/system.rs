@@ -41,9 +41,9 @@ fn is_free(port: u16) -> bool {
 
 /// A directory for one cluster: in `TMPDIR` if that is set, and otherwise in memory if possible.
 ///
-/// The tests run dozens of servers at once. On one disk, the syncs of one test can stall the servers
-/// of another for longer than an election timeout. No test here can tell whether a sync has reached
-/// a disk, because a killed process loses no page cache; `tests/storage` covers power failures.
+/// The tests run dozens of servers at once. On one disk, the syncs of one test can stall the
+/// servers of another for longer than an election timeout. No test here can tell whether a sync has
+/// reached a disk, because a killed process loses no page cache; `tests/storage` covers power loss.
 pub fn cluster_directory() -> TempDir {
     const MEMORY: &str = "/dev/shm";
     const FREE_BYTES_MIN: u64 = 2 << 30;

@@ -23,16 +23,16 @@ fn every_command_and_subcommand_has_an_example() {
 
 fn connect(rules: &str) -> Secured {
     let mut secured = Secured::admin();
-    secured.expect(&[(&load_script(), "+")]);
     secured.server.upgrade();
+    secured.expect(&[(&load_script(), "+")]);
     secured.set_user("reader", "on nopass");
     secured.become_user("ann", rules);
     secured
 }
 
-/// The entries after the one that has raised the version.
+/// The entries after those that have raised the version and loaded the script.
 fn writes(secured: &Secured) -> u64 {
-    secured.server.machine.applied_index() - 1
+    secured.server.machine.applied_index() - 2
 }
 
 #[test]
@@ -114,8 +114,15 @@ fn a_user_without_the_write_category_changes_nothing() {
         let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
         secured.call(&line);
         // These change no key, but go through the log.
-        let logged = ["EVAL_RO", "EVALSHA_RO", "SCRIPT FLUSH", "XGROUP HELP"];
+        let logged = ["EVAL", "SCRIPT FLUSH", "SCRIPT LOAD", "XGROUP HELP"];
         let is_logged = logged.iter().any(|start| line.starts_with(start));
         assert_eq!(writes(&secured), u64::from(is_logged), "{line}");
     }
+    // A script's commands are checked when it runs them.
+    let mut secured = connect("+@all ~*");
+    secured.call("SET own:a x");
+    secured.set_user("ann", "-@write");
+    let reply = secured.call("EVAL \"return redis.call('del', KEYS[1])\" 1 own:a");
+    assert!(reply.starts_with('-') && reply.contains("'del'"), "{reply}");
+    assert_eq!(secured.call("GET own:a"), "+x");
 }

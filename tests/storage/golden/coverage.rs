@@ -45,14 +45,16 @@ fn variants(source: &str) -> Vec<(String, u8)> {
     let (mut lines, mut is_serialized) = (source.lines(), false);
     while let Some(line) = lines.next() {
         let is_code = !line.starts_with("//") && !line.starts_with("use ");
-        is_serialized =
-            !line.is_empty() && (is_serialized || is_code && line.contains("Deserialize"));
+        let ends = line.is_empty() || line.starts_with("#[serde(from = "); // sent as another enum
+        is_serialized = !ends && (is_serialized || is_code && line.contains("Deserialize"));
         let Some((_, rest)) = line.split_once("enum ").filter(|_| is_code && is_serialized) else {
             continue;
         };
-        let body = lines.by_ref().take_while(|line| *line != "}");
+        // A variant that serde skips must be the last, or it would shift the positions.
+        let body = lines.by_ref().take_while(|it| *it != "}" && !it.contains("#[serde(skip)]"));
         let names = body.filter_map(|line| line.strip_prefix("    ")).map(name);
-        let labels = names.filter(|it| !it.is_empty()).map(|it| format!("{}::{it}", name(rest)));
+        let pinned_name = name(rest).replace("ReplyRecord", "Reply");
+        let labels = names.filter(|it| !it.is_empty()).map(|it| format!("{pinned_name}::{it}"));
         found.extend(labels.zip(0..));
     }
     found

@@ -3,11 +3,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::kv::command::{
-    Bytes, Call, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry,
-    RangeLimit, ScriptAction, SetReply, Watch,
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
+use crate::kv::request::{
+    self, Call, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, RangeLimit,
+    ScriptAction, SetReply, Watch, encoding::legacy,
 };
-use crate::kv::request::{self, encoding::legacy};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {

@@ -4,9 +4,10 @@ use byteview::ByteView;
 use proptest::prelude::*;
 
 use super::PROPOSAL_TAG;
+use crate::kv::bytes::Bytes;
 use crate::kv::command::encoding::*;
-use crate::kv::command::{Bytes, Command, Proposal, RequestId, Write};
-use crate::kv::request::{self, Cost};
+use crate::kv::command::{Command, Proposal, Write};
+use crate::kv::request::{self, Cost, RequestId};
 use crate::kv::tests::strategies::write_of;
 
 fn any_bytes() -> BoxedStrategy<Bytes> {
@@ -99,7 +100,7 @@ fn time_and_range_limits_keep_their_released_bytes() {
     let limits = [RangeLimit::First(3), RangeLimit::All, RangeLimit::Page(3)];
     for query in limits.map(range).into_iter().chain([Query::Time]) {
         for number in [0, 1] {
-            let database = crate::kv::command::Database::new(number).expect("it exists");
+            let database = crate::kv::database::Database::new(number).expect("it exists");
             let statements = vec![Statement { database, action: Action::Query(query.clone()) }];
             let proposal = request::Proposal::Transaction { watches: Vec::new(), statements };
             let released = match Proposal::from(proposal.clone()).into_write() {

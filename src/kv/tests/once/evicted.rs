@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::kv::snapshot::{self, Restore};
-use crate::limits::{ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, V1_VALUE_BYTES_MAX};
+use crate::limits::{ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_CLIENT_BYTES};
 
 fn count(server: &mut Server, client: &str, sequence: u64) -> Outcome {
     server.write(Write::once(bytes(client), sequence, increment(client)))
@@ -20,8 +20,9 @@ fn evict_by_clients(server: &mut Server) {
 }
 
 fn evict_by_bytes(server: &mut Server) {
-    server.write(set("large", &"x".repeat(V1_VALUE_BYTES_MAX)));
-    for number in 0..ONCE_BYTES_MAX / V1_VALUE_BYTES_MAX {
+    let value_bytes = ONCE_LARGE_CLIENT_BYTES / 2; // larger clients have a limit of their own
+    server.write(set("large", &"x".repeat(value_bytes)));
+    for number in 0..ONCE_BYTES_MAX / value_bytes {
         let read = Command::GetAndExpire { key: bytes("large"), expiry: Expiry::Keep };
         server.write(Write::once(bytes(&number.to_string()), 1, read));
     }

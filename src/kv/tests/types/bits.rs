@@ -1,7 +1,9 @@
 //! The commands on bits. The expected outcomes are those of Redis.
 
 use super::{Client, check};
-use crate::kv::command::{Bytes, Call, KeyAccess};
+use crate::kv::access::KeyAccess;
+use crate::kv::bytes::Bytes;
+use crate::kv::request::Call;
 
 #[test]
 fn single_bits_count_from_the_highest() {

@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::{Client, render, unescape};
 use crate::kv::StateMachine;
+use crate::kv::access::KeyAccess;
 use crate::kv::command::*;
 use crate::kv::store::Value;
 use crate::kv::types::{Budget, Random, Spec, TABLE};

@@ -4,6 +4,7 @@
 use super::syntax::parsed;
 use super::{Client, render};
 use crate::kv::command::*;
+use crate::kv::store::Notifications;
 use crate::kv::tests::Server;
 use crate::kv::tests::snapshot::round_trip;
 use crate::limits::EXPIRED_PER_ENTRY_MAX;

@@ -2,7 +2,8 @@
 
 use super::transactions::MIB;
 use super::{Client, render};
-use crate::kv::command::{Bytes, Outcome, Proposal};
+use crate::kv::bytes::Bytes;
+use crate::kv::command::{Outcome, Proposal};
 use crate::kv::dedup::OnceTable;
 use crate::kv::tests::snapshot::round_trip;
 use crate::kv::tests::{bytes, value};

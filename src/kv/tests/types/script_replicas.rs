@@ -6,7 +6,9 @@ use std::env;
 use std::process::{Command, Stdio};
 
 use super::{Client, render};
-use crate::kv::command::{Action, Database, Proposal, ScriptAction, ScriptCall, Statement};
+use crate::kv::command::{Action, Proposal, Statement};
+use crate::kv::database::Database;
+use crate::kv::request::{ScriptAction, ScriptCall};
 use crate::lua::tests::{forget_history, measure, random};
 
 /// Set in a replica, to the number of its history.

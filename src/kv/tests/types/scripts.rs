@@ -3,6 +3,7 @@
 use super::{Client, render};
 use crate::kv::cluster::Control;
 use crate::kv::command::*;
+use crate::kv::request::{ScriptLimits, ScriptSource};
 use crate::kv::store::ScriptTable;
 use crate::kv::tests::Server;
 use crate::kv::tests::snapshot::round_trip;

@@ -1,7 +1,7 @@
 //! What a client waits for at a key, and how much of it the key has.
 
+use crate::kv::bytes::Bytes;
 use crate::kv::collections::{CollectionType, List, SortedSet, Stream, StreamId};
-use crate::kv::command::Bytes;
 use crate::kv::store::{Store, Value};
 use crate::kv::types::stream;
 

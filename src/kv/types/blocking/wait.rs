@@ -3,9 +3,10 @@
 use std::ops::Range;
 
 use super::{Demand, Pop};
-use crate::kv::command::{AclCategory, Bytes, Call};
+use crate::kv::access::AclCategory;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::kv::request::Action;
+use crate::kv::request::{Action, Call};
 use crate::kv::types::stream::StreamRead;
 use crate::kv::types::support::Arguments;
 

@@ -10,9 +10,10 @@
 //!
 //! Applying an update twice changes nothing, so a server may repeat one whose outcome is unknown.
 
-use crate::kv::command::{Bytes, Call, Database};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Proposal, Statement};
+use crate::kv::request::{Action, Call, Proposal, Statement};
 use crate::kv::store::{Host, Subscribers, Subscription, SubscriptionChange, SubscriptionKind};
 use crate::kv::types::support::{Arguments, Executed, Failure, Writer};
 use crate::limits::{SERVER_SUBSCRIPTIONS_BYTES_MAX, SUBSCRIPTION_OVERHEAD_BYTES};

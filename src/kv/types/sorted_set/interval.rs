@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use crate::kv::bytes::parse_integer;
 use crate::kv::collections::SortedSet;
-use crate::kv::command::parse_integer;
 use crate::kv::types::support::float::parse_bound;
 use crate::kv::types::support::{Failure, index_range};
 

@@ -3,9 +3,8 @@
 use super::lag::lag;
 use super::words::{self, charged_list, entries_reply, entry_reply};
 use super::words::{id_reply, map_reply, number_reply};
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::collections::{Consumer, Group, Stream, StreamEntry, StreamId};
-use crate::kv::command::parse_integer;
 use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, integer, is};
 

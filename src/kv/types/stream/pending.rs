@@ -6,9 +6,8 @@ use std::ops::RangeInclusive;
 use super::groups::{modify, notify_new_consumer};
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, charged_list, find_group};
 use super::words::{entry_reply, id_reply, number_reply};
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::collections::{Delivery, Group, Stream, StreamEntry, StreamId};
-use crate::kv::command::parse_integer;
 use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Writer, integer};
 

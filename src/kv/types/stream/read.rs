@@ -8,10 +8,10 @@ use std::ops::Range;
 
 use super::lag;
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, entries_reply, entry_reply};
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::collections::{Delivery, Group, Stream, StreamId};
-use crate::kv::command::{Call, parse_integer};
 use crate::kv::reply::{Reply, in_pairs};
+use crate::kv::request::Call;
 use crate::kv::types::Demand;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Writer, is};
 

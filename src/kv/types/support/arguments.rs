@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use super::Spec;
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, parse_integer};
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Action;
 

@@ -3,7 +3,8 @@
 use super::{Budget, Failure, Random};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, CollectionType};
-use crate::kv::command::{Database, KeySubset};
+use crate::kv::database::Database;
+use crate::kv::request::KeySubset;
 use crate::kv::store::{Class, Databases, EntryContext, Store, Value};
 
 /// What a command that only reads is given.

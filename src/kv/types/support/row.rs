@@ -7,8 +7,10 @@ use std::iter::StepBy;
 use std::ops::Range;
 
 use super::{Arguments, Budget, Executed, ParseLimits, Parsed, Reader, Writer, is};
+use crate::kv::access::{AclCategory, KeyAccess};
+use crate::kv::arity::Arity;
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{AclCategory, Arity, Bytes, KeyAccess, parse_integer};
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Complexity;
 use crate::kv::store::Databases;
@@ -301,12 +303,12 @@ macro_rules! commands {
         $(, help: $help:expr)?;
     )+)+) => {{
         #[allow(unused_imports)] // most tables need only some
-        use $crate::kv::{cluster::ClusterVersion, command as c, request::Complexity, types as t};
+        use $crate::kv::{access as a, cluster::ClusterVersion, request::Complexity, types as t};
         &[$($(commands!(@row $kind, $run, t::Spec {
             name: $name,
             usage: $usage,
-            arity: c::Arity::$arity($($count),+),
-            categories: &[$(c::AclCategory::$category),+],
+            arity: $crate::kv::arity::Arity::$arity($($count),+),
+            categories: &[$(a::AclCategory::$category),+],
             keys: commands!(@keys $($keys)*),
             since: ClusterVersion::$since,
             section: t::Section::$section,
@@ -314,8 +316,8 @@ macro_rules! commands {
             subcommands: &[$(t::Subcommand {
                 name: $part,
                 full_name: concat!($name, " ", $part),
-                arity: c::Arity::$part_arity($($part_count),+),
-                categories: &[$(c::AclCategory::$part_category),+],
+                arity: $crate::kv::arity::Arity::$part_arity($($part_count),+),
+                categories: &[$(a::AclCategory::$part_category),+],
                 keys: commands!(@part_keys $($($part_keys)+)?),
                 may_grow: commands!(@part_flag $($part_flag)?),
             }),*],
@@ -331,9 +333,9 @@ macro_rules! commands {
     (@row Server, $run:expr, $spec:expr) => { t::Row { spec: $spec, run: Server($run) } };
     (@row $kind:ident, $run:expr, $spec:expr) => { t::Row::on_data($spec, t::Run::$kind($run)) };
     (@keys $keys:ident) => { t::Keys::$keys };
-    (@keys All($access:ident)) => { t::Keys::All(c::KeyAccess::$access) };
+    (@keys All($access:ident)) => { t::Keys::All(a::KeyAccess::$access) };
     (@keys $($positions:ident($at:expr): $access:ident),*) => {
-        t::Keys::Listed(&[$((t::Positions::$positions($at), c::KeyAccess::$access)),*])
+        t::Keys::Listed(&[$((t::Positions::$positions($at), a::KeyAccess::$access)),*])
     };
     (@part_keys) => { None };
     (@part_keys $($keys:tt)+) => { Some(commands!(@keys $($keys)+)) };

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 
 use crate::config;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 
 /// Stands for an argument that may be a password.
 const REDACTED: &str = "(redacted)";

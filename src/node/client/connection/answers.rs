@@ -69,9 +69,9 @@ impl Connection {
     fn complete_watch(&mut self, slot: Slot, answer: Answer) {
         self.blocked = None;
         match self.check_answer(slot, answer) {
-            Answer::Watched { seen_at, existed } => {
+            Answer::Done(Reply::Watched { seen_at, existed }) => {
                 self.reply(slot, Reply::Ok);
-                self.session.complete_watch(Some((seen_at, existed)));
+                self.session.complete_watch(Some((seen_at, existed.into())));
             }
             failure => {
                 self.reply(slot, to_reply(failure));

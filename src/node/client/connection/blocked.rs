@@ -4,7 +4,7 @@ use super::blocking::Wait;
 use super::local_steps::PendingExec;
 use super::{Connection, DriverAction, LoginRequest, Phase};
 use crate::gateway::Slot;
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::types::request::ServerCommand;

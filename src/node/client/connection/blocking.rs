@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::{Blocked, Connection, DriverAction, Phase};
 use crate::gateway::Slot;
 use crate::gateway::answer::Answer;
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{self, Proposal, Statement};
 use crate::kv::types::BlockingCall;

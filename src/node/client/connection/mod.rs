@@ -59,7 +59,7 @@ use super::reply_queue::{PendingReply, ReplyQueue, Response};
 use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
 use crate::gateway::{self, ClientId, Slot};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;

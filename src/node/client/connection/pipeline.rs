@@ -17,9 +17,9 @@ use std::time::{Duration, Instant};
 use super::{Connection, DriverAction, Phase};
 use crate::gateway::Slot;
 use crate::gateway::answer::Answer;
-use crate::kv::command::{Database, Watch};
+use crate::kv::database::Database;
 use crate::kv::reply::{Refused, Reply};
-use crate::kv::request::Proposal;
+use crate::kv::request::{Proposal, Watch};
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
@@ -180,7 +180,7 @@ fn invites_retry(answer: &Answer) -> bool {
     match answer {
         Answer::Refused(refusal) => refusal.invites_retry(),
         Answer::Done(reply) => reply.as_refused().is_some(),
-        Answer::Watched { .. } | Answer::Deferred(_) | Answer::Unknown => false,
+        Answer::Deferred(_) | Answer::Unknown => false,
     }
 }
 

@@ -6,7 +6,7 @@ use super::feed::Feed;
 use super::requests::Turn;
 use super::{Blocked, Connection, LoginRequest};
 use crate::gateway::request::Request;
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::limits::TICK_MS;

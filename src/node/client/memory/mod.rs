@@ -35,7 +35,7 @@ use parking_lot::Mutex;
 pub use self::account::{Account, CHARGE_UNIT_BYTES};
 use self::waiters::Waiters;
 use crate::gateway::ClientId;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::node::shared::notifier::Notifier;
 
 /// A connection is small if its reservation and the values in its replies are below this size. That

@@ -1,5 +1,5 @@
 use super::*;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 
 fn queue(limits: &LimitsSection) -> ReplyQueue {
     ReplyQueue::new(limits, &MemoryBudget::unlimited(), &Arc::default())

@@ -12,7 +12,7 @@ pub use self::resources::memory_stats;
 pub use self::statistics::reset as reset_statistics;
 
 use super::status::status;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::node::context::Node;
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::introspect::{RoleName, StatusReport};

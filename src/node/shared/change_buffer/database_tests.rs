@@ -1,7 +1,7 @@
 //! Tests of databases and gaps in the change buffer.
 
 use super::*;
-use crate::kv::command::Change;
+use crate::kv::store::Change;
 
 const A: ClientId = ClientId(1);
 const B: ClientId = ClientId(2);

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use proptest::prelude::*;
 
 use super::*;
-use crate::kv::command::Change;
+use crate::kv::store::Change;
 
 const A: ClientId = ClientId(1);
 const B: ClientId = ClientId(2);

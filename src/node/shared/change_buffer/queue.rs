@@ -7,7 +7,9 @@
 use std::collections::VecDeque;
 use std::iter;
 
-use crate::kv::command::{Bytes, Database, Effect, Event};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
+use crate::kv::store::{Effect, Event};
 
 /// Reading starts at the beginning of a chunk.
 const CHUNK_EVENTS: usize = 128;

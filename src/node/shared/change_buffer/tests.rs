@@ -1,5 +1,5 @@
 use super::*;
-use crate::kv::command::Change;
+use crate::kv::store::Change;
 
 const A: ClientId = ClientId(1);
 const B: ClientId = ClientId(2);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use crate::gateway::ClientId;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::store::{Subscription, SubscriptionChange, SubscriptionKind};
 
 /// The connections that have subscribed to each name.

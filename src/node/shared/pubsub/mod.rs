@@ -23,8 +23,7 @@ pub use self::index::SubscriberIndex;
 use super::notifier::{Notifier, Wakeups, notifier};
 use crate::gateway::ClientId;
 use crate::kv::StateMachine;
-use crate::kv::command::{Effect, Event};
-use crate::kv::store::{Channels, Host};
+use crate::kv::store::{Channels, Effect, Event, Host};
 use crate::limits::{
     CLOSED_SUBSCRIBERS_PER_ENTRY_MAX, MESSAGE_OVERHEAD_BYTES, UNDELIVERED_BYTES_MAX,
 };

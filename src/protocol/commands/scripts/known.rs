@@ -19,8 +19,8 @@ use std::sync::LazyLock;
 
 use sha1_smol::Sha1;
 
-use crate::kv::command::{Bytes, Condition, SetReply};
-use crate::kv::request::{Action, Command};
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Action, Command, Condition, SetReply};
 use crate::protocol::types::{Arity, InvalidRequest, Reply};
 
 use crate::kv::types::{Arguments, positive_expiry};

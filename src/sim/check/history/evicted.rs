@@ -7,9 +7,8 @@
 use super::HistoryChecker;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::RequestId;
 use crate::kv::reply::{Error, InvalidRequest, Reply, Unknown};
-use crate::kv::request::{Proposal, encoding};
+use crate::kv::request::{Proposal, RequestId, encoding};
 use crate::kv::snapshot::{self, Restore};
 use crate::limits::ONCE_IDLE_MS_MAX;
 use crate::raft::types::Payload;

@@ -5,9 +5,8 @@
 
 use super::HistoryChecker;
 use super::replay::Replay;
-use crate::kv::command::DeadlineFormat;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Query, Statement};
+use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
 use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::check::TrueTimeChecker;

@@ -1,7 +1,7 @@
 //! Translates the plain requests of a history for the linearizability checker.
 
 use super::HistoryChecker;
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::request::{self, Command, Proposal, Query, Statement};
 use crate::sim::base::Violation;
 use crate::sim::linearizability::{self, Action, Operation, Verdict};

@@ -21,10 +21,10 @@ use byteview::ByteView;
 use super::states::check_state;
 use super::{HistoryChecker, ReferenceModel};
 use crate::kv::StateMachine;
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::Control;
-use crate::kv::command::{Bytes, DeadlineFormat};
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Proposal, Query, Statement, encoding};
+use crate::kv::request::{Action, DeadlineFormat, Proposal, Query, Statement, encoding};
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
 use crate::sim::check::{

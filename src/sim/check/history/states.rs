@@ -5,7 +5,8 @@
 
 use super::ReferenceModel;
 use crate::kv::StateMachine;
-use crate::kv::command::{Bytes, Database};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};

@@ -7,8 +7,7 @@
 //!   it. The leader skips such a request when it is resent, so otherwise it would never execute.
 
 use crate::gateway::message::PeerMessage;
-use crate::kv::command::RequestId;
-use crate::kv::request::encoding;
+use crate::kv::request::{RequestId, encoding};
 use crate::raft::types::Term;
 use crate::server::Server;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure};

@@ -2,7 +2,7 @@
 
 use super::streams::{CONSUMERS, GROUPS};
 use super::{Type, TypedProfile, text};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Statement};
 use crate::sim::base::Random;
 use crate::sim::workload::history::{WAIT_IDS, call_with_id};

@@ -21,8 +21,11 @@ use std::collections::VecDeque;
 
 use super::history::call_with_id;
 use super::stateful::string_key;
-use crate::kv::command::{Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition};
-use crate::kv::request::{Action, Command, Query, Statement};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
+use crate::kv::request::{
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Query, Statement,
+};
 use crate::sim::base::{PerTenThousand, Random, stream};
 
 const RUNS_ABOUT_JOBS: PerTenThousand = 2_000;

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use super::{Type, TypedProfile};
-use crate::kv::command::{Bytes, ScriptAction, ScriptCall, ScriptDigest, digest_to_hex};
-use crate::kv::request::Action;
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Action, ScriptAction, ScriptCall, ScriptDigest, digest_to_hex};
 use crate::sim::base::Random;
 use crate::sim::workload::history::CALL_ID_BASE;
 use crate::sim::workload::stateful::string_key;

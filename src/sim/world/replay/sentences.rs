@@ -108,7 +108,6 @@ pub(super) fn command(bytes: &[u8]) -> String {
 pub(super) fn reply(server: ServerId, entry: &HistoryEntry, answer: &Answer) -> String {
     let result = match answer {
         Answer::Done(result) => outcome(result),
-        Answer::Watched { seen_at, .. } => format!("OK, at index {seen_at}"),
         Answer::Deferred(query) => outcome(&query.run()),
         Answer::Refused(reason) => format!("refused ({})", refusal(reason)),
         Answer::Unknown => "outcome unknown".to_owned(),
@@ -127,6 +126,7 @@ fn outcome(result: &Reply) -> String {
     };
     match result {
         Reply::Ok => "OK".to_owned(),
+        Reply::Watched { seen_at, .. } => format!("OK, at index {seen_at}"),
         Reply::Nothing => "nil".to_owned(),
         Reply::Integer(number) => number.to_string(),
         Reply::Value(value) if value.len() > SHOWN_BYTES_MAX => {

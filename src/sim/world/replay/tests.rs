@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::dashboard::EntrySummary;
-use crate::kv::command::Database;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query};
 use crate::raft::types::Index;

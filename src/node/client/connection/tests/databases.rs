@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::RequestId;
-use crate::kv::request::encoding;
+use crate::kv::request::{RequestId, encoding};
 
 fn upgraded() -> Driver {
     let driver = driver();

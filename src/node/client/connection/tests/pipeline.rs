@@ -3,8 +3,7 @@
 use super::super::pipeline::{PAUSE, WITHHOLD_MAX};
 use super::*;
 use crate::gateway::Refusal;
-use crate::kv::command::RequestId;
-use crate::kv::request::{Proposal, encoding};
+use crate::kv::request::{Proposal, RequestId, encoding};
 
 impl Driver {
     pub(super) fn refuse(&mut self, slot: u64) {
@@ -29,7 +28,7 @@ impl Driver {
 
     pub(super) fn watch(&mut self, slot: u64) {
         self.receive("WATCH a\n");
-        let watched = Answer::Watched { seen_at: 7, existed: vec![true] };
+        let watched = Answer::Done(Reply::Watched { seen_at: 7, existed: [true].into() });
         self.connection.complete(Slot(slot), watched);
     }
 

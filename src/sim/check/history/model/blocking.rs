@@ -2,7 +2,7 @@
 
 use super::calls::Typed;
 use super::{ReferenceModel, Value};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::sim::workload::BlockingPop;
 

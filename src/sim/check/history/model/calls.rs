@@ -10,8 +10,10 @@ use std::sync::Arc;
 use super::choice::values_in;
 use super::queries::View;
 use super::{ReferenceModel, Value, count, flag, hash, list, set, sorted_set, stream};
-use crate::kv::command::{Bytes, Call, Database};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
+use crate::kv::request::Call;
 
 /// The error is WRONGTYPE.
 pub(super) type Typed<T> = Result<T, Reply>;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::calls::number;
 use super::choice::error_like;
 use super::count;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::sim::check::outcomes::Messages;
 

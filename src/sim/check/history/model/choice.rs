@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 
 /// `count` different ones of the `candidates`, or all if there are fewer. They are those of `seen`

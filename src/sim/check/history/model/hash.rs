@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::calls::{Written, number, optional, parse, size, values};
 use super::choice::{sample, values_in};
 use super::{count, flag};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Reply, in_pairs};
 
 pub(super) type Hash = BTreeMap<Bytes, Bytes>;

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use super::super::timeline::Due;
 use super::{Record, ReferenceModel, flag};
-use crate::kv::command::{Bytes, Database, Deadline, ExpireCondition, Expiry};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
+use crate::kv::request::{Deadline, ExpireCondition, Expiry};
 
 impl ReferenceModel {
     pub(super) fn rename(&mut self, key: &Bytes, new_key: &Bytes, if_absent: bool) -> Reply {

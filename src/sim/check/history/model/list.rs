@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::calls::{Written, number, optional, positions, size, values};
 use super::count;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 
 pub(super) type List = VecDeque<Bytes>;

@@ -40,9 +40,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::timeline::{Due, Timeline};
-use crate::kv::command::{Bytes, Database, RequestId, Watch};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
-use crate::kv::request::{Action, Proposal, Statement};
+use crate::kv::request::{Action, Proposal, RequestId, Statement, Watch};
 use crate::limits::ONCE_REPLIES_MAX;
 use crate::sim::check::outcomes::Messages;
 use crate::sim::workload::is_not_executed;

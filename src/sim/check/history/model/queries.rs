@@ -2,10 +2,11 @@
 
 use super::super::timeline::Due;
 use super::{Record, ReferenceModel, Value, count, integer, value_of};
-use crate::kv::command::{Bytes, Database, DeadlineFormat};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
-use crate::kv::request::Query;
+use crate::kv::request::{DeadlineFormat, Query};
 
 /// One database, as it was after the entry at `index`.
 #[derive(Clone, Copy)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::calls::{Written, optional, size, values};
 use super::choice::{sample, values_in};
 use super::{count, flag};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 
 pub(super) type Set = BTreeSet<Bytes>;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::calls::{Written, number, positions, size};
 use super::count;
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Reply, in_pairs};
 
 /// The score of each member.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::calls::{Typed, Written, number, size, values};
 use super::choice::{error_like, item};
 use super::{ReferenceModel, Value, count, flag, integer};
-use crate::kv::command::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Reply, in_pairs};
 
 /// Milliseconds, and a sequence number.

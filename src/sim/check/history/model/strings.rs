@@ -1,9 +1,9 @@
 //! The model's commands on strings.
 
 use super::{ReferenceModel, Value, count, flag, value_of};
-use crate::kv::command::{Bytes, Condition, Deadline, Expiry, SetReply};
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::kv::request::Command;
+use crate::kv::request::{Command, Condition, Deadline, Expiry, SetReply};
 
 impl ReferenceModel {
     pub(super) fn command(&mut self, command: &Command) -> Reply {
