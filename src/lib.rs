@@ -13,7 +13,7 @@
 //! ```text
 //! client thread ── submit ───▶ ┌────────────────┐ ──▶ log writer ───▶ write, fsync
 //! ticker ───────── tick ─────▶ │ Mutex<Server>  │ ──▶ peer sender ──▶ socket   (one per peer)
-//! peer receiver ── step ─────▶ └────────────────┘ ──▶ applier ──────▶ client writer ──▶ socket
+//! peer receiver ── receive ──▶ └────────────────┘ ──▶ applier ──────▶ client writer ──▶ socket
 //!                                           crossbeam channels
 //! ```
 //!
@@ -50,45 +50,41 @@
 //!
 //! # Example: three servers in memory
 //!
-//! A [`Server`] does no I/O. Its caller supplies the inputs and carries out the outputs, so one
-//! loop can stand in for all the threads of the diagram.
+//! [`Raft`] does no I/O. Its caller supplies the inputs and carries out the outputs, so one loop
+//! can stand in for all the threads of the diagram.
 //!
 //! ```
-//! use raft_server::gateway::{Answer, ClientId, Request, Slot};
-//! use raft_server::kv::command::{Command, Condition, Outcome, Query, Write, encoding};
-//! use raft_server::server::{LocalHandoff, execute};
-//! use raft_server::{Membership, Recovered, Server, ServerId, StateMachine, raft};
+//! use raft_server::raft::types::{Command, Entry, Payload};
+//! use raft_server::raft::{Apply, Options};
+//! use raft_server::{Membership, Raft, Recovered, ServerId};
 //!
 //! let ids = [1, 2, 3].map(ServerId);
-//! let mut machines = ids.map(|_| StateMachine::default());
 //! let mut servers = ids.map(|id| {
-//!     let (members, empty_disk) = (Membership::new(ids), Recovered::default());
-//!     let (incarnation, seed) = (1, u64::from(id.0));
-//!     let (raft_options, gateway_options) = Default::default();
-//!     Server::new(id, members, raft_options, gateway_options, empty_disk, incarnation, seed)
+//!     let (empty_disk, seed) = (Recovered::default(), u64::from(id.0));
+//!     Raft::new(id, Membership::new(ids), Options::default(), empty_disk, seed)
 //! });
+//! // Each state machine is just the list of the commands that it has applied.
+//! let mut applied: [Vec<Command>; 3] = Default::default();
 //!
 //! // Lets one second pass, in ticks of 10 ms.
-//! let mut now_ms = 0;
-//! let mut run = |servers: &mut [Server; 3]| {
-//!     for _ in 0..100 {
-//!         now_ms += 10;
-//!         for (i, machine) in machines.iter_mut().enumerate() {
-//!             let server = &mut servers[i];
-//!             // The ticker.
-//!             server.tick(now_ms);
-//!             // The log writer. A real one writes and syncs before it calls `persisted`.
-//!             if let Some(write) = server.take_write(usize::MAX) {
-//!                 server.persisted(write.ticket);
+//! let mut run = |servers: &mut [Raft; 3]| {
+//!     for i in (0..3).cycle().take(3 * 100) {
+//!         // The ticker.
+//!         servers[i].tick();
+//!         // The log writer. A real one writes and syncs before it calls `persisted`.
+//!         if let Some(write) = servers[i].take_write(usize::MAX) {
+//!             servers[i].persisted(write.ticket);
+//!         }
+//!         // The applier.
+//!         for apply in servers[i].take_applies(usize::MAX) {
+//!             if let Apply::Entry(Entry { payload: Payload::Command(command), .. }) = apply {
+//!                 applied[i].push(command);
 //!             }
-//!             // The applier.
-//!             let tasks = server.take_tasks(usize::MAX);
-//!             let done = execute(machine, tasks, server.log_time(), &mut LocalHandoff::default());
-//!             server.finished(done.finished, done.store, done.hash);
-//!             // The network.
-//!             for peer in (0..3).filter(|&peer| peer != i) {
-//!                 let messages = servers[i].take_messages(ids[peer]);
-//!                 servers[peer].step(ids[i], messages);
+//!         }
+//!         // The network.
+//!         for peer in (0..3).filter(|&peer| peer != i) {
+//!             for message in servers[i].take_messages(ids[peer]) {
+//!                 servers[peer].step(ids[i], message);
 //!             }
 //!         }
 //!     }
@@ -96,20 +92,13 @@
 //!
 //! // An election timeout passes, and one server becomes the leader.
 //! run(&mut servers);
-//! assert_eq!(servers.iter().filter(|server| server.raft().is_leader()).count(), 1);
+//! let leader = servers.iter_mut().find(|server| server.is_leader()).expect("a leader");
 //!
-//! // Write through the first server, whether or not it is the leader.
-//! let set = Write::Command(Command::set("color".into(), "blue".into(), Condition::Always));
-//! let set = Request::Write(raft::types::Command(encoding::encode(&set)));
-//! servers[0].submit([(ClientId(1), Slot(0), set)]);
+//! // The leader appends a command, and every server applies it.
+//! let command = Command::from(&b"SET color blue"[..]);
+//! leader.propose(command.clone()).expect("it is still the leader");
 //! run(&mut servers);
-//! assert_eq!(servers[0].take_answers()[0].answer, Answer::Done(Outcome::Done));
-//!
-//! // A linearizable read on another server sees the write.
-//! let get = Request::Read(Query::Get { key: "color".into() });
-//! servers[1].submit([(ClientId(2), Slot(0), get)]);
-//! run(&mut servers);
-//! assert_eq!(servers[1].take_answers()[0].answer, Answer::Done(Outcome::Value("blue".into())));
+//! assert!(applied.iter().all(|commands| *commands == [command.clone()]));
 //! ```
 
 // rustdoc would take the tags of Figure 2, such as [AE3], for links.

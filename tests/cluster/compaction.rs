@@ -54,7 +54,9 @@ fn pipeline(address: &str, sets: impl Iterator<Item = String>) -> String {
 }
 
 fn segments(cluster: &Cluster, id: usize) -> usize {
-    fs::read_dir(cluster.data(id).join("journal")).expect("list the journal").count()
+    let files = fs::read_dir(cluster.data(id).join("journal")).expect("list the journal").flatten();
+    // How many files are kept for reuse depends on how fast the log has grown.
+    files.filter(|file| !file.file_name().to_string_lossy().starts_with("spare")).count()
 }
 
 /// S37, S59: servers are killed repeatedly while they write, rename and send snapshots and compact

@@ -51,13 +51,15 @@ fn a_failing_run_ends_with_its_violation_and_has_the_faults_of_the_report() {
 #[test]
 fn a_recording_that_starts_late_says_what_is_missing() {
     let options = Options { break_at: Some(900), ..Options::default() };
-    for (from_step, shown) in [(800, "steps 800 to 900 of 900"), (u64::MAX, "steps 850 to 900")] {
+    // The assertion fails between events, and an event such as a connection takes two steps.
+    let last = run_seed(&options, 7).0.steps;
+    assert!(matches!(last, 900 | 901), "{last}");
+    for (from_step, first) in [(800, 800), (u64::MAX, last - 50)] {
+        let shown = format!("steps {first} to {last} of {last}");
         let recording = record(&options, 7, Some(from_step)).recording;
         assert!(recording.violation.is_some());
         assert!(json!(recording)["steps"][0]["time_us"].as_u64() > Some(0));
-        assert!(
-            recording.omitted.as_ref().is_some_and(|it| it.contains(shown)),
-            "from {from_step}"
-        );
+        let omitted = recording.omitted.unwrap_or_default();
+        assert!(omitted.contains(&shown), "{omitted}");
     }
 }

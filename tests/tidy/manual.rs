@@ -126,3 +126,20 @@ fn the_command_reference_matches_the_command_table() {
     let unknown = listed.difference(&table).map(|it| format!("the table has no `{it}`"));
     assert_none(&missing.chain(unknown).collect::<Vec<_>>());
 }
+
+/// A row of the tour's tables is `` | `function` | [`name`](file) | … ``.
+#[test]
+fn every_function_of_the_tour_is_in_its_file() {
+    let tour = read("src/docs/learn/tour.md");
+    let row = |line: &str| {
+        let (function, rest) = line.strip_prefix("| `")?.split_once("` | [")?;
+        let (file, _) = rest.split_once("](../../")?.1.split_once(')')?;
+        Some((function.to_owned(), format!("src/{file}")))
+    };
+    let rows: Vec<_> = tour.lines().filter_map(row).collect();
+    assert!(rows.len() > 30, "only {} functions were found in the tour", rows.len());
+    let missing = rows.iter().filter(|(name, file)| {
+        !read(file).contains(&format!("fn {name}(")) && !read(file).contains(&format!("fn {name}<"))
+    });
+    assert_none(&missing.map(|(name, file)| format!("{file} has no {name}")).collect::<Vec<_>>());
+}
