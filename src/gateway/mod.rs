@@ -27,7 +27,8 @@
 //!
 //! # Three kinds of answer
 //!
-//! - *Done*: the state machine executed the request, and this is its outcome.
+//! - *Done*: the state machine executed the request, and this is its reply. A slow read is
+//!   *deferred* instead: it comes with a view of the state, on which the client's thread runs it.
 //! - *Refused*: the request was not executed and never will be. Only a read, or a write that never
 //!   left this gateway, can be refused.
 //! - *Unknown*: the write was sent to a leader, but its outcome did not arrive before the deadline,

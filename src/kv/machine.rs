@@ -250,7 +250,7 @@ impl StateMachine {
         user_entries::replay(start, commands)
     }
 
-    /// A rough measure of the same that is equal on all servers, so that a write may depend on it.
+    /// A rough measure of the memory. It is equal on all servers, so a write may depend on it.
     pub(crate) fn nominal_bytes(&self) -> u64 {
         self.databases.nominal_bytes()
     }

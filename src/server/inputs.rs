@@ -37,6 +37,7 @@ impl Server {
         if self.gateway.has_reads_to_confirm() {
             self.confirm_own_reads();
         }
+        // These are the reads of followers. Our own come with the applier's tasks.
         while let Some(done) = self.raft.take_remote_read() {
             self.read_done(&done);
         }

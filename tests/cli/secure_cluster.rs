@@ -84,6 +84,8 @@ fn a_cluster_becomes_secure_with_its_data_and_stays_secure_until_it_is_cleaned()
     assert_eq!(Running::start(root, &[]).call(&plain, "SET color blue"), "+OK");
 
     let running = Running::start(root, &["--teaching", "--secure"]);
+    let settings = fs::read_to_string(data.join("cluster.toml")).expect("the generated file");
+    assert!(settings.contains("fast_paths = false"), "not the threads of the tour:\n{settings}");
     let password = fs::read_to_string(data.join("password")).expect("a password");
     let mode = fs::metadata(data.join("password")).expect("a file").permissions().mode();
     assert!(mode & 0o777 == 0o600 && password.len() > 32);

@@ -4,8 +4,6 @@
 //! outcomes. Together with a log that all servers agree on, that makes a replicated state machine
 //! (§2). No function may read a clock or a setting, or depend on the order of a hash table.
 
-use std::convert::identity;
-
 use super::scan;
 use super::string::get;
 use super::support::{Arguments, Budget, Random, Reader, Run, Writer};
@@ -52,7 +50,7 @@ impl Store {
             Command::Copy { key, new_key, replace } => Ok(self.copy(entry, &key, new_key, replace)),
             Command::Flush => Ok(self.flush(entry)),
         };
-        typed.unwrap_or_else(|wrong_type| wrong_type)
+        typed.unwrap_or_else(Reply::from)
     }
 
     /// Runs a query, unless it is too slow for the applier.
@@ -83,9 +81,9 @@ impl Store {
     pub(in crate::kv) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Reply {
         match query {
             Query::Get { key } => get(self.find(key)),
-            Query::GetVersioned { key } => self.get_versioned(key).unwrap_or_else(identity),
+            Query::GetVersioned { key } => self.get_versioned(key).unwrap_or_else(Reply::from),
             Query::GetRange { key, start, end } => {
-                self.get_range(key, *start, *end).unwrap_or_else(identity)
+                self.get_range(key, *start, *end).unwrap_or_else(Reply::from)
             }
             Query::Exists { keys } => {
                 integer(keys.iter().filter(|key| self.find(key).is_some()).count())
@@ -93,7 +91,7 @@ impl Store {
             Query::Type { key } => {
                 Reply::Text(self.find(key).map_or("none", |found| found.value.type_name()))
             }
-            Query::Length { key } => self.length(key).map_or_else(identity, integer),
+            Query::Length { key } => self.length(key).map_or_else(Reply::from, integer),
             Query::GetMany { keys } => self.get_many(keys, context),
             Query::GetEach { keys } => {
                 Reply::List(keys.iter().map(|key| get(self.find(key))).collect())

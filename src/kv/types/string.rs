@@ -148,8 +148,15 @@ pub(super) const COMMANDS: &[Row] = commands! {
         "deletes the key if its value equals old, or differs from it";
 };
 
-/// The outcome of a command or query. The error is WRONGTYPE.
-pub(super) type Typed = Result<Reply, Reply>;
+/// The key holds a collection, and the command needs a string.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WrongType;
+
+impl From<WrongType> for Reply {
+    fn from(_: WrongType) -> Reply {
+        Reply::wrong_type()
+    }
+}
 
 /// GET key. The protocol removes STALE, which has no meaning in the log.
 fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
@@ -164,15 +171,15 @@ fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 /// The outcome of a GET that has found this.
 #[inline]
 pub(super) fn get(found: Option<Found<'_>>) -> Reply {
-    string_of(found).map_or_else(|wrong_type| wrong_type, value_or_nothing)
+    string_of(found).map_or_else(Reply::from, value_or_nothing)
 }
 
 #[inline]
-fn string_of(found: Option<Found<'_>>) -> Result<Option<Slice<'_>>, Reply> {
+fn string_of(found: Option<Found<'_>>) -> Result<Option<Slice<'_>>, WrongType> {
     match found.map(|found| found.value) {
         None => Ok(None),
         Some(Value::String(string)) => Ok(Some(string)),
-        Some(Value::Collection(_)) => Err(Reply::wrong_type()),
+        Some(Value::Collection(_)) => Err(WrongType),
     }
 }
 
@@ -341,7 +348,7 @@ impl Store {
         condition: &Condition,
         expiry: Expiry,
         answer: SetReply,
-    ) -> Typed {
+    ) -> Result<Reply, WrongType> {
         let Some(lifetime) = self.lifetime_after_set(&key, expiry) else {
             return Ok(Reply::bad_deadline());
         };
@@ -426,7 +433,7 @@ fn set_if_different(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
         return Ok(returned);
     }
     let (store, entry) = writer.select(writer.database);
-    store.set(entry, key, value, &Condition::Always, expiry, answer).map_err(Failure)
+    store.set(entry, key, value, &Condition::Always, expiry, answer).map_err(|error| Failure(error.into()))
 }
 
 /// Reads what `expiry_words` has written.
@@ -498,7 +505,7 @@ impl Store {
         let outcomes = strings.iter().map(|string| match string {
             Ok(Some(_)) => Reply::Value(values.next().expect("each string has a value")),
             Ok(None) => Reply::Nothing,
-            Err(wrong_type) => wrong_type.clone(),
+            Err(WrongType) => Reply::wrong_type(),
         });
         Reply::List(outcomes.map(|outcome| context.bounded(outcome)).collect())
     }
@@ -545,7 +552,7 @@ impl Store {
         key: &Bytes,
         addition: &[u8],
         value_bytes_max: u64,
-    ) -> Typed {
+    ) -> Result<Reply, WrongType> {
         let length = self.length(key)?;
         Ok(self.write_at(entry, key, length, (length, addition), value_bytes_max, "append"))
     }
@@ -557,7 +564,7 @@ impl Store {
         offset: u64,
         part: &[u8],
         value_bytes_max: u64,
-    ) -> Typed {
+    ) -> Result<Reply, WrongType> {
         let length = self.length(key)?;
         if part.is_empty() {
             return Ok(integer(length));
@@ -590,7 +597,7 @@ impl Store {
 
     /// GETRANGE copies a substring. If it shared the value's memory, one byte could keep a megabyte
     /// alive without counting against any limit.
-    pub(super) fn get_range(&self, key: &Bytes, start: i64, end: i64) -> Typed {
+    pub(super) fn get_range(&self, key: &Bytes, start: i64, end: i64) -> Result<Reply, WrongType> {
         let empty = Ok(Reply::Value(Bytes::default()));
         let Some(value) = self.string(key)? else { return empty };
         let length = i64::try_from(value.len()).expect("lengths in memory fit into 63 bits");
@@ -606,7 +613,7 @@ impl Store {
     }
 
     /// The length of a key's string, or 0 if the key is absent.
-    pub(super) fn length(&self, key: &[u8]) -> Result<usize, Reply> {
+    pub(super) fn length(&self, key: &[u8]) -> Result<usize, WrongType> {
         Ok(self.string(key)?.map_or(0, |string| string.len()))
     }
 }
@@ -635,7 +642,7 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: Bytes,
         delta: i64,
-    ) -> Typed {
+    ) -> Result<Reply, WrongType> {
         let current = self.string(&key)?.map(|string| parse_integer(&string));
         let Some(number) = current.unwrap_or(Some(0)) else { return Ok(Reply::not_integer()) };
         let Some(sum) = number.checked_add(delta) else { return Ok(Reply::overflow()) };
@@ -699,7 +706,7 @@ impl Store {
         key: Bytes,
         old: &[u8],
         new: Bytes,
-    ) -> Typed {
+    ) -> Result<Reply, WrongType> {
         Ok(match self.string(&key)? {
             None => Reply::Nothing,
             Some(current) if *current != *old => Reply::Integer(0),
@@ -716,7 +723,7 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: &Bytes,
         old: &[u8],
-    ) -> Typed {
+    ) -> Result<Reply, WrongType> {
         let is_equal = self.string(key)?.is_some_and(|current| *current == *old);
         if is_equal {
             self.delete_existing(entry, key);
@@ -761,7 +768,7 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: &Bytes,
         expiry: Expiry,
-    ) -> Typed {
+    ) -> Result<Reply, WrongType> {
         let Some(lifetime) = self.lifetime_after_set(key, expiry) else {
             return Ok(Reply::bad_deadline());
         };
@@ -777,7 +784,11 @@ impl Store {
         Ok(Reply::Value(value))
     }
 
-    pub(super) fn get_and_delete(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Typed {
+    pub(super) fn get_and_delete(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+    ) -> Result<Reply, WrongType> {
         let Some(value) = self.string(key)?.map(Slice::to_bytes) else {
             return Ok(Reply::Nothing);
         };
@@ -785,7 +796,7 @@ impl Store {
         Ok(Reply::Value(value))
     }
 
-    pub(super) fn get_versioned(&self, key: &Bytes) -> Typed {
+    pub(super) fn get_versioned(&self, key: &Bytes) -> Result<Reply, WrongType> {
         let Some(found) = self.find(key) else { return Ok(Reply::Nothing) };
         let version = i64::try_from(found.version).expect("an index fits into 63 bits");
         let value = value_or_nothing(string_of(Some(found))?);
@@ -793,7 +804,7 @@ impl Store {
     }
 
     /// A key's string, if the key exists.
-    fn string(&self, key: &[u8]) -> Result<Option<Slice<'_>>, Reply> {
+    fn string(&self, key: &[u8]) -> Result<Option<Slice<'_>>, WrongType> {
         string_of(self.find(key))
     }
 }

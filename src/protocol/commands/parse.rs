@@ -95,7 +95,7 @@ fn invoke(id: CommandId, words: &[Bytes], context: &Context<'_>) -> Parsed {
         [_] if !spec.is_call && id.subcommand_name() == Some("HELP") => {
             Ok(Invocation::Reply(help::subcommands(spec)))
         }
-        _ => Ok(request(types::parse(id.position().0, limits, words)?)),
+        _ => Ok(request(types::parse(id.row(), limits, words)?)),
     }
 }
 

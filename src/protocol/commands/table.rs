@@ -31,8 +31,8 @@ pub(super) const ROWS: usize = TABLE.len() + SERVER.len();
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommandId {
     row: u16,
-    /// 0 for the command itself, otherwise one more than the position of the subcommand.
-    part: u8,
+    /// The position of the subcommand in its row.
+    part: Option<u8>,
 }
 
 impl CommandId {
@@ -43,7 +43,7 @@ impl CommandId {
     }
 
     const fn at(row: usize) -> CommandId {
-        CommandId { row: row as u16, part: 0 }
+        CommandId { row: row as u16, part: None }
     }
 
     /// The command or subcommand with a name such as `get` or `config|get`.
@@ -61,20 +61,28 @@ impl CommandId {
 
     /// This command's subcommand with this name.
     pub(crate) fn subcommand(self, name: &[u8]) -> Option<CommandId> {
-        let mut parts = (1..).zip(self.spec().subcommands);
-        parts.find(|(_, it)| is(name, it.name)).map(|(part, _)| CommandId { part, ..self })
+        let mut parts = (0..).zip(self.spec().subcommands);
+        parts
+            .find(|(_, it)| is(name, it.name))
+            .map(|(part, _)| CommandId { part: Some(part), ..self })
     }
 
     /// This command and its subcommands, or only this subcommand.
     pub(crate) fn with_subcommands(self) -> impl Iterator<Item = CommandId> {
-        let subcommands = if self.part == 0 { self.spec().subcommands } else { &[] };
-        let parts = (1..).zip(subcommands).map(move |(part, _)| CommandId { part, ..self });
+        let subcommands = if self.part.is_none() { self.spec().subcommands } else { &[] };
+        let parts =
+            (0..).zip(subcommands).map(move |(part, _)| CommandId { part: Some(part), ..self });
         std::iter::once(self).chain(parts)
     }
 
     /// The row in the table, and the position among [`with_subcommands`](Self::with_subcommands).
     pub(crate) fn position(self) -> (usize, usize) {
-        (usize::from(self.row), usize::from(self.part))
+        (self.row(), self.part.map_or(0, |part| usize::from(part) + 1))
+    }
+
+    /// The command's position in the table.
+    pub(super) fn row(self) -> usize {
+        usize::from(self.row)
     }
 
     pub(crate) const fn spec(self) -> &'static Spec {
@@ -119,7 +127,7 @@ impl CommandId {
     }
 
     pub(super) fn part(self) -> Option<&'static Subcommand> {
-        self.spec().subcommands.get(usize::from(self.part).checked_sub(1)?)
+        self.spec().subcommands.get(usize::from(self.part?))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! [`Session::admit`] parses the arguments with the command's row, and checks the user's rights,
 //! the cluster version and the size of the store. It notes the request's [`Profile`], so that no
-//! later step looks into the request again. A read or write of an ordinary session then goes
+//! later step computes any of this again. A read or write of an ordinary session then goes
 //! straight to the caller. Every other request takes the way through `dispatch`.
 
 use super::queueing::QueuedScripts;

@@ -6,8 +6,8 @@
 //! itself and passes all others to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a
 //! QUIT it ignores all input, so no later request is executed.
 //!
-//! A SET or GET passes only [`Session::next_request`] and `admit.rs`. The other files each handle
-//! one special state.
+//! A SET or GET passes only [`Session::next_request`] and `admit.rs`, unless it is the first request
+//! or the session is in a special state. The other files each handle one such state.
 
 mod admit;
 pub(super) mod compat;
@@ -142,18 +142,18 @@ impl Session {
         self.mode = "cluster";
     }
 
-    /// Appends received bytes. Call `next` until it returns `None` before pushing again.
+    /// Appends received bytes. Call `next_request` until it returns `None` before the next push.
     pub fn push(&mut self, bytes: &[u8]) {
         self.parser.push(bytes);
     }
 
     /// Like `push`, but avoids the copy if possible by borrowing the caller's buffer. Call
-    /// `reclaim_buffer` after `next`.
+    /// `reclaim_buffer` after `next_request`.
     pub fn lend_buffer(&mut self, received: &mut Vec<u8>) {
         self.parser.lend_buffer(received);
     }
 
-    /// Returns the lent buffer, emptied, after copying out the bytes that `next` has not consumed.
+    /// Returns the lent buffer, emptied, after copying out the bytes that have not been parsed.
     pub fn reclaim_buffer(&mut self, lent: &mut Vec<u8>) {
         self.parser.reclaim_buffer(lent);
     }
@@ -206,7 +206,7 @@ impl Session {
     }
 
     /// Records the result of the last WATCH: the applied index at which it read,
-    /// and which of the keys existed. Call it before calling `next` again. `None` means that the
+    /// and which of the keys existed. Call it before the next request. `None` means that the
     /// read failed, which makes the next EXEC abort unless the keys are watched again.
     pub fn complete_watch(&mut self, seen: Option<(u64, Vec<bool>)>) {
         self.transaction.complete_watch(seen);
