@@ -206,11 +206,7 @@ impl ReferenceModel {
 
     #[doc(hidden)]
     pub fn answer(&self, query: &Query, index: u64) -> Outcome {
-        let statement = query.clone().into();
-        match self.watched(&statement, index) {
-            Some((seen_at, existed)) => Outcome::Watched { seen_at, existed },
-            None => self.answer_like(&statement, index, &Reply::Nothing).into(),
-        }
+        self.answer_like(&query.clone().into(), index, &Reply::Nothing).into()
     }
 
     #[deprecated(note = "use `append`")]

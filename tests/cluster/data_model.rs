@@ -372,10 +372,11 @@ fn introspection_sees_earlier_pipelined_commands() {
     assert_eq!(client.call("SET t 0"), "+OK");
     for _ in 0..20 {
         let next = client.integer("LASTINDEX") + 1;
-        client.send(&format!("SET t {next}\nLOG {next} 1\nGET t\n"));
+        // The leader may put entries of its own first, such as the roster of a new cluster.
+        client.send(&format!("SET t {next}\nLOG {next} 10\nGET t\n"));
         assert_eq!(client.line(), "+OK");
         let log = client.reply();
-        assert!(log.len() == 2 && shows(&log[1], &format!("SET t {next}")), "{log:?}");
+        assert!(log.iter().any(|line| shows(line, &format!("SET t {next}"))), "{log:?}");
         assert_eq!(client.line(), format!("+{next}"));
     }
     client.send("CLIENT SETNAME painter\nCLIENT LIST\n");

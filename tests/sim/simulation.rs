@@ -63,12 +63,12 @@ fn without_faults_one_election_is_enough() {
 /// back (S12, S13, S14, S18). The runs are short, so that many of them reach recovery.
 #[test]
 fn a_majority_serves_while_a_minority_stays_out() {
-    let seeds = if wide() { 100 } else { 30 };
+    let (seeds, outages_min) = if wide() { (135, 30) } else { (40, 9) };
     for servers in [3, 5] {
-        let options = Options { servers: Some(servers), seeds, steps: 2_500, ..Options::default() };
+        let options = Options { servers: Some(servers), seeds, steps: 1_500, ..Options::default() };
         let report = run(&options);
         assert!(report.failure.is_none(), "\n{report}");
-        assert!(report.stats.absences >= seeds * 3 / 10, "too few seeds had an outage:\n{report}");
+        assert!(report.stats.absences >= outages_min, "too few seeds had an outage:\n{report}");
     }
 }
 

@@ -97,20 +97,28 @@ fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
 
 #[test]
 fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
-    let mut server = Server::default(); // at version 1, a transaction can visit only few keys
-    let expiring = (0..TRANSACTION_WORK_MAX + QUERY_WORK_MAX).map(|it| format!("k{it:05}"));
-    let operations = expiring.map(|key| Operation::Command(set_for(&key, "", 5))).collect();
-    server.write(Write::Transaction { watches: Vec::new(), operations });
-    server.write(set("z", "v"));
-    server.now_ms += 10;
-    server.write(delete("absent")); // advances log time, and removes few of the expired keys
-
+    let with_expired_keys = |mut server: Server| {
+        let expiring = (0..TRANSACTION_WORK_MAX + QUERY_WORK_MAX).map(|it| format!("k{it:05}"));
+        let operations = expiring.map(|key| Operation::Command(set_for(&key, "", 5))).collect();
+        server.write(Write::Transaction { watches: Vec::new(), operations });
+        server.write(set("z", "v"));
+        server.now_ms += 10;
+        server.write(delete("absent")); // advances log time, and removes few of the expired keys
+        server
+    };
     let all = || range(bytes(""), RangeLimit::All);
+    let mut server = with_expired_keys(Server::at_version_6());
     assert_eq!(pairs(server.query(all())), Ok(1));
-    let too_many = Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
-    assert_eq!(in_transaction(&mut server, all()), too_many);
+    assert_eq!(pairs(in_transaction(&mut server, all())), Ok(1));
     assert_eq!(follow(10, |query| server.query(query)), (vec![value("z")], 4));
-    assert_eq!(follow(10, |query| in_transaction(&mut server, query)), (vec![value("z")], 2));
+    assert_eq!(follow(10, |query| in_transaction(&mut server, query)), (vec![value("z")], 1));
+
+    // At version 1, a transaction may not visit that many keys.
+    let mut server = with_expired_keys(Server::default());
+    for query in [all(), range(bytes(""), RangeLimit::Page(10))] {
+        let too_many = Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
+        assert_eq!(in_transaction(&mut server, query), too_many);
+    }
 }
 
 /// Servers that support only version 1 charge a page of 1 MiB for each range, and so decide that

@@ -6,8 +6,8 @@
 //! itself and passes all others to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a
 //! QUIT it ignores all input, so no later request is executed.
 //!
-//! A SET or GET passes only [`Session::next_request`] and `admit.rs`, unless it is the first request
-//! or the session is in a special state. The other files each handle one such state.
+//! A SET or GET passes only [`Session::next_request`] and `admit.rs`, unless it is the first
+//! request or the session is in a special state. The other files each handle one such state.
 
 mod admit;
 pub(super) mod compat;

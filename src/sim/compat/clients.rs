@@ -75,10 +75,8 @@ impl fmt::Display for Asked {
 }
 
 fn recorded(entry: &HistoryEntry) -> Recorded {
-    let HistoryEntry { client, connection, asked, call, ret, outcome, watched, refused } =
-        entry.clone();
-    let watched = watched.map(|(seen_at, existed)| Outcome::Watched { seen_at, existed });
-    let outcome = watched.or(outcome.map(Outcome::from));
+    let HistoryEntry { client, connection, asked, call, ret, outcome, refused } = entry.clone();
+    let outcome = outcome.map(Outcome::from);
     Recorded { client, connection, asked: asked.into(), call, ret, outcome, refused }
 }
 

@@ -238,7 +238,6 @@ impl Clients {
                 call: step,
                 ret: None,
                 outcome: None,
-                watched: None,
                 refused: false,
             });
         }
@@ -303,10 +302,6 @@ impl Clients {
         let entry = &mut self.history[op_id];
         client.state.on_reply(op_id, &entry.asked, &reply.answer);
         let outcome = match reply.answer {
-            Answer::Done(Reply::Watched { seen_at, existed }) => {
-                entry.watched = Some((seen_at, existed.into()));
-                Reply::Ok
-            }
             Answer::Done(outcome) => outcome,
             Answer::Deferred(query) => query.run(),
             Answer::Refused(_) => {

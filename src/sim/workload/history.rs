@@ -49,8 +49,6 @@ pub(crate) struct HistoryEntry {
     pub ret: Option<u64>,
     /// The result, if one arrived.
     pub outcome: Option<Reply>,
-    /// What a WATCH has observed: the applied index, and which keys existed.
-    pub watched: Option<(u64, Vec<bool>)>,
     /// The server refused the request, which guarantees that it is never executed.
     pub refused: bool,
 }

@@ -114,7 +114,7 @@ fn a_user_without_the_write_category_changes_nothing() {
         let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
         secured.call(&line);
         // These change no key, but go through the log.
-        let logged = ["EVAL", "SCRIPT FLUSH", "SCRIPT LOAD", "XGROUP HELP"];
+        let logged = ["EVAL", "SCRIPT EXISTS", "SCRIPT FLUSH", "SCRIPT LOAD", "XGROUP HELP"];
         let is_logged = logged.iter().any(|start| line.starts_with(start));
         assert_eq!(writes(&secured), u64::from(is_logged), "{line}");
     }

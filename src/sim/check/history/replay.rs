@@ -229,9 +229,6 @@ impl Replay {
     /// Whether a state machine that has applied `index` may return the result in `entry`.
     pub(super) fn allows(&self, statement: &Statement, index: u64, entry: &HistoryEntry) -> bool {
         let Some(reply) = &entry.outcome else { return false };
-        if self.model.watched(statement, index) != entry.watched {
-            return false;
-        }
         let outcome = self.model.answer_like(statement, index, reply);
         let counts_down = matches!(
             statement.action,

@@ -169,19 +169,6 @@ impl ReferenceModel {
         }
     }
 
-    /// What a statement observes at `index`, if it is a WATCH: that index, and which keys exist.
-    pub(in crate::sim) fn watched(
-        &self,
-        statement: &Statement,
-        index: u64,
-    ) -> Option<(u64, Vec<bool>)> {
-        let Action::Query(crate::kv::request::Query::Watch { keys }) = &statement.action else {
-            return None;
-        };
-        let view = self.view(statement.database, index);
-        Some((index, keys.iter().map(|key| view.get(key).is_some()).collect()))
-    }
-
     /// A database as it was after the entry at `index`.
     pub(super) fn view(&self, database: Database, index: u64) -> View<'_> {
         View { model: self, database, index }

@@ -100,7 +100,10 @@ impl<'a> View<'a> {
             }
             Query::Count => count(self.all_keys().filter(|key| get(key).is_some()).count()),
             Query::TimeToLive { key, format } => self.time_to_live(key, *format),
-            Query::Watch { .. } => Reply::Ok,
+            Query::Watch { keys } => Reply::Watched {
+                seen_at: self.index,
+                existed: keys.iter().map(|key| get(key).is_some()).collect(),
+            },
             Query::GetRange { key, start, end } => {
                 let value = get(key).map_or(&[][..], |record| record.string());
                 let from_left = |at: i64| if at < 0 { at + value.len() as i64 } else { at };
