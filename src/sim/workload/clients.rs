@@ -8,7 +8,6 @@ use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, TypedProfile, pl
 use crate::gateway::answer::{Answer, Answered};
 use crate::gateway::request::Request;
 use crate::gateway::{ClientId, Slot};
-use crate::kv::reply::Reply;
 use crate::kv::request::{Proposal, ScriptDigest};
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure,
