@@ -145,10 +145,13 @@ impl Durable {
 impl Raft {
     /// Whether `take_write` would return anything.
     pub fn has_write(&self) -> bool {
-        let is_dirty = !self.hard_state_is_durable()
-            || self.durable.index < self.last_writable_index() // ext::disk_full
-            || self.durable.pending_base.is_some();
-        is_dirty && self.durable.in_flight.is_none()
+        if self.durable.in_flight.is_some() {
+            return false;
+        }
+        let has_entries = self.durable.index < self.log.last_index();
+        !self.hard_state_is_durable()
+            || (has_entries && !self.is_blocked_on_space()) // ext::disk_full
+            || self.durable.pending_base.is_some()
     }
 
     /// Whether a write is in flight or waiting to be taken.

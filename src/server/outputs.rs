@@ -52,7 +52,7 @@ impl Server {
     pub fn work(&self) -> Work {
         Work {
             write: self.raft.has_write(),
-            send: self.raft.peers().filter(|&peer| self.has_messages(peer)).collect(),
+            send: self.peers_with_messages(),
             apply: self.has_tasks(),
             answers: self.gateway.has_answers(),
             snapshot: self.raft.has_snapshot_work(),
@@ -70,6 +70,11 @@ impl Server {
     /// after the last `persisted`, and now and then while idle.
     pub fn take_clock_offset(&mut self) -> Option<i64> {
         if self.time.may_need_clock_offset { self.next_clock_offset() } else { None } // ext::time
+    }
+
+    /// The peers for which there are messages.
+    pub(crate) fn peers_with_messages(&self) -> Vec<ServerId> {
+        self.raft.peers().filter(|&peer| self.has_messages(peer)).collect()
     }
 
     /// Whether there are messages for `to`.

@@ -8,7 +8,7 @@ use super::{
     bits, blocking, channels, expiry, hash, keys, list, range, scan, set, settings, sort,
     sorted_set, stream, string,
 };
-use crate::kv::access::KeyAccess;
+use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Call};
 
@@ -161,6 +161,11 @@ impl Call {
     /// Whether the call returns only names of keys, and can skip those that its user cannot read.
     pub(crate) fn lists_keys(&self) -> bool {
         matches!(self.spec().keys, Keys::Filtered)
+    }
+
+    /// Whether the call may make its client wait.
+    pub(crate) fn may_block(&self) -> bool {
+        self.spec().categories.contains(&AclCategory::Blocking)
     }
 
     /// Whether the call is refused while the store is full.

@@ -239,9 +239,10 @@ impl SharedServer {
     /// Collects the work that an input has created, and unlocks the server.
     fn unlock(&self, mut state: MutexGuard<'_, State>) -> Outputs {
         let difference = state.take_difference(); // ext::divergence
-        let apply = state.take_apply_batch(); // before `work`: it can create messages
-        let work = state.server.work();
-        let write = work.write || state.server.raft().wants_more_space();
+        let apply = state.take_apply_batch(); // first: it can create messages
+        let (send, raft) = (state.server.peers_with_messages(), state.server.raft());
+        let write = raft.has_write() || raft.wants_more_space();
+        let snapshot = raft.has_snapshot_work();
         let events = state.server.take_events();
 
         let State { server, commit_timer: timer, locked_at, .. } = &mut *state;
@@ -255,7 +256,7 @@ impl SharedServer {
         if has_news {
             self.unlock_and_report(state, &events, difference);
         }
-        Outputs { write, send: work.send, apply, snapshot: work.snapshot }
+        Outputs { write, send, apply, snapshot }
     }
 
     /// Commits come with every write, and interest only the dashboard and the most verbose log.

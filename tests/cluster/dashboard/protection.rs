@@ -115,7 +115,8 @@ fn admin_commands_need_this_host_and_the_dashboard_can_be_turned_off() {
     cluster.kill(1);
     cluster.set("dashboard", "enabled = false");
     cluster.serve(1);
-    cluster.wait_for_probe(1, "/metrics", 200);
+    cluster.wait_for_probe(1, "/readyz", 200);
+    assert_eq!(local.send("GET /metrics", "").status, 200);
     for response in [local.send("GET /", ""), local.post("/api/command", "PING")] {
         assert_refused(&response, 404, "[dashboard] enabled");
     }

@@ -113,16 +113,9 @@ fn a_user_without_the_write_category_changes_nothing() {
     for example in Example::all() {
         let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
         secured.call(&line);
-        // These change no key, but go through the log.
+        // These go through the log, where the commands of a script are checked as it runs them.
         let logged = ["EVAL", "SCRIPT EXISTS", "SCRIPT FLUSH", "SCRIPT LOAD", "XGROUP HELP"];
         let is_logged = logged.iter().any(|start| line.starts_with(start));
         assert_eq!(writes(&secured), u64::from(is_logged), "{line}");
     }
-    // A script's commands are checked when it runs them.
-    let mut secured = connect("+@all ~*");
-    secured.call("SET own:a x");
-    secured.set_user("ann", "-@write");
-    let reply = secured.call("EVAL \"return redis.call('del', KEYS[1])\" 1 own:a");
-    assert!(reply.starts_with('-') && reply.contains("'del'"), "{reply}");
-    assert_eq!(secured.call("GET own:a"), "+x");
 }

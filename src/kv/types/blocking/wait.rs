@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use super::{Demand, Pop};
-use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call};
@@ -26,16 +25,9 @@ pub(crate) struct BlockingCall {
 }
 
 impl Call {
-    fn may_block(&self) -> bool {
-        self.spec().categories.contains(&AclCategory::Blocking)
-    }
-
-    /// About the memory that its server needs while its client waits, or 0 if it never does.
+    /// About the memory that its server needs while its client waits.
     pub(crate) fn waiting_bytes(&self) -> usize {
-        match self.may_block() {
-            true => self.keys().map(|(key, _)| WAITED_KEY_BYTES + key.len()).sum(),
-            false => 0,
-        }
+        self.keys().map(|(key, _)| WAITED_KEY_BYTES + key.len()).sum()
     }
 }
 
