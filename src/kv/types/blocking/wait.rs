@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{Demand, Pop};
+use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call};
