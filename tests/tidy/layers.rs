@@ -96,7 +96,8 @@ fn modules_use_only_the_layers_below_them() {
     let mut violations = Vec::new();
     for (file, code) in shipped_code("src") {
         let module = module(&file);
-        if module == "lib" {
+        // `mini` is a package of its own, and can reach only the core.
+        if module == "lib" || module == "mini" {
             continue;
         }
         let known = LAYERS.iter().any(|(known, _)| *known == module);

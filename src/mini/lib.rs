@@ -1,0 +1,5 @@
+//! The Raft core, for the programs in this folder. These are the very files that the product runs.
+
+#[allow(dead_code, unused_imports, reason = "only the product uses some of the core's items")]
+#[path = "../raft/mod.rs"]
+pub mod raft;
