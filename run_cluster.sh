@@ -8,6 +8,7 @@ set -euo pipefail
 usage() {
     cat <<'TEXT'
 usage: run_cluster.sh [N] [--secure] [--clean] [--teaching] [--base-port P] [--release|--debug]
+       run_cluster.sh [N] --mini …
 
 Runs a cluster of N servers (1 to 9, default 3) on this machine until Ctrl-C.
 Server I listens for clients on port P+I, for the other servers on P+100+I, and for HTTP on
@@ -22,6 +23,7 @@ Settings come from cluster.toml; data and logs are kept in data/N/.
   --base-port P  use other ports; the data is kept
   --release      fully optimized build, for benchmarks; the default build compiles faster
   --debug        build with debug assertions
+  --mini         run the small server of src/mini instead; --mini --help lists its options
 
 Exit codes: 0 stopped by Ctrl-C or TERM, 1 failure, 2 usage error, 3 cluster.toml is invalid,
 4 and 5 a data directory cannot be used, 6 a port is in use, 7 disk error, 8 disk full.
@@ -89,6 +91,7 @@ build() {
     binary=$target/$profile/raft-server
 }
 
+[[ " $* " != *" --mini "* ]] || exec "$root/src/mini/run_cluster.sh" "$@"
 parse_arguments ${1+"$@"}
 [[ -n $binary ]] || build
 exec "$binary" dev "$servers" "${options[@]}" --config "$root/cluster.toml" --data "$root/data"

@@ -1,0 +1,94 @@
+//! The command line.
+
+use std::ffi::OsString;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::PathBuf;
+
+use raft_mini::raft::types::ServerId;
+
+pub const USAGE: &str = "\
+usage: mini --id N --log FILE --clients ADDRESSES --peers ADDRESSES [--init] [--machine kv|queue]
+
+  --id N       which of the servers this is, counting from 1
+  --log FILE   where it keeps its term, its vote and its log
+  --clients    the HOST:PORT of each server for clients, separated by commas
+  --peers      the HOST:PORT of each server for the other servers
+  --init       create FILE if it is missing; only for the first start of a new cluster
+  --machine    the state machine to replicate (default: kv)";
+
+const SERVERS_MAX: usize = 9;
+
+pub struct Config {
+    pub id: ServerId,
+    pub log: PathBuf,
+    pub init: bool,
+    pub machine: String,
+    client_addresses: Vec<SocketAddr>,
+    peer_addresses: Vec<SocketAddr>,
+}
+
+impl Config {
+    pub fn parse(mut arguments: impl Iterator<Item = OsString>) -> Result<Config, String> {
+        let (mut id, mut log, mut clients, mut peers) = (None, None, None, None);
+        let (mut init, mut machine) = (false, "kv".to_owned());
+        while let Some(option) = arguments.next() {
+            let mut value = || arguments.next().ok_or(format!("{option:?} needs a value"));
+            match option.to_str() {
+                Some("--id") => id = value()?.to_string_lossy().parse().ok().map(ServerId),
+                Some("--log") => log = Some(PathBuf::from(value()?)),
+                Some("--clients") => clients = Some(addresses(&value()?.to_string_lossy())?),
+                Some("--peers") => peers = Some(addresses(&value()?.to_string_lossy())?),
+                Some("--machine") => machine = value()?.to_string_lossy().into_owned(),
+                Some("--init") => init = true,
+                _ => return Err(format!("unknown option {option:?}")),
+            }
+        }
+        let config = Config {
+            id: id.ok_or("--id needs a number")?,
+            log: log.ok_or("--log is missing")?,
+            client_addresses: clients.ok_or("--clients is missing")?,
+            peer_addresses: peers.ok_or("--peers is missing")?,
+            init,
+            machine,
+        };
+        let count = config.peer_addresses.len();
+        if count != config.client_addresses.len() || count > SERVERS_MAX {
+            return Err(format!(
+                "--clients and --peers must list the same 1 to {SERVERS_MAX} servers"
+            ));
+        }
+        if !config.servers().any(|server| server == config.id) {
+            return Err(format!("--id must be from 1 to {count}"));
+        }
+        Ok(config)
+    }
+
+    /// All servers of the cluster.
+    pub fn servers(&self) -> impl Iterator<Item = ServerId> {
+        (1..=self.peer_addresses.len() as u32).map(ServerId)
+    }
+
+    /// All servers but this one.
+    pub fn peers(&self) -> impl Iterator<Item = ServerId> {
+        self.servers().filter(|server| *server != self.id)
+    }
+
+    pub fn client_address(&self, server: ServerId) -> SocketAddr {
+        self.client_addresses[server.0 as usize - 1]
+    }
+
+    pub fn peer_address(&self, server: ServerId) -> SocketAddr {
+        self.peer_addresses[server.0 as usize - 1]
+    }
+
+    /// What must never change about a server, and what all servers must agree on. Servers that
+    /// disagree about the size of the cluster would count majorities that need not overlap.
+    pub fn describe(&self, server: ServerId) -> String {
+        format!("server {} of {} ({})", server.0, self.peer_addresses.len(), self.machine)
+    }
+}
+
+fn addresses(list: &str) -> Result<Vec<SocketAddr>, String> {
+    let resolve = |text: &str| text.to_socket_addrs().ok()?.next();
+    list.split(',').map(|text| resolve(text).ok_or(format!("{text:?} is no HOST:PORT"))).collect()
+}
