@@ -136,14 +136,14 @@ fn status(raft: &Raft) -> Reply {
         RoleName::Leader => "leader",
     };
     Reply::Lines(vec![
-        format!("id: {}", status.id.0),
+        format!("server: {}", status.id.0),
         format!("role: {role}"),
         format!("term: {}", status.term.0),
         format!("leader: {}", status.leader.map_or("none".to_owned(), |id| id.0.to_string())),
         format!("last_index: {}", status.last_index),
         format!("durable_index: {}", status.durable_index),
-        format!("commit_index: {}", status.commit_index),
-        format!("applied_index: {}", status.last_applied),
+        format!("commit: {}", status.commit_index),
+        format!("applied: {}", status.last_applied),
     ])
 }
 

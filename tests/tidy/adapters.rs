@@ -44,7 +44,10 @@ fn uses_of_adapters(files: &[(PathBuf, String)]) -> Vec<String> {
 
 #[test]
 fn only_adapters_use_adapters() {
-    assert_none(&uses_of_adapters(&shipped_code("src")));
+    let mut code = shipped_code("src");
+    // The small server is a package of its own, in which `crate::` means something else.
+    code.retain(|(file, _)| module(file) != "mini");
+    assert_none(&uses_of_adapters(&code));
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn a_server_does_not_start_with_a_lost_damaged_or_foreign_log() {
 fn a_write_that_no_follower_could_store_is_not_acknowledged() {
     let mut cluster = Cluster::start("kv");
     assert_eq!(cluster.ask("SET k v"), "+OK");
-    // Servers 2 and 3 cannot write beyond a few kilobytes. Whoever leads, the write reaches one disk.
+    // Servers 2 and 3 cannot write beyond a few kilobytes. So only one disk gets the write.
     for id in [2, 3] {
         cluster.kill(id);
         let server = cluster.command(id);
@@ -102,7 +102,7 @@ fn an_isolated_leader_neither_reads_nor_acknowledges() {
     // The overwritten entry is still in the old leader's file, and must stay overwritten.
     let has_caught_up = |cluster: &Cluster| {
         let (leader, _) = cluster.ask_leader("GET k");
-        let indexes = ["last_index", "durable_index", "applied_index"];
+        let indexes = ["last_index", "durable_index", "applied"];
         let last = cluster.status(leader, "last_index");
         indexes.iter().all(|field| cluster.status(old, field) == last).then_some(())
     };

@@ -85,7 +85,7 @@ fn garbage_on_the_peer_port_closes_only_that_connection() {
         let mut peer = Client::connect(cluster.peer_ports[0]).expect("connect");
         peer.0.get_ref().write_all(garbage).expect("send");
         assert_eq!(peer.reply(), None);
-        assert_eq!(cluster.status(1, "id"), "1");
+        assert_eq!(cluster.status(1, "server"), "1");
     }
     assert_eq!(cluster.ask("SET k v"), "+OK");
 }
