@@ -1,0 +1,296 @@
+//! Executes a run, survives a panic in it, and shrinks it if it fails.
+//!
+//! The `mini` profile aborts on panic, but only when the panic hook returns. So each run has a
+//! thread of its own, and keeps its `Outcome` where the hook can reach it. The hook sends the
+//! outcome to the caller, and then blocks for ever.
+
+use std::backtrace::Backtrace;
+use std::cell::RefCell;
+use std::panic::{self, PanicHookInfo};
+use std::sync::{Once, mpsc};
+use std::thread;
+
+use crate::cluster::{Action, Cluster, Step};
+use crate::properties::{ASSERTION, Check, LIVENESS, Violation};
+use crate::replay::Frame;
+use crate::schedule::{self, Scheduler};
+
+/// The steps that all attempts to shrink one run may execute together. A budget in steps, unlike
+/// one in seconds, gives the same result on every machine.
+const SHRINK_STEPS_MAX: usize = 40_000;
+/// An attempt counts as at least this many steps, which bounds the blocked threads.
+const ATTEMPT_STEPS_MIN: usize = 20;
+
+/// The core's assertions fire after the mistake, so these words of their messages say more about
+/// the cause than the call stack does.
+const ASSERTIONS: [(&str, &str); 15] = [
+    ("a vote given in", "check_candidate become_candidate"),
+    ("a leader voted for itself", "become_candidate"),
+    ("own vote is on disk", "count_own_vote count_votes"),
+    ("no-op is in its log", "become_leader append_as_leader"),
+    ("would be replaced", "merge_entries"),
+    ("replaces its own entry", "merge_entries"),
+    ("log entries are consecutive", "merge_entries handle_append_entries append_as_leader"),
+    ("entries in the log are committed", "handle_append_entries advance_commit_index"),
+    ("entries in the log are acknowledged", "handle_append_entries restore_from merge_entries"),
+    ("verified entries are acknowledged", "durable_match_index handle_append_entries"),
+    ("commit_index never decreases", "commit_to restore_from"),
+    ("committed entries are applied", "take_committed_entries restore_from"),
+    ("truncation clamps", "clamp begin_after"),
+    ("durable entries are compacted", "plan_compaction begin_after"),
+    ("a probe", "back_up"),
+];
+
+#[derive(Clone)]
+pub enum Plan {
+    Seed(u64),
+    /// These steps in a cluster of this size, and then the recovery if `recovers`.
+    Steps {
+        size: u32,
+        steps: Vec<Step>,
+        recovers: bool,
+    },
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum Mode {
+    #[default]
+    Quiet,
+    /// Prints each step.
+    Trace,
+    /// Keeps a `Frame` of each step, and the call stack of a panic.
+    Record,
+}
+
+#[derive(Default)]
+pub struct Outcome {
+    mode: Mode,
+    pub size: u32,
+    pub steps: Vec<Step>,
+    /// How many of the steps precede the recovery.
+    pub faulty_steps: usize,
+    /// The first broken rule, and how many steps had been executed then.
+    pub mistake: Option<(Violation, usize)>,
+    /// The broken property or the panic that ended the run.
+    pub ending: Option<Violation>,
+    /// Where the panic was.
+    pub location: Option<String>,
+    pub frames: Vec<Frame>,
+}
+
+thread_local! {
+    static OUTCOME: RefCell<Outcome> = RefCell::default();
+    static CALLER: RefCell<Option<mpsc::Sender<Outcome>>> = const { RefCell::new(None) };
+}
+
+pub fn begin_step(step: Step, frame: impl FnOnce() -> Frame) {
+    OUTCOME.with_borrow_mut(|outcome| {
+        outcome.steps.push(step);
+        if outcome.mode != Mode::Quiet {
+            let frame = frame();
+            if outcome.mode == Mode::Trace {
+                println!("{:4}  {}", outcome.steps.len(), frame.text);
+            }
+            outcome.frames.push(frame);
+        }
+    });
+}
+
+pub fn end_step(finish: impl FnOnce(&mut Frame)) {
+    OUTCOME.with_borrow_mut(|outcome| {
+        let Some(frame) = outcome.frames.last_mut() else { return };
+        finish(frame);
+        if outcome.mode == Mode::Trace {
+            frame.trace().for_each(|line| println!("        {line}"));
+        }
+    });
+}
+
+/// Only the first broken rule counts. The later ones may be its consequences.
+pub fn check_rules(check: impl FnOnce() -> Check) {
+    if OUTCOME.with_borrow(|it| it.mistake.is_none())
+        && let Err(violation) = check()
+    {
+        OUTCOME.with_borrow_mut(|it| it.mistake = Some((violation, it.steps.len())));
+    }
+}
+
+pub fn run(plan: Plan, mode: Mode) -> Outcome {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |info| match CALLER.take() {
+            Some(caller) => report_panic(&caller, info),
+            None => previous(info),
+        }));
+    });
+    let (caller, outcome) = mpsc::channel();
+    thread::spawn(move || {
+        CALLER.set(Some(caller.clone()));
+        OUTCOME.set(Outcome { mode, ..Outcome::default() });
+        let ending = execute(plan).err();
+        let _ = caller.send(Outcome { ending, ..OUTCOME.take() });
+    });
+    outcome.recv().expect("a run ends by returning or by panicking")
+}
+
+fn execute(plan: Plan) -> Check {
+    let start = |size| {
+        OUTCOME.with_borrow_mut(|it| it.size = size);
+        Cluster::new(size)
+    };
+    let (mut cluster, recovers);
+    match plan {
+        Plan::Seed(seed) => {
+            let mut scheduler = Scheduler::new(seed);
+            cluster = start(scheduler.size);
+            scheduler.run_with_faults(&mut cluster)?;
+            recovers = OUTCOME.with_borrow(|it| it.mistake.is_none());
+        }
+        Plan::Steps { size, steps, recovers: is_wanted } => {
+            (cluster, recovers) = (start(size), is_wanted);
+            steps.into_iter().try_for_each(|step| cluster.execute(step))?;
+        }
+    }
+    OUTCOME.with_borrow_mut(|it| it.faulty_steps = it.steps.len());
+    if recovers { schedule::recover(&mut cluster) } else { Ok(()) }
+}
+
+fn report_panic(caller: &mpsc::Sender<Outcome>, info: &PanicHookInfo) -> ! {
+    let mut outcome = OUTCOME.take();
+    let message = info.payload_as_str().unwrap_or("a panic without a message");
+    let known = ASSERTIONS.iter().filter(|(words, _)| message.contains(words));
+    let mut suspects: Vec<String> = known.map(|(_, suspects)| (*suspects).to_owned()).collect();
+    if outcome.mode == Mode::Record {
+        suspects.extend(core_functions(&Backtrace::force_capture().to_string()));
+    }
+    let detail = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    let suspects = suspects.join(" ");
+    outcome.ending = Some(Violation { property: ASSERTION, detail, suspects, entry: None });
+    outcome.location =
+        info.location().map(|it| format!("{}:{}", it.file().replace("mini/../", ""), it.line()));
+    let _ = caller.send(outcome);
+    loop {
+        thread::park();
+    }
+}
+
+/// The functions of the protocol in a backtrace, innermost first.
+fn core_functions(backtrace: &str) -> impl Iterator<Item = String> {
+    let is_helper =
+        |line: &str| ["::inspect::", "::log::", "::types::"].iter().any(|it| line.contains(it));
+    let lines =
+        backtrace.lines().filter(move |it| it.contains("raft_mini::raft::") && !is_helper(it));
+    let names = lines.filter_map(|line| line.rsplit("::").next());
+    names
+        .filter(|name| name.chars().all(|it| it.is_ascii_lowercase() || it == '_'))
+        .map(str::to_owned)
+}
+
+impl Outcome {
+    /// What to report: the consequence of the mistake, if the run shows one.
+    pub fn violation(&self) -> Option<&Violation> {
+        let mistake = self.mistake.as_ref().map(|(violation, _)| violation);
+        // A broken rule says more than a cluster that stands still, and says it sooner.
+        self.ending.as_ref().filter(|it| it.property != LIVENESS || mistake.is_none()).or(mistake)
+    }
+
+    pub fn is_stuck(&self) -> bool {
+        self.violation().is_some_and(|it| it.property == LIVENESS)
+    }
+
+    /// The part of this run that the violation needs.
+    pub fn needed_steps(&self) -> &[Step] {
+        match &self.mistake {
+            _ if self.is_stuck() => &self.steps[..self.faulty_steps],
+            Some((rule, count)) if self.violation() == Some(rule) => &self.steps[..*count],
+            _ => &self.steps,
+        }
+    }
+
+    pub fn plan(&self, size: u32, steps: Vec<Step>) -> Plan {
+        Plan::Steps { size, steps, recovers: self.is_stuck() }
+    }
+
+    /// Shrinking must not turn one failure into another.
+    fn signature(&self) -> Option<(&str, &str, Option<&str>, Option<&str>)> {
+        let (violation, mistake) = (self.violation()?, self.mistake.as_ref().map(|it| &it.0));
+        let suspects = &mistake.unwrap_or(violation).suspects;
+        Some((
+            violation.property,
+            suspects,
+            mistake.map(|it| it.property),
+            self.location.as_deref(),
+        ))
+    }
+}
+
+/// Removes steps for as long as the run still fails in the same way (delta debugging).
+pub fn shrink(outcome: Outcome) -> Outcome {
+    let mut shrinker = Shrinker { best: outcome, budget: SHRINK_STEPS_MAX };
+    let mut length = usize::MAX;
+    while std::mem::replace(&mut length, shrinker.steps().len()) > length {
+        for size in 1..shrinker.best.size {
+            shrinker.attempt(size, shrinker.steps().to_vec());
+        }
+        for id in 1..=shrinker.best.size {
+            shrinker.remove(|_, step| step.server.0 == id);
+        }
+        let mut chunk = length.next_power_of_two();
+        while chunk > 0 {
+            for start in (0..shrinker.steps().len()).step_by(chunk).rev() {
+                shrinker.remove(|at, _| (start..start + chunk).contains(&at));
+            }
+            chunk /= 2;
+        }
+        if shrinker.steps().len() == length {
+            shrinker.escape();
+        }
+    }
+    shrinker.best
+}
+
+struct Shrinker {
+    best: Outcome,
+    budget: usize,
+}
+
+impl Shrinker {
+    fn steps(&self) -> &[Step] {
+        self.best.needed_steps()
+    }
+
+    fn remove(&mut self, is_removed: impl Fn(usize, &Step) -> bool) {
+        let kept = self.steps().iter().enumerate().filter(|(at, step)| !is_removed(*at, step));
+        let steps: Vec<Step> = kept.map(|(_, step)| *step).collect();
+        if steps.len() < self.steps().len() {
+            self.attempt(self.best.size, steps);
+        }
+    }
+
+    /// Tries what removing neighbours cannot do: one timeout for many ticks, and distant pairs.
+    fn escape(&mut self) {
+        for at in (0..self.steps().len()).rev() {
+            let mut steps = self.steps().to_vec();
+            if let Some(step) = steps.get_mut(at).filter(|it| it.action == Action::Tick) {
+                step.action = Action::Timeout;
+                self.attempt(self.best.size, steps);
+            }
+        }
+        for distance in 1..self.steps().len() {
+            for first in 0..self.steps().len().saturating_sub(distance) {
+                self.remove(|at, _| at == first || at == first + distance);
+            }
+        }
+    }
+
+    fn attempt(&mut self, size: u32, steps: Vec<Step>) {
+        if self.budget > 0 {
+            let outcome = run(self.best.plan(size, steps), Mode::Quiet);
+            self.budget = self.budget.saturating_sub(outcome.steps.len().max(ATTEMPT_STEPS_MIN));
+            if outcome.signature() == self.best.signature() {
+                self.best = outcome;
+            }
+        }
+    }
+}
