@@ -394,7 +394,7 @@ pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Chec
         blame "take_committed_entries restore_from",
         "{id} applies its committed entries only up to index {}", server.applied);
     ensure!(view.is_leader() || server.observer.reads.is_empty(), READS_END,
-        blame "fail_reads become_follower has_local_read", "a read still waits at the deposed {id}");
+        blame "fail_reads become_follower has_local_read", "a read waits at the deposed {id}");
     if server.observer.reads.keys().next() == Some(&input.step.number)
         && let Some(round) = server.raft.awaited_heartbeat_seq()
     {
