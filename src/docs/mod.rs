@@ -19,6 +19,7 @@ chapters! {
     lab = "learn/lab.md",
     dashboard = "learn/dashboard.md",
     course = "learn/course.md",
+    state_machine = "learn/state-machine.md",
 
     commands = "use/commands.md",
     command_reference = "use/command-reference.md",

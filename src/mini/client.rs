@@ -139,7 +139,7 @@ fn status(raft: &Raft) -> Reply {
         format!("server: {}", status.id.0),
         format!("role: {role}"),
         format!("term: {}", status.term.0),
-        format!("leader: {}", status.leader.map_or("none".to_owned(), |id| id.0.to_string())),
+        format!("leader: {}", status.leader.map_or("-".to_owned(), |id| id.0.to_string())),
         format!("last_index: {}", status.last_index),
         format!("durable_index: {}", status.durable_index),
         format!("commit: {}", status.commit_index),

@@ -52,5 +52,5 @@ pub fn exactly<const N: usize>(name: &str, arguments: &[Word]) -> Result<[Word; 
 /// The reply to a command that the state machine does not have.
 pub fn unknown_command(name: &str) -> Reply {
     let name: String = name.escape_debug().take(64).collect();
-    Reply::error("ERR", format!("unknown command {name}; HELP lists all commands"))
+    Reply::error("ERR", format!("unknown command {name}; type HELP to get started"))
 }

@@ -70,6 +70,7 @@ fn the_manual_names_only_options_that_exist() {
     ];
     // The completions name every option of every subcommand.
     let known = run(Command::new("bash").args([SCRIPT, "--help"])).1
+        + &run(Command::new("bash").args([SCRIPT, "--mini", "--help"])).1
         + &run(&mut raft_server(&["generate", "completions", "bash"])).1;
     let mut manual = include_str!("../../README.md").to_owned();
     for group in ["learn", "use", "operate", "internals"] {

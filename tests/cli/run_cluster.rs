@@ -93,14 +93,14 @@ fn the_script_can_move_to_other_ports() {
     let _other_program = TcpListener::bind(("127.0.0.1", base_port + 1));
     let mut script = script_in(directory.path());
     script.env("RAFT_SERVER_ID", "7").env("RAFT_SERVER_DATA", directory.path().join("wrong"));
-    script.stdout(Stdio::piped()).stderr(Stdio::piped());
+    script.env_remove("RUST_LOG").stdout(Stdio::piped()).stderr(Stdio::piped());
     let other_port = free_base_port();
     let mut running =
         script.args(["1", "--base-port", &other_port.to_string()]).spawn().expect("start bash");
     let message = BufReader::new(running.stdout.take().expect("a pipe"));
     let mut lines = message.lines().map_while(Result::ok);
-    let is_up = lines.any(|line| line.contains("The cluster is up"));
-    assert!(is_up, "{:?}", running.wait_with_output());
+    let position = lines.position(|line| line.contains("The cluster is up"));
+    let Some(lines_before) = position else { panic!("{:?}", running.wait_with_output()) };
     assert!(!directory.path().join("wrong").exists());
     rustix::process::kill_process(
         rustix::process::Pid::from_child(&running),
@@ -109,6 +109,7 @@ fn the_script_can_move_to_other_ports() {
     .expect("file or process access");
     let ended = running.wait_with_output().expect("file or process access");
     assert!(ended.status.success(), "{ended:?}");
+    assert!(lines_before < 6, "the instructions come after {lines_before} lines");
 }
 
 #[test]

@@ -46,5 +46,6 @@ mod startup;
 mod store_limit;
 mod support;
 mod time;
+mod transcripts;
 mod types;
 mod upgrade;

@@ -11,12 +11,12 @@ use super::server::{replies, words};
 const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     (
         "foo a b",
-        "ERR unknown command foo; HELP lists all commands",
+        "ERR unknown command foo; type HELP to get started",
         "ERR unknown command 'foo', with args beginning with: 'a' 'b' ",
     ),
     (
         "FROBNICATE",
-        "ERR unknown command FROBNICATE; HELP lists all commands",
+        "ERR unknown command FROBNICATE; type HELP to get started",
         "ERR unknown command 'FROBNICATE', with args beginning with: ",
     ),
     (
@@ -26,7 +26,7 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     ),
     (
         "HELP nonsense",
-        "ERR unknown command nonsense; HELP lists all commands",
+        "ERR unknown command nonsense; type HELP to get started",
         "ERR unknown command 'nonsense', with args beginning with: ",
     ),
     ("GET", "ERR GET takes 1 or 2 arguments, got 0", ARITY_GET),
@@ -116,8 +116,8 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     ),
     (
         "SET k v YY",
-        "ERR SET: expected NX, XX, IFEQ old, IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, \
-         PXAT ms or KEEPTTL, got YY",
+        "ERR SET: expected quotes around a value with spaces, or an option (NX, XX, IFEQ old, \
+         IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or KEEPTTL), got YY",
         SYNTAX,
     ),
     ("SET k v IFEQ", "ERR SET: IFEQ takes the old value", SYNTAX),

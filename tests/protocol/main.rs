@@ -128,7 +128,10 @@ fn every_command_does_what_help_says() {
 /// An error quotes the client's input, which must not be able to forge a second reply (S95).
 #[test]
 fn an_error_stays_on_its_line() {
-    assert_eq!(replies("\"a\\n+OK\"\n"), "-ERR unknown command a\\n+OK; HELP lists all commands\n");
+    assert_eq!(
+        replies("\"a\\n+OK\"\n"),
+        "-ERR unknown command a\\n+OK; type HELP to get started\n"
+    );
     let mut output = Vec::new();
     line::encode(&Reply::no_leader("one\r\ntwo"), LineEnd::Lf, &mut output);
     assert_eq!(output, b"-NOLEADER one??two\n");

@@ -382,10 +382,31 @@ fn command_describes_the_table() {
     assert!(set.contains("*6\n+name\n+seconds\n+type\n+integer\n+token\n+EX\n"), "{set}");
 }
 
-/// HELP alone teaches the reply types, the kinds of error and every command.
+#[test]
+fn the_first_page_of_help_fits_one_screen() {
+    let help = replies("HELP\n");
+    assert!(help.lines().count() <= 22 && help.lines().all(|line| line.len() < 80), "{help}");
+}
+
+#[test]
+fn a_word_from_elsewhere_leads_to_the_command_that_was_meant() {
+    for (typed, meant) in
+        [("exit", "QUIT"), ("delete k", "DEL"), ("ls", "KEYS"), ("put k v", "SET")]
+    {
+        let reply = replies(format!("{typed}\n"));
+        assert!(reply.ends_with(&format!("did you mean {meant}?\n")), "{reply}");
+    }
+}
+
+/// HELP and the topics that it names teach the reply types, the kinds of error and every command.
 #[test]
 fn help_covers_every_command_and_error_kind() {
-    let help = replies("HELP\n");
+    let mut help = replies("HELP\n");
+    for topic in help.clone().split_whitespace().filter(|word| word.starts_with('@')) {
+        let page = replies(format!("HELP {topic}\n"));
+        assert!(page.starts_with('*'), "{topic}: {page}");
+        help += &page;
+    }
     assert!(help.lines().all(|line| line.len() <= 132), "{help}");
     assert!(!help.contains("+\""), "nothing needs quotes");
     for spec in commands::COMMANDS {

@@ -26,7 +26,7 @@ pub fn text(cluster: &Cluster, processes: &[(u16, u32)], access: Access) -> Stri
     if access == Access::Denied {
         text += &denial(cluster);
     }
-    text += "Type, for example:\n  SET color blue\n  GET color\n  INCR visits\n";
+    text += "Type, for example:\n  SET color blue\n  GET color\n  INCR visits\n  HELP\n";
     let directory = cluster.directory.display();
     text += &format!("Data and logs are in {directory} and are kept; --clean removes them.\n");
     if let Some(&(id, process)) = processes.first() {

@@ -5,6 +5,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -26,12 +28,17 @@ pub struct Servers<'a> {
     console: &'a Console,
     running: BTreeMap<u16, Child>,
     log_readers: Vec<JoinHandle<()>>,
+    /// Whether the console shows routine log lines. The log files always get them.
+    shows_routine: Arc<AtomicBool>,
 }
 
 impl<'a> Servers<'a> {
     pub fn start(cluster: &'a Cluster, console: &'a Console) -> Result<Servers<'a>, Failure> {
         let (running, log_readers) = Default::default();
-        let mut servers = Servers { cluster, console, running, log_readers };
+        // The lines about the start would bury the instructions, unless the user wants to see them.
+        let shows_routine = Arc::new(AtomicBool::new(std::env::var_os("RUST_LOG").is_some()));
+        let mut servers = Servers { cluster, console, running, log_readers, shows_routine };
+        console.say(format!("Starting; the logs are in {}.", cluster.directory.display()));
         for id in cluster.ids() {
             servers.start_one(id).map_err(failed(format!("start server {id}")))?;
         }
@@ -43,8 +50,9 @@ impl<'a> Servers<'a> {
         let mut server = self.cluster.server_command("serve", id).stderr(Stdio::piped()).spawn()?;
         let (lines, console) = (server.stderr.take().expect("it is piped"), self.console.clone());
         self.running.insert(id, server);
-        self.log_readers
-            .push(thread::Builder::new().spawn(move || copy(id, lines, log, &console))?);
+        let shows_routine = Arc::clone(&self.shows_routine);
+        let reader = move || copy(id, lines, log, &console, &shows_routine);
+        self.log_readers.push(thread::Builder::new().spawn(reader)?);
         Ok(())
     }
 
@@ -66,7 +74,7 @@ impl<'a> Servers<'a> {
             let Some(code) = self.status(&[])? else { return Ok(None) };
             if !std::mem::replace(&mut was_loading, code == exit::REFUSED) && !was_loading {
                 let directory = self.cluster.directory.display();
-                let text = format!("no leader within 10 s; the logs are above and in {directory}");
+                let text = format!("no leader within 10 s; the logs are in {directory}");
                 return Err(Failure::new(exit::FAILED, text));
             }
         }
@@ -127,6 +135,7 @@ impl<'a> Servers<'a> {
 
     /// Reports each server that exits, until the cluster is to stop.
     pub fn watch(&mut self) -> Result<(), Failure> {
+        self.shows_routine.store(true, Ordering::Relaxed);
         while !self.console.must_stop() {
             while let Some((id, code)) = self.take_exited() {
                 self.console.say(format!(
@@ -175,7 +184,7 @@ fn exit_code(status: ExitStatus) -> i32 {
 }
 
 /// Copies a server's log lines to its file and, with a prefix, to the console.
-fn copy(id: u16, lines: ChildStderr, mut log: File, console: &Console) {
+fn copy(id: u16, lines: ChildStderr, mut log: File, console: &Console, shows_routine: &AtomicBool) {
     let mut prefix = format!("n{id} | ");
     if io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty()) {
         prefix = format!("\x1b[{}m{prefix}\x1b[0m", 31 + id % 6);
@@ -183,6 +192,9 @@ fn copy(id: u16, lines: ChildStderr, mut log: File, console: &Console) {
     for line in BufReader::new(lines).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
         let _shown_below = log.write_all(format!("{line}\n").as_bytes());
-        console.say(format!("{prefix}{line}"));
+        let is_routine = line.split(' ').nth(1) == Some("INFO");
+        if !is_routine || shows_routine.load(Ordering::Relaxed) {
+            console.say(format!("{prefix}{line}"));
+        }
     }
 }

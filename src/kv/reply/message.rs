@@ -234,7 +234,7 @@ impl fmt::Display for InvalidRequest {
                 write!(formatter, "unknown command {word}; did you mean {nearest}?")
             }
             InvalidRequest::UnknownCommand { word, nearest: None, .. } => {
-                write!(formatter, "unknown command {word}; HELP lists all commands")
+                write!(formatter, "unknown command {word}; type HELP to get started")
             }
             InvalidRequest::UnknownSubcommand { command, word } => {
                 write!(formatter, "{command}: unknown subcommand {word}; see HELP {command}")

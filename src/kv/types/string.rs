@@ -207,8 +207,8 @@ fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
             let text = "SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL";
             set_once(&mut expiry, option, found, text)?;
         } else {
-            let expected =
-                "NX, XX, IFEQ old, IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or KEEPTTL";
+            let expected = "quotes around a value with spaces, or an option (NX, XX, IFEQ old, \
+                            IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or KEEPTTL)";
             return Err(arguments.unexpected(expected, option));
         }
     }

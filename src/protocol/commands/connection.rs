@@ -11,9 +11,9 @@ use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, Secret, excer
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Connection;
-    "HELP" "[command]", between(0, 1), Server(help),
+    "HELP" "[command|@topic]", between(0, 1), Server(help),
         [Slow Connection] [Keyless],
-        "shows this text, or the details of one command";
+        "shows the first commands to try, or explains a command or a topic";
     "PING" "[message]", between(0, 1), Server(ping),
         [Fast Connection] [Keyless],
         "returns PONG, or the message";

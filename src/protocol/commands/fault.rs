@@ -1,6 +1,7 @@
 //! FAULT: fault injection for teaching.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use super::server::admin;
 use super::{Context, Parsed, Server};
@@ -18,7 +19,8 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         [Admin Slow Dangerous] [Keyless],
         "injects faults, if cluster.toml allows it",
         help: &[
-            "For teaching. Needs [teaching] faults = true in cluster.toml, and an admin.",
+            "For teaching. Needs an admin, and ./run_cluster.sh --teaching or [teaching] faults =",
+            "true in cluster.toml. A time is in milliseconds, unless it has a unit as in 2s.",
             "On all servers:",
             "  FAULT PARTITION 1,2 | 3  partitions the network into these groups; unlisted",
             "                           servers form one more group",
@@ -27,12 +29,12 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "  FAULT SLOW 20            slow motion, up to 100; FAULT SLOW 1 ends it",
             "  FAULT HEAL               ends all other faults; resumes and restarts servers",
             "On this server, or on another as in FAULT ON 2 DISK 100:",
-            "  FAULT PAUSE [2000]       stalls for these milliseconds, or until FAULT RESUME [id]",
+            "  FAULT PAUSE [2s]         stalls for this long, or until FAULT RESUME [id]",
             "  FAULT CRASH [id]         loses its memory and connections, until FAULT RESTART id",
-            "  FAULT CRASH FOR 2000     the same, and restarts after this many milliseconds",
-            "  FAULT DISK 100           delays each disk write by this many milliseconds",
-            "  FAULT DELAY 100          delays each incoming peer message likewise",
-            "  FAULT DROP 20            drops this percentage of incoming peer messages",
+            "  FAULT CRASH FOR 2s       the same, and restarts after this long",
+            "  FAULT DISK 100ms         delays each disk write",
+            "  FAULT DELAY 100ms        delays each incoming peer message",
+            "  FAULT DROP 20%           drops this share of incoming peer messages",
             "FAULT HERE does not forward the fault. On server 1, FAULT HERE PARTITION 1,2 | 3",
             "drops messages from 3, while 3 still receives from 1. If the servers run on several",
             "hosts without TLS between them, send the command to each.",
@@ -76,7 +78,7 @@ fn action(
     scope: &mut Option<FaultScope>,
 ) -> Result<FaultAction, InvalidRequest> {
     use FaultAction::*;
-    let ms = |arguments, command| number(arguments, command, 0, FAULT_MS_MAX);
+    let ms = |arguments, command| number(arguments, command, 0..=FAULT_MS_MAX, milliseconds);
     Ok(match &name.to_ascii_uppercase()[..] {
         b"PARTITION" => Basic(Fault::Partition { groups: groups(arguments)? }),
         b"HEAL" => servers(arguments, "FAULT HEAL").map(|[]| Basic(Fault::Heal))?,
@@ -86,9 +88,11 @@ fn action(
         b"RECONNECT" => {
             servers(arguments, "FAULT RECONNECT").map(|[server]| Reconnect { server })?
         }
-        b"SLOW" => Slow { factor: number(arguments, "FAULT SLOW", 1, SLOW_FACTOR_MAX)? },
+        b"SLOW" => Slow { factor: number(arguments, "FAULT SLOW", 1..=SLOW_FACTOR_MAX, factor)? },
         b"DISK" => Basic(Fault::Disk { ms: ms(arguments, "FAULT DISK")? }),
-        b"DROP" => Basic(Fault::Drop { percent: number(arguments, "FAULT DROP", 0, 100)? }),
+        b"DROP" => {
+            Basic(Fault::Drop { percent: number(arguments, "FAULT DROP", 0..=100, percentage)? })
+        }
         b"DELAY" => Delay { ms: ms(arguments, "FAULT DELAY")? },
         b"PAUSE" if arguments.is_empty() => Pause,
         b"PAUSE" => Basic(Fault::Pause { ms: ms(arguments, "FAULT PAUSE")? }),
@@ -187,22 +191,43 @@ fn servers<const N: usize>(
     Ok(servers)
 }
 
-/// One number, from `min` to `max`.
+/// One number within `range`. `parse` reads it, with or without its unit.
 fn number(
     mut arguments: Arguments<'_>,
     command: &'static str,
-    min: u64,
-    max: u64,
+    range: RangeInclusive<u64>,
+    parse: fn(&[u8]) -> Option<u64>,
 ) -> Result<u64, InvalidRequest> {
     let got = arguments.len();
     if got != 1 {
         return Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got });
     }
-    let number = arguments.position(0)?;
-    match (min..=max).contains(&number) {
-        true => Ok(number),
-        false => {
-            Err(InvalidRequest::Other(format!("{command} takes a number from {min} to {max}")))
-        }
+    let number = parse(arguments.word()?).ok_or(InvalidRequest::NotInteger)?;
+    if !range.contains(&number) {
+        let (min, max) = range.into_inner();
+        return Err(InvalidRequest::Other(format!("{command} takes a number from {min} to {max}")));
     }
+    Ok(number)
+}
+
+/// `2000`, `2000ms` or `2s`.
+fn milliseconds(word: &[u8]) -> Option<u64> {
+    unsigned(word).or_else(|| {
+        let duration = humantime::parse_duration(str::from_utf8(word).ok()?).ok()?;
+        u64::try_from(duration.as_millis()).ok()
+    })
+}
+
+/// `50` or `50%`.
+fn percentage(word: &[u8]) -> Option<u64> {
+    unsigned(word.strip_suffix(b"%").unwrap_or(word))
+}
+
+/// `20` or `20x`.
+fn factor(word: &[u8]) -> Option<u64> {
+    unsigned(word.strip_suffix(b"x").unwrap_or(word))
+}
+
+fn unsigned(word: &[u8]) -> Option<u64> {
+    u64::try_from(parse_integer(word)?).ok()
 }

@@ -9,25 +9,38 @@ use crate::protocol::types::Reply;
 use super::table::{find, listed};
 use super::unknown;
 
-const INTRODUCTION: &[&str] = &[
-    "Type one command per line. The first character of the reply gives its type:",
+/// With its first line `*N` and the request, this fits a terminal of 80 by 24 characters.
+const FIRST_PAGE: &[&str] = &[
+    "Type one command per line, on any server:",
+    "  SET color blue         stores a value",
+    "  SET color \"dark blue\"  a value with spaces needs quotes",
+    "  GET color              returns the value",
+    "  DEL color              deletes it",
+    "  CAS color blue red     stores red, but only if the value is blue",
+    "  INCR visits            adds 1 to a number",
+    "  KEYS *                 lists the keys",
+    "  STATUS                 shows this server's role, and who the leader is",
+    "  LOG 1                  shows the Raft log, from entry 1",
+    "  QUIT                   closes the connection",
+    "The first character of a reply gives its type:",
     "  +text   :number   _ nothing   *N followed by N replies   -CODE an error",
-    "Try SET color blue, then GET color. HELP SET explains SET. Quote keys and values that contain",
-    "spaces: SET color \"dark blue\". Escapes: \\n \\r \\t \\0 \\\" \\\\ \\x41 (one byte each).",
+    "To learn more:",
+    "  HELP SET               explains one command",
+    "  HELP @keys             lists the commands of one topic. The others are",
+    "      @transaction @expiry @scan @server @connection",
+    "      @hash @list @set @sortedset @stream @bitmap",
+    "  HELP @all              lists every command",
+    "  HELP @syntax           explains quotes, escapes and error codes",
 ];
 
-/// The sections, in the order in which they are listed.
-const SECTIONS: [(Section, &str); 6] = [
-    (Section::Data, "Keys and values"),
-    (Section::Transactions, "Conditional writes and transactions"),
-    (Section::Expiry, "Expiry"),
-    (Section::Scan, "Scans and change feeds"),
-    (Section::Server, "Server"),
-    (Section::Connection, "Connection"),
-];
-
-/// The sections of the data types, each with its topic. The overview lists only their names.
-const TYPE_SECTIONS: [(Section, &str, &str); 6] = [
+/// The sections, in the order in which they are listed, each with its title and its topic.
+const SECTIONS: [(Section, &str, &str); 12] = [
+    (Section::Data, "Keys and values", "@keys"),
+    (Section::Transactions, "Conditional writes and transactions", "@transaction"),
+    (Section::Expiry, "Expiry", "@expiry"),
+    (Section::Scan, "Scans and change feeds", "@scan"),
+    (Section::Server, "Server", "@server"),
+    (Section::Connection, "Connection", "@connection"),
     (Section::Hash, "Hashes", "@hash"),
     (Section::List, "Lists", "@list"),
     (Section::Set, "Sets", "@set"),
@@ -36,10 +49,9 @@ const TYPE_SECTIONS: [(Section, &str, &str); 6] = [
     (Section::Bitmap, "Bits", "@bitmap"),
 ];
 
-/// The width at which a list of names is wrapped.
-const NAMES_CHARS_MAX: usize = 96;
-
-const CONCLUSION: &[&str] = &[
+const SYNTAX: &[&str] = &[
+    "Quote keys and values that contain spaces: SET color \"dark blue\".",
+    "Escapes in double quotes: \\n \\r \\t \\0 \\\" \\\\ \\x41 (one byte each).",
     "There are three kinds of error. The first word of an error says what to do:",
     "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT",
     "           OOM NOGROUP BUSYGROUP: not executed; correct the request",
@@ -48,18 +60,21 @@ const CONCLUSION: &[&str] = &[
     "  unknown  UNKNOWN: may have been executed; read the key, or use ONCE and send it again",
 ];
 
-/// The reply to HELP.
-pub(crate) fn page(command: Option<&Bytes>) -> Reply {
-    match command {
-        None => Reply::Lines(overview()),
-        Some(word) if let Some((section, ..)) = TYPE_SECTIONS.iter().find(|it| is(word, it.2)) => {
-            Reply::Lines(summaries(*section).collect())
+/// The reply to HELP, or to HELP with a command or a topic.
+pub(crate) fn page(subject: Option<&Bytes>) -> Reply {
+    let fixed = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect();
+    Reply::Lines(match subject {
+        None => fixed(FIRST_PAGE),
+        Some(word) if is(word, "@syntax") => fixed(SYNTAX),
+        Some(word) if is(word, "@all") => all_commands(),
+        Some(word) if let Some((section, ..)) = SECTIONS.iter().find(|it| is(word, it.2)) => {
+            summaries(*section).collect()
         }
         Some(word) => match find(word) {
-            None => Reply::from(unknown::command(word, &[], false)),
-            Some(spec) => Reply::Lines(explanation(spec)),
+            None => return Reply::from(unknown::command(word, &[], false)),
+            Some(spec) => explanation(spec),
         },
-    }
+    })
 }
 
 /// The reply to CLUSTER HELP, which only a server in cluster mode gives.
@@ -72,34 +87,18 @@ pub(super) fn subcommands(spec: &Spec) -> Reply {
     Reply::List(spec.help.iter().map(|line| Reply::Text(line)).collect())
 }
 
-fn overview() -> Vec<String> {
-    let mut lines: Vec<String> = INTRODUCTION.iter().map(|line| (*line).to_owned()).collect();
-    for (section, title) in SECTIONS {
+fn all_commands() -> Vec<String> {
+    let mut lines = Vec::new();
+    for (section, title, _) in SECTIONS {
         lines.push(format!("{title}:"));
         lines.extend(summaries(section));
     }
-    for (section, title, topic) in TYPE_SECTIONS {
-        lines.push(format!("{title} (HELP {topic} describes them):"));
-        lines.extend(names(section));
-    }
-    lines.extend(CONCLUSION.iter().map(|line| (*line).to_owned()));
     lines
 }
 
 fn summaries(section: Section) -> impl Iterator<Item = String> {
     let specs = listed().filter(move |spec| spec.section == section);
     specs.map(|spec| format!("  {:<36} {}", short_usage(spec), spec.summary))
-}
-
-fn names(section: Section) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for spec in listed().filter(|spec| spec.section == section) {
-        match lines.last_mut().filter(|line| line.len() + spec.name.len() < NAMES_CHARS_MAX) {
-            Some(line) => *line += &format!(" {}", spec.name),
-            None => lines.push(format!("  {}", spec.name)),
-        }
-    }
-    lines
 }
 
 /// Omits the options if the usage is too long. `HELP command` shows them.

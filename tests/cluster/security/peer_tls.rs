@@ -96,8 +96,8 @@ fn a_fault_reaches_every_server_of_a_secure_cluster_that_allows_it() {
         let reply = connection.try_reply().expect("a reply");
         reply.into_iter().filter(|line| !line.starts_with('*')).collect::<Vec<_>>()
     };
-    let third =
-        "+server 3 could not be told: ERR FAULT needs [teaching] faults = true in cluster.toml";
+    let third = "+server 3 could not be told: ERR FAULT needs [teaching] faults = true in \
+                 cluster.toml, or a cluster started with ./run_cluster.sh --teaching";
     assert_eq!(
         request("FAULT PARTITION 1 | 2,3\n"),
         ["+server 1 does not hear 2, 3", "+server 2 does not hear 1", third]

@@ -81,7 +81,9 @@ pub fn execute_forwarded(
 fn check_enabled(node: &Node) -> Result<(), String> {
     match node.config.teaching.faults {
         true => Ok(()),
-        false => Err("FAULT needs [teaching] faults = true in cluster.toml".to_owned()),
+        false => Err("FAULT needs [teaching] faults = true in cluster.toml, or a cluster started \
+                      with ./run_cluster.sh --teaching"
+            .to_owned()),
     }
 }
 
