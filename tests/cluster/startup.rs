@@ -31,6 +31,8 @@ fn a_recovering_server_replies_loading() {
     let status = text(&status.expect("start the binary"));
     assert!(status.contains("LOADING"), "{status}");
     drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
+    // The rest of the recovery syncs files, which a busy disk can make slow as well.
+    cluster.leader();
     idle.send("SET a 1\nGET a\n");
     assert_eq!([idle.line(), idle.line()], ["+OK", "+1"]);
 }

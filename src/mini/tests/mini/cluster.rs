@@ -36,11 +36,11 @@ pub fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// A free port below those that the kernel picks for outgoing connections, which could otherwise
-/// take the port of a stopped server.
+/// A free port below those that the product's tests use and those that the kernel picks for
+/// outgoing connections. Either could otherwise take the port of a stopped server.
 fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = 10_000 + (std::process::id() % 40) as u16 * 200;
+    let first = 8100 + (std::process::id() % 19) as u16 * 100;
     let mut ports = std::iter::repeat_with(|| first + NEXT.fetch_add(1, SeqCst));
     ports.find(|port| TcpStream::connect(("127.0.0.1", *port)).is_err()).expect("a free port")
 }
@@ -59,10 +59,14 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn start(machine: &'static str) -> Cluster {
+        // A port that is free now may not be free after a long build.
+        LazyLock::force(&BINARY);
         let (client_ports, peer_ports) =
             ([(); 3].map(|()| free_port()), [(); 3].map(|()| free_port()));
         let name = format!("mini-{}-{}", std::process::id(), client_ports[0]);
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        // Other programs can stall a disk for longer than a request's deadline.
+        let memory = Some(PathBuf::from("/dev/shm")).filter(|path| path.is_dir());
+        let directory = memory.unwrap_or_else(std::env::temp_dir).join(name);
         fs::create_dir_all(&directory).expect("create the data directory");
         let isolated = Arc::new(AtomicUsize::new(0));
         let link = |from: usize, to: usize| match peer_ports[to - 1] {
