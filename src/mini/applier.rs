@@ -34,7 +34,7 @@ fn apply<M: StateMachine>(node: &Node<M>, machine: &mut M, entry: &Entry) {
         refuse_overwritten_writes(state, entry.id);
         state.pending_writes.remove(&entry.id)
     });
-    // Any other entry is a new leader's no-op.
+    // An entry without a command is a new leader's no-op.
     if let Payload::Command(command) = &entry.payload {
         let reply = match postcard::from_bytes(&command.0) {
             Ok(write) => machine.apply(write),
@@ -50,9 +50,9 @@ fn apply<M: StateMachine>(node: &Node<M>, machine: &mut M, entry: &Entry) {
     }
 }
 
-/// Tells the clients whose entries can no longer commit, now that `committed` has.
+/// Sends `-TRYAGAIN` for the entries that can no longer commit, now that `committed` has.
 ///
-/// This is why writes wait under their term and index, and not under the index alone: a later
+/// This is why pending writes are keyed by term and index, and not by index alone: a later
 /// leader can put a different command at the same index (§5.3). Ids are ordered by term first, and
 /// terms never decrease along a log, so every entry that commits from now on has a higher id.
 fn refuse_overwritten_writes<M: StateMachine>(state: &mut State<M>, committed: EntryId) {

@@ -3,10 +3,10 @@
 //! A request has one of three outcomes, and its reply must say which:
 //!
 //! - **Done**: any reply that is not an error.
-//! - **Not executed**, and it never will be: `-NOTLEADER`, `-NOLEADER` and `-TRYAGAIN` invite a
-//!   retry, and the other errors say what is wrong with the request.
-//! - **Unknown**: `-UNKNOWN`. The write is in the log but has not committed in time. It may still
-//!   commit, or a later leader may overwrite it. A client that retries an `INCR` may count twice.
+//! - **Refused**: it has changed nothing, and never will. `-NOTLEADER`, `-NOLEADER` and `-TRYAGAIN`
+//!   invite a retry, and the other errors say what is wrong with the request.
+//! - **Unknown**: `-UNKNOWN`. The write is in the log but was not applied in time. It may still be,
+//!   or a later leader may overwrite it. A client that retries an `INCR` may count twice.
 
 use std::io::{self, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -33,7 +33,8 @@ pub fn listen<M: StateMachine>(node: &Node<M>, socket: TcpListener) {
 }
 
 fn serve<M: StateMachine>(node: &Node<M>, mut stream: &TcpStream) -> io::Result<()> {
-    // A client that never reads its replies must not keep this thread forever.
+    // A client that has vanished, or never reads its replies, must not keep this thread forever.
+    stream.set_read_timeout(Some(Duration::from_secs(3600)))?;
     stream.set_write_timeout(Some(Duration::from_secs(60)))?;
     let mut reader = BufReader::new(stream);
     while let Some(line) = line::read(&mut reader)? {
@@ -72,7 +73,9 @@ fn write<M: StateMachine>(node: &Node<M>, command: &M::Write) -> Reply {
     let proposed = node.update(|state| {
         let log = state.raft.log();
         if log.bytes_between(Index::ZERO, log.last_index()) > LOG_BYTES_MAX {
-            return Err(Reply::error("NOSPACE", "the log has reached 1 GiB; nothing was executed"));
+            let text = "the log has reached 1 GiB and cannot shrink; nothing was executed; use the \
+                        full server, which has snapshots";
+            return Err(Reply::error("NOSPACE", text));
         }
         let proposed = state.raft.propose(Command::from(&bytes[..])); // [L2]
         let entry = proposed.map_err(|reason| refusal(&node.config, &reason))?;
@@ -82,7 +85,7 @@ fn write<M: StateMachine>(node: &Node<M>, command: &M::Write) -> Reply {
     match proposed {
         Ok(entry) => reply.recv_timeout(DEADLINE).unwrap_or_else(|_| {
             node.update(|state| state.pending_writes.remove(&entry));
-            Reply::error("UNKNOWN", "not committed within 5 s; the write may still be executed")
+            Reply::error("UNKNOWN", "no result within 5 s; the write may have been executed")
         }),
         Err(refusal) => refusal,
     }

@@ -90,5 +90,7 @@ impl Config {
 
 fn addresses(list: &str) -> Result<Vec<SocketAddr>, String> {
     let resolve = |text: &str| text.to_socket_addrs().ok()?.next();
-    list.split(',').map(|text| resolve(text).ok_or(format!("{text:?} is no HOST:PORT"))).collect()
+    list.split(',')
+        .map(|text| resolve(text).ok_or(format!("{text:?} is not a HOST:PORT")))
+        .collect()
 }

@@ -55,7 +55,7 @@ impl StateMachine for KeyValue {
         match write {
             Write::Set { key, value } => {
                 self.values.insert(key, value);
-                Reply::Text(b"OK".to_vec())
+                Reply::Text("OK".into())
             }
             Write::Del { keys } => {
                 let deleted = keys.iter().filter_map(|key| self.values.remove(key));
@@ -88,7 +88,7 @@ impl KeyValue {
             let text = "the result would be out of range for a 64-bit integer; unchanged";
             return Reply::error("NOTINT", text);
         };
-        self.values.insert(key, number.to_string().into_bytes());
+        self.values.insert(key, number.to_string().into());
         Reply::Integer(number)
     }
 }

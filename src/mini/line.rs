@@ -6,9 +6,11 @@
 use std::io::{self, BufRead, Read};
 
 const LINE_BYTES_MAX: usize = 1 << 20;
+const WORDS_MAX: usize = 1024;
 
-/// A command's name, or one of its arguments.
-pub type Word = Vec<u8>;
+/// A command's name, or one of its arguments: immutable bytes that are cheap to clone. `into` makes
+/// one from a `&str`, a `String` or a `Vec<u8>`.
+pub type Word = byteview::ByteView;
 
 pub struct Line {
     /// The words, or the error to reply with. A blank line or a comment has no words.
@@ -55,7 +57,10 @@ fn split(mut text: &[u8]) -> Result<Vec<Word>, &'static str> {
         if rest.first().is_some_and(|next| !next.is_ascii_whitespace()) {
             return Err("a closing quote must be followed by a space");
         }
-        words.push(word);
+        if words.len() == WORDS_MAX {
+            return Err("a line is limited to 1024 words");
+        }
+        words.push(word.into());
         text = rest.trim_ascii_start();
     }
     Ok(words)
@@ -66,7 +71,7 @@ const ESCAPES: [(u8, u8); 6] =
     [(b'"', b'"'), (b'\\', b'\\'), (b'n', b'\n'), (b'r', b'\r'), (b't', b'\t'), (b'0', 0)];
 
 /// Returns the word up to the closing `quote`, and the text after it.
-fn unquote(quote: u8, mut text: &[u8]) -> Result<(Word, &[u8]), &'static str> {
+fn unquote(quote: u8, mut text: &[u8]) -> Result<(Vec<u8>, &[u8]), &'static str> {
     let mut word = Vec::new();
     loop {
         let (byte, rest) = match text {
@@ -91,8 +96,9 @@ pub enum Reply {
     Text(Word),
     Integer(i64),
     Nil,
+    /// Not quoted, so a line must not contain a client's bytes.
     Lines(Vec<String>),
-    /// The code says what happened to the request; see `client`.
+    /// The code says what happened to the request; see `client`. The text is not quoted either.
     Error {
         code: &'static str,
         text: String,

@@ -9,7 +9,8 @@
 //! that is followed by another one had been synced, so the disk has damaged it. Removing it could
 //! lose acknowledged writes, and recovery refuses to start instead.
 //!
-//! Damage to the very last record looks like a torn write, and is treated as one.
+//! One kind of damage cannot be told from a torn write, and is treated as one: damage that begins
+//! in the last record, or that destroys every header from some record to the end of the file.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -43,8 +44,7 @@ impl LogFile {
             length += HEADER_BYTES + body.len();
             records.push(body.to_vec());
         }
-        if records.is_empty() || (length + 1..bytes.len()).any(|at| header_at(&bytes, at).is_some())
-        {
+        if records.is_empty() || is_followed_by_record(&bytes, length) {
             let text = format!("damaged at byte {length}, or not a log; the file is unchanged");
             return Err(io::Error::other(text));
         }
@@ -95,6 +95,14 @@ fn header_at(bytes: &[u8], offset: usize) -> Option<(usize, u32)> {
 fn record_at(bytes: &[u8], offset: usize) -> Option<&[u8]> {
     let (length, checksum) = header_at(bytes, offset)?;
     bytes[offset + HEADER_BYTES..].get(..length).filter(|body| crc32(body) == checksum)
+}
+
+/// Whether more was written after the bad record at `offset`, which shows that it had been synced.
+fn is_followed_by_record(bytes: &[u8], offset: usize) -> bool {
+    match header_at(bytes, offset) {
+        Some((length, _)) => offset + HEADER_BYTES + length < bytes.len(),
+        None => (offset..bytes.len()).any(|later| header_at(bytes, later).is_some()),
+    }
 }
 
 /// CRC-32, as in zip and Ethernet. The table holds the result of eight one-bit steps.
@@ -157,6 +165,13 @@ mod tests {
                 assert_eq!(records, [RECORDS[0], RECORDS[1], b"next"]);
             }
         });
+    }
+
+    #[test]
+    fn zeros_from_an_earlier_record_to_the_end_are_damage() {
+        let in_second_body = 2 * HEADER_BYTES + RECORDS[0].len() + 1;
+        let wipe = |bytes: &mut Vec<u8>, _| bytes[in_second_body..].fill(0);
+        open_harmed("wipe", wipe, |_, opened, _, _| assert!(opened.is_err()));
     }
 
     #[test]

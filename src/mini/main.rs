@@ -10,6 +10,9 @@
 //!                                      crossbeam channels
 //! ```
 //!
+//! The channels only wake a thread, or carry a reply to a client thread. All other data stays in
+//! the core until a thread takes it.
+//!
 //! | file | what it shows |
 //! |---|---|
 //! | `node` | the mutex, and how the threads wake each other |
@@ -53,6 +56,11 @@ use crate::node::Node;
 
 fn main() {
     env_logger::init_from_env(env_logger::Env::default().default_filter_or("info"));
+    // A server with a dead thread must not keep running: it could stay leader and never reply.
+    std::panic::set_hook(Box::new(|panic| {
+        eprintln!("mini: {panic}");
+        process::abort()
+    }));
     let config = Config::parse(std::env::args_os().skip(1)).unwrap_or_else(|error| {
         eprintln!("mini: {error}\n\n{}", config::USAGE);
         process::exit(2)

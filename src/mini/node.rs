@@ -37,7 +37,8 @@ pub struct State<M: StateMachine> {
     /// The clients that wait until it is safe to answer their read.
     pub pending_reads: BTreeMap<ReadId, (M::Read, Sender<Reply>)>,
     pub next_read_id: u64,
-    /// Peers that have gone silent. Their senders should reconnect.
+    /// Peers whose incoming connection has timed out. The outgoing connection is then probably dead
+    /// too, so the peer's sender replaces it instead of waiting for TCP to retransmit.
     pub silent_peers: BTreeSet<ServerId>,
 }
 

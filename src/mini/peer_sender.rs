@@ -58,7 +58,6 @@ fn connect_and_send<M: StateMachine>(
     loop {
         node.peer_senders[&peer].wait_at_most(KEEPALIVE);
         let messages = node.update(|state| {
-            // After a long partition, TCP would wait for many seconds before it retransmits.
             if state.silent_peers.contains(&peer) {
                 return Err(io::Error::other("the peer has gone silent"));
             }

@@ -63,7 +63,6 @@ is_listening() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 clients='' peers=''
 for ((id = 1; id <= servers; id++)); do
-    # This comes before --clean, which must not remove the data of a running cluster.
     for port in $((base_port + id)) $((base_port + 100 + id)); do
         ! is_listening "$port" || fail 6 "port $port is in use; stop that program or use --base-port"
     done
@@ -72,6 +71,14 @@ for ((id = 1; id <= servers; id++)); do
 done
 
 data=data/mini-$machine-$servers
+if [[ $clean == yes && -f $data/base-port ]]; then
+    # The cluster that has this data may still be running, on other ports.
+    for ((id = 1; id <= servers; id++)); do
+        port=$(($(<"$data/base-port") + id))
+        ! is_listening "$port" ||
+            fail 4 "a server that uses $data seems to be running on port $port; stop it first"
+    done
+fi
 [[ $clean == no ]] || rm -rf -- "$data"
 # Only a new cluster may create log files; `log_writer.rs` says why.
 init=--init
@@ -89,15 +96,22 @@ done
 for ((id = 1; id <= servers; id++)); do
     until is_listening $((base_port + id)); do
         kill -0 "${pids[id - 1]}" 2>/dev/null ||
-            fail 1 "server $id did not start; --clean starts an empty cluster"
+            fail 1 "server $id did not start; its message is above"
         sleep 0.1
     done
 done
+echo "$base_port" >"$data/base-port"
+{
+    printf '#!/usr/bin/env bash\ncd %q && exec' "$PWD"
+    printf ' %q' "$binary" "${options[@]}"
+    echo " --id \"\$1\" --log \"$data/\$1.log\""
+} >"$data/restart"
+chmod +x "$data/restart"
+echo "The cluster is up. Connect to the leader, and type HELP:"
 for ((id = 1; id <= servers; id++)); do
-    echo "server $id: nc localhost $((base_port + id))   (pid ${pids[id - 1]})"
+    echo "  server $id   nc localhost $((base_port + id))   (process ${pids[id - 1]})"
 done
-echo "Type HELP there. Ctrl-C stops the cluster. To restart server 1 after you have killed it:"
-printf '  %q' "$binary"
-echo " --id 1 --log $data/1.log ${options[*]}"
+printf 'After killing server I, restart it with:  %q I\n' "$PWD/$data/restart"
+echo "Ctrl-C stops the servers that were started here."
 wait
 fail 1 "all servers have stopped"

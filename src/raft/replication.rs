@@ -94,8 +94,8 @@ impl Raft {
     /// [L2] Appends a command to the leader's log.
     ///
     /// The caller replies to its client once the state machine has applied the command. It must
-    /// recognize the command by its content, not by the returned index, because a later leader can
-    /// put a different entry at that index.
+    /// recognize the command by its content or by the whole returned id, not by the index alone,
+    /// because a later leader can put a different entry at that index.
     pub fn propose(&mut self, command: Command) -> Result<EntryId, Refused> {
         self.propose_payload(Payload::Command(command))
     }
