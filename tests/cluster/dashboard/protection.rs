@@ -1,10 +1,12 @@
 //! The dashboard gives nothing to another site, and nothing that the client port would refuse.
 
-use std::fs;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use serde_json::Value;
 
 use super::api::Api;
-use crate::support::{Cluster, Connection, HttpResponse, LEADER_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, HttpResponse, LEADER_TIMEOUT, retry_if_slow, wait_for};
 
 fn serve(cluster: &Cluster) -> Api {
     cluster.init(1);
@@ -172,14 +174,35 @@ fn a_secure_server_demands_what_its_client_port_does() {
     set_user("on resetpass >new");
     assert_refused(&shop.post("/api/command", "GET shop:1"), 401, "password is wrong");
 
-    // After these failures, speed must not tell a right password from a wrong one.
-    let guesser = admin.with_access(access.as_user("nobody", "guess"));
-    let is_delayed = (0..20).any(|_| {
-        assert_eq!(guesser.get("/api/session")["needs_login"], true);
+    guesses_delay_a_right_password(&admin.with_access(access.as_user("nobody", "guess")), &admin);
+    assert_eq!(client.call("GET secret"), "+1");
+}
+
+/// After some failures, speed must not tell a right password from a wrong one.
+///
+/// The server forgets one failure every 5 s, and on a busy machine one password hash can take
+/// longer than that. So the guesses are sent together: each is counted when it arrives.
+fn guesses_delay_a_right_password(guesser: &Api, admin: &Api) {
+    /// Nine failures keep a host throttled for this long.
+    const THROTTLED: Duration = Duration::from_secs(25);
+    let guess = || {
+        let session = guesser.get("/api/session");
+        assert_eq!(session["user"], Value::Null, "{session}");
+        // A hash that misses its deadline gives no verdict.
+        let is_busy = session["error"].as_str().is_some_and(|it| it.ends_with("try again"));
+        assert!(is_busy || session["needs_login"] == true, "{session}");
+        (!is_busy).then_some(())
+    };
+    retry_if_slow(|| {
+        let first_guess = Instant::now();
+        thread::scope(|scope| (0..9).for_each(|_| drop(scope.spawn(guess))));
         let start = Instant::now();
         assert_eq!(admin.get("/api/session")["user"], "default");
-        start.elapsed() >= Duration::from_millis(250)
+        if start.elapsed() >= Duration::from_millis(250) {
+            return Ok(());
+        }
+        assert!(first_guess.elapsed() >= THROTTLED, "a right password is not delayed");
+        Err(format!("the guesses took {:?}", first_guess.elapsed()))
     });
-    assert!(is_delayed, "a right password is never delayed");
-    assert_eq!(client.call("GET secret"), "+1");
+    wait_for("a verdict on the guess", LEADER_TIMEOUT, guess);
 }
