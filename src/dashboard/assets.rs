@@ -8,6 +8,7 @@ macro_rules! files {
 pub const FILES: &[(&str, &str)] = files! {
     "icon.svg"
     "index.html"
+    "lessons/basics.json"
     "lessons/election.json"
     "lessons/figure-8-commit.json"
     "lessons/figure-8.json"
@@ -56,6 +57,7 @@ pub const FILES: &[(&str, &str)] = files! {
     "picture/cluster/traffic.js"
     "picture/elements.js"
     "picture/icons.js"
+    "picture/keys.js"
     "picture/logs/card.js"
     "picture/logs/row.js"
     "picture/logs/window.js"

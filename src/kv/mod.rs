@@ -13,6 +13,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
+//! | `preview` | the first few keys and values, for the dashboard |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
 //! | `state_hash` | the hash by which servers compare their states |
 //! | `compound` | scripts, transactions and ONCE, as the proposal of an entry |
@@ -53,6 +54,7 @@ mod execution;
 pub mod glob;
 pub(crate) mod machine;
 mod overdue;
+pub(crate) mod preview;
 pub(crate) mod read_context;
 mod reads;
 pub(crate) mod reply;

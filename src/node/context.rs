@@ -45,8 +45,8 @@ pub struct Node {
     pub server: Arc<SharedServer>,
     /// What the probes report.
     pub readiness: Readiness,
-    /// The key-value store. Only the holder of the current `ApplyBatch` locks it, so no thread ever
-    /// waits for this lock.
+    /// The key-value store. The holder of the current `ApplyBatch` locks it. Otherwise only the
+    /// dashboard does, to copy a few keys while it has a viewer.
     pub applied: Mutex<AppliedState>,
     /// Recent changes to the store, for FEED.
     pub changes: ChangeBuffer,

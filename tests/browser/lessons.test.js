@@ -1,7 +1,18 @@
 // The Lessons tab of a real server.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
+import { overlappingLabels } from './labels.js';
 import { openPage, startCluster } from './support.js';
+
+const PARTS = {
+  keys: '.board-keys',
+  cluster: '.board-cluster',
+  logs: '.board-logs',
+  timers: '[data-server="3"] .ring-timer',
+  terms: '.ring-term',
+  timeline: '.board-timeline',
+  diagram: '.space-time',
+};
 
 let cluster, browser, page;
 
@@ -21,8 +32,9 @@ after(async () => {
  * Resolves to what each stop shows.
  */
 function playThrough() {
-  return page.locator('.player[data-step="0"]').evaluate(async (player) => {
+  return page.locator('.player[data-step="0"]').evaluate(async (player, parts) => {
     const find = (selector) => player.querySelector(selector);
+    const isShown = (element) => element.getBoundingClientRect().width > 0;
     const speed = find('[aria-label="Speed"]');
     speed.selectedIndex = speed.length - 1;
     speed.dispatchEvent(new Event('change'));
@@ -33,7 +45,11 @@ function playThrough() {
       );
       stops.push({
         count: find('[data-part="count"]').textContent,
+        step: Number(player.dataset.step),
         caption: caption.textContent,
+        keys: [...player.querySelectorAll('.keys tbody tr')]
+          .map((row) => [...row.cells].map((cell) => cell.textContent).join(' ')).join('; '),
+        parts: Object.keys(parts).filter((name) => isShown(find(parts[name]))).join(' '),
         fits: caption.scrollHeight <= caption.clientHeight,
         termsAtIndex2: cells.map((cell) => cell?.textContent[0] ?? '-').join(' '),
       });
@@ -43,23 +59,23 @@ function playThrough() {
     }
     find('.commentary a:last-child').click();
     return stops;
-  });
+  }, PARTS);
 }
 
 const played = new Map();
 
-test('every lesson plays from caption to caption, and ends with a question', async () => {
+test('every lesson plays from caption to caption, and asks a question', async () => {
   await page.waitForSelector('[data-lesson]');
   const names = await page.$$eval('[data-lesson]', (all) => all.map((it) => it.dataset.lesson));
-  assert.equal(names.length, 8);
-  await page.click('[data-lesson="election"]');
+  assert.equal(names.length, 9);
+  await page.click('[data-lesson="basics"]');
   for (const name of names) {
     assert.equal(await page.evaluate(() => location.hash), `#lessons/${name}`);
     const stops = await playThrough();
     const counts = stops.map((_, number) => `${number + 1} of ${stops.length}`);
     assert.deepEqual(stops.map((stop) => stop.count), counts, name);
     assert.deepEqual(stops.filter((stop) => !stop.fits), [], name);
-    assert.match(stops.at(-1).caption, /Question: /, name);
+    assert.ok(stops.some((stop) => stop.caption.includes('Question: ')), name);
     played.set(name, stops);
   }
 });
@@ -71,6 +87,75 @@ test('Figure 8 shows an entry on a majority that is overwritten, or else committ
   assert.equal(played.get('figure-8').at(-1).termsAtIndex2, '3 3 3 3 3');
   assert.equal(played.get('figure-8-commit').at(0).termsAtIndex2, '2 2 2 - 3');
   assert.equal(played.get('figure-8-commit').at(-1).termsAtIndex2, '2 2 2 2 2');
+});
+
+/** The values without their immediate repetitions. */
+const changes = (values) => values.filter((value, i) => value !== values[i - 1]);
+
+test('the first lesson adds one part at a time, and the others show all from the start', () => {
+  assert.deepEqual(changes(played.get('basics').map((stop) => stop.parts)), [
+    'keys',
+    'keys cluster',
+    'keys cluster logs',
+    'keys cluster logs timers',
+    'keys cluster logs timers terms',
+    'keys cluster logs timers terms timeline diagram',
+  ]);
+  assert.equal(played.get('snapshot')[0].parts, 'keys cluster logs timers terms timeline diagram');
+  assert.equal(played.get('election')[0].parts, 'cluster logs timers terms timeline diagram');
+});
+
+test('copies disagree without Raft, and with it they only lag', () => {
+  assert.deepEqual(changes(played.get('basics').map((stop) => stop.keys)), [
+    '', 'x 1 1 1', 'x 2 2 3', 'x 3 3 2',
+    '', 'x 1 – –', 'x 1 1 1', 'x 3 3 3', 'x 3 3 3; y – 7 7', 'x 3 3 3; y 7 7 7',
+  ]);
+  assert.ok(played.get('partitioned-leader').some((stop) => stop.keys === 'x 1 3 3'));
+  assert.equal(played.get('snapshot').at(-1).keys, 'x 3 3 3; y 6 6 6');
+});
+
+async function open(name) {
+  await page.goto(`${cluster.url(1)}#lessons`);
+  await page.click(`[data-lesson="${name}"]`);
+  await page.waitForSelector('.player[data-step="0"]');
+}
+
+/** Moves the scrubber, and waits until the cards have adapted to their sizes. */
+function seek(step) {
+  return page.locator('.scrubber input').evaluate(async (input, value) => {
+    input.value = value;
+    input.dispatchEvent(new Event('input'));
+    for (let frame = 0; frame < 3; frame += 1) await new Promise(requestAnimationFrame);
+    return Number(input.closest('.player').dataset.step);
+  }, step);
+}
+
+test('every question has an answer, which is hidden until it is asked for', async () => {
+  for (const [name, stops] of played) {
+    await open(name);
+    for (const { step } of stops.filter((stop) => stop.caption.includes('Question: '))) {
+      await seek(step);
+      const answer = page.locator('.question + .answer p');
+      assert.equal(await answer.isVisible(), false, name);
+      await page.getByText('Show the answer').press('Space');
+      await page.getByText('Hide the answer').waitFor();
+      const isInView = await answer.evaluate((it) => it.getBoundingClientRect().bottom
+        <= it.closest('.caption').getBoundingClientRect().bottom + 1);
+      assert.ok(isInView && (await answer.innerText()).length > 40, name);
+      assert.equal(await page.getAttribute('.player', 'data-step'), String(step), name);
+    }
+  }
+});
+
+test('no labels overlap in any step of any lesson', async () => {
+  for (const [name, stops] of played) {
+    await open(name);
+    for (let step = 0; step <= stops.at(-1).step; step += 1) {
+      assert.equal(await seek(step), step);
+      const overlaps = await page.locator('.player').evaluate(overlappingLabels);
+      assert.deepEqual(overlaps, [], `${name}, step ${step}`);
+    }
+  }
 });
 
 test('an unknown lesson shows the list, and nothing has logged an error', async () => {

@@ -102,8 +102,14 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
   await logIn('default', cluster.password);
   await verdict.waitFor();
   await Promise.all([page.waitForEvent('load'), page.getByText('Log out').click()]);
+  await cluster.send(1, 'MSET secret 1 shop:1 2');
   await logIn('viewer', 'pässword');
   await verdict.waitFor();
+  await page.getByText('Keys are shown only if you may run SCAN and GET.').waitFor();
+  await cluster.send(1, 'ACL SETUSER viewer +scan +get ~shop:*');
+  await page.getByRole('rowheader', { name: 'shop:1' }).waitFor();
+  await page.getByText('Only the keys that you may read.').waitFor();
+  assert.doesNotMatch(await page.content(), /secret/);
   assert.deepEqual(errors, []);
 
   await cluster.send(1, 'ACL DELUSER viewer');

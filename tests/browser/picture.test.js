@@ -6,10 +6,12 @@ import {
   layOutRing, markerPoint, OUTER_RADIUS,
 } from '../../src/dashboard/web/picture/cluster/ring.js';
 import * as traffic from '../../src/dashboard/web/picture/cluster/traffic.js';
+import { rowsOf } from '../../src/dashboard/web/picture/keys.js';
 import { cellAt, chooseWindow, columnOf } from '../../src/dashboard/web/picture/logs/window.js';
 import { currentLeader, detailOf, statusOf } from '../../src/dashboard/web/picture/roles.js';
 import { LINES_MAX, linesOf } from '../../src/dashboard/web/picture/timeline/lines.js';
 import { formatBytes, formatDuration } from '../../src/dashboard/web/shared/format.js';
+import { overlappingLabels } from './labels.js';
 import { openPage } from './support.js';
 
 const MAIN = { topic: 'main', server: null };
@@ -135,6 +137,18 @@ test('a cell is committed only if all its entries are', () => {
     [null, [14, 20, 'committed'], [21, 30, 'uncommitted'], [31, 35, 'not durable'], null]);
 });
 
+test('copies differ only where the servers say so', () => {
+  const store = (is_complete, ...pairs) =>
+    ({ is_complete, keys: pairs.map(([key, value]) => ({ key, kind: 'string', value })) });
+  const rows = (...stores) => rowsOf(stores)
+    .map(({ key, cells, differs }) => [key, ...cells.map((it) => it.value ?? it), differs]);
+  assert.deepEqual(rows(store(true, ['b', '1']), store(false, ['a', '1']), null),
+    [['a', 'absent', '1', 'unknown', true], ['b', '1', 'unknown', 'unknown', false]]);
+  const twins = (value) => store(true, ['cut…', '1'], ['cut…', value]);
+  assert.deepEqual(rows(twins('2'), twins('3')),
+    [['cut…', '1', '1', false], ['cut…', '2', '3', true]]);
+});
+
 test('commits do not drown an election', () => {
   const commits = (from) => times(1000,
     (i) => event(from + i, 'commit', i % 2 ? 'AE5' : 'L4', 'Commits.', 1 + (i % 2)));
@@ -218,6 +232,23 @@ describe('the board in a browser', () => {
     const overlap = (a, b) =>
       a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
     assert.ok(boxes.every((a, i) => !boxes.slice(0, i).some((b) => overlap(a, b))));
+  });
+
+  test('messages cover no label and no server, wherever they are on their links', async () => {
+    for (const count of [3, 5, 7]) {
+      const servers = times(count, (i) => ({ ...server(i + 1, 3), notes: ['disk +200 ms'] }));
+      const links = [{ from: 1, to: 2, is_cut: true, note: '' }];
+      for (const progress of [0, 0.15, 0.5, 0.85, 1]) {
+        const messages = times(count - 1, (i) => [
+          message(`to ${i}`, 'PreVote', 1, i + 2, progress),
+          message(`from ${i}`, 'RequestVoteReply', i + 2, 1, 1 - progress),
+        ]).flat();
+        await call('render', { servers, links, messages });
+        assert.deepEqual(await page.locator('.board').evaluate(overlappingLabels), []);
+        const labelled = await page.locator('[data-message]:not([data-crowded])').count();
+        assert.ok(labelled >= count - 1, `${labelled} labels among ${count} servers`);
+      }
+    }
   });
 
   test('a leader that is cut off is not said to lead', async () => {

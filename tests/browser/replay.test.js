@@ -4,6 +4,7 @@ import fs from 'node:fs/promises';
 import path from 'node:path';
 import { after, before, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { overlappingLabels } from './labels.js';
 import { openPage, run, temporaryDirectory } from './support.js';
 
 const EMBEDDED = /(<script type="application\/json" id="recording">)(.*?)(<\/script>)/s;
@@ -102,15 +103,53 @@ test('heartbeats can be hidden', async () => {
   assert.ok((await page.locator('.st-area .st-message').count()) > 0);
 });
 
+test('a recording without keys shows the other parts, and no labels overlap', async () => {
+  assert.ok(recording.steps.every((step) => !step.stores && !step.reveals));
+  const cards = await page.locator('.board > .card:visible h2').allTextContents();
+  assert.deepEqual(cards, ['Cluster', 'Logs', 'Timeline']);
+  for (let step = 0; step < recording.steps.length; step += 37) {
+    await page.goto(`${url}#step=${step}`);
+    await restsAt(step);
+    assert.deepEqual(await page.locator('.player').evaluate(overlappingLabels), [], `step ${step}`);
+  }
+});
+
+/** Opens the page with another recording. */
+async function openAtEnd(name, json) {
+  const embed = (_, open, __, close) => open + json.replaceAll('<', '\\u003c') + close;
+  const file = path.join(directory, name);
+  await fs.writeFile(file, source.replace(EMBEDDED, embed));
+  await page.goto(`${pathToFileURL(file)}#step=99999999`);
+}
+
+test('the offending entry is marked, and stays in view however long the logs grow', async () => {
+  const first = recording.steps.flatMap((step) => step.servers ?? []).find((it) => it.state).state;
+  const entry = (_, i) => (i === 2
+    ? { index: 3, kind: 'no-op', text: 'no-op', is_offending: true }
+    : { index: i + 1, kind: 'command', text: `SET x ${i}` });
+  const servers = (last) => [1, 2, 3].map((id) => ({ id, condition: 'up', notes: [], state: {
+    ...first, id, snapshot: null, first_index: 1, last_index: last, commit_index: 0,
+    terms: [{ term: 1, first: 1, last }], entries: Array.from({ length: last }, entry),
+  } }));
+  const steps = [3, 12, 150].map((last) => ({ time_us: last, servers: servers(last) }));
+  const violation = { ...recording.violation, step: 2 };
+  const fields = { server_ids: [1, 2, 3], steps, messages: [], violation };
+  await openAtEnd('offending.html', JSON.stringify({ ...recording, ...fields }));
+  for (const step of [2, 1, 0]) {
+    await restsAt(step);
+    const marked = await page.locator('[data-offending]:visible').evaluateAll((all) =>
+      all.map((it) => `${it.dataset.index} ${getComputedStyle(it).opacity}`));
+    assert.deepEqual(marked, ['3 1', '3 1', '3 1'], `step ${step}`);
+    assert.deepEqual(await page.locator('.player').evaluate(overlappingLabels), []);
+    await page.keyboard.press('ArrowLeft');
+  }
+});
+
 test('markup in a recording stays text', async () => {
   const markup = '<img src=x><b>bold</b>';
   const keys = 'title summary command omitted property detail rule source diff text'.split(' ');
   const replace = (key, value) => (keys.includes(key) ? markup : value);
-  const json = JSON.stringify({ ...recording, faults: [markup] }, replace);
-  const embed = (_, open, __, close) => open + json.replaceAll('<', '\\u003c') + close;
-  const file = path.join(directory, 'markup.html');
-  await fs.writeFile(file, source.replace(EMBEDDED, embed));
-  await page.goto(`${pathToFileURL(file)}#step=99999999`);
+  await openAtEnd('markup.html', JSON.stringify({ ...recording, faults: [markup] }, replace));
   await restsAt(recording.steps.length - 1);
   const facts = await page.locator('[data-part="violation"] dd').allTextContents();
   assert.deepEqual(facts, Array(5).fill(markup));
@@ -120,6 +159,6 @@ test('markup in a recording stays text', async () => {
 
 test('the pages have requested nothing, and logged no error', () => {
   const files = requests.map((it) => path.basename(new URL(it).pathname));
-  assert.deepEqual(files, ['replay.html', 'markup.html']);
+  assert.deepEqual(files, ['replay.html', 'offending.html', 'markup.html']);
   assert.deepEqual(browser.errors, []);
 });

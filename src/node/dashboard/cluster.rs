@@ -14,6 +14,7 @@ use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Condition, Failure, Mirror};
 use crate::node::shared::dashboard::report::Report;
 use crate::node::shared::measurements::Timing;
+use crate::protocol::acl::Rights;
 use crate::raft::types::ServerId;
 
 /// A state that is older than this is marked as stale. A page may poll only once a second.
@@ -45,11 +46,16 @@ struct ServerEntry {
 }
 
 /// The body of the response, or why the query is invalid. It never waits long.
-pub fn cluster_json(node: &Node, query: &str, may_read_log: bool) -> Result<String, String> {
+///
+/// `reader` has the viewer's rights, if the viewer could also connect to the client port.
+pub fn cluster_json(node: &Node, query: &str, reader: Option<&Rights>) -> Result<String, String> {
     let query = Query::parse(query)?;
     let mut servers = gather(node, &query);
-    if !may_read_log {
-        servers.iter_mut().filter_map(|it| it.report.as_mut()).for_each(own::hide_contents);
+    for report in servers.iter_mut().filter_map(|it| it.report.as_mut()) {
+        if !reader.is_some_and(Rights::may_read_log) {
+            own::hide_contents(report);
+        }
+        report.store = report.store.take().and_then(|store| store.for_user(reader?));
     }
     let mut after = query.after;
     if !query.is_local {

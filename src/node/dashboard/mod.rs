@@ -14,7 +14,7 @@
 //! | `cluster.rs` | the answer to a browser |
 //! | `cursor.rs` | a browser's position in each server's report |
 //! | `diagram.rs` | EXPLAIN as a sequence diagram |
-//! | `own.rs` | this server's report, and who may see the contents of its entries |
+//! | `own.rs` | this server's report, and who may see its entries and keys |
 //! | `peer_report.rs` | the request for a peer's report |
 //! | `samples.rs` | the measurements for the charts |
 //!

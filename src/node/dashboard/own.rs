@@ -1,4 +1,4 @@
-//! This server's report, and who may see the contents of its entries.
+//! This server's report, and who may see the contents of its entries and its keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +12,16 @@ use crate::node::commands::why::Facts;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::capture::{Capture, Described};
 use crate::node::shared::dashboard::report::{Position, Report, newer, unix_time_ms};
+use crate::node::shared::dashboard::store::StoreCapture;
+use crate::protocol::acl::Rights;
 use crate::raft::types::ServerId;
 use crate::transport::handshake::inquiry::{CRASHED, Origin, Request};
 
 /// The refusal of a server that has no state to report.
 pub const LOCKED: &str = "its state is locked";
+
+/// How long a report waits for the applier to finish a batch.
+const REPORT_STORE_LOCK_MS_MAX: u64 = 10;
 
 /// The body of a peer's request, as JSON.
 #[derive(Serialize, Deserialize)]
@@ -45,6 +50,7 @@ pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Repor
         age_ms: captured.at.elapsed().as_millis() as u64,
         tick_ms: node.faults.tick_length().as_millis() as u64,
         state: captured.state.clone(),
+        store: dashboard.store.get(|| capture_store(node)),
         is_teaching: node.config.teaching.faults,
         why: match faults.is_paused {
             true => vec![format!("server {} is paused on purpose (FAULT)", node.config.id)],
@@ -77,6 +83,11 @@ fn capture(node: &Node) -> Option<Arc<Described>> {
     captures.latest()
 }
 
+fn capture_store(node: &Node) -> Option<StoreCapture> {
+    let applied = node.applied.try_lock_for(Duration::from_millis(REPORT_STORE_LOCK_MS_MAX))?;
+    Some(StoreCapture::of(&applied.machine))
+}
+
 /// Answers a peer's request, or says why not.
 pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec<u8>, String> {
     if !node.config.dashboard.enabled {
@@ -93,19 +104,25 @@ pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec
     }
     let mut report = report.ok_or(LOCKED)?;
     let accounts = node.auth.directory.current();
-    let is_protected = !accounts.anonymous_rights().is_some_and(|rights| rights.may_read_log())
-        || node.config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
+    let needs_certificate = node.config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
     let is_peer = node.peers.member(ServerId(sender)).is_some();
     // A peer that is cut off has missed revocations, and would show a deleted user the new entries.
     let has_same_users = users == accounts.users.fingerprint();
-    if !(is_peer && has_same_users && may_see_contents(origin, is_protected)) {
+    let may_see = |has_right: fn(&Rights) -> bool| {
+        let is_open = accounts.anonymous_rights().is_some_and(|rights| has_right(rights));
+        is_peer && has_same_users && may_see_contents(origin, needs_certificate || !is_open)
+    };
+    if !may_see(Rights::may_read_log) {
         hide_contents(&mut report);
+    }
+    if !may_see(|rights| rights.may_browse_keys() && rights.may_read_all_keys()) {
+        report.store = None;
     }
     serde_json::to_vec(&report).map_err(|error| error.to_string())
 }
 
 /// Without a certificate, a request could come from any program. One on this host is trusted only
-/// while it could as well send LOG to the client port.
+/// while it could as well read the same on the client port.
 fn may_see_contents(origin: Origin, is_protected: bool) -> bool {
     match origin {
         Origin::Certified => true,

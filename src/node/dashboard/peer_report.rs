@@ -19,6 +19,7 @@ use crate::naming::place;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Failure, Mirror, MirrorState};
 use crate::node::shared::dashboard::report::Report;
+use crate::node::shared::dashboard::store::StoreView;
 use crate::raft::types::ServerId;
 use crate::transport::dial::DialError;
 use crate::transport::handshake::HandshakeError;
@@ -159,7 +160,9 @@ fn decode(bytes: &[u8], id: u32) -> Result<Report, Failure> {
             .flatten()
     });
     let texts = events.chain(report.messages.iter().flat_map(|it| [&it.kind, &it.text]));
-    if texts.map(String::len).max() > Some(REPORT_TEXT_BYTES_MAX) || !is_state(&report.state) {
+    let is_bounded = texts.map(String::len).max() <= Some(REPORT_TEXT_BYTES_MAX)
+        && report.store.as_ref().is_none_or(StoreView::is_bounded);
+    if !is_bounded || !is_state(&report.state) {
         return Err(invalid());
     }
     match &report.state["id"] {

@@ -76,7 +76,23 @@ impl Rights {
     /// Whether the user may run LOG, which shows all keys and values.
     pub(crate) fn may_read_log(&self) -> bool {
         CommandId::find(b"LOG").is_some_and(|id| self.commands.contains(id))
-            && self.permissions.keys.allows_all(KeyAccess::Read)
+            && self.may_read_all_keys()
+    }
+
+    /// Whether the user may run SCAN and GET, which together show keys and their values.
+    pub(crate) fn may_browse_keys(&self) -> bool {
+        let ids = ["SCAN", "GET"].map(|name| CommandId::find(name.as_bytes()));
+        ids.into_iter().all(|id| id.is_some_and(|id| self.commands.contains(id)))
+    }
+
+    /// Whether the user's key patterns allow reading this key.
+    pub(crate) fn may_read_key(&self, key: &[u8]) -> bool {
+        self.permissions.keys.allows(key, KeyAccess::Read)
+    }
+
+    /// Whether they allow reading every key.
+    pub(crate) fn may_read_all_keys(&self) -> bool {
+        self.permissions.keys.allows_all(KeyAccess::Read)
     }
 
     /// Whether a running `FEED prefix` may go on under these rights. The error ends it.

@@ -3,5 +3,6 @@
 mod api;
 mod console;
 mod faults;
+mod keys;
 mod protection;
 mod reports;

@@ -116,7 +116,7 @@ impl Cluster {
     /// Ends a step of the recording. One command may take several steps.
     pub fn end_step(&mut self) {
         let servers = self.nodes.iter().map(|(&id, node)| (id, node.raft.as_ref()));
-        self.observer.end_step(servers, &self.cut);
+        self.observer.end_step(servers, &self.cut, &self.applied);
     }
 
     // ---- Disks and processes. ----
@@ -390,7 +390,7 @@ impl Cluster {
         let Ok(raft) = self.raft(id) else { return };
         for event in raft.take_events() {
             let narration = Narration::at(self.raft(id).expect("a running server"), &event);
-            self.observer.recorder.event(narration);
+            self.observer.event(narration);
             if let Event::BecameLeader { term, .. } = event {
                 let first = *self.leaders.entry(term).or_insert(id);
                 assert_eq!(first, id, "Election Safety: two leaders in {term}");

@@ -19,6 +19,9 @@
 //! | `drop 1->2` | what is on this wire is lost; also several wires, or `drop all` |
 //! | `copy 1->2`, `repeat 1->2` | sets aside a copy of what is on this wire; puts it there again |
 //! | `elect 1` | `timeout 1` and `settle`, showing only the events of server 1 |
+//! | `campaign 1` | `timeout 1` and its pre-vote, which is not shown: server 1 is a candidate |
+//! | `without-raft x=1 2 3` | in a lesson, servers 2 and 3 show this write, bypassing the log |
+//! | `with-raft` | they show the result of their logs again |
 //! | `propose 1 x` | a client's command arrives at server 1; clients of all servers wait for it |
 //! | `read 1` | a client's read arrives at server 1 |
 //! | `snapshot 1` | server 1 takes a snapshot, and compacts its log |
@@ -31,6 +34,7 @@
 //! | `heal` | messages between all servers arrive again |
 //! | `state` | all servers, a line each |
 
+use raft_server::raft::RoleName;
 use raft_server::raft::types::{Command, ServerId, Term};
 
 use super::cluster::{Cluster, Wire};
@@ -77,6 +81,14 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
             let output = cluster.take_output().into_iter();
             output.filter(|line| line.starts_with(&own_prefix)).for_each(|line| cluster.note(line));
         }
+        ["campaign", id] => campaign(cluster, server(id)?)?,
+        ["without-raft", command, ids @ ..] => {
+            for id in servers(ids)? {
+                let executed = cluster.observer.stores.without_raft.entry(id).or_default();
+                executed.push((*command).to_owned());
+            }
+        }
+        ["with-raft"] => cluster.observer.stores.without_raft.clear(),
         ["copy", on] => cluster.copy(wire(on)?),
         ["repeat", on] => cluster.put_copies(wire(on)?)?,
         ["deliver", on, "first"] => cluster.deliver(wire(on)?, 1)?,
@@ -138,6 +150,21 @@ fn time_out(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
         }
     }
     Err(format!("{id} does not time out"))
+}
+
+/// The core always holds a pre-vote. A lesson can leave it out, because it changes no term or vote.
+fn campaign(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
+    (cluster.observer.is_paused, cluster.events_only) = (true, true);
+    time_out(cluster, id)?;
+    cluster.work();
+    round(cluster)?;
+    cluster.take_output();
+    (cluster.observer.is_paused, cluster.events_only) = (false, false);
+    cluster.busy_wires().into_iter().try_for_each(|wire| cluster.deliver(wire, usize::MAX))?;
+    match cluster.raft(id)?.status().role {
+        RoleName::Candidate => Ok(()),
+        _ => Err(format!("{id} does not win its pre-vote")),
+    }
 }
 
 fn tick(cluster: &mut Cluster, count: u32, ids: &[ServerId]) -> Result<(), String> {

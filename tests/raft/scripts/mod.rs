@@ -14,6 +14,7 @@ mod commands;
 mod disk;
 mod lessons;
 mod observer;
+mod stores;
 
 use std::env;
 use std::fs;

@@ -7,15 +7,19 @@ use raft_server::dashboard::{
 };
 use raft_server::raft::Raft;
 use raft_server::raft::message::Message;
-use raft_server::raft::types::{Index, ServerId};
+use raft_server::raft::types::{Entry, Index, ServerId};
 
 use super::cluster::Wire;
+use super::stores::Stores;
 
 #[derive(Default)]
 pub struct Observer {
     pub recorder: Recorder,
-    /// The messages on each wire, with the steps that sent them.
-    wires: BTreeMap<Wire, VecDeque<(MessageId, usize)>>,
+    pub stores: Stores,
+    /// While this is set, no step, event or new message is recorded.
+    pub is_paused: bool,
+    /// The messages on each wire, with the steps that sent them. `None` if one is not recorded.
+    wires: BTreeMap<Wire, VecDeque<Option<(MessageId, usize)>>>,
     /// The server of each read that has no outcome yet.
     reads: Vec<ServerId>,
 }
@@ -26,7 +30,11 @@ impl Observer {
         &mut self,
         servers: impl Iterator<Item = (ServerId, Option<&'a Raft>)>,
         cut: &BTreeSet<Wire>,
+        applied: &BTreeMap<u64, Entry>,
     ) {
+        if self.is_paused {
+            return;
+        }
         for (id, raft) in servers {
             let Some(raft) = raft else {
                 self.recorder.crashed(id.0, Vec::new());
@@ -35,31 +43,43 @@ impl Observer {
             let notes = Vec::from_iter(self.reads.contains(&id).then(|| "read waits".to_owned()));
             let state = (ServerState::of(raft), raft.log());
             self.recorder.server(state, Condition::Up, notes, &describe);
+            self.stores.observe(self.recorder.position(), raft, applied);
         }
         self.recorder.links(cut.iter().map(|(from, to)| LinkView::cut(from.0, to.0)).collect());
         self.recorder.end_step(0);
     }
 
+    pub fn event(&mut self, event: Narration) {
+        if !self.is_paused {
+            self.recorder.event(event);
+        }
+    }
+
     pub fn sent(&mut self, wire: Wire, message: &Message) {
-        let id = self.recorder.send(wire.0.0, wire.1.0, MessageSummary::of(message));
-        self.wires.entry(wire).or_default().push_back((id, self.recorder.position()));
+        let sent = (!self.is_paused).then(|| {
+            let id = self.recorder.send(wire.0.0, wire.1.0, MessageSummary::of(message));
+            (id, self.recorder.position())
+        });
+        self.wires.entry(wire).or_default().push_back(sent);
     }
 
     /// Whether one of the first `count` messages on a wire would arrive without having been seen.
     pub fn is_sent_in_this_step(&self, wire: Wire, count: usize) -> bool {
-        let mut messages = self.wires.get(&wire).into_iter().flatten().take(count);
-        messages.any(|&(_, step)| step == self.recorder.position())
+        let messages = self.wires.get(&wire).into_iter().flatten().take(count);
+        messages.flatten().any(|&(_, step)| step == self.recorder.position())
     }
 
     /// The first message on a wire arrives.
     pub fn arrived(&mut self, wire: Wire) {
         let first = self.wires.get_mut(&wire).and_then(VecDeque::pop_front);
-        self.recorder.arrive(first.expect("a message that was sent").0);
+        if let Some((id, _)) = first.expect("a message that was sent") {
+            self.recorder.arrive(id);
+        }
     }
 
     /// All messages on a wire are lost.
     pub fn lost(&mut self, wire: Wire) {
-        for (id, _) in self.wires.remove(&wire).unwrap_or_default() {
+        for (id, _) in self.wires.remove(&wire).into_iter().flatten().flatten() {
             self.recorder.lose(id);
         }
     }
@@ -110,5 +130,5 @@ impl Observer {
 
 /// The entries that `log` puts on a disk hold their own ids, which would tell a student nothing.
 fn describe(command: &[u8]) -> String {
-    if command.contains(&b'@') { "command".into() } else { String::from_utf8_lossy(command).into() }
+    if command.contains(&b'@') { String::new() } else { String::from_utf8_lossy(command).into() }
 }

@@ -46,6 +46,7 @@
  * @property {number} age_ms How old `state` is.
  * @property {number} tick_ms The length of a tick, which slow motion stretches.
  * @property {ServerState} state
+ * @property {import('../shared/types.js').StoreView | null} [store] An older server has none.
  * @property {boolean} is_teaching It accepts FAULT.
  * @property {FaultState} faults
  * @property {string[]} why The lines of WHY.

@@ -1,7 +1,8 @@
-// The picture of a cluster: its servers and messages, their logs, and a timeline of events.
+// The picture of a cluster: its servers and messages, their logs and keys, and a timeline.
 
 import { html, setText } from '../shared/dom.js';
 import { createCluster } from './cluster/card.js';
+import { createKeys } from './keys.js';
 import { createLogs } from './logs/card.js';
 import { currentLeader } from './roles.js';
 import { createTimeline } from './timeline/card.js';
@@ -35,10 +36,11 @@ import { createTooltip } from './tooltip.js';
 export function createBoard(container, handlers = {}) {
   const cluster = createCluster(handlers.onServer, handlers.onLink);
   const logs = createLogs(handlers.isReplay ?? false);
+  const keys = createKeys();
   const timeline = createTimeline(handlers.onEvent);
   const announcer = html('p', { class: 'visually-hidden', 'aria-live': 'polite' });
   const board = html('div', { class: 'board' },
-    cluster.element, logs.element, timeline.element, announcer);
+    cluster.element, logs.element, keys.element, timeline.element, announcer);
   const tooltip = createTooltip(board);
   container.append(board);
 
@@ -46,6 +48,7 @@ export function createBoard(container, handlers = {}) {
     render(frame) {
       cluster.render(frame);
       logs.render(frame.servers);
+      keys.render(frame.servers);
       timeline.setServers(frame.servers.map((server) => server.id));
       tooltip.refresh();
       const leader = currentLeader(frame.servers);

@@ -13,6 +13,8 @@ import { countWhile } from './outline.js';
 
 /** The start of a caption's paragraph that asks the student something. */
 const QUESTION = 'Question: ';
+/** The start of the paragraph after it. */
+const ANSWER = 'Answer: ';
 
 /**
  * @param {Recording} recording
@@ -57,6 +59,7 @@ export function createCaptions(recording, { captions }, actions, links) {
  * @returns {HTMLElement}
  */
 function paragraph(text) {
+  if (text.startsWith(ANSWER)) return answer(text.slice(ANSWER.length));
   const isQuestion = text.startsWith(QUESTION);
   const pieces = text.slice(isQuestion ? QUESTION.length : 0).split('`');
   return html(
@@ -65,6 +68,21 @@ function paragraph(text) {
     isQuestion && html('strong', {}, QUESTION),
     ...pieces.map((piece, number) => (number % 2 === 1 ? html('code', {}, piece) : piece)),
   );
+}
+
+/**
+ * An answer, which is hidden until the student asks for it.
+ * @param {string} text
+ * @returns {HTMLElement}
+ */
+function answer(text) {
+  const summary = html('summary', {}, 'Show the answer');
+  const details = html('details', { class: 'answer' }, summary, paragraph(text));
+  details.addEventListener('toggle', () => {
+    setText(summary, details.open ? 'Hide the answer' : 'Show the answer');
+    details.scrollIntoView({ block: 'nearest' });
+  });
+  return details;
 }
 
 /**

@@ -59,7 +59,8 @@ const SHORTCUTS = new Map([
 export function commandOf(event) {
   if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey) return undefined;
   const typing = 'input:not([type=range], [type=checkbox]), textarea, select, dialog';
-  const owners = event.key === ' ' ? `${typing}, button, [role=button], [type=checkbox]` : typing;
+  const pressable = 'button, summary, [role=button], [type=checkbox]';
+  const owners = event.key === ' ' ? `${typing}, ${pressable}` : typing;
   if (event.target instanceof Element && event.target.closest(owners)) return undefined;
   return SHORTCUTS.get(event.key.toLowerCase());
 }

@@ -20,7 +20,7 @@ export function createFrames(recording, flights) {
   const stateAt = createHistory(recording.steps);
   const places = [...new Set(recording.server_ids.map(placeOf))];
   return (step, position, showsHeartbeats) => {
-    const { servers, links } = stateAt(step);
+    const { servers, links, stores } = stateAt(step);
     const upcoming = recording.steps[step + 1]?.servers ?? [];
     return {
       servers: places.flatMap((place) => {
@@ -30,7 +30,7 @@ export function createFrames(recording, flights) {
         const next = upcoming.find((change) => change.id === id)?.state;
         const state = server.state && advanceTimer(server.state, next, position - step);
         const age_us = condition === 'up' ? 0 : recording.steps[step].time_us - server.since_us;
-        return [{ id, condition, state, notes, age_ms: age_us / 1000 }];
+        return [{ id, condition, state, notes, age_ms: age_us / 1000, store: stores?.[id] }];
       }),
       links,
       messages: flights(position, position)
@@ -51,7 +51,10 @@ export function createFrames(recording, flights) {
 function advanceTimer(state, next, fraction) {
   const { timer } = state;
   if (fraction <= 0 || !timer || !next?.timer) return state;
-  const target = next.role === 'pre-candidate' ? timer.timeout_ticks : next.timer.elapsed_ticks;
+  // A lesson may leave out the pre-vote.
+  const runsOut = next.role === 'pre-candidate'
+    || (next.role === 'candidate' && state.role === 'follower');
+  const target = runsOut ? timer.timeout_ticks : next.timer.elapsed_ticks;
   const ticks = Math.max(target - timer.elapsed_ticks, 0) * fraction;
   return { ...state, timer: { ...timer, elapsed_ticks: timer.elapsed_ticks + ticks } };
 }

@@ -19,6 +19,7 @@
  * @typedef {object} ClusterState
  * @property {Map<number, ServerRecord>} servers The current server of each place.
  * @property {LinkView[]} links
+ * @property {Step['stores']} [stores]
  */
 
 const CHECKPOINT_STEPS = 128;
@@ -80,7 +81,7 @@ export function forEachState(steps, visit) {
  * @returns {ClusterState}
  */
 function applyStep(before, step) {
-  if (!step.servers && !step.links) return before;
+  if (!step.servers && !step.links && !step.stores) return before;
   const servers = new Map(before.servers);
   for (const change of step.servers ?? []) {
     const current = servers.get(placeOf(change.id));
@@ -94,7 +95,7 @@ function applyStep(before, step) {
       since_us: old?.condition === change.condition ? old.since_us : step.time_us,
     });
   }
-  return { servers, links: step.links ?? before.links };
+  return { servers, links: step.links ?? before.links, stores: step.stores ?? before.stores };
 }
 
 /**

@@ -82,8 +82,8 @@ function list(lessons, unknown) {
   });
   const introduction =
     'Each lesson is a run of the same Raft code that this cluster uses, with the messages and ' +
-    'failures in a chosen order. The sections are those of the Raft paper; “diss.” is Ongaro’s ' +
-    'dissertation.';
+    'failures in a chosen order. Start with the first, which assumes nothing. The others name ' +
+    'their sections of the Raft paper; “diss.” is Ongaro’s dissertation.';
   return html(
     'div',
     { class: 'lesson-list' },

@@ -147,6 +147,8 @@ function createParts(container, recording, outline, actions, { onStep, links = [
   const stage = html('div', { class: 'player-board compact' });
   const middle = html('div', { class: 'player-middle' }, commentary.element, diagram.element);
   const element = html('div', { class: 'player' }, stage, middle, controls.element);
+  // Internal entries stand back only where clients' commands are the subject.
+  setAttributes(element, { 'data-all-internal': !hasCommands(recording) });
   container.append(element);
   // An event's key starts with its step.
   const onEvent = (/** @type {string} */ key) => actions.seek(parseInt(key, 10));
@@ -157,6 +159,7 @@ function createParts(container, recording, outline, actions, { onStep, links = [
     render({ step, position, goal, isMoving }, showsHeartbeats) {
       const shownPosition = reducedMotion.matches ? step : position;
       setAttributes(element, { 'data-step': step, 'data-moving': isMoving });
+      setAttributes(element, { 'data-hides': hiddenParts(recording, step) });
       commentary.render(step);
       controls.render(step, goal !== null);
       board.render(frameAt(step, shownPosition, showsHeartbeats));
@@ -174,6 +177,26 @@ function createParts(container, recording, outline, actions, { onStep, links = [
       element.remove();
     },
   };
+}
+
+/**
+ * @param {Recording} recording
+ * @returns {boolean}
+ */
+function hasCommands({ steps }) {
+  return steps.flatMap((step) => step.servers ?? [])
+    .some(({ state }) => state?.entries?.some(({ kind, text }) => kind === 'command' && text));
+}
+
+/**
+ * The parts that a lesson reveals only after `step`, for the style sheet to hide.
+ * @param {Recording} recording
+ * @param {number} step
+ * @returns {string | null}
+ */
+function hiddenParts({ steps }, step) {
+  if (!steps[0].reveals) return null;
+  return steps.slice(step + 1).flatMap((it) => it.reveals ?? []).join(' ') || null;
 }
 
 /**

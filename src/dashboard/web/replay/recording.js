@@ -1,7 +1,7 @@
 // The format of a recorded run: `Recording` in `recording.rs`. A step holds only what changed.
 
 /** @import {Condition, LinkView, MessageSummary, Narration} from '../shared/types.js' */
-/** @import {ServerState} from '../shared/types.js' */
+/** @import {ServerState, StoreView} from '../shared/types.js' */
 
 /**
  * @typedef {object} Recording
@@ -24,6 +24,15 @@
  * @property {LinkView[]} [links] The whole list, if it changed.
  * @property {Narration[]} [events]
  * @property {string} [caption] A lesson's explanation. It is shown until the next one.
+ * @property {Record<number, StoreView>} [stores] By id: the keys of all servers, if any changed.
+ * @property {Part[]} [reveals] The parts of the picture that are hidden before this step. It has
+ *   an effect only if the first step has it too.
+ */
+
+/**
+ * `details` are the marks in the logs, the step counter and the list of shortcuts.
+ * @typedef {'keys' | 'cluster' | 'logs' | 'timers' | 'terms' | 'timeline' | 'diagram' | 'details'}
+ *   Part
  */
 
 /**

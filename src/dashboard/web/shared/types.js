@@ -30,6 +30,7 @@
  * @property {number} index
  * @property {'no-op' | 'membership' | 'command'} kind
  * @property {string} text
+ * @property {boolean} [is_offending] A violation is about it, so it is marked and kept in view.
  */
 
 /**
@@ -83,7 +84,20 @@
  * @property {ServerState | null} state Unless it is `up`, the last one known.
  * @property {number} age_ms How old that state is.
  * @property {string[]} notes Short labels, such as `disk +100 ms`.
+ * @property {StoreView | null} [store] Null if it is withheld. A replay may have none at all.
  */
+
+/**
+ * A server's first keys: `StoreView` in `node/shared/dashboard/store.rs`.
+ * @typedef {object} StoreView
+ * @property {number} applied_index The last entry that the keys reflect.
+ * @property {number} key_count
+ * @property {boolean} is_complete No key lies beyond the limit of `keys`.
+ * @property {boolean} is_filtered The keys that the viewer may not read are left out.
+ * @property {KeyView[]} keys
+ */
+
+/** @typedef {{key: string, kind: string, value: string}} KeyView `kind` is what TYPE returns. */
 
 /**
  * One direction of a link that has a fault. Other links are not listed.

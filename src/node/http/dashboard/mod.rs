@@ -6,7 +6,7 @@
 //! 1. Its `Host` and its `Origin` show that no other site has made a browser send it.
 //! 2. Its connection has the TLS and the certificate that the client port demands.
 //! 3. Its user's password is right.
-//! 4. For commands and the contents of entries: its caller could connect to the client port.
+//! 4. For commands, keys and the contents of entries: its caller could connect to the client port.
 //!
 //! A command then travels through an ordinary client connection, which checks the user's rights.
 //!
@@ -177,8 +177,8 @@ impl Dashboard {
     fn cluster(&self, node: &Arc<Node>, call: Call<'_>) -> Result<Response, Response> {
         call.connection.wait_for_server(|| {
             let rights = self.monitor_rights(node, call)?;
-            let may_read_log = rights.may_read_log() && call.reaches(self.client_ip);
-            cluster_json(node, &call.request.query, may_read_log)
+            let reader = call.reaches(self.client_ip).then_some(&*rights);
+            cluster_json(node, &call.request.query, reader)
                 .map(|json| Response::ok("application/json", json))
                 .map_err(|why| Response::text(400, why))
         })?

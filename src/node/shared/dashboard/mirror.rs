@@ -97,6 +97,7 @@ impl MirrorState {
             time_ms: all.time_ms + elapsed.as_secs_f64() * 1000.0,
             age_ms: all.age_ms.saturating_add(elapsed.as_millis() as u64),
             state: all.state.clone(),
+            store: all.store.clone(),
             faults: all.faults.clone(),
             why: all.why.clone(),
             events: newer(&all.events, start.event, |it| it.sequence),

@@ -6,11 +6,13 @@
 //! | `report.rs` | a server's report, and a viewer's position in it |
 //! | `timeline.rs` | the recent events and messages |
 //! | `capture.rs` | the latest copy of the Raft state |
+//! | `store.rs` | the latest copy of the first keys and values |
 //! | `mirror.rs` | what is known of a peer's report |
 
 pub mod capture;
 pub mod mirror;
 pub mod report;
+pub mod store;
 pub mod timeline;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,6 +24,7 @@ use parking_lot::Mutex;
 use self::capture::{Capture, Captures};
 use self::mirror::Mirror;
 use self::report::{Sample, unix_time_ms};
+use self::store::LatestStore;
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
 use crate::gateway::message::PeerMessage;
@@ -35,6 +38,7 @@ pub struct Dashboard {
     pub run: u32,
     pub timeline: Arc<Timeline>,
     pub captures: Captures,
+    pub store: LatestStore,
     pub samples: Mutex<VecDeque<Sample>>,
     /// By server id. It is empty without a viewer.
     pub mirrors: Mutex<BTreeMap<u32, Arc<Mirror>>>,
@@ -42,8 +46,8 @@ pub struct Dashboard {
 
 impl Dashboard {
     pub fn new(timeline: Arc<Timeline>) -> Dashboard {
-        let (captures, samples, mirrors) = Default::default();
-        Dashboard { run: fastrand::u32(1..), timeline, captures, samples, mirrors }
+        let (captures, store, samples, mirrors) = Default::default();
+        Dashboard { run: fastrand::u32(1..), timeline, captures, store, samples, mirrors }
     }
 
     /// Adds a sentence about a fault to the timeline.

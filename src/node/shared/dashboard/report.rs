@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::store::StoreView;
 use crate::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::shared::faults::FaultState;
 use crate::node::shared::measurements::Timing;
@@ -35,6 +36,9 @@ pub struct Report {
     pub tick_ms: u64,
     /// A [`ServerState`](crate::dashboard::ServerState).
     pub state: Value,
+    /// It is not a part of `state`, which an older server would pass on without checking rights.
+    #[serde(default)]
+    pub store: Option<StoreView>,
     pub is_teaching: bool,
     pub faults: FaultState,
     pub why: Vec<String>,

@@ -100,7 +100,7 @@ impl World {
 /// The command of a log entry.
 pub(super) fn command(bytes: &[u8]) -> String {
     match encoding::decode_control(bytes) {
-        Some(control) => control.to_string(),
+        Some(control) => format!("({control})"),
         None => encoding::describe(bytes).unwrap_or_else(|error| error.to_string()),
     }
 }

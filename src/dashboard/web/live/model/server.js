@@ -108,7 +108,8 @@ export class ServerRecord {
     if (!report) return { id, condition, state: null, age_ms: 0, notes: [] };
     const state = condition === 'up' ? this.#withRunningTimer(report, now) : report.state;
     const notes = hasReport(condition) ? this.#notes(report) : [];
-    return { id, condition, state, age_ms: Math.max(0, now - this.stateAt), notes };
+    const store = report.store ?? null;
+    return { id, condition, state, age_ms: Math.max(0, now - this.stateAt), notes, store };
   }
 
   /**

@@ -43,10 +43,10 @@ export function createCluster(onServer, onLink) {
     // Captions shrink less than the ring, so that they stay readable.
     const shrinkage = width / (16 * size.width_rem);
     setVariables(picture, { enlarge: Math.min(Math.max(0.9 * shrinkage, 1), 1.25) });
-    reconcile(serverLayer, views, ids, (id) => createServer(id, onServer))
-      .forEach((view, i) => view.update(servers[i], servers, points[i], ids[i] === selected));
-    links.update(frame.links, places);
-    messages.update(frame.messages, places);
+    const labels = reconcile(serverLayer, views, ids, (id) => createServer(id, onServer))
+      .flatMap((view, i) => view.update(servers[i], servers, points[i], ids[i] === selected));
+    const taken = links.update(frame.links, places, labels);
+    messages.update(frame.messages, places, taken);
     summarize(summary, frame);
   }
 

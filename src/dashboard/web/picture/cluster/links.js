@@ -2,10 +2,10 @@
 
 import { html, setAttributes, setText, svg } from '../../shared/dom.js';
 import { onActivate, reconcile } from '../elements.js';
-import { MARKER_RADIUS, SERVER_RADIUS, along, markerPoint, translate } from './ring.js';
+import { MARKER_RADIUS, along, covers, markerPoint, overlap, translate } from './ring.js';
 
 /** @import {LinkView} from '../../shared/types.js' */
-/** @import {Point} from './ring.js' */
+/** @import {Box, Point} from './ring.js' */
 
 /** With more notes than this, the card's header lists them and the links only change style. */
 const NOTES_DRAWN_MAX = 6;
@@ -32,7 +32,11 @@ export function createLinks(onLink) {
   const hint = html('span', { class: 'ring-hint' });
   /** @type {Map<string, ReturnType<typeof createLink>>} */
   const views = new Map();
+  /** @type {Map<string, {element: Element}>} */
+  const lineViews = new Map();
   let [isEnabled, drawn] = [false, ''];
+  /** @type {Box[]} */
+  let taken = [];
 
   /** @type {(a: number, b: number) => void} */
   const activate = (a, b) => {
@@ -42,21 +46,25 @@ export function createLinks(onLink) {
   /**
    * @param {LinkView[]} faults
    * @param {Map<number, Point>} places
+   * @param {Box[]} serverLabels
+   * @returns {Box[]} Those, and the links' own markers and labels.
    */
-  function update(faults, places) {
-    const signature = JSON.stringify([isEnabled, faults, [...places]]);
-    if (signature === drawn) return;
+  function update(faults, places, serverLabels) {
+    const signature = JSON.stringify([isEnabled, faults, [...places], serverLabels]);
+    if (signature === drawn) return taken;
     drawn = signature;
     const pairs = pairsOf(faults, places);
     const notes = pairs.map((pair) => pair.note).filter(Boolean);
     const isCrowded = notes.length > NOTES_DRAWN_MAX;
     const keys = pairs.map(({ a, b }) => `${a}-${b}`);
     const links = reconcile(markers, views, keys, (key) => createLink(key, activate));
-    const labels = isCrowded ? [] : labelsThatFit(pairs, [...places.values()]);
+    taken = [...serverLabels];
+    const labels = labelsThatFit(pairs, [...places.values()], taken, isCrowded);
     links.forEach((link, i) => link.update(pairs[i], isEnabled, labels[i] ?? ''));
-    lines.replaceChildren(...links.map((link) => link.line));
+    reconcile(lines, lineViews, keys, (key) => ({ element: links[keys.indexOf(key)].line }));
     const unlabelled = new Set(pairs.flatMap(({ note }, i) => (note && !labels[i] ? [note] : [])));
     setText(hint, unlabelled.size > 0 ? `Dotted links: ${[...unlabelled].join('; ')}` : '');
+    return taken;
   }
 
   /** @param {boolean} value */
@@ -88,23 +96,21 @@ function pairsOf(faults, places) {
  * out: the link's style and its tooltip say the same.
  * @param {Pair[]} pairs
  * @param {Point[]} servers
+ * @param {Box[]} taken The markers and the labels are added to it.
+ * @param {boolean} isCrowded No link gets a label.
  * @returns {string[]}
  */
-function labelsThatFit(pairs, servers) {
-  /** @type {(middle: Point, radius: number) => Point & {width: number, height: number}} */
-  const square = (middle, radius) => ({ ...middle, width: 2 * radius, height: 2 * radius });
-  const taken = servers.map((it) => square(it, SERVER_RADIUS));
+function labelsThatFit(pairs, servers, taken, isCrowded) {
+  const size = { width: 2 * MARKER_RADIUS, height: 2 * MARKER_RADIUS };
+  taken.push(...pairs.filter((it) => it.cuts.length > 0).map((it) => ({ ...it.marker, ...size })));
   return pairs.map(({ marker, cuts, note }) => {
     const isOneWay = cuts.length === 1;
     const label = isOneWay ? `n${cuts[0].from} → n${cuts[0].to} cut` : note;
     const [x, y] = [marker.x, marker.y + (isOneWay ? ONE_WAY_LABEL_Y : 0)];
-    const [width, height] = [CHARACTER.width * label.length, CHARACTER.height];
-    const markers = pairs.filter((it) => it.cuts.length > 0 && it.marker !== marker)
-      .map((it) => square(it.marker, MARKER_RADIUS));
-    const collides = [...taken, ...markers].some((it) =>
-      2 * Math.abs(it.x - x) < it.width + width && 2 * Math.abs(it.y - y) < it.height + height);
-    if (!label || collides) return '';
-    taken.push({ x, y, width, height });
+    const box = { x, y, width: CHARACTER.width * label.length, height: CHARACTER.height };
+    const collides = servers.some((it) => covers(box, it)) || taken.some((it) => overlap(box, it));
+    if (!label || isCrowded || collides) return '';
+    taken.push(box);
     return label;
   });
 }

@@ -3,16 +3,18 @@
 import { html, setAttributes, setText, svg } from '../../shared/dom.js';
 import { setVariables } from '../elements.js';
 import { termColor } from '../terms.js';
-import { along, translate } from './ring.js';
+import { along, covers, overlap, translate } from './ring.js';
 import { chooseMessages, lookOf } from './traffic.js';
 
 /** @import {MessageSummary, MessageView} from '../../shared/types.js' */
-/** @import {Point} from './ring.js' */
+/** @import {Box, Point} from './ring.js' */
 /** @import {Look} from './traffic.js' */
 
 const LANE_OFFSET = 12;
 /** Where a lost message stops: short of the marker of a cut link. */
 const LOST_AT = 0.36;
+/** How far a message may be drawn from its place on its link, to avoid a label: nearest first. */
+const SHIFTS = Array.from({ length: 51 }, (_, i) => (i % 2 ? 0.02 : -0.02) * Math.ceil(i / 2));
 const HEART = 'M0 4.6C-8-.8-3.2-7 0-2.6 3.2-7 8-.8 0 4.6z';
 const CHECK = 'M-4 .2-1.2 3 4-3';
 const CROSS = 'M-6-6 6 6M6-6-6 6';
@@ -29,8 +31,13 @@ export function createMessages(onClick) {
   /**
    * @param {MessageView[]} messages
    * @param {Map<number, Point>} places
+   * @param {Box[]} labels What a message must not cover.
    */
-  function update(messages, places) {
+  function update(messages, places, labels) {
+    const [taken, servers] = [[...labels], [...places.values()]];
+    /** @type {(box: Box) => boolean} */
+    const isFree = (box) =>
+      !servers.some((it) => covers(box, it)) && !taken.some((it) => overlap(box, it));
     const isStill = reducedMotion.matches;
     const chosen = chooseMessages(messages, drawn, isStill ? 1 : undefined);
     const keys = new Set(chosen.map((message) => message.key));
@@ -53,8 +60,17 @@ export function createMessages(onClick) {
       }
       const hasEnded = message.is_lost && message.progress >= LOST_AT;
       const progress = isStill || hasEnded ? LOST_AT : message.progress;
-      sprite.move(along(from, to, progress, LANE_OFFSET), Math.atan2(to.y - from.y, to.x - from.x));
-      setAttributes(sprite.element, { 'data-lost': hasEnded, 'data-tip': describe(message) });
+      const size = hasEnded ? { width: 14, height: 14 } : sprite.size();
+      /** @type {(shift: number) => Box} */
+      const boxAt = (shift) => ({ ...along(from, to, progress + shift, LANE_OFFSET), ...size });
+      const shift = SHIFTS.find((it) => Math.abs(progress + it - 0.5) <= 0.5 && isFree(boxAt(it)));
+      if (shift !== undefined) taken.push(boxAt(shift));
+      sprite.move(boxAt(shift ?? 0), Math.atan2(to.y - from.y, to.x - from.x));
+      setAttributes(sprite.element, {
+        'data-lost': hasEnded,
+        'data-crowded': shift === undefined,
+        'data-tip': describe(message),
+      });
     }
   }
 
@@ -96,6 +112,7 @@ function createSprite() {
   let halfWidth = 0;
   return {
     element,
+    size: () => ({ width: 2 * halfWidth + 2, height: 21 }),
     /** @param {MessageSummary} message */
     show(message) {
       const look = lookOf(message);

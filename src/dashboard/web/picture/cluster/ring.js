@@ -12,6 +12,8 @@ const ZOOM_MAX = 1.25;
 
 /** @typedef {{x: number, y: number}} Point */
 
+/** @typedef {Point & {width: number, height: number}} Box Its point is its middle. */
+
 /**
  * @typedef {object} Ring
  * @property {number} width The origin is in the middle.
@@ -93,6 +95,26 @@ export function markerPoint(from, to, servers) {
   const points = [isDiameter ? 0.36 : 0.5, 0.3, 0.2, 0.1].map((it) => along(from, to, it));
   return points.find(({ x, y }) => others.every((it) =>
     Math.hypot(x - it.x, y - it.y) > OUTER_RADIUS + MARKER_RADIUS)) ?? points[0];
+}
+
+/**
+ * @param {Box} a
+ * @param {Box} b
+ * @returns {boolean}
+ */
+export function overlap(a, b) {
+  return 2 * Math.abs(a.x - b.x) < a.width + b.width
+    && 2 * Math.abs(a.y - b.y) < a.height + b.height;
+}
+
+/**
+ * @param {Box} box
+ * @param {Point} server
+ * @returns {boolean} The box covers some of the server's disc.
+ */
+export function covers({ x, y, width, height }, server) {
+  const [dx, dy] = [Math.abs(x - server.x) - width / 2, Math.abs(y - server.y) - height / 2];
+  return Math.hypot(Math.max(dx, 0), Math.max(dy, 0)) < OUTER_RADIUS - 2;
 }
 
 /**

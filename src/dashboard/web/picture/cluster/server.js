@@ -8,11 +8,13 @@ import { termColor } from '../terms.js';
 import { OUTER_RADIUS, SERVER_RADIUS, translate } from './ring.js';
 
 /** @import {ServerView} from '../../shared/types.js' */
-/** @import {Point} from './ring.js' */
+/** @import {Box, Point} from './ring.js' */
 
 /** Clockwise, with a gap at the bottom for the term. */
 const TIMER_ARC = 'M-40 40A56.5 56.5 0 1 1 40 40';
 const LINE_HEIGHT = 18;
+/** The width of a caption's character, at its largest. */
+const CHARACTER_WIDTH = 9;
 const NOTES_CHARACTERS_MAX = 26;
 
 /**
@@ -45,6 +47,7 @@ export function createServer(id, onServer) {
    * @param {ServerView[]} servers
    * @param {Point} point
    * @param {boolean} isSelected
+   * @returns {Box[]} Its labels outside its disc.
    */
   function update(server, servers, point, isSelected) {
     const { state, condition } = server;
@@ -81,6 +84,14 @@ export function createServer(id, onServer) {
     setAttributes(notes, { y: notesY });
     setText(detail, details);
     setText(notes, isCutShort ? `${allNotes.slice(0, NOTES_CHARACTERS_MAX - 1)}…` : allNotes);
+
+    /** @type {(y: number, width: number) => Box} */
+    const box = (y, width) => ({ x: point.x, y: point.y + y, width, height: 22 });
+    return [
+      box(48, termWidth),
+      box(detailY, CHARACTER_WIDTH * details.length),
+      box(notesY, CHARACTER_WIDTH * Math.min(allNotes.length, NOTES_CHARACTERS_MAX)),
+    ].filter((it) => it.width > 0);
   }
 
   return { element, update };

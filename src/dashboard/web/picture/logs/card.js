@@ -4,16 +4,20 @@ import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatCount } from '../../shared/format.js';
 import { onResize, reconcile, setVariables } from '../elements.js';
 import { highestLeader, statusOf } from '../roles.js';
-import { createRow } from './row.js';
-import { chooseWindow } from './window.js';
+import { createRow, isInternal, shortText } from './row.js';
+import { chooseWindow, including } from './window.js';
 
 /** @import {ServerState, ServerView} from '../../shared/types.js' */
 /** @import {LogWindow} from './window.js' */
 
 const NAME_REM = 6.4;
 const DIGIT_REM = 0.5;
-/** While the logs are short, cells are this wide, and also show the start of their contents. */
+/** Cells are this wide while the logs are short, or if a command needs it. */
 const WIDE_CELL_REM = 3.4;
+/** A longer command gets two lines beside its term, in a cell of this width. */
+const TWO_LINE_CELL_REM = 4.6;
+/** The characters of a command that fit into a narrow cell, and into a wide one. */
+const CHARACTERS = { narrow: 4, wide: 7 };
 
 /** @param {boolean} isReplay The same frame must then look the same, whichever came before it. */
 export function createLogs(isReplay) {
@@ -37,7 +41,10 @@ export function createLogs(isReplay) {
   function draw() {
     const { columns, ...widths } = measure(servers, width_rem);
     const previous = isReplay ? null : shown;
-    const window = shown = chooseWindow(servers, columns, previous, performance.now());
+    const newest = chooseWindow(servers, columns, previous, performance.now());
+    const entries = servers.flatMap(({ state }) => state?.entries ?? []);
+    const offending = entries.find((entry) => entry.is_offending);
+    const window = shown = offending ? including(newest, offending.index) : newest;
     const statuses = servers.map((server) => statusOf(server, servers));
     const signature = JSON.stringify(
       [width_rem, selected, window.start, window.scale, statuses, servers.map(fingerprint)]);
@@ -49,7 +56,7 @@ export function createLogs(isReplay) {
     setVariables(element, { columns, ...Object.fromEntries(sizes) });
     setAttributes(element, {
       'data-numbers': widths.numbers > 0,
-      'data-wide': widths.cell >= WIDE_CELL_REM,
+      'data-two-lines': longestCommand(servers) > CHARACTERS.wide,
     });
     const unit = window.scale > 1 ? `${formatCount(window.scale)} entries` : 'an entry';
     const isSkewed = !isReplay && (window.scale > 1 || seemsAhead(servers, leader));
@@ -57,7 +64,7 @@ export function createLogs(isReplay) {
     setText(remark, `Each box is ${unit}${isSkewed ? '; the rows are sampled separately' : plain}`);
     drawRuler(ruler, window, widths.cell);
     reconcile(rows, views, servers.map((server) => server.id), createRow).forEach((view, i) => {
-      view.update(servers[i], statuses[i], window, leader);
+      view.update(servers[i], statuses[i], window, leader, widths.cell);
       setAttributes(view.element, { 'data-selected': servers[i].id === selected });
     });
     keepTabStop();
@@ -126,9 +133,22 @@ function measure(servers, width_rem) {
   const available = width_rem - NAME_REM - gutter - numbers;
   const isShort = states.every((state) => (state.last_index + 1) * WIDE_CELL_REM <= available);
   const narrow = Math.max(width_rem > 44 ? 2.4 : 2.1, 0.6 * termDigits + 0.7);
-  const cellMin = isShort ? Math.max(narrow, WIDE_CELL_REM) : narrow;
+  const characters = longestCommand(servers);
+  const isWide = isShort || characters > CHARACTERS.narrow;
+  const wanted = characters > CHARACTERS.wide ? TWO_LINE_CELL_REM : WIDE_CELL_REM;
+  const cellMin = isWide ? Math.max(narrow, wanted) : narrow;
   const columns = Math.max(3, Math.floor(available / cellMin));
   return { columns, name: NAME_REM, gutter, numbers, cell: available / columns };
+}
+
+/**
+ * @param {ServerView[]} servers
+ * @returns {number} In characters.
+ */
+function longestCommand(servers) {
+  const entries = servers.flatMap(({ state }) => state?.entries ?? []);
+  const commands = entries.filter((entry) => entry.kind === 'command' && !isInternal(entry));
+  return Math.max(0, ...commands.map((entry) => shortText(entry).length));
 }
 
 /**
@@ -166,6 +186,7 @@ function createLegend() {
     item(cell('committed'), 'committed', 'This server knows that the entry is committed.'),
     item(cell('uncommitted'), 'uncommitted', 'On disk, but not known here to be committed.'),
     item(cell('not durable'), 'not durable', 'Only in memory: a crash loses it.'),
+    item(cell('internal'), 'internal', 'An entry that the servers write for themselves.'),
     item(mark('applied'), 'applied', 'The last entry that the state machine has executed.'),
     item(mark('commit'), 'commit', 'The last entry that this server knows to be committed.'),
     item(mark('durable'), 'durable', 'The last entry on this server’s disk.'),

@@ -11,6 +11,7 @@ import { cellAt, columnOf } from './window.js';
 /** @import {Cell, LogWindow} from './window.js' */
 
 const MARKS = /** @type {const} */ (['applied', 'commit', 'durable']);
+const NOTE_CHARACTER_REM = 0.53;
 
 /** @param {number} id */
 export function createRow(id) {
@@ -30,8 +31,9 @@ export function createRow(id) {
    * @param {Status} status
    * @param {LogWindow} window
    * @param {ServerState | null} leader
+   * @param {number} cell_rem
    */
-  function update({ state, condition }, status, window, leader) {
+  function update({ state, condition }, status, window, leader, cell_rem) {
     const follower = leader?.followers.find((it) => it.id === id) ?? null;
     const summary = summarize(`n${id}, ${status}`, condition === 'up', state, follower);
     setAttributes(element, {
@@ -44,10 +46,10 @@ export function createRow(id) {
     setAttributes(name, { 'data-tip': summary, 'aria-label': summary });
     setText(word, status);
     drawBefore(before, state, window);
-    cells.update(state, window);
+    const covered_rem = drawNote(note, state, follower, window);
+    cells.update(state, window, window.columns - Math.ceil(covered_rem / cell_rem));
     marks.update(state, window);
     progress.update(follower, window);
-    drawNote(note, state, follower, window);
   }
 
   return { element, update };
@@ -64,20 +66,25 @@ function createCells() {
   /**
    * @param {ServerState | null} state
    * @param {LogWindow} window
+   * @param {number} free The columns that the row's note does not cover.
    */
-  function update(state, window) {
+  function update(state, window, free) {
     const columns = Array.from({ length: window.columns }, (_, i) => i + 1);
     const shown = state?.entries.filter((entry) => entry.index > window.start) ?? [];
     reconcile(element, views, columns, create).forEach(({ element: box }, i) => {
       const cell = state && cellAt(window, state, i + 1);
       const entry = cell?.first === cell?.last && shown.find((it) => it.index === cell?.last);
-      const text = cell && describeCell(cell, state, entry ? entry.text : '');
+      const isOffending = entry && entry.is_offending;
+      const contents = entry ? `${entry.text}${isOffending ? '\nThe offending entry' : ''}` : '';
+      const text = cell && describeCell(cell, state, contents);
       setAttributes(box, {
-        hidden: !cell,
+        hidden: !cell || (i >= free && !isOffending),
         'data-index': cell?.last,
         'data-stage': cell?.stage,
         'data-kind': entry && entry.kind,
-        'data-text': entry && shortText(entry),
+        'data-internal': entry && !isOffending && isInternal(entry),
+        'data-offending': isOffending,
+        'data-text': (entry && shortText(entry)) || null,
         'data-tip': text,
         'aria-label': text,
       });
@@ -178,7 +185,7 @@ function drawBefore(block, state, window) {
  * @param {ServerState | null} state
  * @param {Follower | null} follower
  * @param {LogWindow} window
- * @returns {void}
+ * @returns {number} How much of the end of the row it covers, in rem.
  */
 function drawNote(note, state, follower, window) {
   const transfer = state?.receiving ?? follower?.sending;
@@ -193,24 +200,34 @@ function drawNote(note, state, follower, window) {
     end > window.columns && `${formatCount(lead)} ahead`,
     transfer && `receiving a snapshot: ${percent} % of ${formatBytes(transfer.total_bytes)}`,
   ].filter(Boolean);
+  const [text, isAtEnd] = [parts.join(' · '), end > window.columns / 2];
   setAttributes(note, {
     hidden: parts.length === 0,
     'data-transfer': Boolean(transfer),
-    'data-at-end': end > window.columns / 2,
+    'data-at-end': isAtEnd,
   });
   setVariables(note, { column: end, done: `${percent ?? 0}%` });
-  setText(note, parts.join(' · '));
+  setText(note, text);
+  return isAtEnd && text ? 1 + NOTE_CHARACTER_REM * text.length : 0;
 }
 
 /**
  * @param {EntrySummary} entry
  * @returns {string}
  */
-function shortText({ kind, text }) {
+export function shortText({ kind, text }) {
   if (kind === 'membership') return 'members';
   if (text.startsWith('(a command of')) return 'large';
   // The server describes the entries that it writes for itself in parentheses.
-  return text.startsWith('(') ? 'internal' : text;
+  return text.startsWith('(') ? 'internal' : text.replace(/ \(user revision \d+\)$/, '');
+}
+
+/**
+ * @param {EntrySummary} entry
+ * @returns {boolean} No client or operator has asked for it.
+ */
+export function isInternal({ kind, text }) {
+  return kind === 'no-op' || (text.startsWith('(') && !text.startsWith('(a command of'));
 }
 
 /**

@@ -57,6 +57,20 @@ export function chooseWindow(servers, columns, previous, now_ms) {
 }
 
 /**
+ * A window that shows `index` as a single entry: the given one, or else one that starts just
+ * before it.
+ * @param {LogWindow} window
+ * @param {number} index
+ * @returns {LogWindow}
+ */
+export function including(window, index) {
+  const { start, scale, columns } = window;
+  if (scale === 1 && index > start && index <= start + columns) return window;
+  const first = Math.max(0, index - 2);
+  return { ...window, start: first, scale: 1, head: first + columns };
+}
+
+/**
  * Single entries teach the most, so they are kept until the lag is twice the window.
  * @param {number} lag
  * @param {number} columns

@@ -1,0 +1,78 @@
+// What the live page shows of the data: the commands in the logs, and each server's keys.
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { overlappingLabels } from './labels.js';
+import { openPage, startCluster, waitFor } from './support.js';
+
+let cluster, browser, page, leader;
+
+before(async () => {
+  cluster = await startCluster({ teaching: true });
+  leader = await cluster.leader();
+  browser = await openPage(cluster.url(1));
+  page = browser.page;
+  await page.emulateMedia({ reducedMotion: 'reduce' }); // spares the processor
+});
+
+after(async () => {
+  await browser?.close();
+  await cluster?.stop();
+});
+
+/** Repeats a write that an election has interrupted. */
+const write = (command) =>
+  waitFor(command, async () => (await cluster.send(leader, command)).startsWith('+'));
+
+/** Waits until the table has this row: a key, and its value on each server. */
+const hasRow = (...cells) => waitFor(`the row ${cells}`, async () => {
+  const rows = await page.$$eval('.keys tbody tr', (all) =>
+    all.map((row) => JSON.stringify([...row.cells].map((cell) => cell.textContent))));
+  return rows.includes(JSON.stringify(cells));
+});
+
+/** How the cells that match `selector` are drawn, in the log of n1. */
+const cells = (selector) => page.$$eval(`[data-log="1"] .log-cell${selector}`, (all) =>
+  all.map((cell) => {
+    const { content, display, width } = getComputedStyle(cell, '::after');
+    const isDrawn = display !== 'none' && parseFloat(width) > 30;
+    return { text: isDrawn && content, opacity: Number(getComputedStyle(cell).opacity) };
+  }));
+
+test('internal entries stand back, and commands do not', async () => {
+  await page.getByText('No keys yet.').waitFor();
+  await write('SET a 1');
+  await hasRow('a', '1', '1', '1');
+  await page.locator('[data-log="1"] [data-text="SET a 1"]').waitFor();
+  assert.deepEqual(await cells('[data-text="SET a 1"]'), [{ text: '"SET a 1"', opacity: 1 }]);
+  const internal = await cells(':is([data-text="no-op"], [data-text="internal"])');
+  assert.ok(internal.length > 0 && internal.every((it) => it.opacity < 0.5));
+});
+
+test('a long log still shows its commands, and the table states its limit', async () => {
+  for (let number = 10; number < 70; number += 1) await write(`SET key${number} ${number}`);
+  await page.locator('[data-log="1"] [data-text="SET key69 69"]').waitFor();
+  await page.getByText('The first 32 of 61 keys.').waitFor();
+  for (const [width, height] of [[1920, 1080], [1024, 600], [420, 800], [1366, 768]]) {
+    await page.setViewportSize({ width, height });
+    await page.evaluate(async () => {
+      for (let frame = 0; frame < 4; frame += 1) await new Promise(requestAnimationFrame);
+    });
+    const texts = (await cells('[data-stage]:not([data-internal])')).map((it) => it.text);
+    assert.ok(texts.length > 0 && texts.every((it) => /^"SET key\d+ \d+"$/.test(it)), `${texts}`);
+    assert.deepEqual(await page.locator('body').evaluate(overlappingLabels), [], `at ${width} px`);
+  }
+});
+
+test('a server that is cut off keeps its old value, and values stay text', async () => {
+  leader = await cluster.leader();
+  const [isolated, markup] = [(leader % 3) + 1, '<img/src=x/onerror=alert(1)>'];
+  await cluster.send(leader, `FAULT ISOLATE ${isolated}`);
+  await write(`SET a ${markup}`);
+  await hasRow('a', ...[1, 2, 3].map((id) => (id === isolated ? '1' : markup)));
+  await page.getByText('The copies differ').waitFor();
+  assert.deepEqual(await page.locator('body').evaluate(overlappingLabels), []);
+  await cluster.send(leader, 'FAULT HEAL');
+  await hasRow('a', markup, markup, markup);
+  assert.equal(await page.locator('.keys [data-differs], .keys img').count(), 0);
+  assert.deepEqual(browser.errors, []);
+});

@@ -1,0 +1,127 @@
+//! The keys and values in `/api/cluster`: their limits, and who gets them.
+
+use serde_json::{Value, json};
+
+use super::api::Api;
+use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
+
+fn start(cluster: Cluster) -> Cluster {
+    cluster.enable_http();
+    cluster.set("teaching", "faults = true");
+    cluster.start_all();
+    cluster
+}
+
+fn run(cluster: &Cluster, id: usize, commands: &[&str]) {
+    let mut client = cluster.client(id);
+    for command in commands {
+        let reply = client.retry(command);
+        assert!(!reply.starts_with('-'), "{command}: {reply}");
+    }
+}
+
+/// The stores of all servers, from an answer in which each server has a report.
+fn stores(api: &Api) -> Vec<Value> {
+    wait_for("a report of each server", LEADER_TIMEOUT, || {
+        let answer = api.get("/api/cluster");
+        let reports = answer["servers"].as_array()?.iter().map(|it| it["report"].as_object());
+        reports.map(|report| Some(report?["store"].clone())).collect()
+    })
+}
+
+/// `key=value` for a string, and `key:type` for a collection.
+fn pairs(store: &Value) -> Option<Vec<String>> {
+    let pair = |it: &Value| match ["key", "kind", "value"].map(|name| it[name].as_str()) {
+        [Some(key), Some("string"), Some(value)] => format!("{key}={value}"),
+        [Some(key), Some(kind), Some("")] => format!("{key}:{kind}"),
+        _ => panic!("{it}"),
+    };
+    Some(store["keys"].as_array()?.iter().map(pair).collect())
+}
+
+/// Waits until the servers show these pairs, and returns the first server's store.
+fn until_shown(api: &Api, expected: &[Option<&[&str]>]) -> Value {
+    wait_for(&format!("the keys {expected:?}"), LEADER_TIMEOUT, || {
+        let mut stores = stores(api);
+        (json!(Vec::from_iter(stores.iter().map(pairs))) == json!(expected))
+            .then(|| stores.remove(0))
+    })
+}
+
+#[test]
+fn each_server_shows_its_own_first_keys_within_the_limits() {
+    let cluster = start(Cluster::prepare_open(3));
+    let (api, long) = (cluster.api(1), "x".repeat(64));
+    let set_long = format!("SET {long}y {}", "x".repeat(60_000));
+    run(&cluster, 2, &["SET b <größe>", "RPUSH a 1 2", r#"SET "c\xff" "\xfe""#, &set_long]);
+    let cut = format!("{long}…={long}…");
+    let before = ["a:list", "b=<größe>", r"c\xff=\xfe", &cut];
+    let store = until_shown(&api, &[Some(&before[..]); 3]);
+    assert!(store["is_complete"] == true && store["is_filtered"] == false, "{store}");
+    let remote = api.with("X-Forwarded-For", "192.0.2.1");
+    assert!(stores(&remote).iter().all(Value::is_null), "the client port is on loopback");
+
+    assert_eq!(api.command("FAULT PARTITION 1")["type"], "array");
+    let names = Vec::from_iter((10..50).map(|number| format!("A{number}")));
+    run(&cluster, 2, &[&format!("MSET {} 1", names.join(" 1 "))]);
+    let after = Vec::from_iter(names[..32].iter().map(|name| format!("{name}=1")));
+    let after = Vec::from_iter(after.iter().map(String::as_str));
+    until_shown(&api, &[Some(&before), Some(&after), Some(&after)]);
+    let [old, new, _] = &stores(&api)[..] else { panic!("three servers") };
+    assert!(new["key_count"] == 44 && new["is_complete"] == false, "{new}");
+    assert!(old["applied_index"].as_u64() < new["applied_index"].as_u64(), "{old} {new}");
+}
+
+#[test]
+fn a_user_sees_only_what_scan_and_get_would_show_it() {
+    let cluster = Cluster::prepare_open(2);
+    cluster.enable_tls("");
+    cluster.enable_password("");
+    let cluster = start(cluster);
+    cluster.wait_for_first_password();
+    // The start of this key matches `*…`, and the key itself does not.
+    let long = format!("SET {} 3", "z".repeat(65));
+    let user = "ACL SETUSER shop on nopass +status";
+    run(&cluster, 1, &["SET secret 1", "SET shop:1 2", &long, user]);
+    let cut = format!("{}…=3", "z".repeat(64));
+    let (all, own) = (["secret=1", "shop:1=2", &cut], ["shop:1=2"]);
+    let shop = cluster.api(1).with_access(cluster.access(1).as_user("shop", "any"));
+    let cases: [(&str, Option<&[&str]>); 7] = [
+        ("allkeys +get +scan", Some(&all)),
+        ("-get", None),
+        ("+get -scan +log", None),
+        ("+scan resetkeys ~shop:* %W~secret ~*…", Some(&own)),
+        ("resetkeys %R~s?op:[0-9]", Some(&own)),
+        ("resetkeys", Some(&[])),
+        ("%R~*", Some(&all)),
+    ];
+    for (rules, expected) in cases {
+        run(&cluster, 1, &[&format!("ACL SETUSER shop {rules}")]);
+        let is_unrestricted = expected == Some(&all);
+        let first = shop.get("/api/cluster")["servers"].take();
+        let leaks = |id: usize| first[id]["report"]["store"].to_string().contains("secret");
+        assert!(is_unrestricted || !(leaks(0) || leaks(1)), "after {rules}: {first}");
+        let store = until_shown(&shop, &[expected; 2]);
+        assert!(expected.is_none() || store["is_filtered"] != is_unrestricted, "{rules}: {store}");
+    }
+}
+
+#[test]
+fn a_plain_peer_port_gives_out_no_keys_that_an_anonymous_client_cannot_read() {
+    let cluster = start(Cluster::prepare_open(2));
+    run(&cluster, 1, &["SET a 1", "ACL SETUSER reader on nopass ~* +@all"]);
+    let reader = cluster.api(1).with_access(cluster.access(1).as_user("reader", "any"));
+    for rules in ["-scan", "resetkeys ~a"] {
+        run(&cluster, 1, &["ACL SETUSER default +scan allkeys"]);
+        until_shown(&reader, &[Some(&["a=1"][..]); 2]);
+        run(&cluster, 1, &[&format!("ACL SETUSER default {rules}")]);
+        // Until a peer has the same users, it withholds its keys in any case.
+        let written = cluster.status(1).expect("it runs").commit;
+        let peer = wait_for("the peer applies the change", LEADER_TIMEOUT, || {
+            let report = reader.get("/api/cluster")["servers"][1]["report"].take();
+            (report["state"]["applied_index"].as_u64() >= Some(written)).then_some(report)
+        });
+        assert_eq!(peer["store"], Value::Null, "after {rules}");
+        until_shown(&reader, &[Some(&["a=1"]), None]);
+    }
+}
