@@ -8,10 +8,8 @@ use raft_mini::raft::durability::Write;
 use raft_mini::raft::message::Message;
 use raft_mini::raft::quorum::Membership;
 use raft_mini::raft::types::{Bytes, EntryId, HardState, Index, ServerId, SnapshotId, Term};
-use raft_mini::raft::{
-    Apply, ConnectionId, Options, Raft, ReadId, Recovered, SnapshotOptions, SnapshotTransferId,
-    SnapshotWork, Status,
-};
+use raft_mini::raft::{Apply, ConnectionId, Options, PeerStatus, Raft, ReadId, Recovered, Status};
+use raft_mini::raft::{SnapshotOptions, SnapshotTransferId, SnapshotWork};
 
 use crate::properties::{BOUNDED, Check, History, INTACT, MATCHING, ensure};
 use crate::rules::{self, Observer};
@@ -19,13 +17,14 @@ use crate::{replay, run};
 
 /// Three entries. The limits are this low so that short runs reach them.
 pub const BATCH_BYTES_MAX: usize = 160;
-pub const ELECTION_MIN_TICKS: u32 = 5;
-pub const ELECTION_MAX_TICKS: u32 = 8;
+/// The shortest and the longest election timeout.
+pub const ELECTION_TICKS: (u32, u32) = (5, 8);
 const HEARTBEAT_TICKS: u32 = 2;
 /// The most rounds of messages or of applies that one step may cause.
 const ROUNDS_MAX: u32 = 100;
 /// The content of every snapshot. It is sent one byte at a time.
 const SNAPSHOT: &[u8] = b"ab";
+const POSSIBLE: &str = "only possible steps are executed";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Step {
@@ -40,20 +39,15 @@ pub enum Action {
     Tick,
     /// Ticks until the election timer expires, or on a leader until the next heartbeat.
     Timeout,
-    /// Receives the message with this serial number, or else the closest one of its kind.
-    Receive {
-        from: ServerId,
-        kind: &'static str,
-        serial: (u32, u32),
-    },
+    /// Receives the packet with this sender, kind and serial, or else the closest one of its kind.
+    Receive(ServerId, &'static str, (u32, u32)),
     /// The write in flight reaches the disk.
     Sync,
     /// Crashes, which loses the write in flight, and recovers from the disk.
     Restart,
     Propose,
-    Read {
-        requester: ServerId,
-    },
+    /// A read on behalf of this server.
+    Read(ServerId),
     Snapshot,
     /// Installs the snapshot that has been received.
     Install,
@@ -96,7 +90,7 @@ pub struct Server {
 
 /// A server's state before or after an input.
 pub struct View {
-    pub status: Status,
+    status: Status,
     /// The elapsed ticks and the timeout.
     pub timer: (u32, u32),
     /// The term at each index, from 0 on. It includes the compacted entries.
@@ -121,9 +115,12 @@ impl Disk {
 
     /// Whether recovery would find this entry.
     pub fn has(&self, id: EntryId) -> bool {
-        let continues_snapshot = || self.position(self.snapshot.last).is_some();
-        id.index <= self.snapshot.last.index
-            || (self.position(id).is_some() && continues_snapshot())
+        let last = self.snapshot.last;
+        id.index <= last.index || (self.position(id).is_some() && self.position(last).is_some())
+    }
+
+    pub fn has_vote(&self, current_term: Term, candidate: ServerId) -> bool {
+        self.hard_state == HardState { current_term, voted_for: Some(candidate) }
     }
 
     fn store(&mut self, write: &Write) -> Check {
@@ -146,19 +143,14 @@ impl Disk {
 impl Server {
     fn start(id: ServerId, mut disk: Disk, history: &History, seed: u32) -> Server {
         let snapshot = disk.snapshot;
-        disk.log = match disk.position(snapshot.last) {
-            Some(position) => disk.log.split_off(position),
-            None => vec![snapshot.last],
-        };
+        let start = disk.position(snapshot.last);
+        disk.log = start.map_or(vec![snapshot.last], |at| disk.log.split_off(at));
         if disk.hard_state.current_term < snapshot.last.term {
             disk.hard_state = HardState { current_term: snapshot.last.term, voted_for: None };
         }
-        let recovered = Recovered {
-            hard_state: disk.hard_state,
-            snapshot,
-            snapshot_bytes: SNAPSHOT.len() as u64,
-            entries: disk.log[1..].iter().map(|&id| history.entry(id).clone()).collect(),
-        };
+        let entries = disk.log[1..].iter().map(|&id| history.entry(id).clone()).collect();
+        let (hard_state, snapshot_bytes) = (disk.hard_state, SNAPSHOT.len() as u64);
+        let recovered = Recovered { hard_state, snapshot, snapshot_bytes, entries };
         let members = history.members_at(snapshot.last).clone();
         let mut raft = Raft::new(id, members, options(), recovered, (seed * 8 + id.0).into());
         for peer in history.members_at(EntryId::ZERO).peers_of(id) {
@@ -168,15 +160,10 @@ impl Server {
         Server { raft, disk, write: None, file: Vec::new(), received: None, applied, observer }
     }
 
-    fn save(&mut self, snapshot: SnapshotId) {
-        self.disk.snapshot = self.disk.snapshot.max(snapshot);
-    }
-
     /// Does the part of the snapshot worker's job that precedes `Action::Install`.
     fn store_chunks(&mut self) -> Check {
-        for _ in 0..ROUNDS_MAX {
-            let work = if self.received.is_none() { self.raft.take_snapshot_work() } else { None };
-            match work {
+        while self.received.is_none() {
+            match self.raft.take_snapshot_work() {
                 Some(SnapshotWork::Store { transfer, offset_bytes, parts, .. }) => {
                     self.file.truncate(offset_bytes as usize);
                     self.file.extend(parts.iter().flat_map(|part| part.0.iter()));
@@ -195,6 +182,14 @@ impl Server {
     }
 }
 
+impl std::ops::Deref for View {
+    type Target = Status;
+
+    fn deref(&self) -> &Status {
+        &self.status
+    }
+}
+
 impl View {
     pub fn has(&self, id: EntryId) -> bool {
         self.log.get(id.index.0 as usize) == Some(&id.term)
@@ -202,16 +197,29 @@ impl View {
 
     /// The id of the entry at `index`, or of the last entry if the log is shorter.
     pub fn id_at(&self, index: Index) -> EntryId {
-        let index = index.min(self.status.last_index);
+        let index = index.min(self.last_index);
         EntryId::new(self.log[index.0 as usize], index)
     }
 
     pub fn last(&self) -> EntryId {
-        self.id_at(self.status.last_index)
+        self.id_at(self.last_index)
     }
 
     pub fn is_leader(&self) -> bool {
-        self.status.leader == Some(self.status.id)
+        self.leader == Some(self.id)
+    }
+
+    pub fn has_live_leader(&self) -> bool {
+        self.is_leader() || self.leader_heard_ago_ticks.is_some_and(|it| it < ELECTION_TICKS.0)
+    }
+
+    /// A fast retry restarts the timer too, but with a timeout below the minimum.
+    pub fn has_new_timeout(&self) -> bool {
+        self.timer.0 == 0 && self.timer.1 >= ELECTION_TICKS.0
+    }
+
+    pub fn peer(&self, id: ServerId) -> Option<&PeerStatus> {
+        self.peers.iter().find(|peer| peer.id == id)
     }
 }
 
@@ -219,8 +227,8 @@ impl Cluster {
     pub fn new(size: u32) -> Cluster {
         let history = History::new(Membership::new((1..=size).map(ServerId)));
         let disk = || Disk { log: vec![EntryId::ZERO], ..Disk::default() };
-        let servers =
-            (1..=size).map(|id| Server::start(ServerId(id), disk(), &history, 0)).collect();
+        let start = |id| Server::start(ServerId(id), disk(), &history, 0);
+        let servers = (1..=size).map(start).collect();
         Cluster { servers, network: Vec::new(), history, now: 0, proposals: 0 }
     }
 
@@ -235,33 +243,25 @@ impl Cluster {
             return Ok(());
         }
         self.now = step.number;
-        let sent_from = self.network.len();
+        let (slot, sent_from) = (step.server.0 as usize - 1, self.network.len());
         run::begin_step(step, || replay::Frame::begin(self, step, packet));
-        let result = self.execute_checked(step, packet);
-        run::end_step(|frame| {
-            frame.end(&self.server(step.server).raft, &self.network[sent_from..])
-        });
+        let result = self.execute_checked(slot, step, packet.map(|it| self.network[it].clone()));
+        run::end_step(&self.servers[slot].raft, &self.network[sent_from..]);
         result
     }
 
-    fn execute_checked(&mut self, step: Step, packet: Option<usize>) -> Check {
-        let (slot, packet) =
-            (step.server.0 as usize - 1, packet.map(|it| self.network[it].clone()));
-        let before = self.view(step.server);
-        self.give_input(step, packet.as_ref())?;
-        let after = self.view(step.server);
-        let server = &mut self.servers[slot];
-        let input = rules::Input { step, packet: packet.as_ref(), before: &before, after: &after };
-        run::check_rules(|| rules::check_input(server, &input));
+    fn execute_checked(&mut self, slot: usize, step: Step, packet: Option<Packet>) -> Check {
+        let (old, sent_from) = (self.view(slot), self.network.len());
+        self.give_input(step, packet.as_ref(), &old)?;
+        let new = self.view(slot);
+        let input = rules::Input { step, packet: packet.as_ref(), old: &old, new: &new };
+        run::check_rules(|| rules::check_input(&mut self.servers[slot], &input));
         self.history.check_state(&self.servers, &input)?;
 
-        let sent_from = self.network.len();
-        self.apply(slot, &after)?;
+        self.apply(slot, &new)?;
         let server = &mut self.servers[slot];
         server.store_chunks()?;
-        if server.write.is_none() {
-            server.write = server.raft.take_write(BATCH_BYTES_MAX);
-        }
+        server.write = server.write.take().or_else(|| server.raft.take_write(BATCH_BYTES_MAX));
         server.raft.take_events();
         self.send(slot)?;
         let (server, sent) = (&mut self.servers[slot], &self.network[sent_from..]);
@@ -270,7 +270,7 @@ impl Cluster {
     }
 
     fn find_packet(&self, step: Step) -> Option<usize> {
-        let Action::Receive { from, kind, serial } = step.action else { return None };
+        let Action::Receive(from, kind, serial) = step.action else { return None };
         let mut closest = None;
         for (position, packet) in self.network.iter().enumerate().rev() {
             if packet.to.0 == step.server.0 && packet.from.0 == from.0 && packet.kind == kind {
@@ -284,42 +284,33 @@ impl Cluster {
     }
 
     fn is_possible(&self, step: Step, has_packet: bool) -> bool {
-        let Some(Server { raft, write, received, .. }) =
-            self.servers.get(step.server.0 as usize - 1)
-        else {
-            return false;
-        };
-        let peer = |id: ServerId| self.servers.get(id.0 as usize - 1).map(|it| &it.raft);
+        let find = |id: ServerId| self.servers.get(id.0 as usize - 1);
+        let Some(Server { raft, write, received, .. }) = find(step.server) else { return false };
+        let is_in_term = |it: &Server| it.raft.current_term() == raft.current_term();
         match step.action {
             Action::Tick | Action::Timeout | Action::Restart => true,
-            Action::Receive { .. } => has_packet,
+            Action::Receive(..) => has_packet,
             Action::Sync => write.is_some(),
             Action::Install => received.is_some(),
             Action::Snapshot => raft.last_applied() > raft.snapshots().newest().last.index,
             Action::Propose => raft.is_leader(),
             // A server asks only the leader of its own term for a read index.
-            Action::Read { requester } => {
-                let is_in_term = |it: &Raft| it.current_term() == raft.current_term();
-                raft.is_leader() && peer(requester).is_some_and(is_in_term)
-            }
-            Action::Remove(id) | Action::Add(id) => raft.is_leader() && peer(id).is_some(),
+            Action::Read(requester) => raft.is_leader() && find(requester).is_some_and(is_in_term),
+            Action::Remove(id) | Action::Add(id) => raft.is_leader() && find(id).is_some(),
         }
     }
 
     /// A leader may refuse any request, so the results are ignored. Liveness covers the rest.
-    fn give_input(&mut self, step: Step, packet: Option<&Packet>) -> Check {
+    fn give_input(&mut self, step: Step, packet: Option<&Packet>, view: &View) -> Check {
         let server = &mut self.servers[step.server.0 as usize - 1];
         let raft = &mut server.raft;
         match step.action {
             Action::Tick | Action::Timeout => {
-                let ticks = ticks(step.action, raft.is_leader(), raft.election_timer_ticks());
-                (0..ticks).for_each(|_| raft.tick());
+                (0..ticks(step.action, view)).for_each(|_| raft.tick())
             }
-            Action::Receive { from, .. } => {
-                raft.step(from, packet.expect("the step is possible").message.clone());
-            }
+            Action::Receive(from, ..) => raft.step(from, packet.expect(POSSIBLE).message.clone()),
             Action::Sync => {
-                let write = server.write.take().expect("the step is possible");
+                let write = server.write.take().expect(POSSIBLE);
                 server.disk.store(&write)?;
                 raft.persisted(write.ticket);
             }
@@ -331,16 +322,16 @@ impl Cluster {
                 self.proposals += 1;
                 let _ = raft.propose(format!("SET x {}", self.proposals).as_bytes().into());
             }
-            Action::Read { requester } => {
-                self.history.begin_read(step.number);
+            Action::Read(requester) => {
+                self.history.reads.insert(step.number, self.history.last_committed());
                 let _ = raft.request_read_for(requester, ReadId(step.number.into()));
             }
             Action::Snapshot => raft.request_snapshot(),
             Action::Install => {
-                let (transfer, snapshot) = server.received.take().expect("the step is possible");
+                let (transfer, snapshot) = server.received.take().expect(POSSIBLE);
                 let members = self.history.members_at(snapshot.last).clone();
                 raft.snapshot_installed(transfer, snapshot, members, SNAPSHOT.len() as u64);
-                server.save(snapshot);
+                server.disk.snapshot = server.disk.snapshot.max(snapshot);
             }
             Action::Remove(id) => drop(raft.remove_server(id)),
             Action::Add(id) => drop(raft.add_server(id)),
@@ -353,15 +344,13 @@ impl Cluster {
         let server = &mut self.servers[slot];
         while let Some(read) = server.raft.take_remote_read() {
             run::check_rules(|| rules::check_read(server, view, &read));
-            self.history.check_read(server.raft.id(), &read, None)?;
+            self.history.check_read(&read, None)?;
         }
-        for round in 0.. {
+        for _ in 0..ROUNDS_MAX {
             let applies = server.raft.take_applies(1);
             if applies.is_empty() {
                 break;
             }
-            ensure!(round < ROUNDS_MAX, BOUNDED, blame "take_committed_entries",
-                "{} never stops returning work for its state machine", server.raft.id());
             for apply in applies {
                 match apply {
                     Apply::Entry(entry) => {
@@ -370,11 +359,11 @@ impl Cluster {
                     }
                     Apply::Read(read) => {
                         run::check_rules(|| rules::check_read(server, view, &read));
-                        self.history.check_read(server.raft.id(), &read, Some(server.applied))?;
+                        self.history.check_read(&read, Some(server.applied))?;
                     }
                     Apply::Restore(snapshot) => server.applied = snapshot.last.index,
                     Apply::Freeze(snapshot) => {
-                        server.save(snapshot);
+                        server.disk.snapshot = server.disk.snapshot.max(snapshot);
                         server.raft.snapshot_saved(snapshot, SNAPSHOT.len() as u64);
                     }
                 }
@@ -407,10 +396,10 @@ impl Cluster {
         Ok(())
     }
 
-    fn view(&self, id: ServerId) -> View {
-        let raft = &self.server(id).raft;
+    fn view(&self, slot: usize) -> View {
+        let raft = &self.servers[slot].raft;
         let (status, base) = (raft.status(), raft.log().base().index.0 as usize);
-        let mut log = self.history.committed_terms().to_vec();
+        let mut log = self.history.committed.clone();
         log.resize(base, Term::ZERO);
         for index in base as u64..status.last_index.0 + 1 {
             log.push(raft.log().id_at(Index(index)).term);
@@ -420,11 +409,11 @@ impl Cluster {
 }
 
 /// How many ticks a `Tick` or a `Timeout` lasts.
-pub fn ticks(action: Action, is_leader: bool, (elapsed, timeout): (u32, u32)) -> u32 {
+pub fn ticks(action: Action, view: &View) -> u32 {
     match action {
         Action::Tick => 1,
-        _ if is_leader => HEARTBEAT_TICKS,
-        _ => timeout.saturating_sub(elapsed).max(1),
+        _ if view.is_leader() => HEARTBEAT_TICKS,
+        _ => view.timer.1.saturating_sub(view.timer.0).max(1),
     }
 }
 
@@ -432,8 +421,8 @@ fn options() -> Options {
     let never = SnapshotOptions::NEVER;
     Options {
         heartbeat_ticks: HEARTBEAT_TICKS,
-        election_min_ticks: ELECTION_MIN_TICKS,
-        election_max_ticks: ELECTION_MAX_TICKS,
+        election_min_ticks: ELECTION_TICKS.0,
+        election_max_ticks: ELECTION_TICKS.1,
         append_bytes_max: BATCH_BYTES_MAX,
         window_bytes_max: 3 * BATCH_BYTES_MAX,
         snapshots: SnapshotOptions { catch_up_bytes_max: 1 << 20, chunk_bytes: 1, ..never },

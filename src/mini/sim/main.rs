@@ -55,8 +55,6 @@ struct Report {
     /// The first broken rule, and its step.
     mistake: Option<(String, usize)>,
     frames: Vec<Frame>,
-    /// Says which steps are missing from `frames`.
-    omitted: Option<String>,
 }
 
 fn main() -> ExitCode {
@@ -136,31 +134,24 @@ impl Report {
                 suspects.push(name.to_owned());
             }
         }
-        let detail = match outcome.mistake.as_ref().filter(|(rule, _)| *rule != violation) {
-            Some((rule, step)) => {
-                format!(
-                    "{}. The first mistake is in step {step}: {}",
-                    violation.detail, rule.detail
-                )
-            }
-            None => violation.detail,
-        };
-        let omitted = outcome.is_stuck().then(|| {
+        let mut detail = violation.detail.clone();
+        if let Some((rule, step)) = outcome.mistake.as_ref().filter(|(it, _)| *it != violation) {
+            detail += &format!(". The first mistake is in step {step}: {}", rule.detail);
+        } else if outcome.is_stuck() {
             outcome.frames.truncate(outcome.faulty_steps + RECOVERY_STEPS_SHOWN);
-            let (from, all) = (outcome.faulty_steps + 1, outcome.steps.len());
-            format!("There are no faults from step {from} on, and no progress up to step {all}.")
-        });
+            let from = outcome.faulty_steps + 1;
+            detail += &format!(". Those begin with step {from}, and only their start is shown");
+        }
         Report {
             seed,
             size: outcome.size,
             property: violation.property,
-            detail: detail + &omitted.as_ref().map_or(String::new(), |it| format!(". {it}")),
+            detail,
             location: outcome.location,
             suspects,
             entry: violation.entry.or(mistake.and_then(|it| it.entry)),
             mistake: outcome.mistake.map(|(rule, step)| (rule.detail, step)),
             frames: outcome.frames,
-            omitted,
         }
     }
 }

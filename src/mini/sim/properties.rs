@@ -63,15 +63,16 @@ struct Original {
     members: Membership,
 }
 
+#[derive(Default)]
 pub struct History {
     leaders: BTreeMap<Term, ServerId>,
     entries: BTreeMap<EntryId, Original>,
     /// The term of each committed entry, from index 0 on.
-    committed: Vec<Term>,
+    pub committed: Vec<Term>,
     /// The last entry that was committed in each term.
     commits: BTreeMap<Term, EntryId>,
     /// What was committed when each read began, by the number of its step.
-    reads: BTreeMap<u32, EntryId>,
+    pub reads: BTreeMap<u32, EntryId>,
     /// The reads that have succeeded.
     pub reads_done: u32,
 }
@@ -85,14 +86,8 @@ impl History {
     pub fn new(members: Membership) -> History {
         let entry = Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload: Payload::Noop };
         let start = Original { entry, previous: EntryId::ZERO, members };
-        History {
-            leaders: BTreeMap::new(),
-            entries: BTreeMap::from([(EntryId::ZERO, start)]),
-            committed: vec![Term::ZERO],
-            commits: BTreeMap::new(),
-            reads: BTreeMap::new(),
-            reads_done: 0,
-        }
+        let entries = BTreeMap::from([(EntryId::ZERO, start)]);
+        History { entries, committed: vec![Term::ZERO], ..History::default() }
     }
 
     pub fn entry(&self, id: EntryId) -> &Entry {
@@ -103,10 +98,6 @@ impl History {
         &self.entries[&id].members
     }
 
-    pub fn committed_terms(&self) -> &[Term] {
-        &self.committed
-    }
-
     pub fn last_committed(&self) -> EntryId {
         let index = self.committed.len() - 1;
         EntryId::new(self.committed[index], Index(index as u64))
@@ -114,38 +105,34 @@ impl History {
 
     /// Checks what an input has changed at one server.
     pub fn check_state(&mut self, servers: &[Server], input: &Input) -> Check {
-        let Input { before, after, .. } = *input;
-        let (id, term) = (after.status.id, after.status.term);
-        let is_new_leader = after.is_leader() && !before.is_leader();
+        let Input { old, new, .. } = *input;
+        let (id, term) = (new.id, new.term);
+        let is_new_leader = new.is_leader() && !old.is_leader();
         if is_new_leader {
             let first = *self.leaders.entry(term).or_insert(id);
             ensure!(first == id, ELECTION_SAFETY, blame "count_votes check_candidate",
                 "{first} and {id} are both leaders of {term}");
-        } else if after.is_leader() {
-            ensure!(after.log.starts_with(&before.log), APPEND_ONLY, blame "append_as_leader",
-                at before.last(), "the leader {id} removes its entry {}", before.last());
+        } else if new.is_leader() {
+            ensure!(new.log.starts_with(&old.log), APPEND_ONLY, blame "append_as_leader",
+                at old.last(), "the leader {id} removes its entry {}", old.last());
         }
-        if after.log != before.log || after.status.snapshot != before.status.snapshot {
-            self.check_log(&servers[id.0 as usize - 1], before, after)?;
+        if new.log != old.log || new.snapshot != old.snapshot {
+            self.check_log(&servers[id.0 as usize - 1], old, new)?;
         }
-        let has_committed = after.status.commit_index > before.status.commit_index;
+        let has_committed = new.commit_index > old.commit_index;
         if has_committed {
-            self.check_commit(servers, after)?;
+            self.check_commit(servers, new)?;
         }
-        if is_new_leader || has_committed {
-            self.check_leaders(servers)?;
-        }
-        Ok(())
+        if is_new_leader || has_committed { self.check_leaders(servers) } else { Ok(()) }
     }
 
     /// If an id always has the same content and predecessor, Log Matching follows by induction.
-    fn check_log(&mut self, server: &Server, before: &View, after: &View) -> Check {
-        let (name, log) = (after.status.id, server.raft.log());
-        let unchanged =
-            before.log.iter().zip(&after.log).take_while(|(old, new)| old == new).count();
-        let from = after.status.first_index.max(Index(unchanged as u64));
+    fn check_log(&mut self, server: &Server, old: &View, new: &View) -> Check {
+        let (name, log) = (new.id, server.raft.log());
+        let unchanged = old.log.iter().zip(&new.log).take_while(|(a, b)| a == b).count();
+        let from = new.first_index.max(Index(unchanged as u64));
         for entry in log.slice(from, usize::MAX) {
-            let (id, previous) = (entry.id, after.id_at(entry.id.index.previous()));
+            let (id, previous) = (entry.id, new.id_at(entry.id.index.previous()));
             if !self.entries.contains_key(&id) {
                 let members = match &entry.payload {
                     Payload::Membership(members) => members.clone(),
@@ -160,14 +147,14 @@ impl History {
             ensure!(original.entry == entry, MATCHING, blame "append_as_leader", at id,
                 "{name} has an entry {id} that differs from an earlier entry with that id");
         }
-        let (expected, members) = (self.members_at(after.last()), log.membership());
+        let (expected, members) = (self.members_at(new.last()), log.membership());
         ensure!(members == expected, MEMBERSHIP, blame "restore_from merge_entries",
             "{name} takes {members} as the voters, but by its log they are {expected}");
         Ok(())
     }
 
     fn check_commit(&mut self, servers: &[Server], view: &View) -> Check {
-        let (name, id) = (view.status.id, view.id_at(view.status.commit_index));
+        let (name, id) = (view.id, view.id_at(view.commit_index));
         let shared = view.id_at(id.index.min(self.last_committed().index));
         let earlier = EntryId::new(self.committed[shared.index.0 as usize], shared.index);
         ensure!(shared == earlier, STATE_MACHINE_SAFETY,
@@ -180,7 +167,7 @@ impl History {
                 blame "quorum_match_index durable_match_index", at id,
                 "{name} commits entry {id}, which is not on the disks of a majority");
             self.committed = view.log[..=id.index.0 as usize].to_vec();
-            self.commits.insert(view.status.term, id);
+            self.commits.insert(view.term, id);
         }
         Ok(())
     }
@@ -188,11 +175,9 @@ impl History {
     fn check_leaders(&self, servers: &[Server]) -> Check {
         for raft in servers.iter().map(|it| &it.raft).filter(|it| it.is_leader()) {
             for (term, &id) in self.commits.range(..raft.current_term()) {
-                let has_it = id.index < raft.log().base().index
-                    || raft.log().term_at(id.index) == Some(id.term);
-                ensure!(has_it, COMPLETENESS, blame "is_up_to_date advance_commit_index", at id,
-                    "{} leads {} without entry {id}, which was committed in {term}",
-                    raft.id(), raft.current_term());
+                ensure!(raft.log().contains(id), COMPLETENESS,
+                    blame "is_up_to_date advance_commit_index", at id, "{} leads {} without entry \
+                    {id}, which was committed in {term}", raft.id(), raft.current_term());
             }
         }
         Ok(())
@@ -209,21 +194,12 @@ impl History {
         Ok(())
     }
 
-    pub fn begin_read(&mut self, step_number: u32) {
-        self.reads.insert(step_number, self.last_committed());
-    }
-
     /// A local read sees the state at `applied`. Another server's read sees its read index.
-    pub fn check_read(
-        &mut self,
-        id: ServerId,
-        read: &ReadOutcome,
-        applied: Option<Index>,
-    ) -> Check {
+    pub fn check_read(&mut self, read: &ReadOutcome, applied: Option<Index>) -> Check {
         let ReadOutcome::Ready { read, index } = *read else { return Ok(()) };
         let (seen, required) = (applied.unwrap_or(index), self.reads[&(read.0 as u32)]);
         ensure!(seen >= required.index, FRESH_READ, blame "is_confirmed request_read_for",
-            at required, "a read at {id} sees the state at index {seen}, but entry {required} was \
+            at required, "a read sees the state at index {seen}, but entry {required} was \
             committed before the read began");
         self.reads_done += 1;
         Ok(())

@@ -22,31 +22,33 @@ pub struct Frame {
 impl Frame {
     pub fn begin(cluster: &Cluster, step: Step, received: Option<usize>) -> Frame {
         let (id, raft) = (step.server, cluster.server(step.server).raft.clone());
-        let (topic, text) = match step.action {
-            Action::Tick => ("election", format!("One tick passes at {id}")),
-            Action::Timeout if raft.is_leader() => {
-                ("replication", format!("A heartbeat interval passes at {id}"))
+        let text = match step.action {
+            Action::Tick => format!("One tick passes at {id}"),
+            Action::Timeout if raft.is_leader() => format!("A heartbeat interval passes at {id}"),
+            Action::Timeout => format!("An election timeout passes at {id}"),
+            Action::Receive(from, kind, _) => {
+                let message = &cluster.network[received.expect("the packet exists")].message;
+                format!(
+                    "{id} receives {kind} from {from} ({}, {})",
+                    message.term(),
+                    arguments(message)
+                )
             }
-            Action::Timeout => ("election", format!("An election timeout passes at {id}")),
-            Action::Receive { from, kind, .. } => {
-                let message = &cluster.network[received.expect("the step is possible")].message;
-                let topic = if kind.contains("Vote") { "election" } else { "replication" };
-                let (term, arguments) = (message.term(), arguments(message));
-                (topic, format!("{id} receives {kind} from {from} ({term}, {arguments})"))
-            }
-            Action::Sync => ("replication", format!("{id} finishes a disk write")),
-            Action::Restart => ("fault", format!("{id} crashes, and restarts from its disk")),
-            Action::Propose => ("client", format!("A client sends {id} a write")),
-            Action::Read { requester } if requester == id => {
-                ("read", format!("A client sends {id} a read"))
-            }
-            Action::Read { requester } => {
-                ("read", format!("{requester} asks {id} for a read index"))
-            }
-            Action::Snapshot => ("snapshot", format!("{id} takes a snapshot")),
-            Action::Install => ("snapshot", format!("{id} installs the snapshot that it received")),
-            Action::Remove(other) => ("membership", format!("{id} is asked to remove {other}")),
-            Action::Add(other) => ("membership", format!("{id} is asked to add {other}")),
+            Action::Sync => format!("{id} finishes a disk write"),
+            Action::Restart => format!("{id} crashes, and restarts from its disk"),
+            Action::Propose => format!("A client sends {id} a write"),
+            Action::Read(requester) if requester == id => format!("A client sends {id} a read"),
+            Action::Read(requester) => format!("{requester} asks {id} for a read index"),
+            Action::Snapshot => format!("{id} takes a snapshot"),
+            Action::Install => format!("{id} installs the snapshot that it has received"),
+            Action::Remove(other) => format!("{id} is asked to remove {other}"),
+            Action::Add(other) => format!("{id} is asked to add {other}"),
+        };
+        let topic = match step.action {
+            Action::Restart => "fault",
+            Action::Propose | Action::Read(_) => "client",
+            _ if text.contains("Vote") || text.contains("election") => "election",
+            _ => "replication",
         };
         Frame { text, topic, received, raft, effects: Vec::new(), sent: Vec::new() }
     }
@@ -57,10 +59,10 @@ impl Frame {
     }
 
     pub fn sentence(&self) -> String {
-        if self.effects.is_empty() {
-            return format!("{}.", self.text);
+        match self.effects.join(", ").as_str() {
+            "" => format!("{}.", self.text),
+            effects => format!("{}; {} {effects}.", self.text, self.raft.id()),
         }
-        format!("{}; {} {}.", self.text, self.raft.id(), self.effects.join(", "))
     }
 
     pub fn trace(&self) -> impl Iterator<Item = String> {
@@ -75,25 +77,23 @@ impl Frame {
 fn effects(before: &Raft, after: &Raft) -> Vec<String> {
     let (old, new, last) = (before.status(), after.status(), after.log().last());
     let (old_last, is_new_term) = (before.log().last(), old.term != new.term);
-    let has_kept = after.log().contains(old_last);
-    let vote =
-        new.voted_for.filter(|&it| it != new.id && (is_new_term || old.voted_for != Some(it)));
+    let is_new_vote = is_new_term || old.voted_for != new.voted_for;
+    let vote = new.voted_for.filter(|&it| is_new_vote && it != new.id);
+    let (durable, commit, members) = (new.durable_index, new.commit_index, after.membership());
     let effects = [
-        (old.role != new.role || is_new_term)
-            .then(|| format!("becomes {} in {}", role(new.role), new.term)),
-        vote.map(|candidate| format!("votes for {candidate}")),
-        (!has_kept).then(|| format!("loses entry {old_last}")),
-        (!before.log().contains(last)).then(|| format!("extends its log to {last}")),
-        (new.durable_index > old.durable_index)
-            .then(|| format!("takes index {} to be durable", new.durable_index)),
-        (new.commit_index > old.commit_index)
-            .then(|| format!("commits index {}", new.commit_index)),
-        (new.first_index > old.first_index)
-            .then(|| format!("compacts its log up to {}", after.log().base())),
-        (after.membership() != before.membership())
-            .then(|| format!("takes {} as the voters", after.membership())),
+        (
+            old.role != new.role || is_new_term,
+            format!("becomes {} in {}", role(new.role), new.term),
+        ),
+        (vote.is_some(), format!("votes for {}", vote.unwrap_or(new.id))),
+        (!after.log().contains(old_last), format!("loses entry {old_last}")),
+        (!before.log().contains(last), format!("extends its log to {last}")),
+        (durable > old.durable_index, format!("takes index {durable} to be durable")),
+        (commit > old.commit_index, format!("commits index {commit}")),
+        (new.first_index > old.first_index, format!("compacts up to {}", after.log().base())),
+        (members != before.membership(), format!("takes {members} as the voters")),
     ];
-    effects.into_iter().flatten().collect()
+    effects.into_iter().filter_map(|(has_happened, text)| has_happened.then_some(text)).collect()
 }
 
 fn role(role: RoleName) -> &'static str {
@@ -159,10 +159,9 @@ fn optional(value: Option<impl ToString>) -> String {
     value.map_or("null".to_owned(), |it| it.to_string())
 }
 
-/// Escapes `<` too, so that the JSON can be put into a page's script element.
-pub fn quote(text: &str) -> String {
+fn quote(text: &str) -> String {
     let escape = |it: char| match it {
-        '"' | '\\' | '<' | '\0'..' ' => format!("\\u{:04x}", u32::from(it)),
+        '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", u32::from(it)),
         _ => it.to_string(),
     };
     format!("\"{}\"", text.chars().map(escape).collect::<String>())
@@ -171,44 +170,31 @@ pub fn quote(text: &str) -> String {
 /// The format is described in `src/dashboard/web/replay/recording.js`. Step 0 is the start.
 pub fn recording(report: &Report) -> String {
     let (frames, marked) = (&report.frames, report.entry);
-    let event = |server: Option<ServerId>, topic, text: &str| {
-        let (server, text) = (optional(server.map(|it| it.0)), quote(text));
-        object! { server: server, topic: quote(topic), text: text, tag: "null", section: "null" }
+    let step = |number: usize, servers: String, events: Vec<String>| {
+        object! { time_us: number, servers: servers, events: array(events) }
     };
-    let start = Cluster::new(report.size).servers;
-    let mut steps = vec![
-        object! { time_us: 0, servers: array(start.iter().map(|it| server(&it.raft, marked))) },
-    ];
+    let start = array(Cluster::new(report.size).servers.iter().map(|it| server(&it.raft, marked)));
+    let mut steps = vec![step(0, start, Vec::new())];
     for (number, frame) in (1..).zip(frames) {
-        let id = Some(frame.raft.id());
-        let mut events = vec![event(id, frame.topic, &frame.sentence())];
-        let mistake = report.mistake.as_ref().filter(|(_, step)| *step == number);
-        events.extend(
-            mistake.map(|(text, _)| event(id, "violation", &format!("The mistake: {text}."))),
-        );
-        if number == frames.len() {
-            events.push(event(
-                None,
-                "violation",
-                &format!("This violates \"{}\".", report.property),
-            ));
+        let event = |topic, text: &str| {
+            let (id, topic, text) = (frame.raft.id().0, quote(topic), quote(text));
+            object! { server: id, topic: topic, text: text, tag: "null", section: "null" }
+        };
+        let mut events = vec![event(frame.topic, &frame.sentence())];
+        if let Some((text, _)) = report.mistake.as_ref().filter(|(_, step)| *step == number) {
+            events.push(event("violation", &format!("The first mistake: {text}.")));
         }
-        let servers = array([server(&frame.raft, marked)]);
-        steps.push(object! { time_us: number, servers: servers, events: array(events) });
+        steps.push(step(number, array([server(&frame.raft, marked)]), events));
     }
     let violation = object! {
         step: frames.len(), property: quote(report.property), detail: quote(&report.detail),
         rule: "null", source: optional(report.location.as_deref().map(quote)), diff: "null",
     };
-    let summary = format!(
-        "The shortest failing run that was found. Suspects: {}.",
-        report.suspects.join(", ")
-    );
     object! {
-        title: quote(&format!("Simulation of seed {}", report.seed)), summary: quote(&summary),
-        command: "null", has_clock: false, server_ids: array(1..=report.size), steps: array(steps),
-        messages: array(messages(frames)), violation: violation, faults: "[]",
-        omitted: optional(report.omitted.as_deref().map(quote)),
+        title: quote(&format!("Simulation of seed {}", report.seed)), command: "null",
+        summary: quote("The shortest failing run that the simulator has found."), has_clock: false,
+        server_ids: array(1..=report.size), steps: array(steps), messages: array(messages(frames)),
+        violation: violation, faults: "[]", omitted: "null",
     }
 }
 

@@ -7,11 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_mini::raft::message::{AppendEntries, AppendEntriesReply, Message, RequestVote};
-use raft_mini::raft::types::{Entry, HardState, Index, Payload, ServerId};
-use raft_mini::raft::{PeerStatus, ReadOutcome, RoleName};
+use raft_mini::raft::types::{Entry, EntryId, Index, Payload, ServerId};
+use raft_mini::raft::{ReadOutcome, RoleName};
 
-use crate::cluster::{self, Action, BATCH_BYTES_MAX, Packet, Server, Step, View};
-use crate::cluster::{ELECTION_MAX_TICKS, ELECTION_MIN_TICKS};
+use crate::cluster::{self, Action, BATCH_BYTES_MAX, ELECTION_TICKS, Packet, Server, Step, View};
 use crate::properties::{BOUNDED, Check, ensure, is_majority};
 
 const TERMS: &str = "A server adopts a higher term";
@@ -24,25 +23,30 @@ const SENDS: &str = "A follower is sent the log from its next index on";
 const ACCEPTS: &str = "A follower accepts entries exactly where the logs match";
 const ACKS: &str = "Heartbeats are acknowledged immediately";
 const TRACKS: &str = "A leader tracks what its followers report";
-const COMMITS: &str = "The commit index follows the commit rules";
+const COMMITS: &str = "Entries are committed and applied as soon as it is safe, and no sooner";
 const DURABLE_VOTE: &str = "A vote is durable before it is sent";
 const DURABLE_ACK: &str = "An entry is durable before it is acknowledged";
 const READS: &str = "A read index covers all earlier commits";
-const READS_END: &str = "A confirmed read is answered, and a deposed leader's read fails";
-const INSTALLS: &str = "A snapshot replaces the log as far as it covers it";
+const READS_END: &str = "A deposed leader fails its reads";
+const INSTALLS: &str = "A snapshot replaces only the entries that it covers or contradicts";
 const COMPACTS: &str = "Compaction keeps what a follower needs";
 
 /// One input to a server, with the state before and after it.
 pub struct Input<'a> {
     pub step: Step,
     pub packet: Option<&'a Packet>,
-    pub before: &'a View,
-    pub after: &'a View,
+    pub old: &'a View,
+    pub new: &'a View,
 }
 
-/// What a server has been sent in its current term, noted independently of the core.
+/// What the rules remember of a server, independently of the core.
 #[derive(Default)]
 pub struct Observer {
+    /// The requester of each unfinished read, by the number of its step.
+    reads: BTreeMap<u32, ServerId>,
+    /// The last entry of the newest write.
+    written: EntryId,
+    // The rest is reset in each term.
     votes: BTreeSet<ServerId>,
     /// The log matches the leader's up to here.
     verified: Index,
@@ -50,249 +54,180 @@ pub struct Observer {
     replied_in: BTreeMap<ServerId, u32>,
     /// The highest heartbeat sequence number sent.
     round_sent: u64,
-    /// The requester of each unfinished read, by the number of its step.
-    reads: BTreeMap<u32, ServerId>,
-    ticket: u64,
-    /// If the log has changed under the write with that ticket, the functions that must notice.
-    overtaken_by: Option<&'static str>,
-}
-
-impl Input<'_> {
-    /// The message that was received, unless the server is now in another term.
-    fn current(&self) -> Option<(ServerId, &Message)> {
-        let packet = self.packet.filter(|it| it.message.term() == self.after.status.term)?;
-        Some((packet.from, &packet.message))
-    }
-
-    /// A fast retry restarts the timer too, but with a timeout below the minimum.
-    fn has_restarted_timer(&self) -> bool {
-        self.after.timer.0 == 0 && self.after.timer.1 >= ELECTION_MIN_TICKS
-    }
-
-    fn had_live_leader(&self) -> bool {
-        let heard_ago_ticks = self.before.status.leader_heard_ago_ticks;
-        self.before.is_leader() || heard_ago_ticks.is_some_and(|it| it < ELECTION_MIN_TICKS)
-    }
 }
 
 /// Checks how an input has changed a server's state.
 pub fn check_input(server: &mut Server, input: &Input) -> Check {
-    let Input { step, before, after, .. } = *input;
-    if after.status.term != before.status.term {
-        let Observer { reads, ticket, overtaken_by, .. } = std::mem::take(&mut server.observer);
-        server.observer = Observer { reads, ticket, overtaken_by, ..Observer::default() };
+    let Input { step, packet, old, new } = *input;
+    if new.term != old.term {
+        let Observer { reads, written, .. } = std::mem::take(&mut server.observer);
+        server.observer = Observer { reads, written, ..Observer::default() };
     }
-    check_term(input)?;
     match step.action {
         Action::Restart => return Ok(()),
-        Action::Tick | Action::Timeout => check_ticks(server, input)?,
-        Action::Read { requester } => drop(server.observer.reads.insert(step.number, requester)),
-        Action::Install => check_install(server, input)?,
-        _ => {}
-    }
-    match input.current() {
-        Some((from, Message::RequestVote(request))) => check_vote(input, from, request)?,
-        Some((from, Message::RequestVoteReply(reply))) if reply.granted => {
-            server.observer.votes.insert(from);
-        }
-        Some((from, Message::AppendEntries(request))) => {
-            check_append(server, input, from, request)?
-        }
-        Some((from, Message::AppendEntriesReply(reply))) => check_ack(server, input, from, reply)?,
-        Some((from, Message::InstallSnapshot(_))) => {
-            check_follows(input, from, "handle_install_snapshot")?;
+        Action::Tick | Action::Timeout if !old.is_leader() => check_ticks(server, input)?,
+        Action::Read(requester) => drop(server.observer.reads.insert(step.number, requester)),
+        Action::Install if server.disk.snapshot.last.index > old.last_applied => {
+            let last = server.disk.snapshot.last;
+            let end = if old.has(last) { old.last() } else { last };
+            ensure!(new.last() == end, INSTALLS, blame "restore_from", at end,
+                "the log of {} ends at {} instead of {end} after the snapshot", new.id, new.last());
         }
         _ => {}
     }
+    packet.map_or(Ok(()), |packet| check_receipt(server, input, packet))?;
     check_disk(server, input)?;
     check_election(server, input)?;
-    if after.is_leader() { check_leader(server, input) } else { Ok(()) }
+    if new.is_leader() { check_leader(server, input) } else { Ok(()) }
 }
 
-/// [ALL2], and that nothing but the leader and a vote can put off an election [F2].
-fn check_term(input: &Input) -> Check {
-    let (Some(packet), old, new) = (input.packet, &input.before.status, &input.after.status) else {
-        return Ok(());
-    };
-    let (id, term) = (new.id, packet.message.term());
-    let is_exempt = match &packet.message {
-        Message::PreVote(_) => true,
-        Message::PreVoteReply(reply) => reply.granted,
-        Message::RequestVote(_) => input.had_live_leader(),
-        _ => false,
-    };
-    let has_voted =
-        new.voted_for.is_some() && (new.term, new.voted_for) != (old.term, old.voted_for);
-    let is_higher = term > old.term && !is_exempt;
+/// [ALL2] [C3], and that only the leader or a vote can put off an election [F2].
+fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
+    let (Input { old, new, .. }, Packet { from, to: id, message, .. }) = (input, packet);
+    let (term, is_request) = (message.term(), matches!(message, Message::RequestVote(_)));
+    let is_pre_vote = matches!(message, Message::PreVote(_))
+        || matches!(message, Message::PreVoteReply(reply) if reply.granted);
+    let is_higher = term > old.term && !is_pre_vote && !(is_request && old.has_live_leader());
     if is_higher {
-        let is_request = matches!(packet.message, Message::RequestVote(_));
         ensure!(new.term == term && new.role == RoleName::Follower, TERMS, blame "become_follower",
             "{id} sees the higher term {term}, but does not become a follower in it");
-        ensure!(is_request || !has_voted, TERMS, blame "become_follower enter_term",
-            "{id} enters {term} with a vote that no candidate has requested");
-        ensure!(!input.before.is_leader() || input.has_restarted_timer(), WAITS,
-            blame "become_follower", "{id} stops leading, but does not restart its election timer");
+        ensure!(new.voted_for.is_none_or(|it| is_request && it == *from), TERMS,
+            blame "become_follower enter_term", "{id} takes its old vote along into {term}");
+        ensure!(!old.is_leader() || new.has_new_timeout(), WAITS, blame "become_follower",
+            "{id} stops leading, but does not restart its election timer");
     }
-    let is_from_leader = matches!(
-        input.current(),
-        Some((_, Message::AppendEntries(_) | Message::InstallSnapshot(_)))
-    );
-    let may_restart = is_from_leader
-        || has_voted
-        || input.before.is_leader()
-        || new.leader == Some(id)
-        || input.before.timer.0 == 0
-        || matches!(packet.message, Message::RequestVote(_))
-            && new.voted_for == Some(packet.from)
-            && term == new.term;
-    ensure!(may_restart || !input.has_restarted_timer(), CAMPAIGNS,
-        blame if is_higher { "become_follower" } else { "handle_request_vote step" },
-        "{id} restarts its election timer, but has neither heard from its leader nor voted");
+    let handler = match message {
+        Message::AppendEntries(_) => Some("handle_append_entries"),
+        Message::InstallSnapshot(_) => Some("handle_install_snapshot"),
+        _ => None,
+    };
+    if let Some(handler) = handler.filter(|_| term == new.term) {
+        ensure!(new.leader == Some(*from), ACKS, blame format!("{handler} follow"),
+            "{id} does not follow {from}, the leader of its term");
+        ensure!(new.has_new_timeout(), WAITS, blame format!("follow {handler}"),
+            "{id} hears from its leader, but does not restart its election timer");
+    } else if new.role == RoleName::Follower && !old.is_leader() && old.timer.0 > 0 {
+        let has_voted = is_request && term == new.term && new.voted_for == Some(*from);
+        ensure!(has_voted || !new.has_new_timeout(), CAMPAIGNS,
+            blame if is_higher { "become_follower" } else { "handle_request_vote step" },
+            "{id} restarts its election timer, but has neither heard from its leader nor voted");
+    }
+    match message {
+        _ if term != new.term => {}
+        Message::RequestVote(request) => check_vote(input, *from, request)?,
+        Message::RequestVoteReply(it) if it.granted => drop(server.observer.votes.insert(*from)),
+        Message::AppendEntries(request) => check_append(server, input, request)?,
+        Message::AppendEntriesReply(reply) => {
+            let replied_in = server.observer.replied_in.entry(*from).or_default();
+            *replied_in = packet.serial.0.max(*replied_in);
+            check_ack(input, *from, reply)?;
+        }
+        _ => {}
+    }
     Ok(())
 }
 
 /// [F2] [C4]
-fn check_ticks(server: &Server, input: &Input) -> Check {
-    let Input { step, before, after, .. } = *input;
-    if before.is_leader() {
-        return Ok(());
-    }
-    let (id, (elapsed, timeout)) = (step.server, before.timer);
-    let own_vote = HardState { current_term: before.status.term, voted_for: Some(id) };
-    let is_unchanged = |timer| after.timer == timer && after.status.role == before.status.role;
-    let elapsed_now = elapsed + cluster::ticks(step.action, false, before.timer);
-    if before.status.role == RoleName::Candidate && server.disk.hard_state != own_vote {
-        ensure!(is_unchanged(before.timer), WAITS, blame "tick_election hard_state_is_durable",
+fn check_ticks(server: &Server, &Input { step, old, new, .. }: &Input) -> Check {
+    let (id, members, timeout) = (step.server, server.raft.membership(), old.timer.1);
+    let elapsed = old.timer.0 + cluster::ticks(step.action, old);
+    if old.role == RoleName::Candidate && !server.disk.has_vote(old.term, id) {
+        ensure!((new.role, new.timer) == (old.role, old.timer), WAITS, blame "tick_election",
             "the timer of the candidate {id} runs before its own vote is on disk");
-    } else if elapsed_now < timeout {
-        ensure!(is_unchanged((elapsed_now, timeout)), WAITS, blame "tick_election",
-            "the election timer of {id} should be at {elapsed_now} of {timeout} ticks");
-    } else if server.raft.membership().contains(id) {
-        let is_alone = server.raft.membership().servers().count() == 1;
-        let role = if is_alone { RoleName::Candidate } else { RoleName::PreCandidate };
-        ensure!(after.status.role == role && after.timer.0 == 0, CAMPAIGNS, blame "tick_election",
-            "the election timeout of {id} elapses, but it does not start a pre-vote");
+    } else if elapsed < timeout {
+        ensure!((new.role, new.timer) == (old.role, (elapsed, timeout)), WAITS,
+            blame "tick_election", "the timer of {id} should be at {elapsed} of {timeout} ticks");
+    } else if members.contains(id) && members.servers().count() > 1 {
+        ensure!(new.role == RoleName::PreCandidate && new.timer.0 == 0, CAMPAIGNS,
+            blame "tick_election", "{id} times out, but does not start a pre-vote");
     }
     Ok(())
 }
 
 /// [RV2]
-fn check_vote(input: &Input, candidate: ServerId, request: &RequestVote) -> Check {
-    let (old, new, last) = (&input.before.status, &input.after.status, input.before.last());
-    let (id, is_granted) = (new.id, new.voted_for == Some(candidate));
-    if old.term == new.term && (old.voted_for.is_some() || old.leader.is_some()) {
-        return Ok(());
-    }
-    if request.last < last {
+fn check_vote(&Input { old, new, .. }: &Input, from: ServerId, request: &RequestVote) -> Check {
+    let (id, last, is_granted) = (new.id, old.last(), new.voted_for == Some(from));
+    let is_free = old.term != new.term || (old.voted_for.is_none() && old.leader.is_none());
+    if is_free && request.last < last {
         ensure!(!is_granted, VOTES, blame "check_candidate is_up_to_date", at last,
             "{id}, whose log ends at {last}, votes for a log that ends at {}", request.last);
-        return Ok(());
+    } else if is_free {
+        // A restarted timer shows that the request got as far as `grant_vote`.
+        ensure!(is_granted, VOTES,
+            blame if old.timer == new.timer { "check_candidate grant_vote" } else { "grant_vote" },
+            "{id} is free to vote and {from} is up-to-date, but no vote is recorded");
+        ensure!(new.has_new_timeout() && new.role == RoleName::Follower, WAITS, blame "grant_vote",
+            "{id} votes, but does not wait as a follower with a new timeout");
     }
-    // Only `grant_vote` restarts the timer, so a restart shows that the request got that far.
-    let was_accepted = input.has_restarted_timer() && input.before.timer != input.after.timer;
-    ensure!(is_granted, VOTES,
-        blame if was_accepted { "grant_vote" } else { "check_candidate is_up_to_date grant_vote" },
-        "{id} is free to vote and {candidate} is up-to-date, but no vote is recorded");
-    ensure!(input.has_restarted_timer() && new.role == RoleName::Follower, WAITS,
-        blame "grant_vote", "{id} votes, but does not wait as a follower with a new timeout");
     Ok(())
 }
 
 /// [C1] [C2]
-fn check_election(server: &Server, input: &Input) -> Check {
-    let (old, new) = (&input.before.status, &input.after.status);
-    let (id, term) = (new.id, new.term);
+fn check_election(server: &Server, &Input { step, old, new, .. }: &Input) -> Check {
+    let (id, term, votes) = (new.id, new.term, &server.observer.votes);
     if new.role == RoleName::Candidate && old.role != RoleName::Candidate {
         ensure!(term == old.term.next() && new.voted_for == Some(id), VOTES,
             blame "become_candidate", "{id} campaigns without a new term and its own vote");
-        ensure!(input.has_restarted_timer(), WAITS, blame "become_candidate",
+        ensure!(new.has_new_timeout(), WAITS, blame "become_candidate",
             "{id} campaigns without restarting its election timer");
+    } else if old.role == RoleName::Candidate && old.term == term && step.action != Action::Install
+    {
+        let members = server.raft.membership();
+        let has_votes = is_majority(members, |it| it == id || votes.contains(&it));
+        let has_won = has_votes && members.contains(id) && server.disk.has_vote(term, id);
+        let suspects = match step.action {
+            Action::Sync => "count_votes count_own_vote persisted",
+            _ if has_won => "count_votes handle_request_vote_reply count_own_vote",
+            _ => "handle_request_vote_reply count_votes",
+        };
+        ensure!(has_won == new.is_leader() || new.role == RoleName::Follower, WINS, blame suspects,
+            "{id} {} {term} with the votes of {} of the {} other servers",
+            if has_won { "fails to win" } else { "wins" }, votes.len(),
+            members.peers_of(id).count());
     }
-    if old.role != RoleName::Candidate || old.term != term || new.role == RoleName::Follower {
-        return Ok(());
-    }
-    let is_durable =
-        server.disk.hard_state == HardState { current_term: term, voted_for: Some(id) };
-    let (members, votes) = (server.raft.membership(), &server.observer.votes);
-    let has_won = is_durable
-        && members.contains(id)
-        && is_majority(members, |voter| voter == id || votes.contains(&voter));
-    let suspects = match input.step.action {
-        Action::Sync => "count_votes count_own_vote persisted",
-        _ if server.observer.votes.len() < server.raft.membership().servers().count() / 2 => {
-            "handle_request_vote_reply count_votes"
-        }
-        _ => "count_votes handle_request_vote_reply count_own_vote",
-    };
-    let outcome = if has_won { "does not become" } else { "becomes" };
-    ensure!(has_won == input.after.is_leader() || input.step.action == Action::Install, WINS,
-        blame suspects, "{id} {outcome} the leader of {term} with the votes of {} of the other {} \
-        servers", votes.len(), members.peers_of(id).count());
-    Ok(())
-}
-
-/// [C3] [F2]
-fn check_follows(input: &Input, leader: ServerId, handler: &str) -> Check {
-    let id = input.step.server;
-    ensure!(input.after.status.leader == Some(leader), ACKS, blame format!("{handler} follow"),
-        "{id} does not follow {leader}, the leader of its term");
-    ensure!(input.has_restarted_timer(), WAITS, blame format!("follow {handler}"),
-        "{id} hears from its leader, but does not restart its election timer");
     Ok(())
 }
 
 /// [AE2]–[AE5]
-fn check_append(server: &mut Server, input: &Input, from: ServerId, it: &AppendEntries) -> Check {
-    let Input { before, after, .. } = *input;
-    let (id, prev, last_new) = (after.status.id, it.prev, it.last_new_index());
-    let (old_commit, commit) = (before.status.commit_index, after.status.commit_index);
-    check_follows(input, from, "handle_append_entries")?;
-    if !before.has(prev) {
-        ensure!(after.log == before.log && commit == old_commit, ACCEPTS,
+fn check_append(server: &mut Server, input: &Input, request: &AppendEntries) -> Check {
+    let Input { old, new, .. } = *input;
+    let (id, prev, last_new) = (new.id, request.prev, request.last_new_index());
+    if !old.has(prev) {
+        ensure!(new.log == old.log && new.commit_index == old.commit_index, ACCEPTS,
             blame "handle_append_entries", at prev,
             "{id} accepts a request although its log lacks the previous entry {prev}");
         return Ok(());
     }
-    let mut log = before.log.clone();
-    for entry in it.entries.iter().skip_while(|entry| before.has(entry.id)) {
-        log.truncate(entry.id.index.0 as usize);
-        log.push(entry.id.term);
-    }
-    ensure!(after.log == log, ACCEPTS, blame "merge_entries handle_append_entries", at after.last(),
-        "the log of {id} ends at {}, but should now end at {}@{}",
-        after.last(), log.len() - 1, log[log.len() - 1]);
-    let expected = old_commit.max(it.leader_commit.min(last_new));
-    ensure!(commit == expected, COMMITS, blame "handle_append_entries commit_to",
-        at after.id_at(commit), "{id} has the commit index {commit} instead of {expected}, after a \
-        request that ends at index {last_new} and has the commit index {}", it.leader_commit);
+    let conflicts = request.entries.iter().any(|entry| !old.has(entry.id));
+    let end = request.entries.last().filter(|_| conflicts).map_or(old.last(), |entry| entry.id);
+    ensure!(new.last() == end, ACCEPTS, blame "merge_entries handle_append_entries", at new.last(),
+        "the log of {id} should now end at {end}, but ends at {}", new.last());
+    let expected = old.commit_index.max(request.leader_commit.min(last_new));
+    ensure!(new.commit_index == expected, COMMITS, blame "handle_append_entries commit_to",
+        at new.id_at(new.commit_index), "{id} has the commit index {} instead of {expected} after \
+        a request that ends at index {last_new}", new.commit_index);
     server.observer.verified = server.observer.verified.max(last_new);
     Ok(())
 }
 
-fn progress(view: &View, follower: ServerId) -> Option<&PeerStatus> {
-    view.status.peers.iter().find(|peer| peer.id == follower)
-}
-
 /// [L3]
-fn check_ack(server: &mut Server, input: &Input, from: ServerId, it: &AppendEntriesReply) -> Check {
-    let (Some(old), Some(new)) = (progress(input.before, from), progress(input.after, from)) else {
+fn check_ack(input: &Input, from: ServerId, reply: &AppendEntriesReply) -> Check {
+    let (Some(old), Some(new)) = (input.old.peer(from), input.new.peer(from)) else {
         return Ok(());
     };
-    let replied_in = server.observer.replied_in.entry(from).or_default();
-    *replied_in = input.packet.map_or(0, |packet| packet.serial.0).max(*replied_in);
-    let (id, expected) = (input.step.server, old.match_index.max(it.match_index));
-    // See `ext::lost_log`.
-    let is_reset = it.mismatch.is_some_and(|it| it.prev_index == expected);
-    ensure!(new.match_index == expected || is_reset, TRACKS, blame "handle_append_entries_reply",
-        at input.after.id_at(new.match_index), "{id} takes {} as the match index of {from}, which \
-        has acknowledged index {expected}", new.match_index);
+    let (id, acked) = (input.new.id, old.match_index.max(reply.match_index));
     ensure!(new.heard_ago_ticks == 0, TRACKS, blame "handle_append_entries_reply",
-        "{id} does not count the reply as contact with {from}");
-    if let Some(rejected) = it.mismatch.map(|it| it.prev_index)
-        && (!is_reset && old.snapshot.is_none() && new.snapshot.is_none())
-    {
-        let (next, unchanged) = (new.next_index, old.next_index.max(expected.next()));
-        let is_stale = rejected <= expected || rejected >= old.next_index;
+        "{id} does not count a reply as contact with {from}");
+    let rejected = reply.mismatch.map(|it| it.prev_index);
+    if rejected == Some(acked) {
+        return Ok(()); // See `ext::lost_log`.
+    }
+    ensure!(new.match_index == acked, TRACKS, blame "handle_append_entries_reply",
+        at input.new.id_at(new.match_index), "{id} takes {} as the match index of {from}, which \
+        has acknowledged index {acked}", new.match_index);
+    if let (Some(rejected), None, None) = (rejected, old.snapshot, new.snapshot) {
+        let (next, unchanged) = (new.next_index, old.next_index.max(acked.next()));
+        let is_stale = rejected <= acked || rejected >= old.next_index;
         ensure!(if is_stale { next == unchanged } else { next <= rejected }, TRACKS,
             blame "back_up handle_append_entries_reply", "{from} had the next index {unchanged}, \
             and has {next} after a {} rejection of index {rejected}",
@@ -302,84 +237,67 @@ fn check_ack(server: &mut Server, input: &Input, from: ServerId, it: &AppendEntr
 }
 
 /// [L1] [L2] [L4]
-fn check_leader(server: &Server, input: &Input) -> Check {
-    let Input { step, before, after, .. } = *input;
-    let (id, term, last) = (step.server, after.status.term, after.last());
-    if !before.is_leader() || step.action == Action::Propose {
-        let is_noop = || server.raft.log().payload_at(last.index) == &Payload::Noop;
-        let has_grown = last.index == before.last().index.next();
-        ensure!(has_grown && last.term == term && is_noop() != before.is_leader(), APPENDS,
-            blame if before.is_leader() { "append_as_leader" } else { "become_leader" },
-            at last, "the leader {id} should append one entry of {term} after {}", before.last());
+fn check_leader(server: &Server, &Input { step, old, new, .. }: &Input) -> Check {
+    let (id, term, commit, members) =
+        (new.id, new.term, new.commit_index, server.raft.membership());
+    if !old.is_leader() || step.action == Action::Propose {
+        let next = EntryId::new(term, old.last_index.next());
+        let is_noop = || server.raft.log().payload_at(next.index) == &Payload::Noop;
+        ensure!(new.last() == next && is_noop() != old.is_leader(), APPENDS,
+            blame if new.last() == old.last() { "become_leader" } else { "append_as_leader" },
+            at new.last(), "the leader {id} does not append the right entry as {next}");
     }
-    let (members, commit) = (server.raft.membership(), after.status.commit_index);
-    if commit == last.index && commit == before.status.commit_index
-        || step.action == Action::Install
-    {
+    if old.commit_index == new.last_index || step.action == Action::Install {
         return Ok(());
     }
-    let stored = |it| progress(after, it).map_or(after.status.durable_index, |it| it.match_index);
+    let stored = |server| new.peer(server).map_or(new.durable_index, |it| it.match_index);
     let is_on_majority = |index: &Index| is_majority(members, |it| stored(it) >= *index);
-    let index = members.servers().map(stored).filter(is_on_majority).max().unwrap_or_default();
-    let is_own = after.id_at(index).term == term;
-    let expected = before.status.commit_index.max(if is_own { index } else { Index::ZERO });
-    if commit != expected {
-        let suspects = match step.action {
-            _ if members.majority_value(stored) != index => "majority_value",
-            _ if commit > index => "quorum_match_index advance_commit_index",
-            _ if commit > expected => "advance_commit_index",
-            Action::Sync => "persisted advance_commit_index quorum_match_index commit_to",
-            _ => "advance_commit_index handle_append_entries_reply quorum_match_index commit_to",
-        };
-        ensure!(false, COMMITS, blame suspects, at after.id_at(commit.max(expected)),
-            "the leader {id} of {term} has the commit index {commit} instead of {expected}: the \
-            last entry that a majority has stored is {}", after.id_at(index));
-    }
-    Ok(())
-}
-
-/// [IS6]–[IS8]
-fn check_install(server: &mut Server, input: &Input) -> Check {
-    let Input { before, after, .. } = *input;
-    let (id, last) = (after.status.id, server.disk.snapshot.last);
-    if last.index > before.status.last_applied {
-        let end = if before.has(last) { before.last() } else { last };
-        ensure!(after.last() == end, INSTALLS, blame "restore_from", at end,
-            "after the snapshot {last}, the log of {id} ends at {} instead of {end}", after.last());
-    }
+    let entry =
+        new.id_at(members.servers().map(stored).filter(is_on_majority).max().unwrap_or(commit));
+    let expected = old.commit_index.max(if entry.term == term { entry.index } else { Index::ZERO });
+    let suspects = || match step.action {
+        _ if members.majority_value(stored) != entry.index => "majority_value",
+        _ if commit > entry.index => "quorum_match_index advance_commit_index",
+        _ if commit > expected => "advance_commit_index",
+        Action::Sync => "persisted advance_commit_index quorum_match_index commit_to",
+        _ => "advance_commit_index handle_append_entries_reply quorum_match_index commit_to",
+    };
+    ensure!(commit == expected, COMMITS, blame suspects(), at new.id_at(commit.max(expected)),
+        "the leader {id} of {term} has the commit index {commit} instead of {expected}: the last \
+        entry that a majority has stored is {entry}");
     Ok(())
 }
 
 /// The core must not believe that more is on disk than there is.
-fn check_disk(server: &Server, input: &Input) -> Check {
-    let (id, durable) = (input.step.server, input.after.id_at(input.after.status.durable_index));
-    let suspects = match input.step.action {
+fn check_disk(server: &Server, &Input { step, new, .. }: &Input) -> Check {
+    let (id, durable) = (new.id, new.id_at(new.durable_index));
+    let suspects = match step.action {
         Action::Install => "begin_after restore_from",
-        Action::Sync => server.observer.overtaken_by.unwrap_or("persisted take_write"),
-        _ => "clamp merge_entries",
+        Action::Sync if new.has(server.observer.written) => "persisted take_write begin_after",
+        _ => "clamp begin_after merge_entries",
     };
     ensure!(server.disk.has(durable), DURABLE_ACK, blame suspects, at durable,
         "{id} takes entry {durable} to be on its disk, but it is not");
     ensure!(server.raft.durable().hard_state() == server.disk.hard_state, DURABLE_VOTE,
-        blame "persisted take_write", "{id} is wrong about the term and vote on its disk");
+        blame "take_write persisted", "{id} is wrong about the term and vote on its disk");
     Ok(())
 }
 
 /// §8: checks a read that has finished.
 pub fn check_read(server: &mut Server, view: &View, outcome: &ReadOutcome) -> Check {
     let (ReadOutcome::Ready { read, .. } | ReadOutcome::Failed { read }) = *outcome;
-    let (id, began_in) = (view.status.id, read.0 as u32);
+    let (id, began_in) = (view.id, read.0 as u32);
     let requester = server.observer.reads.remove(&began_in);
     let ReadOutcome::Ready { index, .. } = *outcome else { return Ok(()) };
-    ensure!(view.is_leader(), READS, blame "fail_reads", "the deposed {id} confirms a read");
-    ensure!(view.id_at(index).term == view.status.term, READS, blame "request_read_for",
+    ensure!(view.is_leader(), READS_END, blame "fail_reads", "the deposed {id} confirms a read");
+    ensure!(view.id_at(index).term == view.term, READS, blame "request_read_for",
         at view.id_at(index), "{id} chooses the read index {index}, which precedes its no-op");
     let has_replied = |it| server.observer.replied_in.get(&it).is_some_and(|&at| at > began_in);
     let confirms = |it| it == id || Some(it) == requester || has_replied(it);
     ensure!(is_majority(server.raft.membership(), confirms), READS,
         blame "is_confirmed request_read_for confirm_reads",
         "{id} confirms a read although no majority has replied since the read began");
-    ensure!(index <= view.status.commit_index, READS, blame "is_confirmed", at view.id_at(index),
+    ensure!(index <= view.commit_index, READS, blame "is_confirmed", at view.id_at(index),
         "{id} confirms a read before its read index {index} is committed");
     ensure!(requester != Some(id) || index <= server.applied, READS, blame "has_local_read",
         at view.id_at(index), "{id} answers a read before it has applied the read index {index}");
@@ -388,125 +306,88 @@ pub fn check_read(server: &mut Server, view: &View, outcome: &ReadOutcome) -> Ch
 
 /// Checks the write, the messages and the other work that an input has caused.
 pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Check {
-    let (id, view) = (input.step.server, input.after);
-    check_write(server, input)?;
-    ensure!(server.applied == view.status.commit_index, COMMITS,
-        blame "take_committed_entries restore_from",
-        "{id} applies its committed entries only up to index {}", server.applied);
-    ensure!(view.is_leader() || server.observer.reads.is_empty(), READS_END,
-        blame "fail_reads become_follower has_local_read", "a read waits at the deposed {id}");
-    if server.observer.reads.keys().next() == Some(&input.step.number)
-        && let Some(round) = server.raft.awaited_heartbeat_seq()
-    {
-        ensure!(round.0 > server.observer.round_sent, READS, blame "request_read_for",
-            "a read at {id} waits for the acks of a heartbeat that was sent before the read began");
+    let Server { raft, disk, write, applied, observer, .. } = server;
+    let (id, new) = (input.new.id, input.new);
+    if let Some(write) = write {
+        observer.written = write.entries.last().map_or(EntryId::ZERO, |entry| entry.id);
+        check_size(&write.entries, "take_write")?;
+    } else {
+        ensure!(raft.hard_state() == disk.hard_state, DURABLE_VOTE,
+            blame "hard_state_is_durable take_write", "{id} does not write its term or vote");
     }
-    for peer in view.status.peers.iter().filter(|it| it.snapshot.is_some()) {
-        let is_kept = server.raft.log().base().index < peer.next_index.max(view.status.first_index);
-        ensure!(is_kept || peer.heard_ago_ticks > ELECTION_MAX_TICKS, COMPACTS,
+    ensure!(*applied == new.commit_index, COMMITS, blame "take_committed_entries restore_from",
+        "{id} applies its committed entries only up to index {applied}");
+    ensure!(new.is_leader() || observer.reads.is_empty(), READS_END,
+        blame "fail_reads become_follower has_local_read", "a read waits at the deposed {id}");
+    if observer.reads.keys().next() == Some(&input.step.number) {
+        ensure!(raft.awaited_heartbeat_seq().is_none_or(|it| it.0 > observer.round_sent), READS,
+            blame "request_read_for", "a read at {id} waits for a heartbeat that preceded it");
+    }
+    for peer in new.peers.iter().filter(|it| it.snapshot.is_some()) {
+        let is_kept = raft.log().base().index < peer.next_index.max(new.first_index);
+        ensure!(is_kept || peer.heard_ago_ticks > ELECTION_TICKS.1, COMPACTS,
             blame "plan_compaction", "{id} compacts entry {}, which {} needs after the snapshot \
             that it is being sent", peer.next_index, peer.id);
     }
-    check_reply(input, sent)?;
-    sent.iter().try_for_each(|packet| check_message(server, input, packet))?;
-    let is_last = |packet: &Packet| packet.to;
-    let last_requests: BTreeMap<_, _> = (sent.iter())
-        .filter_map(|packet| match &packet.message {
-            Message::AppendEntries(request) => Some((is_last(packet), request)),
-            _ => None,
-        })
-        .collect();
-    if !last_requests.is_empty() {
-        for peer in server.raft.status().peers.iter().filter(|it| it.snapshot.is_none()) {
-            let Some(request) = last_requests.get(&peer.id) else { continue };
-            ensure!(request.last_new_index().next() == peer.next_index, SENDS,
-                blame "take_append_entries", at request.prev,
-                "{id} sends {} a request that does not end before its next index", peer.id);
-        }
+    if let Some(Message::AppendEntries(request)) = input.packet.map(|it| &it.message) {
+        let (prev, is_match) = (request.prev, input.old.has(request.prev));
+        let is_answer = |it: &Packet| {
+            matches!(&it.message, Message::AppendEntriesReply(reply)
+            if reply.round == request.round && reply.mismatch.is_none() == is_match)
+        };
+        let needs_answer = request.term == new.term && (request.round.0 > 0 || !is_match);
+        ensure!(!needs_answer || sent.iter().any(is_answer), ACKS,
+            blame "handle_append_entries reject_append", at prev, "{id} does not {} a request \
+            whose previous entry is {prev}", if is_match { "acknowledge" } else { "reject" });
     }
+    (0..sent.len()).try_for_each(|at| check_message(server, input, &sent[at], &sent[at + 1..]))
+}
+
+fn check_size(entries: &[Entry], function: &str) -> Check {
+    let bytes: usize = entries.iter().map(Entry::bytes).sum();
+    ensure!(bytes <= BATCH_BYTES_MAX, BOUNDED, blame function,
+        "a message or write has {bytes} bytes of entries, but the limit is {BATCH_BYTES_MAX}");
     Ok(())
 }
 
-fn is_bounded(entries: &[Entry]) -> bool {
-    entries.iter().map(Entry::bytes).sum::<usize>() <= BATCH_BYTES_MAX
-}
-
-fn check_write(server: &mut Server, input: &Input) -> Check {
-    let (id, hard_state, on_disk) =
-        (input.step.server, server.raft.hard_state(), server.disk.hard_state);
-    let Some(write) = &server.write else {
-        ensure!(hard_state == on_disk, DURABLE_VOTE, blame "hard_state_is_durable take_write",
-            "{id} does not write its new term or vote to disk");
-        ensure!(server.disk.has(input.after.last()), DURABLE_ACK, blame "take_write",
-            at input.after.last(), "{id} does not write entry {} to disk", input.after.last());
-        return Ok(());
-    };
-    if std::mem::replace(&mut server.observer.ticket, write.ticket.0) != write.ticket.0 {
-        server.observer.overtaken_by = None;
-    }
-    if input.after.status.snapshot != input.before.status.snapshot {
-        server.observer.overtaken_by = Some("begin_after persisted");
-    } else if !input.after.has(input.before.last()) {
-        server.observer.overtaken_by = Some("clamp persisted");
-    }
-    ensure!(is_bounded(&write.entries), BOUNDED, blame "take_write",
-        "{id} writes {} entries at once, which exceeds the limit", write.entries.len());
-    Ok(())
-}
-
-/// [F1] An AppendEntries is rejected if, and only if, the logs do not match.
-fn check_reply(input: &Input, sent: &[Packet]) -> Check {
-    let Some((_, Message::AppendEntries(request))) = input.current() else { return Ok(()) };
-    let reply = sent.iter().find_map(|packet| match &packet.message {
-        Message::AppendEntriesReply(reply) => Some(reply),
-        _ => None,
-    });
-    let (id, prev, is_match) = (input.step.server, request.prev, input.before.has(request.prev));
-    ensure!(reply.map_or(0, |it| it.round.0) == request.round.0, ACKS,
-        blame "handle_append_entries", "{id} does not acknowledge the heartbeat");
-    ensure!(is_match == reply.is_none_or(|it| it.mismatch.is_none()), ACCEPTS,
-        blame "handle_append_entries reject_append", at prev, "{id} {} a request whose previous \
-        entry {prev} it {}", if is_match { "rejects" } else { "does not reject" },
-        if is_match { "has" } else { "lacks" });
-    Ok(())
-}
-
-fn check_message(server: &mut Server, input: &Input, packet: &Packet) -> Check {
-    let (Packet { from: id, to, message, .. }, view) = (packet, input.after);
-    let (term, on_disk) = (message.term(), server.disk.hard_state);
-    let has_vote =
-        |candidate| on_disk == HardState { current_term: term, voted_for: Some(candidate) };
+/// [F1] [C1] [L3]
+fn check_message(server: &mut Server, input: &Input, packet: &Packet, later: &[Packet]) -> Check {
+    let (Packet { from: id, to, message, .. }, view) = (packet, input.new);
+    let (term, disk) = (message.term(), &server.disk);
     match (message, input.packet.map(|it| &it.message)) {
         (Message::PreVoteReply(reply), Some(Message::PreVote(request))) => {
-            let is_free = request.term > view.status.term && !input.had_live_leader();
+            let is_free = request.term > view.term && !input.old.has_live_leader();
             ensure!(!is_free || reply.granted == (request.last >= view.last()), VOTES,
                 blame "is_up_to_date", at view.last(), "{id}, whose log ends at {}, takes a log \
                 that ends at {} to be {}", view.last(), request.last,
                 if reply.granted { "up-to-date" } else { "behind" });
         }
-        (Message::RequestVote(_), _) => ensure!(has_vote(*id), DURABLE_VOTE,
-            blame "has_vote_request hard_state_is_durable",
-            "{id} requests votes before its own vote is on disk"),
-        (Message::RequestVoteReply(reply), _) => ensure!(!reply.granted || has_vote(*to),
-            DURABLE_VOTE, blame "can_send_vote_reply hard_state_is_durable",
-            "{id} sends {to} its vote before the vote is on disk"),
+        (Message::RequestVote(_), _) => ensure!(disk.has_vote(term, *id), DURABLE_VOTE,
+            blame "has_vote_request", "{id} requests votes before its own vote is on disk"),
+        (Message::RequestVoteReply(reply), _) => {
+            ensure!(!reply.granted || disk.has_vote(term, *to),
+            DURABLE_VOTE, blame "can_send_vote_reply", "{id} sends its vote before it is on disk")
+        }
         (Message::AppendEntriesReply(reply), _) if reply.match_index > Index::ZERO => {
             let entry = view.id_at(reply.match_index);
-            ensure!(server.disk.has(entry) && on_disk.current_term == term, DURABLE_ACK,
+            ensure!(disk.has(entry) && disk.hard_state.current_term == term, DURABLE_ACK,
                 blame "durable_match_index", at entry,
                 "{id} acknowledges entry {entry} before both it and the term {term} are on disk");
-            ensure!(entry.index <= server.observer.verified.max(view.status.commit_index), ACCEPTS,
+            ensure!(entry.index <= server.observer.verified.max(view.commit_index), ACCEPTS,
                 blame "handle_append_entries durable_match_index", at entry,
                 "{id} acknowledges entry {entry}, which it has not compared with its leader's");
         }
         (Message::AppendEntries(request), _) => {
             server.observer.round_sent = server.observer.round_sent.max(request.round.0);
-            let is_own =
-                view.has(request.prev) && request.leader_commit == view.status.commit_index;
-            ensure!(is_own && message.check_shape().is_ok(), SENDS, blame "take_append_entries",
-                at request.prev, "{id} sends {to} a request that disagrees with its own state");
-            ensure!(is_bounded(&request.entries), BOUNDED, blame "take_append_entries",
-                "{id} sends {} entries at once, which exceeds the limit", request.entries.len());
+            let is_own = view.has(request.prev) && request.leader_commit == view.commit_index;
+            let peers = server.raft.status().peers;
+            let peer = peers.iter().find(|it| it.id == *to && it.snapshot.is_none());
+            let is_next = later.iter().any(|it| it.to == *to)
+                || peer.is_none_or(|it| it.next_index == request.last_new_index().next());
+            ensure!(is_own && is_next && message.check_shape().is_ok(), SENDS,
+                blame "take_append_entries", at request.prev, "{id} sends {to} a request that \
+                disagrees with its log, its commit index or the next index");
+            check_size(&request.entries, "take_append_entries")?;
         }
         _ => {}
     }

@@ -10,7 +10,9 @@ use std::panic::{self, PanicHookInfo};
 use std::sync::{Once, mpsc};
 use std::thread;
 
-use crate::cluster::{Action, Cluster, Step};
+use raft_mini::raft::Raft;
+
+use crate::cluster::{Action, Cluster, Packet, Step};
 use crate::properties::{ASSERTION, Check, LIVENESS, Violation};
 use crate::replay::Frame;
 use crate::schedule::{self, Scheduler};
@@ -41,15 +43,10 @@ const ASSERTIONS: [(&str, &str); 15] = [
     ("a probe", "back_up"),
 ];
 
-#[derive(Clone)]
 pub enum Plan {
     Seed(u64),
-    /// These steps in a cluster of this size, and then the recovery if `recovers`.
-    Steps {
-        size: u32,
-        steps: Vec<Step>,
-        recovers: bool,
-    },
+    /// The size of the cluster, its steps, and whether the recovery follows them.
+    Steps(u32, Vec<Step>, bool),
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -87,19 +84,18 @@ pub fn begin_step(step: Step, frame: impl FnOnce() -> Frame) {
     OUTCOME.with_borrow_mut(|outcome| {
         outcome.steps.push(step);
         if outcome.mode != Mode::Quiet {
-            let frame = frame();
-            if outcome.mode == Mode::Trace {
-                println!("{:4}  {}", outcome.steps.len(), frame.text);
-            }
-            outcome.frames.push(frame);
+            outcome.frames.push(frame());
+        }
+        if let (Mode::Trace, Some(frame)) = (outcome.mode, outcome.frames.last()) {
+            println!("{:4}  {}", outcome.steps.len(), frame.text);
         }
     });
 }
 
-pub fn end_step(finish: impl FnOnce(&mut Frame)) {
+pub fn end_step(raft: &Raft, sent: &[Packet]) {
     OUTCOME.with_borrow_mut(|outcome| {
         let Some(frame) = outcome.frames.last_mut() else { return };
-        finish(frame);
+        frame.end(raft, sent);
         if outcome.mode == Mode::Trace {
             frame.trace().for_each(|line| println!("        {line}"));
         }
@@ -135,20 +131,18 @@ pub fn run(plan: Plan, mode: Mode) -> Outcome {
 }
 
 fn execute(plan: Plan) -> Check {
-    let start = |size| {
-        OUTCOME.with_borrow_mut(|it| it.size = size);
-        Cluster::new(size)
-    };
     let (mut cluster, recovers);
     match plan {
         Plan::Seed(seed) => {
             let mut scheduler = Scheduler::new(seed);
-            cluster = start(scheduler.size);
+            OUTCOME.with_borrow_mut(|it| it.size = scheduler.size);
+            cluster = Cluster::new(scheduler.size);
             scheduler.run_with_faults(&mut cluster)?;
             recovers = OUTCOME.with_borrow(|it| it.mistake.is_none());
         }
-        Plan::Steps { size, steps, recovers: is_wanted } => {
-            (cluster, recovers) = (start(size), is_wanted);
+        Plan::Steps(size, steps, is_wanted) => {
+            OUTCOME.with_borrow_mut(|it| it.size = size);
+            (cluster, recovers) = (Cluster::new(size), is_wanted);
             steps.into_iter().try_for_each(|step| cluster.execute(step))?;
         }
     }
@@ -160,10 +154,16 @@ fn report_panic(caller: &mpsc::Sender<Outcome>, info: &PanicHookInfo) -> ! {
     let mut outcome = OUTCOME.take();
     let message = info.payload_as_str().unwrap_or("a panic without a message");
     let known = ASSERTIONS.iter().filter(|(words, _)| message.contains(words));
-    let mut suspects: Vec<String> = known.map(|(_, suspects)| (*suspects).to_owned()).collect();
-    if outcome.mode == Mode::Record {
-        suspects.extend(core_functions(&Backtrace::force_capture().to_string()));
-    }
+    let is_install = outcome.steps.last().is_some_and(|it| it.action == Action::Install);
+    let is_invariant = info.location().is_some_and(|it| it.file().ends_with("invariants.rs"));
+    let installer = (is_install && is_invariant).then_some("restore_from begin_after");
+    let is_recorded = outcome.mode == Mode::Record;
+    let stack = if is_recorded { Backtrace::force_capture().to_string() } else { String::new() };
+    let suspects: Vec<&str> = installer
+        .into_iter()
+        .chain(known.map(|it| it.1))
+        .chain(stack.lines().filter_map(core_function))
+        .collect();
     let detail = message.split_whitespace().collect::<Vec<_>>().join(" ");
     let suspects = suspects.join(" ");
     outcome.ending = Some(Violation { property: ASSERTION, detail, suspects, entry: None });
@@ -175,16 +175,12 @@ fn report_panic(caller: &mpsc::Sender<Outcome>, info: &PanicHookInfo) -> ! {
     }
 }
 
-/// The functions of the protocol in a backtrace, innermost first.
-fn core_functions(backtrace: &str) -> impl Iterator<Item = String> {
-    let is_helper =
-        |line: &str| ["::inspect::", "::log::", "::types::"].iter().any(|it| line.contains(it));
-    let lines =
-        backtrace.lines().filter(move |it| it.contains("raft_mini::raft::") && !is_helper(it));
-    let names = lines.filter_map(|line| line.rsplit("::").next());
-    names
-        .filter(|name| name.chars().all(|it| it.is_ascii_lowercase() || it == '_'))
-        .map(str::to_owned)
+/// The function in a line of a backtrace, if it is part of the protocol.
+fn core_function(line: &str) -> Option<&str> {
+    let is_helper = ["::inspect::", "::log::", "::types::"].iter().any(|it| line.contains(it));
+    let name =
+        line.rsplit("::").next().filter(|_| line.contains("raft_mini::raft::") && !is_helper);
+    name.filter(|name| name.chars().all(|it| it.is_ascii_lowercase() || it == '_'))
 }
 
 impl Outcome {
@@ -209,19 +205,13 @@ impl Outcome {
     }
 
     pub fn plan(&self, size: u32, steps: Vec<Step>) -> Plan {
-        Plan::Steps { size, steps, recovers: self.is_stuck() }
+        Plan::Steps(size, steps, self.is_stuck())
     }
 
     /// Shrinking must not turn one failure into another.
-    fn signature(&self) -> Option<(&str, &str, Option<&str>, Option<&str>)> {
-        let (violation, mistake) = (self.violation()?, self.mistake.as_ref().map(|it| &it.0));
-        let suspects = &mistake.unwrap_or(violation).suspects;
-        Some((
-            violation.property,
-            suspects,
-            mistake.map(|it| it.property),
-            self.location.as_deref(),
-        ))
+    fn signature(&self) -> impl PartialEq {
+        let mistake = self.mistake.as_ref().map(|(it, _)| (it.property, &it.suspects));
+        (self.violation().map(|it| (it.property, &it.suspects)), mistake, &self.location)
     }
 }
 

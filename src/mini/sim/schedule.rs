@@ -4,14 +4,14 @@
 //! of steps, and a partition tends to strike a leader just after its log or commit index has grown.
 
 use raft_mini::raft::message::Message;
-use raft_mini::raft::types::{Index, ServerId};
+use raft_mini::raft::types::ServerId;
 
 use crate::cluster::{Action, Cluster, Server, Step};
-use crate::properties::{Check, LIVENESS, ensure};
+use crate::properties::{Check, LIVENESS, Violation};
 
 const FAULTY_STEPS: u32 = 250;
 /// Several election timeouts at their longest backoff.
-pub const RECOVERY_TICKS_MAX: u32 = 300;
+const RECOVERY_TICKS_MAX: u32 = 300;
 
 /// SplitMix64.
 struct Rng(u64);
@@ -36,7 +36,7 @@ impl Rng {
 pub struct Scheduler {
     rng: Rng,
     pub size: u32,
-    // The weights of these steps. Receiving a message has the weight 100.
+    // The chances of these steps, out of 400. What remains is for receiving a message.
     proposals: usize,
     reads: usize,
     snapshots: usize,
@@ -60,10 +60,10 @@ impl Scheduler {
         let mut rng = Rng(seed);
         Scheduler {
             size: rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5]),
-            proposals: rng.pick(&[3, 10, 25]),
-            reads: rng.pick(&[0, 2, 10]),
-            snapshots: rng.pick(&[0, 10, 30]),
-            changes: rng.pick(&[0, 0, 6]),
+            proposals: rng.pick(&[6, 20, 60]),
+            reads: rng.pick(&[0, 1, 6]),
+            snapshots: rng.pick(&[0, 4, 12]),
+            changes: rng.pick(&[0, 0, 12]),
             restarts: rng.pick(&[0, 1, 2]),
             duplicates: rng.pick(&[0, 3, 10]),
             loss: rng.pick(&[0, 0, 10]),
@@ -81,11 +81,8 @@ impl Scheduler {
             let (server, action) = self.choose(cluster);
             let (sent_before, before) = (cluster.network.len(), growth(cluster.server(server)));
             cluster.execute(Step { number, server, action })?;
-            for position in sent_before..cluster.network.len() {
-                if !self.rng.percent(self.loss) {
-                    self.in_flight.push(position);
-                }
-            }
+            let sent = sent_before..cluster.network.len();
+            self.in_flight.extend(sent.filter(|_| !self.rng.percent(self.loss)));
             let is_target = growth(cluster.server(server)) > before && !self.is_cut_off(server);
             if is_target && self.rng.percent(self.strikes) {
                 self.partition(cluster, server);
@@ -98,18 +95,19 @@ impl Scheduler {
         Ok(())
     }
 
+    fn any_server(&mut self) -> ServerId {
+        ServerId(1 + self.rng.below(self.size as usize) as u32)
+    }
+
     fn is_cut_off(&self, server: ServerId) -> bool {
         self.cut_off >> server.0 & 1 == 1
     }
 
     fn partition(&mut self, cluster: &Cluster, leader: ServerId) {
         self.reconnect(cluster);
-        let other = 1 << (1 + self.rng.below(self.size as usize));
-        self.cut_off = match self.rng.below(4) {
-            0 => other,
-            1 if self.size > 3 => 1 << leader.0 | other,
-            _ => 1 << leader.0,
-        };
+        let other = 1 << self.any_server().0;
+        let minority = if self.size > 3 { 1 << leader.0 | other } else { 1 << leader.0 };
+        self.cut_off = self.rng.pick(&[other, minority, minority, 1 << leader.0]);
         self.stalled = self.rng.pick(&[0, 0, self.cut_off, other]);
     }
 
@@ -131,51 +129,12 @@ impl Scheduler {
     /// Draws steps until one makes sense.
     fn choose(&mut self, cluster: &Cluster) -> (ServerId, Action) {
         loop {
-            let [id, other] =
-                [(); 2].map(|()| ServerId(1 + self.rng.below(self.size as usize) as u32));
-            let Server { raft, write, received, .. } = cluster.server(id);
-            if received.is_some()
-                && self.rng.percent(50)
-                && let Some(position) = overtaken_entries(cluster, id)
-            {
+            let (id, other) = (self.any_server(), self.any_server());
+            if let Some(position) = overtaken_entries(cluster, id) {
                 return receive(cluster, position);
             }
-            let leads = usize::from(raft.is_leader());
-            let has_leader = raft.leader().is_some_and(|leader| {
-                cluster.server(leader).raft.is_leader()
-                    && self.is_cut_off(leader) == self.is_cut_off(id)
-            });
-            let is_stalled = self.stalled >> id.0 & 1 == 1;
-            let has_backlog = raft.log().last_index() > raft.commit_index().plus(5);
-            let can_snapshot = raft.last_applied() > raft.snapshots().newest().last.index;
-            let requester = if self.rng.percent(60) { id } else { other };
-            let change = if raft.membership().contains(other) {
-                Action::Remove(other)
-            } else {
-                Action::Add(other)
-            };
-            let choices = [
-                (usize::from(write.is_some() && !is_stalled) * 150, Action::Sync),
-                (usize::from(received.is_some()) * 60, Action::Install),
-                (
-                    if has_leader {
-                        leads * 8
-                    } else if self.is_cut_off(id) {
-                        2
-                    } else {
-                        8
-                    },
-                    Action::Timeout,
-                ),
-                (3, Action::Tick),
-                (self.restarts, Action::Restart),
-                (usize::from(can_snapshot) * self.snapshots / (3 - 2 * leads), Action::Snapshot),
-                (leads * usize::from(!has_backlog) * self.proposals * 2, Action::Propose),
-                (leads * self.reads, Action::Read { requester }),
-                (leads * usize::from(other != id) * self.changes * 2, change),
-            ];
             let mut draw = self.rng.below(400);
-            for (weight, action) in choices {
+            for (weight, action) in self.choices(cluster, id, other) {
                 if draw < weight {
                     return (id, action);
                 }
@@ -185,6 +144,33 @@ impl Scheduler {
                 return receive(cluster, position);
             }
         }
+    }
+
+    fn choices(&self, cluster: &Cluster, id: ServerId, other: ServerId) -> [(usize, Action); 10] {
+        let Server { raft, write, received, .. } = cluster.server(id);
+        let only = |holds: bool, weight: usize| if holds { weight } else { 0 };
+        let is_near = |it| self.is_cut_off(it) == self.is_cut_off(id);
+        let is_led =
+            raft.leader().is_some_and(|it| is_near(it) && cluster.server(it).raft.is_leader());
+        let (leads, backlog) =
+            (raft.is_leader(), raft.log().last_index().0.saturating_sub(raft.commit_index().0));
+        let timeouts = if self.is_cut_off(id) && !leads { 2 } else { 8 };
+        let can_snapshot = raft.last_applied() > raft.snapshots().newest().last.index;
+        // A snapshot is most interesting if uncommitted entries follow it.
+        let snapshots = self.snapshots * if leads && backlog > 0 { 8 } else { 1 };
+        let change = if raft.membership().contains(other) { Action::Remove } else { Action::Add };
+        [
+            (3, Action::Tick),
+            (self.restarts, Action::Restart),
+            (only(leads || !is_led, timeouts), Action::Timeout),
+            (only(write.is_some() && self.stalled >> id.0 & 1 == 0, 150), Action::Sync),
+            (only(received.is_some(), 60), Action::Install),
+            (only(can_snapshot, snapshots), Action::Snapshot),
+            (only(leads && backlog <= 5, self.proposals), Action::Propose),
+            (only(leads, self.reads), Action::Read(id)),
+            (only(leads, self.reads), Action::Read(other)),
+            (only(leads && other != id, self.changes), change(other)),
+        ]
     }
 
     fn choose_message(&mut self, cluster: &Cluster, draw: usize) -> Option<usize> {
@@ -206,19 +192,19 @@ fn growth(server: &Server) -> u64 {
     if raft.is_leader() { raft.log().last_index().0 + raft.commit_index().0 } else { 0 }
 }
 
-/// An AppendEntries of the current term that a snapshot has overtaken, and that still fits the log.
+/// A delayed AppendEntries that extends the log while a snapshot waits to be installed [IS6].
 fn overtaken_entries(cluster: &Cluster, id: ServerId) -> Option<usize> {
-    let raft = &cluster.server(id).raft;
+    let (raft, (_, snapshot)) = (&cluster.server(id).raft, cluster.server(id).received?);
     cluster.network.iter().position(|packet| {
         matches!(&packet.message, Message::AppendEntries(it) if packet.to == id
             && it.term == raft.current_term() && it.prev == raft.log().last()
-            && !it.entries.is_empty())
+            && !it.entries.is_empty() && it.leader_commit < snapshot.last.index)
     })
 }
 
 fn receive(cluster: &Cluster, position: usize) -> (ServerId, Action) {
     let packet = &cluster.network[position];
-    (packet.to, Action::Receive { from: packet.from, kind: packet.kind, serial: packet.serial })
+    (packet.to, Action::Receive(packet.from, packet.kind, packet.serial))
 }
 
 /// Ends the faults, and checks Liveness: a leader is elected, commits a new entry on every member
@@ -226,49 +212,45 @@ fn receive(cluster: &Cluster, position: usize) -> (ServerId, Action) {
 pub fn recover(cluster: &mut Cluster) -> Check {
     let (mut delivered, committed) = (cluster.network.len(), cluster.history.last_committed());
     let (mut asked_in, mut reads_done) = (None, 0);
-    let mut missing = (String::new(), "");
+    let (mut missing, mut suspects) = (String::new(), "");
     for _ in 0..RECOVERY_TICKS_MAX {
         for id in (1..=cluster.servers.len() as u32).map(ServerId) {
             settle(cluster, (id, Action::Tick), &mut delivered)?;
         }
         let leaders = cluster.servers.iter().map(|it| &it.raft).filter(|it| it.is_leader());
         let Some(leader) = leaders.max_by_key(|it| it.current_term()) else {
-            missing = ("no leader is elected".into(), "tick_election count_votes has_vote_request");
+            missing = "no leader is elected".into();
+            suspects = "has_vote_request can_send_vote_reply tick_election count_votes";
             continue;
         };
         let id = leader.id();
         if asked_in.replace(leader.current_term()) != asked_in {
             reads_done = cluster.history.reads_done;
             settle(cluster, (id, Action::Propose), &mut delivered)?;
-            settle(cluster, (id, Action::Read { requester: id }), &mut delivered)?;
+            settle(cluster, (id, Action::Read(id)), &mut delivered)?;
         }
         let leader = &cluster.server(id).raft;
-        let goal: Index = leader.log().last_index().max(committed.index.next());
-        missing = match leader.membership().servers().find(|&it| cluster.server(it).applied < goal)
+        let goal = leader.log().last_index().max(committed.index.next());
+        if let Some(it) =
+            leader.membership().servers().find(|&it| cluster.server(it).applied < goal)
         {
-            Some(behind)
-                if cluster.server(behind).raft.snapshots().incoming().is_some()
-                    || leader.status().peers.iter().any(|it| it.snapshot.is_some()) =>
-            {
-                (
-                    format!("{behind} does not get the snapshot of the leader {id}"),
-                    "handle_install_snapshot accept_chunk restore_from",
-                )
-            }
-            Some(behind) => (
-                format!("{behind} does not apply entry {goal} of the leader {id}"),
-                "handle_append_entries durable_match_index take_append_entries persisted back_up",
-            ),
-            None if cluster.history.reads_done == reads_done => (
-                format!("the leader {id} does not answer a read"),
-                "confirm_reads is_confirmed has_local_read request_read_for",
-            ),
-            None => return Ok(()),
-        };
+            missing = format!("{it} does not apply entry {goal} of the leader {id}");
+            suspects = match leader.status().peers.iter().any(|it| it.snapshot.is_some()) {
+                true => "handle_install_snapshot accept_chunk restore_from",
+                false => "handle_append_entries durable_match_index take_append_entries take_write",
+            };
+        } else if cluster.history.reads_done == reads_done {
+            missing = format!("the leader {id} does not answer a read");
+            suspects = "confirm_reads is_confirmed has_local_read request_read_for";
+        } else {
+            return Ok(());
+        }
     }
-    ensure!(false, LIVENESS, blame missing.1,
-        "{} within {RECOVERY_TICKS_MAX} ticks without faults", missing.0);
-    Ok(())
+    Err(stuck(format!("{missing} within {RECOVERY_TICKS_MAX} ticks without faults"), suspects))
+}
+
+fn stuck(detail: String, suspects: &str) -> Violation {
+    Violation { property: LIVENESS, detail, suspects: suspects.to_owned(), entry: None }
 }
 
 /// Executes a step, and then all the writes and messages that follow from it.
@@ -286,7 +268,6 @@ fn settle(cluster: &mut Cluster, first: (ServerId, Action), delivered: &mut usiz
             *delivered += 1;
         }
     }
-    ensure!(false, LIVENESS, blame "back_up reject_append take_write persisted",
-        "the servers write or exchange messages without end, although no time passes");
-    Ok(())
+    let detail = "the servers write or send without end, although no time passes".to_owned();
+    Err(stuck(detail, "back_up reject_append take_write persisted"))
 }
