@@ -20,7 +20,7 @@ pub const BATCH_BYTES_MAX: usize = 160;
 /// The shortest and the longest election timeout.
 pub const ELECTION_TICKS: (u32, u32) = (5, 8);
 const HEARTBEAT_TICKS: u32 = 2;
-/// The most rounds of messages or of applies that one step may cause.
+/// Ends the loops that take work from a core which never runs out of it.
 const ROUNDS_MAX: u32 = 100;
 /// The content of every snapshot. It is sent one byte at a time.
 const SNAPSHOT: &[u8] = b"ab";
@@ -346,7 +346,7 @@ impl Cluster {
             run::check_rules(|| rules::check_read(server, view, &read));
             self.history.check_read(&read, None)?;
         }
-        for _ in 0..ROUNDS_MAX {
+        for _ in 0..view.last_index.0 + u64::from(ROUNDS_MAX) {
             let applies = server.raft.take_applies(1);
             if applies.is_empty() {
                 break;
