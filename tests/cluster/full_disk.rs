@@ -270,11 +270,11 @@ fn full_file_systems_stop_no_server() {
     assert_eq!(any.retry("GET elsewhere"), "+yes");
     // Enough deletions also exhaust the space reserved for deletions. Reads still work, even after
     // a leader change.
-    wait_for("deletions are refused too", DETECTION_TIMEOUT, || {
-        (0..100).map(|_| any.request("DEL before")).find_map(|answer| {
-            matches!(answer, Answer::Refused(reply) if reply.starts_with("-NOSPACE ")).then_some(())
-        })
-    });
+    let is_refused = |_| {
+        let answer = any.request("DEL before");
+        matches!(answer, Answer::Refused(reply) if reply.starts_with("-NOSPACE "))
+    };
+    assert!((0..20_000).any(is_refused), "deletions are never refused");
     for _ in 0..3 {
         let leader = cluster.leader();
         cluster.client(leader).request(&format!("RAFT TRANSFER {}", leader % 3 + 1));
