@@ -15,11 +15,14 @@ const RANDOM_SEEDS: u64 = 1_000_000;
 /// The arguments of `lab exercise`.
 #[derive(Args)]
 pub struct ExerciseArguments {
-    /// election, replication, commit, persistence, reads, snapshots or debug [default: list them]
+    /// The exercise, such as election or commit [default: list them]
     name: Option<String>,
     /// Where to write the copy: a new or empty directory
     #[arg(value_name = "DIR")]
     directory: Option<PathBuf>,
+    /// Also name the calls that each function makes, in EXERCISE.md
+    #[arg(long, requires = "name")]
+    hints: bool,
     /// For debug: decides which mutant is hidden, so that a class gets the same [default: random]
     #[arg(long)]
     seed: Option<u64>,
@@ -44,7 +47,7 @@ pub struct GradeArguments {
     /// Simulate only this seed, and print every event
     #[arg(long, group = "scope")]
     seed: Option<u64>,
-    /// Simulate this many seeds from 0 on, instead of the usual ones
+    /// Simulate this many seeds from 1 on, instead of the usual ones
     #[arg(long, group = "scope")]
     seeds: Option<u64>,
 }
@@ -76,7 +79,7 @@ pub fn exercise(arguments: &ExerciseArguments) -> Result<i32, Failure> {
     };
     let here = std::env::current_dir()
         .map_err(|error| Failure::new(FAILED, format!("no current directory: {error}")))?;
-    course::write(exercise, mutant, &here, directory)?;
+    course::write_with_hints(exercise, mutant, arguments.hints, &here, directory)?;
 
     let directory = shell_word(directory);
     output::confirm(&format!("Wrote the exercise {name}. Read EXERCISE.md in {directory}"));

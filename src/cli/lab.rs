@@ -24,7 +24,7 @@ pub enum LabCommand {
     Run(RunArguments),
     /// Measure how many seeds it takes to detect each mutant
     Measure(MeasureArguments),
-    /// Write a copy of this checkout in which some functions are missing, or a mutant is hidden
+    /// Write a copy of the core and the small server with functions to write, or a hidden mutant
     Exercise(course::ExerciseArguments),
     /// Grade an exercise with the paper's tests and the simulator
     Grade(course::GradeArguments),

@@ -1,10 +1,13 @@
-//! `lab exercise` writes copies of the project. `tests/course/run` builds and grades them.
+//! `lab exercise` writes the exercises. `tests/course/run` builds and grades them.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::support::{raft_server, run};
+
+const NAMES: &str =
+    "election replication commit consensus persistence reads snapshots forwarding debug";
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -58,6 +61,46 @@ fn an_exercise_keeps_the_documentation_and_holds_no_solution() {
 
     let (code, _, stderr) = lab(&copy, &["exercise", "reads", "other"]);
     assert!(code == Some(2) && stderr.contains("is an exercise itself"), "{stderr}");
+}
+
+#[test]
+fn every_exercise_has_at_most_90_files_and_15000_lines() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    for name in NAMES.split(' ') {
+        let copy = temporary.path().join(name);
+        let (code, _, stderr) = lab(root(), &["exercise", name, text(&copy), "--hints"]);
+        assert_eq!(code, Some(0), "{stderr}");
+        let files = contents(&copy);
+        let lines: usize = files.values().map(|text| text.lines().count()).sum();
+        assert!(
+            files.len() <= 90 && lines <= 15_000,
+            "{name}: {} files, {lines} lines",
+            files.len()
+        );
+    }
+}
+
+#[test]
+fn the_calls_to_make_are_named_only_on_request_and_those_to_extensions_are_given() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let [plain, hinted] = [("plain", &[][..]), ("hinted", &["--hints"])].map(|(name, options)| {
+        let copy = temporary.path().join(name);
+        let arguments = [&["exercise", "consensus", text(&copy)], options].concat();
+        assert_eq!(lab(root(), &arguments).0, Some(0));
+        contents(&copy)
+    });
+    let instructions = Path::new("EXERCISE.md");
+    for function in ["become_candidate", "merge_entries", "advance_commit_index"] {
+        assert!(plain[instructions].contains(&format!("## `{function}`")), "{function}");
+    }
+    for call in ["`enter_term`", "`Log::contains`", "`Log::term_at`"] {
+        assert!(
+            hinted[instructions].contains(call) && !plain[instructions].contains(call),
+            "{call}"
+        );
+    }
+    assert!(plain[Path::new("src/raft/commit.rs")].contains("self.commit_rate.count();"));
+    assert!(plain.iter().all(|(path, text)| path == instructions || hinted[path] == *text));
 }
 
 #[test]
@@ -119,6 +162,6 @@ fn a_wrong_request_is_refused_and_writes_nothing() {
 fn without_a_name_the_exercises_are_listed() {
     let (code, stdout, _) = lab(Path::new("/"), &["exercise"]);
     let names = Vec::from_iter(stdout.lines().filter_map(|line| line.split(' ').next())).join(" ");
-    assert_eq!(names, "election replication commit persistence reads snapshots debug");
+    assert_eq!(names, NAMES);
     assert_eq!(code, Some(0));
 }

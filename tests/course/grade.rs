@@ -1,17 +1,19 @@
 //! `cargo grade` in an exercise: the grader of `raft-server lab grade`, without the server.
 //!
-//! `raft-server lab exercise` writes the manifest for the three programs in this folder.
+//! `raft-server lab exercise` merges the modules below into this file, and writes its manifest.
 
-#[path = "../../src/lab/mod.rs"]
-mod lab;
-#[path = "../../src/limits/mod.rs"]
+#[path = "../../src/lab/course/grader/mod.rs"]
+mod grader;
+#[path = "../../src/limits/course.rs"]
 mod limits;
+#[path = "../../src/lab/tokens.rs"]
+mod tokens;
 
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-use lab::course::{CourseError, Scope, grade};
+use grader::{CourseError, Scope, grade};
 
 const USAGE: &str = "usage: cargo grade [--test NAME | --seed N | --seeds N]; see EXERCISE.md";
 

@@ -7,7 +7,7 @@ const LAYERS: [(&str, &[&str]); 23] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
-    ("lab", &[]),
+    ("lab", &["dashboard::Recording"]),
     ("raft", &[]),
     ("lua", &[]),
     ("kv", &["lua"]),

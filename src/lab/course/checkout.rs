@@ -6,24 +6,14 @@ use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 
-use super::{CourseError, package};
+use super::CourseError;
+use super::grader::DESCRIPTION;
 
-/// What is copied from the top level. Anything else may be data, keys or another exercise.
-const TOP_LEVEL: [&str; 10] = [
-    ".gitattributes",
-    ".gitignore",
-    ".rustfmt.toml",
-    "Cargo.lock",
-    "Cargo.toml",
-    "README.md",
-    "cluster.toml",
-    "run_cluster.sh",
-    "src",
-    "tests",
-];
+/// The folders of a checkout in which no copy is written.
+const RESERVED: [&str; 3] = [".git", "src", "tests"];
 
 /// Directories that tools create among the sources.
-const GENERATED: [&str; 3] = ["target", "node_modules", "__pycache__"];
+const GENERATED: [&str; 2] = ["target", "data"];
 
 /// The ends of the names of editors' backups, which would hold the solution.
 const BACKUPS: [&str; 5] = ["~", "#", ".bak", ".orig", ".rej"];
@@ -36,6 +26,16 @@ pub(super) struct File {
     pub is_executable: bool,
 }
 
+pub(super) fn text(files: &Files, path: impl AsRef<Path>) -> Result<String, String> {
+    let (file, path) = (files.get(path.as_ref()), path.as_ref().display());
+    let file = file.ok_or_else(|| format!("{path} is missing"))?;
+    String::from_utf8(file.bytes.clone()).map_err(|_| format!("{path} is not UTF-8"))
+}
+
+pub(super) fn put(files: &mut Files, path: impl Into<PathBuf>, text: String) {
+    files.insert(path.into(), File { bytes: text.into_bytes(), is_executable: false });
+}
+
 /// The root of the checkout that contains `start`.
 pub(super) fn find(start: &Path) -> Result<PathBuf, CourseError> {
     let is_root = |it: &&Path| it.join("Cargo.toml").is_file() && it.join("src/raft").is_dir();
@@ -45,7 +45,7 @@ pub(super) fn find(start: &Path) -> Result<PathBuf, CourseError> {
              so run this command in one"
         )));
     };
-    if root.join(package::EXERCISE_NAME).exists() {
+    if root.join(DESCRIPTION).exists() {
         return Err(CourseError::Usage(format!(
             "{root:?} is an exercise itself. Run this command in a checkout of raft-server"
         )));
@@ -57,7 +57,7 @@ pub(super) fn find(start: &Path) -> Result<PathBuf, CourseError> {
 pub(super) fn check_destination(root: &Path, directory: &Path) -> Result<PathBuf, CourseError> {
     let directory = resolve(directory);
     let refuse = |why: &str| Err(CourseError::Usage(format!("{directory:?} {why}")));
-    if TOP_LEVEL.iter().chain(&[".git"]).any(|name| directory.starts_with(root.join(name))) {
+    if RESERVED.iter().any(|name| directory.starts_with(root.join(name))) {
         return refuse("is inside the project's source. Choose a directory outside it");
     }
     match fs::read_dir(&directory).map(|mut entries| entries.next()) {
@@ -83,9 +83,10 @@ fn resolve(path: &Path) -> PathBuf {
     resolved
 }
 
-pub(super) fn read(root: &Path) -> Result<Files, CourseError> {
+/// Reads these files and folders of the checkout.
+pub(super) fn read(root: &Path, paths: &[&str]) -> Result<Files, CourseError> {
     let mut files = Files::new();
-    let mut pending = TOP_LEVEL.map(PathBuf::from).to_vec();
+    let mut pending = Vec::from_iter(paths.iter().map(PathBuf::from));
     while let Some(path) = pending.pop() {
         let full_path = root.join(&path);
         let failed = |error| CourseError::io("read", &full_path, &error);

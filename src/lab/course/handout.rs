@@ -1,121 +1,181 @@
-//! Turns the project's files into an exercise.
+//! Turns the project's files into an exercise: the core, the small server, their tests, the grader.
 //!
-//! Only the edited functions, `EXERCISE.md` and the exercise's name differ between two copies.
-//! Whatever would reveal a solution is left out of all of them alike, so that its absence reveals
-//! nothing either.
+//! Two copies with different hidden mutants differ only in the mutated code.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::checkout::{File, Files};
+use super::checkout::{File, Files, put, text};
+use super::grader::{DEBUG, DESCRIPTION, FORWARDING, PLAYER, RECORDING_ELEMENT};
+use super::merge::merge;
 use super::{Exercise, package, source};
+use crate::dashboard::Recording;
 use crate::lab::Rule;
 
-/// Checks of the repository, which do not hold for a copy, and the mutants' seeds.
-const OMITTED: [&str; 3] = ["tests/tidy", "tests/course/run", MUTANT_SEEDS];
+/// What a copy is made from.
+pub(super) const SOURCES: [&str; 13] = [
+    ".gitignore",
+    ".rustfmt.toml",
+    "Cargo.lock",
+    "Cargo.toml",
+    "src/lab/course/grader",
+    "src/lab/tokens.rs",
+    "src/limits/course.rs",
+    "src/mini",
+    "src/raft",
+    FORWARDING_TESTS,
+    GRADER,
+    "tests/raft/paper",
+    "tests/raft/support.rs",
+];
 
-const MUTANT_SEEDS: &str = "tests/lab_seeds.txt";
+const GRADER: &str = "tests/course/grade.rs";
 
-/// Modules of tests that need the mutants' diffs or the original source.
-const EMPTIED: [&str; 3] = ["src/lab/tests.rs", "src/lab/course/tests.rs", "tests/cli/course.rs"];
+const GRADER_HEADER: &str = "\
+//! `cargo grade`. Generated from `src/lab/course/grader/` of raft-server, which has the comments.
+#![cfg_attr(rustfmt, rustfmt::skip)]
+";
 
-const BUILD_SCRIPT: &str = r#"//! An exercise lacks the mutants' diffs, and so the `lab` feature.
+const FORWARDING_TESTS: &str = "tests/course/forwarding/tests.rs";
 
-fn main() {
-    println!("cargo::rerun-if-changed=src/lab/build.rs");
-    if cfg!(feature = "lab") {
-        println!("cargo::error=an exercise has no mutants: run them in a checkout");
-    }
-}
+const EXTENSIONS: &str = "src/raft/ext/mod.rs";
+
+/// Modules below `tests/raft/paper` that test what no student writes.
+const OMITTED_TESTS: [&str; 6] = [
+    "membership",
+    "snapshots/fully_replicated",
+    "snapshots/schedule",
+    "snapshots/sending",
+    "thrifty",
+    "transfer",
+];
+
+const TESTS_MAIN: &str = "\
+//! Tests of the Raft core, without threads, sockets or disks.
+
+// The tests name the core as the users of the full server do.
+extern crate raft_mini as raft_server;
+
+mod paper;
+mod support;
+";
+
+const SOURCE_HASH: &str = r#"
+/// Makes Cargo rebuild whenever the grader has seen a change.
+const _: Option<&str> = option_env!("RAFT_SOURCE_HASH");
 "#;
 
-/// Shorter lines, such as `return None;`, reveal nothing.
-const QUOTATION_BYTES_MIN: usize = 20;
+const RUN_CLUSTER: &str = r#"#!/bin/sh
+# Runs your Raft as a real cluster of the small server.
+exec "$(dirname -- "$0")/src/mini/run_cluster.sh" "$@"
+"#;
 
 pub(super) fn prepare(
     files: &mut Files,
     exercise: &Exercise,
     mutant: Option<Rule>,
+    has_hints: bool,
 ) -> Result<(), String> {
-    let (manifest, lock) = (text(files, "Cargo.toml")?, text(files, "Cargo.lock")?);
-    for (path, text) in package::files(&manifest, lock, &text(files, MUTANT_SEEDS)?)? {
-        put(files, path, text);
-    }
-    let lints = format!("[lints.rust]\n{}", package::LINTS);
-    put(files, "Cargo.toml", manifest.replacen("[lints.rust]\n", &lints, 1));
-    put(files, package::EXERCISE_NAME, format!("{}\n", exercise.name));
-    put(files, "EXERCISE.md", exercise.instructions());
-    remove_solutions(files);
-
-    for function in exercise.functions() {
+    add_workspace(files)?;
+    for (function, skeleton) in exercise.functions() {
         let (file, name) = (&function.file, &function.name);
-        let edited = source::remove_body(&text(files, file)?, name);
+        let edited = source::replace_body(&text(files, file)?, name, skeleton);
         put(files, file, edited.ok_or_else(|| format!("{file} has no single function `{name}`"))?);
     }
     for edit in mutant.iter().flat_map(|rule| &rule.mutant().edits) {
         let edited = source::apply(&text(files, edit.file)?, edit);
         put(files, edit.file, edited.ok_or("the mutant does not apply to this source")?);
     }
+    choose_server_tests(files, exercise)?;
+    shorten(files, exercise)?;
+    put(files, "EXERCISE.md", exercise.instructions(has_hints));
+    put(files, DESCRIPTION, description(exercise));
+    put(files, PLAYER, player()?);
     Ok(())
 }
 
-fn remove_solutions(files: &mut Files) {
-    files.retain(|path, _| !OMITTED.iter().any(|omitted| path.starts_with(omitted)));
-    for path in EMPTIED {
-        put(files, path, "//! These tests are left out of an exercise.\n".to_owned());
-    }
-    put(files, "src/lab/build.rs", BUILD_SCRIPT.to_owned());
-
-    let mut core_lines = BTreeSet::new();
-    for (_, file) in files.iter().filter(|(path, _)| path.starts_with("src/raft")) {
-        let text = String::from_utf8_lossy(&file.bytes);
-        let lines = text.lines().map(code_of).filter(|code| code.len() >= QUOTATION_BYTES_MIN);
-        core_lines.extend(lines.map(str::to_owned));
-    }
-    for (path, file) in files {
-        let text = String::from_utf8_lossy(&file.bytes);
-        let edited = match path.extension().and_then(|it| it.to_str()) {
-            Some("diff") => without_edits(&text),
-            Some("md") => without_quotations(&text, "", &core_lines),
-            Some("rs") if path.starts_with("src/lab") => {
-                without_quotations(&text, "//! ", &core_lines)
-            }
-            _ => continue,
-        };
-        file.bytes = edited.into_bytes();
-    }
+fn add_workspace(files: &mut Files) -> Result<(), String> {
+    let lock = package::lock_file(&text(files, "Cargo.lock")?);
+    let workspace = package::workspace_manifest(&text(files, "Cargo.toml")?)?;
+    let server = package::server_manifest(&text(files, "src/mini/Cargo.toml")?);
+    let library = text(files, "src/mini/lib.rs")? + SOURCE_HASH;
+    put(files, "Cargo.lock", lock);
+    put(files, "Cargo.toml", workspace);
+    put(files, ".cargo/config.toml", package::cargo_config());
+    put(files, "src/mini/Cargo.toml", server);
+    put(files, "src/mini/lib.rs", library);
+    put(files, "tests/course/Cargo.toml", package::GRADER_MANIFEST.to_owned());
+    put(files, "tests/raft/main.rs", TESTS_MAIN.to_owned());
+    files.insert("run_cluster.sh".into(), File { bytes: RUN_CLUSTER.into(), is_executable: true });
+    Ok(())
 }
 
-/// Keeps only the descriptions in a file of mutant records.
-fn without_edits(records: &str) -> String {
-    let mut is_edit = false;
-    let is_kept = |line: &&str| {
-        is_edit = line.starts_with("@@") || (is_edit && !line.starts_with("mutant:"));
-        !is_edit || line.trim().is_empty()
-    };
-    records.split_inclusive('\n').filter(is_kept).collect()
+/// The small server's own tests expect a follower to refuse a write, so `forwarding` replaces them.
+fn choose_server_tests(files: &mut Files, exercise: &Exercise) -> Result<(), String> {
+    let tests = text(files, FORWARDING_TESTS)?;
+    files.remove(Path::new(FORWARDING_TESTS));
+    if exercise.name == FORWARDING {
+        files.retain(|path, _| !path.starts_with("src/mini/tests") || path.ends_with("cluster.rs"));
+        put(files, "src/mini/tests/mini/main.rs", tests);
+    }
+    Ok(())
 }
 
-/// Replaces each line that quotes the core after `prefix`, also as part of a diff.
-fn without_quotations(text: &str, prefix: &str, core_lines: &BTreeSet<String>) -> String {
-    let replace = |line: &str| match line.strip_prefix(prefix) {
-        Some(rest) if core_lines.contains(code_of(rest.trim_start_matches(['-', '+']))) => {
-            format!("{prefix}(left out of the exercise)\n")
+/// Leaves out or merges what a student need not read.
+fn shorten(files: &mut Files, exercise: &Exercise) -> Result<(), String> {
+    // No other exercise changes how snapshots work, and that one does not change reads.
+    let unrelated = if exercise.name == "snapshots" { "reads" } else { "snapshots" };
+    for module in OMITTED_TESTS.iter().chain([&unrelated]) {
+        let path = Path::new("tests/raft/paper").join(module);
+        let (parent, name) = (path.with_file_name("mod.rs"), path.file_name().unwrap_or_default());
+        let edited = text(files, &parent)?.replace(&format!("mod {};\n", name.display()), "");
+        put(files, parent, edited);
+        files.retain(|file, _| !file.with_extension("").starts_with(&path));
+    }
+    files.remove(Path::new("src/raft/compat.rs"));
+    for (_, file) in files.iter_mut().filter(|(path, _)| path.starts_with("src/raft")) {
+        file.bytes = without_compat(&String::from_utf8_lossy(&file.bytes)).into_bytes();
+    }
+    let extensions = merge(files, Path::new(EXTENSIONS))?;
+    put(files, EXTENSIONS, extensions);
+    let grader = merge(files, Path::new(GRADER))?;
+    let is_code = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with("//");
+    let code = grader.split_inclusive('\n').filter(is_code);
+    put(files, GRADER, [GRADER_HEADER].into_iter().chain(code).collect());
+    Ok(())
+}
+
+/// Removes the lines that declare and re-export the names from earlier releases.
+fn without_compat(source: &str) -> String {
+    let mut kept = String::new();
+    for line in source.split_inclusive('\n') {
+        if line == "mod compat;\n" || (line.starts_with("pub use ") && line.contains("compat::")) {
+            kept.truncate(kept.trim_end_matches("#[doc(hidden)]\n").len());
+        } else if line != "\n" || !kept.ends_with("\n\n") {
+            kept += line;
         }
-        _ => line.to_owned(),
-    };
-    text.split_inclusive('\n').map(replace).collect()
+    }
+    kept
 }
 
-fn code_of(line: &str) -> &str {
-    line.split("//").next().unwrap_or_default().trim()
+/// What the grader knows about the exercise. A hidden mutant can be in any exercise's function.
+fn description(exercise: &Exercise) -> String {
+    let is_included = |it: &&Exercise| exercise.name == DEBUG || it.name == exercise.name;
+    let mut lines = vec![format!("{}\n", exercise.name)];
+    for (function, _) in Exercise::ALL.iter().filter(is_included).flat_map(Exercise::functions) {
+        if !lines.contains(&function.to_line()) {
+            lines.push(function.to_line());
+        }
+    }
+    lines.concat()
 }
 
-fn text(files: &Files, path: &str) -> Result<String, String> {
-    let file = files.get(Path::new(path)).ok_or_else(|| format!("{path} is missing"))?;
-    String::from_utf8(file.bytes.clone()).map_err(|_| format!("{path} is not UTF-8"))
-}
-
-fn put(files: &mut Files, path: &str, text: String) {
-    files.insert(PathBuf::from(path), File { bytes: text.into_bytes(), is_executable: false });
+/// The dashboard's replay page without a recording, as one line.
+fn player() -> Result<String, String> {
+    let mut recording = Recording::default();
+    recording.title = "Replay".to_owned();
+    let page = recording.to_html();
+    let parts = page.split_once(RECORDING_ELEMENT);
+    let parts = parts.and_then(|(start, rest)| Some((start, &rest[rest.find("</script>")?..])));
+    let (start, end) = parts.ok_or("the replay page has no recording")?;
+    Ok(format!("{start}{RECORDING_ELEMENT}{end}").replace('\n', " ") + "\n")
 }

@@ -1,22 +1,24 @@
 //! The exercises of the [course](crate::docs::course), and their grader.
 //!
-//! An exercise is a copy of the project in which some functions of the core have lost their bodies,
-//! or in which one mutant is hidden. The functions are found by name, so the server's source needs
+//! An exercise is a copy of the core and the small server in which some functions have lost their
+//! bodies, or in which one mutant is hidden. The functions are found by name, so the source needs
 //! no markers.
 //!
 //! | file | job |
 //! |---|---|
-//! | `exercises/` | each exercise's text, which also lists its functions |
-//! | `source.rs` | finds a function, removes its body, applies a mutant |
+//! | `exercises/` | each exercise's text, which also lists its functions and their skeletons |
+//! | `source.rs` | replaces a function's body, and applies a mutant |
 //! | `checkout.rs` | finds and reads the project, and writes the copy |
-//! | `handout.rs` | what differs between the project and the copy |
-//! | `package.rs` | the small Cargo package in the copy that the grader builds |
-//! | `grader/` | builds the copy, runs the tests and the simulator, and explains a failure |
+//! | `handout.rs` | what a copy contains |
+//! | `package.rs` | the copy's Cargo workspace |
+//! | `merge.rs` | merges the extensions into one file of the copy, and the grader into another |
+//! | `grader/` | builds the copy, runs the simulator and the tests, and explains a failure |
 
 mod checkout;
 mod exercises;
 mod grader;
 mod handout;
+mod merge;
 mod package;
 mod source;
 #[cfg(test)]
@@ -24,27 +26,9 @@ mod tests;
 
 use std::path::Path;
 
-pub use self::exercises::{DEBUG, Exercise, hidden_mutant};
-pub use self::grader::{Scope, grade};
-use super::Rule;
-
-/// Why an exercise was not written or not graded.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum CourseError {
-    /// The request is wrong, and nothing was changed.
-    #[error("{0}")]
-    Usage(String),
-    /// A file or a program could not be used.
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl CourseError {
-    fn io(doing: &str, path: &Path, error: &std::io::Error) -> CourseError {
-        CourseError::Failed(format!("cannot {doing} {path:?}: {error}"))
-    }
-}
+pub use self::exercises::{Exercise, hidden_mutant};
+pub use self::grader::{CourseError, DEBUG, Scope, grade};
+use super::{Rule, tokens};
 
 /// Writes `exercise` to the new or empty `directory`, with `mutant` applied. The source is that of
 /// the checkout which contains `start`.
@@ -54,10 +38,21 @@ pub fn write(
     start: &Path,
     directory: &Path,
 ) -> Result<(), CourseError> {
+    write_with_hints(exercise, mutant, false, start, directory)
+}
+
+/// Like `write`. With `has_hints`, the instructions name the calls that each function makes.
+pub(crate) fn write_with_hints(
+    exercise: &Exercise,
+    mutant: Option<Rule>,
+    has_hints: bool,
+    start: &Path,
+    directory: &Path,
+) -> Result<(), CourseError> {
     let root = checkout::find(start)?;
     let directory = checkout::check_destination(&root, &start.join(directory))?;
-    let mut files = checkout::read(&root)?;
-    handout::prepare(&mut files, exercise, mutant).map_err(|problem| {
+    let mut files = checkout::read(&root, &handout::SOURCES)?;
+    handout::prepare(&mut files, exercise, mutant, has_hints).map_err(|problem| {
         CourseError::Failed(format!("{problem}. Build raft-server from {root:?}, and try again"))
     })?;
     checkout::write(&files, &directory)

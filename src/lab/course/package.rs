@@ -1,112 +1,78 @@
-//! The Cargo package that the grader builds, in `tests/course/` of a copy.
-//!
-//! Building the whole server after each edit would take too long. This package has three programs,
-//! and each compiles only the modules that it needs, straight from the copy's `src/`: `paper` is
-//! the core with the paper's tests, `simulate` is the simulator, and `grade` is the grader itself,
-//! for a student who has only Cargo.
+//! The Cargo workspace of a copy. It has two packages: the small server, which includes the core,
+//! and the grader, which must still build when the student's code does not.
 
 use std::collections::BTreeSet;
 
-use crate::limits::GRADER_SEEDS;
+use super::grader::TARGET_DIRECTORY;
 
-pub(super) const MANIFEST: &str = "tests/course/Cargo.toml";
+const WORKSPACE: &str = r#"[workspace]
+members = ["src/mini", "tests/course"]
+default-members = ["src/mini"]
+resolver = "3"
 
-/// Says which exercise a copy is. A checkout has no such file.
-pub(super) const EXERCISE_NAME: &str = "tests/course/exercise.txt";
+[profile.dev]
+# Debug info is a large part of the build time. For a debugger, set CARGO_PROFILE_DEV_DEBUG=true.
+debug = false
+"#;
 
-/// The seeds to simulate, one per line.
-pub(super) const SEEDS: &str = "tests/course/seeds.txt";
-
-/// Never shared between copies: Cargo would take one copy's build for another's.
-pub(super) const TARGET: &str = "target/grader";
-
-pub(super) const LINTS: &str = "\
-# A function without a body leaves its arguments and its helpers unused.
-dead_code = \"allow\"
-unused_imports = \"allow\"
-unused_variables = \"allow\"
-";
-
-/// The crates that the three programs use. Their versions and features are the project's.
-const DEPENDENCIES: [&str; 18] = [
-    "byteview",
-    "crc32fast",
-    "equivalent",
-    "getrandom",
-    "hashbrown",
-    "imbl",
-    "libm",
-    "log",
-    "memchr",
-    "mlua",
-    "postcard",
-    "rustc_apfloat",
-    "rustix",
-    "serde",
-    "serde_json",
-    "sha1_smol",
-    "thiserror",
-    "triomphe",
-];
-
-const MANIFEST_START: &str = r#"# The grader of this exercise. See src/lab/course/package.rs.
-
-[package]
-name = "raft-server"
-version = "0.1.0"
+pub(super) const GRADER_MANIFEST: &str = r#"[package]
+name = "grade"
 edition = "2024"
-
-[workspace]
 
 [[bin]]
 name = "grade"
 path = "grade.rs"
+test = false
 
-[[bin]]
-name = "paper"
-path = "paper.rs"
-
-[[bin]]
-name = "simulate"
-path = "simulate.rs"
-
-[features]
-lab = []
-
-[profile.dev]
-debug = false
-debug-assertions = false
-overflow-checks = true
-lto = "off"
+[lints.rust]
+# Only `raft-server lab exercise` uses some of its items.
+unused = "allow"
 "#;
 
-/// The simulator's seeds from here on all have empty disks or leases, which no exercise is about.
-const BOOTSTRAP_SEEDS_START: u64 = 1_000_000_000_000_000;
+const LINTS: &str = r#"[lints.rust]
+# A `todo!()` leaves arguments and helpers unused, and the code after it unreachable.
+unused = "allow"
+"#;
 
-/// The package's generated files, from the project's manifest, lock file and mutants' seeds.
-pub(super) fn files(
-    project: &str,
-    lock: String,
-    mutant_seeds: &str,
-) -> Result<[(&'static str, String); 4], String> {
-    let mut manifest = format!("{MANIFEST_START}\n[lints.rust]\n{LINTS}\n[dependencies]\n");
-    for name in DEPENDENCIES {
-        let line = project.lines().find(|line| line.starts_with(&format!("{name} = ")));
-        manifest += line.ok_or_else(|| format!("Cargo.toml has no dependency `{name}`"))?;
-        manifest += "\n";
-    }
-    let run = format!("run --manifest-path {MANIFEST} --target-dir {TARGET} --bin grade --");
-    Ok([
-        (MANIFEST, manifest),
-        ("tests/course/Cargo.lock", lock),
-        (SEEDS, seeds(mutant_seeds)),
-        (".cargo/config.toml", format!("[alias]\ngrade = \"{run}\"\n")),
-    ])
+const PAPER_TESTS: &str = r#"
+[[test]]
+name = "raft"
+path = "../../tests/raft/main.rs"
+"#;
+
+/// The manifest at the top, with the project's profile for the small server.
+pub(super) fn workspace_manifest(project: &str) -> Result<String, String> {
+    let profile = project.split("\n\n").find(|table| table.starts_with("[profile.mini]"));
+    Ok(format!("{WORKSPACE}\n{}\n", profile.ok_or("Cargo.toml has no profile `mini`")?))
 }
 
-/// The first seeds, and each that exposes a mutant. Some mistakes show in one seed of hundreds.
-fn seeds(mutant_seeds: &str) -> String {
-    let pinned = mutant_seeds.split_whitespace().filter_map(|word| word.parse().ok());
-    let seeds: BTreeSet<u64> = (0..GRADER_SEEDS).chain(pinned).collect();
-    seeds.range(..BOOTSTRAP_SEEDS_START).map(|seed| format!("{seed}\n")).collect()
+/// The small server's manifest, with the paper's tests.
+pub(super) fn server_manifest(original: &str) -> String {
+    original.replacen("[lints.rust]\n", LINTS, 1) + PAPER_TESTS
+}
+
+pub(super) fn cargo_config() -> String {
+    let run = format!("run --quiet --package grade --target-dir {TARGET_DIRECTORY} --");
+    format!("[alias]\ngrade = \"{run}\"\n")
+}
+
+/// The part of the project's lock file that the small server depends on.
+pub(super) fn lock_file(project: &str) -> String {
+    let mut tables = project.trim_end().split("\n\n");
+    let header = tables.next().unwrap_or_default();
+    let packages: Vec<&str> = tables.collect();
+    let (mut kept, mut pending) = (BTreeSet::new(), vec!["raft-mini"]);
+    while let Some(dependency) = pending.pop() {
+        // The version is given only if the project uses several.
+        let (name, version) = dependency.split_once(' ').unwrap_or((dependency, ""));
+        let start = format!("[[package]]\nname = \"{name}\"\nversion = \"{version}");
+        let Some(package) = packages.iter().find(|it| it.starts_with(&start)) else { continue };
+        if kept.insert(*package) {
+            pending.extend(
+                package.lines().filter_map(|line| line.strip_prefix(" \"")?.strip_suffix("\",")),
+            );
+        }
+    }
+    kept.insert("[[package]]\nname = \"grade\"\nversion = \"0.0.0\"");
+    format!("{header}\n\n{}\n", Vec::from_iter(kept).join("\n\n"))
 }

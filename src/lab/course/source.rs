@@ -1,52 +1,16 @@
 //! Edits Rust source as text, so that its comments and layout stay.
 
-use std::ops::Range;
-
+use super::grader::Body;
 use crate::lab::record::Edit;
-use crate::lab::tokens::{Token, function_bodies, tokenize};
+use crate::lab::tokens::{Token, tokenize};
 
-/// The body of a function.
-pub(super) struct Body<'a> {
-    name: &'a str,
-    /// Its place in the source, braces included.
-    bytes: Range<usize>,
-    /// The numbers of the lines from `fn` to the closing brace.
-    pub lines: Range<usize>,
-    tokens: Vec<&'a str>,
-}
-
-impl Body<'_> {
-    /// Whether the code, without its comments and strings, has these tokens in a row.
-    pub fn contains(&self, tokens: &[&str]) -> bool {
-        self.tokens.windows(tokens.len()).any(|window| window == tokens)
-    }
-}
-
-/// The body of the function `name`, if `source` has exactly one such function.
-pub(super) fn body<'a>(source: &'a str, name: &str) -> Option<Body<'a>> {
-    let tokens = tokenize(source);
-    let line_at = |offset: usize| source[..offset].matches('\n').count() + 1;
-    let describe = |range: Range<usize>| {
-        let keyword = tokens[..range.start].iter().rposition(|token| token.text == "fn")?;
-        let bytes = tokens[range.start].offset..end_of(&tokens[range.end - 1]);
-        Some(Body {
-            name: tokens[keyword + 1].text,
-            lines: line_at(tokens[keyword].offset)..line_at(bytes.end) + 1,
-            bytes,
-            tokens: tokens[range].iter().map(|token| token.text).collect(),
-        })
-    };
-    let bodies = function_bodies(&tokens).into_iter().filter_map(describe);
-    let mut named = bodies.filter(|body| body.name == name);
-    named.next().filter(|_| named.next().is_none())
-}
-
-/// Replaces the body of the function `name` with `todo!()`.
-pub(super) fn remove_body(source: &str, name: &str) -> Option<String> {
-    let bytes = body(source, name)?.bytes;
+/// Replaces the body of the function `name` with `code`, which is not indented.
+pub(super) fn replace_body(source: &str, name: &str, code: &str) -> Option<String> {
+    let bytes = Body::find(source, name)?.bytes;
     let indent = indent_at(source, bytes.end - 1);
     let (before, after) = (&source[..bytes.start], &source[bytes.end..]);
-    Some(format!("{before}{{\n{indent}    todo!()\n{indent}}}{after}"))
+    let code: String = code.lines().map(|line| format!("{indent}    {line}\n")).collect();
+    Some(format!("{before}{{\n{code}{indent}}}{after}"))
 }
 
 /// Applies one hunk of a mutant. Returns `None` unless it matches in exactly one place.
@@ -87,10 +51,6 @@ pub(super) fn apply(source: &str, edit: &Edit) -> Option<String> {
 /// Commas do not count in a comparison, because rustfmt adds and removes them.
 fn without_commas(code: &str) -> Vec<Token<'_>> {
     tokenize(code).into_iter().filter(|token| token.text != ",").collect()
-}
-
-fn end_of(token: &Token) -> usize {
-    token.offset + token.text.len()
 }
 
 fn line_start(source: &str, offset: usize) -> usize {

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use super::exercises::HIDDEN;
+use super::grader::{Body, Function};
 use super::{Exercise, source};
 use crate::lab::record::Edit;
 use crate::lab::tokens::tokenize;
@@ -17,6 +18,10 @@ fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).expect("a file of the project")
 }
 
+fn words(code: &str) -> Vec<&str> {
+    tokenize(code).iter().map(|token| token.text).collect()
+}
+
 /// The text of all files below a directory.
 fn read_all(directory: &Path) -> String {
     let paths = fs::read_dir(directory).expect("a directory").map(|it| it.expect("a file").path());
@@ -25,9 +30,9 @@ fn read_all(directory: &Path) -> String {
 
 #[test]
 fn every_function_of_an_exercise_exists_and_is_documented() {
-    for function in Exercise::ALL.iter().flat_map(Exercise::functions) {
+    for (function, _) in Exercise::ALL.iter().flat_map(Exercise::functions) {
         let (text, name) = (read(&function.file), &function.name);
-        let Some(body) = source::body(&text, name) else {
+        let Some(body) = Body::find(&text, name) else {
             panic!("{} has no `{name}`: update src/lab/course/exercises", function.file);
         };
         let line_above = text.lines().nth(body.lines.start - 2).unwrap_or_default();
@@ -35,12 +40,49 @@ fn every_function_of_an_exercise_exists_and_is_documented() {
     }
 }
 
+/// Otherwise the real code would not be a solution that keeps the skeleton.
+#[test]
+fn each_line_of_a_skeleton_is_in_the_real_function() {
+    for (Function { name, file, .. }, skeleton) in
+        Exercise::ALL.iter().flat_map(Exercise::functions)
+    {
+        let source = read(&file);
+        let body = Body::find(&source, &name).expect("the function");
+        assert!(skeleton.contains("todo!("), "`{name}` leaves nothing to write");
+        for line in skeleton.lines() {
+            let given = words(line.split("todo!(").next().unwrap_or_default());
+            assert!(given.is_empty() || body.contains(&given), "`{name}` has no `{line}`");
+        }
+    }
+}
+
+#[test]
+fn a_skeleton_makes_every_call_to_an_extension() {
+    let names = |code: &str| -> Vec<String> {
+        words(code).windows(2).filter(|it| it[0] == "fn").map(|it| it[1].to_owned()).collect()
+    };
+    let core = names(&read_all(&root().join("src/raft")));
+    let extensions = names(&read_all(&root().join("src/raft/ext")));
+    let count = |names: &[String], name| names.iter().filter(|it| *it == name).count();
+    let is_hook = |name| count(&extensions, name) == count(&core, name);
+    let mut calls = 0;
+    for (function, skeleton) in Exercise::ALL.iter().flat_map(Exercise::functions) {
+        let source = read(&function.file);
+        let body = Body::find(&source, &function.name).expect("the function");
+        for hook in extensions.iter().filter(|it| is_hook(*it) && body.contains(&[".", it, "("])) {
+            assert!(words(skeleton).contains(&hook.as_str()), "{}: {hook}", function.name);
+            calls += 1;
+        }
+    }
+    assert!(calls > 10, "only {calls} calls were found");
+}
+
 #[test]
 fn the_instructions_name_only_what_the_core_has() {
     let core = read_all(&root().join("src/raft"));
     let words: BTreeSet<&str> = tokenize(&core).iter().map(|token| token.text).collect();
     for exercise in Exercise::ALL.iter().filter(|it| !it.functions().is_empty()) {
-        let text = exercise.instructions();
+        let text = exercise.instructions(true);
         let (text, _) = text.split_once("## Grading").expect("the last section");
         for code in text.split('`').skip(1).step_by(2).filter(|code| *code != "todo!()") {
             let is_known =
@@ -56,8 +98,8 @@ fn the_instructions_name_only_what_the_core_has() {
 
 #[test]
 fn every_function_upholds_properties_that_the_simulator_checks() {
-    let checkers = read_all(&root().join("src/sim"));
-    for function in Exercise::ALL.iter().flat_map(Exercise::functions) {
+    let checkers = read_all(&root().join("src/mini/sim"));
+    for (function, _) in Exercise::ALL.iter().flat_map(Exercise::functions) {
         for property in function.properties {
             assert!(checkers.contains(&format!("{property:?}")), "{}: {property}", function.name);
         }
@@ -65,13 +107,13 @@ fn every_function_upholds_properties_that_the_simulator_checks() {
 }
 
 #[test]
-fn only_the_body_of_the_named_function_is_removed() {
+fn only_the_body_of_the_named_function_is_replaced() {
     let source = "impl A {\n    /// `fn b() {}`\n    fn a() {\n        b(\"}\");\n    }\n    \
                   /// B.\n    fn b(_: [u8; 1]) -> u8 {\n        // Why.\n        { 1 }\n    }\n}\n";
-    let edited = source::remove_body(source, "b").expect("one function");
-    assert_eq!(edited, source.replace("// Why.\n        { 1 }", "todo!()"));
-    assert_eq!(source::remove_body(source, "c"), None);
-    assert_eq!(source::remove_body(&source.repeat(2), "b"), None);
+    let edited = source::replace_body(source, "b", "c();\ntodo!()").expect("one function");
+    assert_eq!(edited, source.replace("// Why.\n        { 1 }", "c();\n        todo!()"));
+    assert_eq!(source::replace_body(source, "c", ""), None);
+    assert_eq!(source::replace_body(&source.repeat(2), "b", ""), None);
 }
 
 #[test]

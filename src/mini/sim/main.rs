@@ -30,7 +30,8 @@ use crate::properties::ASSERTION;
 use crate::replay::Frame;
 use crate::run::{Mode, Outcome, Plan};
 
-const USAGE: &str = "usage: simulate [--seeds N | --seed N] [--trace] [--recording FILE]";
+const USAGE: &str =
+    "usage: simulate [--seeds N | --seed N] [--trace] [--recording FILE] [--no-blame]";
 const SEEDS_DEFAULT: u64 = 200;
 /// The search ends after this many runs that end in a broken property or a panic.
 const ENDINGS_MAX: usize = 6;
@@ -41,6 +42,8 @@ struct Arguments {
     seeds: RangeInclusive<u64>,
     mode: Mode,
     recording: Option<String>,
+    /// Whether to name the suspects and the first mistake. An exercise may leave that to a student.
+    blames: bool,
 }
 
 /// A failure, as it is shown to the user.
@@ -71,7 +74,7 @@ fn main() -> ExitCode {
     };
     // Shrinking executes the core too, so an endless loop from here on belongs to this seed.
     eprintln!("seed {seed}");
-    let report = Report::new(seed, &run::shrink(outcome));
+    let report = Report::new(seed, &run::shrink(outcome), arguments.blames);
     print!("{report}");
     if let Some(path) = arguments.recording
         && let Err(error) = std::fs::write(&path, replay::recording(&report))
@@ -83,11 +86,12 @@ fn main() -> ExitCode {
 }
 
 fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
-    let (mut seeds, mut mode, mut recording) = (None, Mode::Quiet, None);
+    let (mut seeds, mut mode, mut recording, mut blames) = (None, Mode::Quiet, None, true);
     while let Some(flag) = words.next() {
         let mut value = || words.next().ok_or(format!("{flag} needs a value"));
         match flag.as_str() {
             "--trace" => mode = Mode::Trace,
+            "--no-blame" => blames = false,
             "--recording" => recording = Some(value()?),
             "--seed" | "--seeds" if seeds.is_some() => return Err("choose the seeds once".into()),
             "--seed" | "--seeds" => match (flag == "--seed", value()?.parse()) {
@@ -99,7 +103,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             _ => return Err(format!("unknown argument {flag:?}")),
         }
     }
-    Ok(Arguments { seeds: seeds.unwrap_or(1..=SEEDS_DEFAULT), mode, recording })
+    Ok(Arguments { seeds: seeds.unwrap_or(1..=SEEDS_DEFAULT), mode, recording, blames })
 }
 
 /// Finds the failure that explains the most. Best is a run that shows both a broken rule and the
@@ -123,14 +127,15 @@ fn search(seeds: impl Iterator<Item = u64>, mode: Mode) -> Option<(u64, Outcome)
 }
 
 impl Report {
-    fn new(seed: u64, shrunk: &Outcome) -> Report {
+    fn new(seed: u64, shrunk: &Outcome, blames: bool) -> Report {
         let plan = shrunk.plan(shrunk.size, shrunk.needed_steps().to_vec());
         let mut outcome = run::run(plan, Mode::Record);
         let violation = outcome.violation().or(shrunk.violation()).expect("the run fails").clone();
+        outcome.mistake.take_if(|_| !blames);
         let mistake = outcome.mistake.as_ref().map(|(rule, _)| rule);
         let mut suspects: Vec<String> = Vec::new();
         for name in mistake.unwrap_or(&violation).suspects.split_whitespace() {
-            if !suspects.iter().any(|it| it == name) {
+            if blames && !suspects.iter().any(|it| it == name) {
                 suspects.push(name.to_owned());
             }
         }

@@ -1,65 +1,53 @@
-//! Builds a program of the grader's package from the student's source.
+//! Builds a program from the student's source.
 
+use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use serde_json::Value;
-
-use super::{Report, Submission, from_root};
-use crate::lab::course::{CourseError, checkout, package};
+use super::{CourseError, Report, Submission, from_root};
 use crate::limits::GRADER_FAILURES_SHOWN_MAX;
 
-/// How Cargo builds a program.
+/// Never shared between copies: Cargo would take one copy's build for another's.
+pub(crate) const TARGET_DIRECTORY: &str = "target/grader";
+
+/// The environment variable for `source_hash`.
+pub(super) const SOURCE_HASH: &str = "RAFT_SOURCE_HASH";
+
+/// How Cargo builds a program of the small server's package.
 pub(super) struct Target {
-    description: &'static str,
-    subcommand: &'static str,
-    arguments: &'static [&'static str],
+    pub description: &'static str,
+    pub arguments: &'static [&'static str],
 }
-
-pub(super) const PAPER: Target = Target {
-    description: "the core and the paper's tests",
-    subcommand: "test",
-    arguments: &["--bin", "paper", "--no-run"],
-};
-
-/// Optimized, or the simulation would take several times as long.
-pub(super) const SIMULATOR: Target = Target {
-    description: "the simulator",
-    subcommand: "rustc",
-    arguments: &["--bin", "simulate", "--", "-C", "opt-level=1"],
-};
 
 /// Returns the program's path, or `None` after reporting that the source does not compile.
 pub(super) fn build(
     submission: &Submission,
-    target: Target,
+    target: &Target,
     report: &mut Report,
 ) -> Result<Option<PathBuf>, CourseError> {
-    let _ = writeln!(io::stderr(), "(building {}; slow the first time)", target.description);
+    let _ = writeln!(io::stderr(), "(building {})", target.description);
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(&cargo)
         .current_dir(submission.directory)
-        .env("RAFT_SOURCE_HASH", source_hash(submission.directory)?.to_string())
-        .args([target.subcommand, "--quiet", "--message-format=json"])
-        .args(["--manifest-path", package::MANIFEST, "--target-dir", package::TARGET])
+        .env(SOURCE_HASH, submission.source_hash.to_string())
+        .arg("build")
         .args(target.arguments)
+        .args(["--quiet", "--color=never", "--message-format=json-render-diagnostics"])
+        .args(["--package", "raft-mini", "--target-dir", TARGET_DIRECTORY])
         .stdin(Stdio::null())
         .output()
         .map_err(|error| CourseError::io("run", Path::new(&cargo), &error))?;
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    let records: Vec<Value> = stdout.lines().flat_map(serde_json::from_str).collect();
-    let program = records.iter().find_map(|record| record["executable"].as_str());
-    if let Some(program) = program.filter(|_| output.status.success()) {
-        return Ok(Some(PathBuf::from(program)));
+    let program = last_executable(&String::from_utf8_lossy(&output.stdout));
+    if program.is_some() && output.status.success() {
+        return Ok(program);
     }
 
-    let messages = records.iter().map(|record| &record["message"]);
-    let errors = messages.filter(|message| message["level"] == "error");
-    let errors: Vec<&str> = errors.filter_map(|error| error["rendered"].as_str()).collect();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let is_error = |message: &&str| message.starts_with("error") && message.contains("--> ");
+    let errors: Vec<&str> = stderr.split("\n\n").filter(is_error).collect();
     if errors.is_empty() {
-        let stderr = String::from_utf8_lossy(&output.stderr);
         return Err(CourseError::Failed(format!("cargo has failed: {}", stderr.trim())));
     }
     report.heading("The code does not compile");
@@ -72,13 +60,33 @@ pub(super) fn build(
     Ok(None)
 }
 
+/// The last program in Cargo's JSON messages. A JSON library would double the first build's time.
+fn last_executable(messages: &str) -> Option<PathBuf> {
+    let mut characters = messages.rsplit_once(r#""executable":""#)?.1.chars();
+    let mut path = String::new();
+    loop {
+        match characters.next()? {
+            '"' => return Some(path.into()),
+            '\\' => path.push(characters.next()?),
+            character => path.push(character),
+        }
+    }
+}
+
 /// Cargo notices only files that are newer than its last build, and would grade the old code after
-/// a file is replaced by an older one. The programs read this hash, so any change rebuilds them.
-fn source_hash(directory: &Path) -> Result<u64, CourseError> {
+/// a file is replaced by an older one. The library reads this hash, so any change rebuilds it.
+pub(super) fn source_hash(directory: &Path) -> Result<u64, CourseError> {
     let mut hasher = DefaultHasher::new();
-    for (path, file) in checkout::read(directory)? {
-        if path.extension().is_some_and(|extension| extension == "rs") {
-            file.bytes.hash(&mut hasher);
+    let mut pending = vec![directory.join("src"), directory.join("tests")];
+    while let Some(path) = pending.pop() {
+        let failed = |error| CourseError::io("read", &path, &error);
+        if path.is_dir() && !path.is_symlink() {
+            for entry in fs::read_dir(&path).map_err(failed)? {
+                pending.push(entry.map_err(failed)?.path());
+            }
+            pending.sort();
+        } else if path.is_file() && path.extension().is_some_and(|it| it == "rs") {
+            fs::read(&path).map_err(failed)?.hash(&mut hasher);
         }
     }
     Ok(hasher.finish())

@@ -1,30 +1,77 @@
-//! Grades an exercise: builds the copy, runs the paper's tests, and then the simulator.
+//! Grades an exercise: builds the copy, and runs the simulator and the paper's tests.
 //!
 //! Both check behavior, and never compare the code or a trace with the original's, so any correct
 //! solution passes. The student's code runs only in child processes with limits.
 //!
+//! Each copy contains this module as `cargo grade`, so it uses only the standard library, the
+//! tokenizer and its limits.
+//!
 //! | file | job |
 //! |---|---|
+//! | `function.rs` | the functions to write, and where they are |
 //! | `cargo.rs` | builds a program of the copy |
 //! | `process.rs` | runs programs in parallel, with limits on time and memory |
-//! | `paper.rs`, `simulator.rs` | the two stages |
+//! | `simulator.rs`, `suite.rs` | the two stages |
 //! | `report.rs` | explains a failure by its property and its rules |
 //! | `properties.rs` | what each property means |
 
 mod cargo;
-mod paper;
+mod function;
 mod process;
 mod properties;
 mod report;
 mod simulator;
+mod suite;
 
-use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::Path;
+use std::{fmt, fs};
 
+pub(crate) use self::cargo::TARGET_DIRECTORY;
+pub(crate) use self::function::{Body, Function};
 use self::report::Report;
-use super::exercises::Function;
-use super::{CourseError, DEBUG, Exercise, package, source};
+pub(crate) use self::simulator::RECORDING_ELEMENT;
+use self::simulator::Seeds;
+use self::suite::Suite;
+use super::tokens;
+use crate::limits::GRADER_SEEDS;
+
+/// The name of the exercise that hides a mutant.
+pub const DEBUG: &str = "debug";
+
+/// The name of the exercise that extends the small server.
+pub(crate) const FORWARDING: &str = "forwarding";
+
+/// A copy's exercise: its name, and then a line for each function. A checkout has no such file.
+pub(crate) const DESCRIPTION: &str = "tests/course/exercise.txt";
+
+/// A copy's replay page, without a recording.
+pub(crate) const PLAYER: &str = "tests/course/player.html";
+
+/// Why an exercise was not written or not graded.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum CourseError {
+    /// The request is wrong, and nothing was changed.
+    Usage(String),
+    /// A file or a program could not be used.
+    Failed(String),
+}
+
+impl CourseError {
+    pub(crate) fn io(doing: &str, path: &Path, error: &io::Error) -> CourseError {
+        CourseError::Failed(format!("cannot {doing} {path:?}: {error}"))
+    }
+}
+
+impl fmt::Display for CourseError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (CourseError::Usage(message) | CourseError::Failed(message)) = self;
+        out.write_str(message)
+    }
+}
+
+impl std::error::Error for CourseError {}
 
 /// What the grader runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +79,7 @@ use super::{CourseError, DEBUG, Exercise, package, source};
 pub enum Scope {
     /// The paper's tests and the usual seeds.
     Usual,
-    /// The paper's tests, and this many seeds from 0 on.
+    /// The paper's tests, and this many seeds from 1 on.
     Seeds(u64),
     /// One seed, with its trace.
     Seed(u64),
@@ -40,7 +87,7 @@ pub enum Scope {
     Test(String),
 }
 
-/// A student's copy of the project.
+/// A student's copy.
 struct Submission<'a> {
     directory: &'a Path,
     /// The exercise hides a mutant, so the report must not say where to look.
@@ -49,6 +96,7 @@ struct Submission<'a> {
     functions: Vec<Function>,
     /// The command line that grades this copy.
     command: &'a str,
+    source_hash: u64,
 }
 
 /// Grades the exercise in `directory`, prints the report, and returns whether it has passed.
@@ -59,72 +107,93 @@ pub fn grade(
     command: &str,
     output: &mut dyn Write,
 ) -> Result<bool, CourseError> {
-    let name = fs::read_to_string(directory.join(package::EXERCISE_NAME)).unwrap_or_default();
-    let Some(exercise) = Exercise::named(name.trim()) else {
+    let description = fs::read_to_string(directory.join(DESCRIPTION)).unwrap_or_default();
+    let mut lines = description.lines();
+    let (Some(name), Some(functions)) = (lines.next(), lines.map(Function::from_line).collect())
+    else {
         return Err(CourseError::Usage(format!(
             "{directory:?} is not an exercise. `raft-server lab exercise NAME DIR` writes one"
         )));
     };
+    if !directory.join("src/mini").is_dir() {
+        return Err(CourseError::Usage(format!(
+            "{directory:?} is an exercise of an earlier release. Run `cargo grade` in it"
+        )));
+    }
     let directory =
         &directory.canonicalize().map_err(|it| CourseError::io("read", directory, &it))?;
-    let is_debug = exercise.name == DEBUG;
-    let exercises = if is_debug { Exercise::ALL } else { std::slice::from_ref(exercise) };
-    let functions = exercises.iter().flat_map(Exercise::functions).collect();
-    let submission = Submission { directory, is_debug, functions, command };
+    let (is_debug, source_hash) = (name == DEBUG, cargo::source_hash(directory)?);
+    let submission = &Submission { directory, is_debug, functions, command, source_hash };
+    let suite = if name == FORWARDING { &suite::CLUSTER } else { &suite::PAPER };
 
-    let mut report = Report::new(&submission, output);
-    report.line(&format!("Exercise {}", exercise.name));
+    let mut report = Report::new(submission, output);
+    report.line(&format!("Exercise {}", name.escape_debug()));
     let has_passed = match scope {
-        Scope::Test(name) => paper::run_one(&submission, name, &mut report)?,
-        Scope::Seed(seed) => simulator::run_one(&submission, *seed, &mut report)?,
-        Scope::Seeds(count) => run_stages(&submission, Some(*count), &mut report)?,
-        Scope::Usual => run_stages(&submission, None, &mut report)?,
+        Scope::Test(name) => suite.run_one(submission, name, &mut report)?,
+        Scope::Usual if name == FORWARDING => run_tests(submission, suite, &mut report)?,
+        _ if name == FORWARDING => {
+            return Err(CourseError::Usage(
+                "this exercise has no simulator, and so no seeds".into(),
+            ));
+        }
+        Scope::Seed(seed) => simulator::run(submission, Seeds::Traced(*seed), &mut report)?,
+        Scope::Seeds(count) => run_stages(submission, suite, *count, &mut report)?,
+        Scope::Usual => run_stages(submission, suite, GRADER_SEEDS, &mut report)?,
     };
     report.heading(if has_passed { "PASSED" } else { "FAILED" });
     report.finish().map(|()| has_passed)
 }
 
-fn run_stages(
+fn run_tests(
     submission: &Submission,
-    seed_count: Option<u64>,
+    suite: &Suite,
     report: &mut Report,
 ) -> Result<bool, CourseError> {
-    let Some(program) = cargo::build(submission, cargo::PAPER, report)? else { return Ok(false) };
-    let unwritten = submission.functions_with(&["todo", "!"]);
-    if !unwritten.is_empty() {
-        report.unwritten(&unwritten);
-    }
-    let tests = paper::run(&program)?;
+    let Some(tests) = suite.run(submission, report)? else { return Ok(false) };
     tests.summarize(report);
+    tests.explain(submission, report);
+    Ok(tests.have_passed())
+}
 
+/// The tests run first, because they find an endless loop sooner. The simulator reports first,
+/// because its run shows why the broken rule matters.
+fn run_stages(
+    submission: &Submission,
+    suite: &Suite,
+    seed_count: u64,
+    report: &mut Report,
+) -> Result<bool, CourseError> {
+    let Some(tests) = suite.run(submission, report)? else { return Ok(false) };
+    let unwritten = submission.functions_with(&["todo", "!"]);
     let obstacle = if !unwritten.is_empty() {
+        report.unwritten(&unwritten);
         Some("it needs all functions")
     } else if tests.has_endless_test() {
         Some("a test does not end")
     } else {
-        (seed_count == Some(0)).then_some("--seeds is 0")
+        (seed_count == 0).then_some("--seeds is 0")
     };
+    let has_passed =
+        obstacle.is_some() || simulator::run(submission, Seeds::First(seed_count), report)?;
+    tests.summarize(report);
+    // After a failed simulation, a second and weaker guess at the cause would only confuse. And the
+    // name of a failed test would say where a hidden mutant is.
+    if has_passed {
+        tests.explain(submission, report);
+    } else if !submission.is_debug {
+        tests.list_failures(submission, report);
+    }
     if let Some(obstacle) = obstacle {
-        tests.explain(submission, report);
         report.heading(&format!("Simulator: not run, because {obstacle}"));
-        return Ok(unwritten.is_empty() && tests.have_passed());
     }
-    // The name of a failed test would say where a hidden mutant is.
-    if !submission.is_debug {
-        tests.explain(submission, report);
-    }
-    let has_passed = simulator::run(submission, seed_count, report)?;
-    if submission.is_debug && has_passed {
-        tests.explain(submission, report);
-    }
-    Ok(has_passed && tests.have_passed())
+    Ok(has_passed && unwritten.is_empty() && tests.have_passed())
 }
 
 impl Submission<'_> {
     /// Looks at the student's version of a function. `None` if the student has removed it.
-    fn inspect<T>(&self, function: &Function, look: impl Fn(source::Body) -> T) -> Option<T> {
+    fn inspect<T>(&self, function: &Function, look: impl Fn(Body) -> T) -> Option<T> {
         let text = fs::read_to_string(self.directory.join(&function.file)).ok()?;
-        source::body(&text, &function.name).map(look)
+        Body::find(&text, &function.name).map(look)
     }
 
     /// The functions whose code has these tokens in a row.
@@ -145,7 +214,7 @@ impl Submission<'_> {
     }
 }
 
-/// The grader's package lies two levels down, and the compiler names files from there.
+/// The compiler names the core's files and tests by the way from `src/mini/`.
 fn from_root(text: &str) -> String {
-    text.replace("../../src/", "src/").replace("../raft/", "tests/raft/")
+    text.replace("src/mini/../../", "").replace("src/mini/../", "src/")
 }

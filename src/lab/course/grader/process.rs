@@ -10,11 +10,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
+use super::cargo::SOURCE_HASH;
+use super::{CourseError, from_root};
+use crate::limits::{
+    GRADER_FILE_BYTES_MAX, GRADER_MEMORY_BYTES_MAX, GRADER_OUTPUT_BYTES_MAX, GRADER_WAIT_FACTOR,
+};
 
-use super::from_root;
-use crate::lab::course::CourseError;
-use crate::limits::{GRADER_MEMORY_BYTES_MAX, GRADER_OUTPUT_BYTES_MAX, GRADER_WAIT_FACTOR};
+/// The signals for exceeding the limits on processor time and on the size of a file.
+const SIGXCPU: i32 = 24;
+const SIGXFSZ: i32 = 25;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -23,16 +27,24 @@ pub(super) enum Outcome {
     Passed,
     /// With the end of its standard error.
     Failed(String),
-    /// It has exceeded a limit, as this sentence says.
-    Endless(String),
+    /// It has exceeded a limit, as this sentence says. Also with the end of its standard error.
+    Endless(&'static str, String),
+}
+
+/// Where a program's standard output goes.
+pub(super) enum Output<'a> {
+    Hidden,
+    Shown,
+    File(&'a File),
 }
 
 /// A program with a limit on its processor time, which a busy machine does not use up.
 pub(super) struct Program<'a> {
     pub path: &'a Path,
+    /// A test of a cluster runs Cargo, which must find the grader's build up to date.
+    pub source_hash: u64,
     pub seconds_max: u64,
-    /// Whether its standard output goes to the user.
-    pub is_shown: bool,
+    pub output: Output<'a>,
 }
 
 impl Program<'_> {
@@ -41,37 +53,51 @@ impl Program<'_> {
         let mut stderr = unnamed_file(self.path).map_err(failed)?;
         let status = self.wait(arguments, &stderr).map_err(failed)?;
         let text = read_end(&mut stderr).map_err(failed)?;
-        let is_out_of_time = status.is_none_or(|it| it.signal() == Some(Signal::XCPU.as_raw()));
-        Ok(if status.is_some_and(|it| it.success()) {
-            Outcome::Passed
-        } else if is_out_of_time {
-            Outcome::Endless("it does not end: look for an endless loop".to_owned())
+        let signal = status.map_or(Some(SIGXCPU), |status| status.signal());
+        let why = if status.is_some_and(|it| it.success()) {
+            return Ok(Outcome::Passed);
+        } else if signal == Some(SIGXCPU) {
+            "it does not end: look for an endless loop"
+        } else if signal == Some(SIGXFSZ) {
+            "it prints too much: look for an endless loop"
         } else if text.contains("has overflowed its stack") {
-            Outcome::Endless("it overflows the stack: look for an endless recursion".to_owned())
+            "it overflows the stack: look for an endless recursion"
         } else if text.contains("memory allocation of") {
-            Outcome::Endless("it runs out of memory: look for an endless loop".to_owned())
+            "it runs out of memory: look for an endless loop"
         } else {
-            Outcome::Failed(from_root(&text))
-        })
+            return Ok(Outcome::Failed(from_root(&text)));
+        };
+        Ok(Outcome::Endless(why, text))
     }
 
     /// `None` if the program had to be killed.
     fn wait(&self, arguments: &[&str], stderr: &File) -> io::Result<Option<ExitStatus>> {
         // Not every system has a limit on the address space, so a failed `ulimit` is ignored.
         let (seconds, kibibytes) = (self.seconds_max, GRADER_MEMORY_BYTES_MAX >> 10);
-        let limits = format!("ulimit -c 0; ulimit -S -t {seconds}; ulimit -v {kibibytes}");
+        let blocks = GRADER_FILE_BYTES_MAX / 512;
+        let limits = format!(
+            "ulimit -c 0; ulimit -S -t {seconds}; ulimit -f {blocks}; ulimit -v {kibibytes}"
+        );
         let mut child = Command::new("/bin/sh")
             .args(["-c", &format!("{{ {limits}; }} 2>/dev/null; exec \"$0\" \"$@\"")])
             .arg(self.path)
             .args(arguments)
             .env("RUST_BACKTRACE", "0")
+            .env(SOURCE_HASH, self.source_hash.to_string())
+            // Otherwise glibc reserves 64 MiB of the address space for each thread.
+            .env("MALLOC_ARENA_MAX", "2")
             .stdin(Stdio::null())
-            .stdout(if self.is_shown { Stdio::inherit() } else { Stdio::null() })
+            .stdout(match self.output {
+                Output::Hidden => Stdio::null(),
+                Output::Shown => Stdio::inherit(),
+                Output::File(file) => file.try_clone()?.into(),
+            })
             .stderr(stderr.try_clone()?)
             .spawn()?;
-        let deadline = Instant::now() + Duration::from_secs(seconds * GRADER_WAIT_FACTOR);
+        let start = Instant::now();
+        let timeout = Duration::from_secs(seconds.saturating_mul(GRADER_WAIT_FACTOR));
         // A program whose output is shown may be waiting for a pager.
-        while self.is_shown || Instant::now() < deadline {
+        while matches!(self.output, Output::Shown) || start.elapsed() < timeout {
             if let Some(status) = child.try_wait()? {
                 return Ok(Some(status));
             }
@@ -83,10 +109,10 @@ impl Program<'_> {
 }
 
 /// A file beside `program` that disappears when it is closed.
-fn unnamed_file(program: &Path) -> io::Result<File> {
+pub(super) fn unnamed_file(program: &Path) -> io::Result<File> {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let number = COUNT.fetch_add(1, Ordering::Relaxed);
-    let path = program.with_file_name(format!("stderr-{}-{number}", std::process::id()));
+    let path = program.with_file_name(format!("output-{}-{number}", std::process::id()));
     let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
     fs::remove_file(path).map(|()| file)
 }
@@ -99,10 +125,11 @@ fn read_end(file: &mut File) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Runs the jobs in order on all processors, and starts none after an outcome that `is_final`.
+/// Runs the jobs in order, and starts none after an outcome that `is_final`.
 /// Returns the jobs that have not passed, with their numbers, and how many have.
 pub(super) fn run_all(
     jobs: &mut (dyn Iterator<Item = u64> + Send),
+    is_parallel: bool,
     run: &(dyn Fn(u64) -> Result<Outcome, CourseError> + Sync),
     is_final: fn(&Outcome) -> bool,
 ) -> Result<(Vec<(u64, Outcome)>, u64), CourseError> {
@@ -122,7 +149,8 @@ pub(super) fn run_all(
     };
     let mut failures = Vec::new();
     thread::scope(|scope| {
-        let count = thread::available_parallelism().map_or(1, usize::from);
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let count = if is_parallel { processors } else { 1 };
         for worker in Vec::from_iter((0..count).map(|_| scope.spawn(work))) {
             failures.extend(worker.join().expect("a worker does not panic")?);
         }
@@ -141,10 +169,10 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = &directory.path().join("sh");
         std::os::unix::fs::symlink("/bin/sh", path).expect("a link");
-        let program = Program { path, seconds_max: 1, is_shown: false };
+        let program = Program { path, source_hash: 0, seconds_max: 1, output: Output::Hidden };
         let run = |script| program.run(&["-c", script]).expect("the shell starts");
         assert!(matches!(run("true"), Outcome::Passed));
         assert!(matches!(run("echo why >&2; exit 3"), Outcome::Failed(text) if text == "why\n"));
-        assert!(matches!(run("while :; do :; done"), Outcome::Endless(_)));
+        assert!(matches!(run("while :; do :; done"), Outcome::Endless(..)));
     }
 }

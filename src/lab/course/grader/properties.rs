@@ -3,7 +3,7 @@
 /// The simulator's name for a panic.
 pub(super) const ASSERTION: &str = "Server assertion";
 
-const MEANINGS: [(&str, &str); 26] = [
+const MEANINGS: &[(&str, &str)] = &[
     ("Election Safety", "at most one server becomes the leader of a term (Figure 3)."),
     ("Leader Append-Only", "a leader never removes or replaces its own entries (Figure 3)."),
     ("Log Matching", "logs that share an entry are identical up to it (Figure 3)."),
@@ -16,20 +16,20 @@ const MEANINGS: [(&str, &str); 26] = [
     ("A server adopts a higher term", "that is how a deposed leader learns of its successor."),
     ("A server without a leader campaigns", "otherwise a failed leader is never replaced."),
     ("An election waits for its timeout", "an early one deposes a leader that works."),
-    ("A vote request does not disrupt a live leader", "its followers ignore candidates."),
-    ("A leader steps down only for a valid reason", "any reply shows that a follower is alive."),
-    ("Heartbeats are sent in time", "otherwise the followers start elections."),
     ("Heartbeats are acknowledged immediately", "the leader counts the acks to stay in office."),
     ("A vote is durable before it is sent", "after a crash, the server could vote again."),
     ("An entry is durable before it is acknowledged", "the leader counts it towards a majority."),
     ("A committed entry is durable on a majority", "otherwise a leader without it can be elected."),
-    ("Only committed entries are applied", "any other entry may still be replaced."),
-    ("The commit index never decreases", "what is committed stays committed."),
     ("A read index covers all earlier commits", "otherwise the read can miss a completed write."),
-    ("A read returns a current state", "it sees every write that completed before it began."),
     ("A received snapshot is intact", "the follower's file equals the leader's, byte by byte."),
     ("Compaction keeps what a follower needs", "each entry is in the log or in a snapshot."),
     ("Queues are bounded", "no message or disk write exceeds its limit in bytes."),
+    ("A vote goes to the first candidate that is up-to-date", "each server has one vote per term."),
+    ("A follower accepts entries exactly where the logs match", "Log Matching rests on that."),
+    ("A follower is sent the log from its next index on", "otherwise it cannot catch up."),
+    ("A leader tracks what its followers report", "it commits and retries by that."),
+    ("The commit index follows the commit rules", "it never falls, and rises as Figure 2 says."),
+    ("A snapshot replaces the log as far as it covers it", "later entries stay if they match."),
 ];
 
 pub(super) fn meaning(property: &str) -> Option<&'static str> {

@@ -2,10 +2,8 @@
 
 use std::io::{self, Write};
 
-use super::{Submission, properties};
-use crate::lab::course::CourseError;
-use crate::lab::course::exercises::Function;
-use crate::limits::GRADER_MESSAGE_LINES_MAX;
+use super::{CourseError, Function, Submission, properties};
+use crate::limits::{GRADER_MESSAGE_LINES_MAX, GRADER_SUSPECTS_SHOWN_MAX};
 
 /// With a field's label, a line then fits into 100 columns.
 const TEXT_COLUMNS: usize = 86;
@@ -73,11 +71,14 @@ impl<'a> Report<'a> {
         }
     }
 
-    /// The rule of each function, and where the function is.
-    pub(super) fn rules(&mut self, functions: &[&Function]) {
-        for function in functions {
-            self.paragraph("rule", &format!("{}: {}", function.citation, function.rule));
-            self.field("", &format!("in {}", self.place(function)));
+    /// Where the most likely function is and which rule it implements, and then the next ones.
+    pub(super) fn suspects(&mut self, functions: &[&Function]) {
+        let Some((first, others)) = functions.split_first() else { return };
+        self.field("suspect", &self.place(first));
+        self.paragraph("rule", &format!("{}: {}", first.citation, first.rule));
+        let mut label = "or else";
+        for function in others.iter().take(GRADER_SUSPECTS_SHOWN_MAX - 1) {
+            self.field(std::mem::take(&mut label), &self.place(function));
         }
     }
 

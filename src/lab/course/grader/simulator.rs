@@ -1,114 +1,178 @@
-//! The second stage: simulated clusters, each seed in a process of its own.
+//! Simulated clusters of the student's core.
 //!
-//! `tests/course/simulate.rs` is the other end. It reports a violation as one line of JSON.
+//! `src/mini/sim/` is the other end. It names each seed on its standard error before it runs it.
+//! After a violation it shrinks the run, and ends its standard output with `key: value` lines.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Seek};
 use std::path::Path;
 
-use serde_json::Value;
+use super::cargo::{self, Target};
+use super::process::{self, Outcome, Output, Program};
+use super::{CourseError, Function, PLAYER, Report, Submission, from_root, properties};
+use crate::limits::{GRADER_SEED_SECONDS_MAX, GRADER_SEEDS, GRADER_STEPS_SHOWN_MAX};
 
-use super::process::{self, Outcome, Program};
-use super::{Report, Submission, cargo, properties};
-use crate::lab::course::{CourseError, package};
-use crate::limits::GRADER_SEED_SECONDS_MAX;
+const SIMULATOR: Target =
+    Target { description: "the simulator", arguments: &["--example", "simulate"] };
 
-/// Simulates the first `seed_count` seeds, or else the usual ones, until one fails.
+/// How the line of the replay page starts that holds its recording.
+pub(crate) const RECORDING_ELEMENT: &str = r#"<script type="application/json" id="recording">"#;
+
+/// Which runs to simulate.
+#[derive(Clone, Copy)]
+pub(super) enum Seeds {
+    /// This many from 1 on, until one fails.
+    First(u64),
+    /// One, whose trace is printed.
+    Traced(u64),
+}
+
+/// The lines with which the simulator ends its output.
+#[derive(Default)]
+struct Verdict(Vec<String>);
+
+impl Verdict {
+    fn all(&self, key: &str) -> impl Iterator<Item = &str> {
+        self.0.iter().filter_map(move |line| line.strip_prefix(key)?.strip_prefix(": "))
+    }
+
+    fn get(&self, key: &str) -> &str {
+        self.all(key).next().unwrap_or_default()
+    }
+}
+
+/// Simulates the seeds, reports the result, and returns whether they have passed.
 pub(super) fn run(
     submission: &Submission,
-    seed_count: Option<u64>,
+    seeds: Seeds,
     report: &mut Report,
 ) -> Result<bool, CourseError> {
-    let Some(path) = &cargo::build(submission, cargo::SIMULATOR, report)? else { return Ok(false) };
-    let mut seeds: Box<dyn Iterator<Item = u64> + Send> = match seed_count {
-        Some(count) => Box::new(0..count),
-        None => Box::new(usual_seeds(submission.directory)?.into_iter()),
-    };
-    let program = Program { path, seconds_max: GRADER_SEED_SECONDS_MAX, is_shown: false };
-    let run = |seed: u64| program.run(&["check", &seed.to_string()]);
-    let has_failed = |outcome: &Outcome| !matches!(outcome, Outcome::Passed);
-    let (failures, passed) = process::run_all(&mut seeds, &run, has_failed)?;
-    match failures.into_iter().next() {
-        None => report.heading(&format!("Simulator: all {passed} seeds pass")),
-        Some((seed, outcome)) => return explain(submission, path, seed, outcome, report),
-    }
-    Ok(true)
-}
+    let Some(path) = &cargo::build(submission, &SIMULATOR, report)? else { return Ok(false) };
+    let recording = path.with_file_name(format!("recording-{}.json", std::process::id()));
+    let (outcome, verdict) = simulate(submission, path, seeds, &recording, report)?;
+    let json = fs::read_to_string(&recording).ok();
+    let _ = fs::remove_file(recording);
 
-/// Simulates one seed, and prints its trace.
-pub(super) fn run_one(
-    submission: &Submission,
-    seed: u64,
-    report: &mut Report,
-) -> Result<bool, CourseError> {
-    let Some(path) = &cargo::build(submission, cargo::SIMULATOR, report)? else { return Ok(false) };
-    let program = Program { path, seconds_max: GRADER_SEED_SECONDS_MAX, is_shown: true };
-    match program.run(&["trace", &seed.to_string()])? {
-        Outcome::Passed => report.heading(&format!("Simulator: seed {seed} passes")),
-        outcome => return explain(submission, path, seed, outcome, report),
-    }
-    Ok(true)
-}
-
-fn usual_seeds(directory: &Path) -> Result<Vec<u64>, CourseError> {
-    let path = directory.join(package::SEEDS);
-    let text = fs::read_to_string(&path).map_err(|error| CourseError::io("read", &path, &error))?;
-    let seeds: Result<Vec<u64>, _> = text.split_whitespace().map(str::parse).collect();
-    let seeds = seeds.ok().filter(|seeds| !seeds.is_empty());
-    seeds.ok_or_else(|| CourseError::Failed(format!("{path:?} is not a list of seeds")))
-}
-
-/// Runs a failed seed again to write its page, and reports it. Returns `false`, as a failure.
-fn explain(
-    submission: &Submission,
-    path: &Path,
-    seed: u64,
-    mut outcome: Outcome,
-    report: &mut Report,
-) -> Result<bool, CourseError> {
-    let command = format!("{} --seed {seed}", submission.command);
-    let page = submission.directory.join(format!("target/replay-{seed}.html"));
-    let _ = fs::remove_file(&page);
-    if let Outcome::Failed(_) = outcome {
-        let program = Program { path, seconds_max: GRADER_SEED_SECONDS_MAX, is_shown: false };
-        let arguments = ["record", &seed.to_string(), &page.to_string_lossy(), &command];
-        if let recorded @ Outcome::Failed(_) = program.run(&arguments)? {
-            outcome = recorded;
+    let stderr = match (&outcome, seeds) {
+        (Outcome::Passed, Seeds::First(count)) => {
+            report.heading(&format!("Simulator: all {count} seeds pass"));
+            return Ok(true);
         }
-    }
-    report.heading(&format!("Simulator: seed {seed} fails\n"));
+        (Outcome::Passed, Seeds::Traced(seed)) => {
+            report.heading(&format!("Simulator: seed {seed} passes"));
+            return Ok(true);
+        }
+        (Outcome::Failed(stderr) | Outcome::Endless(_, stderr), _) => stderr,
+    };
+    let started = stderr.lines().rev().find_map(|line| line.strip_prefix("seed ")?.parse().ok());
+    let seed: Option<u64> = verdict.get("seed").parse().ok().or(started);
+    report.heading(&match seed {
+        Some(seed) => format!("Simulator: seed {seed} fails\n"),
+        None => "Simulator: a seed fails\n".to_owned(),
+    });
     match &outcome {
-        Outcome::Passed => {}
-        Outcome::Endless(why) => report.endless(why),
-        Outcome::Failed(text) => explain_violation(submission, text, report),
+        Outcome::Endless(why, _) => report.endless(why),
+        _ if verdict.get("property").is_empty() => report.message(stderr, ""),
+        _ => explain(submission, &verdict, report),
     }
-    report.field("replay", &command);
-    if page.exists() {
+    let Some(seed) = seed else { return Ok(false) };
+    report.field("replay", &format!("{} --seed {seed}", submission.command));
+    if let Some(json) = json {
+        let page = submission.directory.join(format!("target/replay-{seed}.html"));
+        write_page(submission, &json, &page)?;
         report.field("page", &page.to_string_lossy());
     }
     Ok(false)
 }
 
-fn explain_violation(submission: &Submission, stderr: &str, report: &mut Report) {
-    let last_line = stderr.lines().last().unwrap_or_default();
-    let Ok(violation) = serde_json::from_str::<Value>(last_line) else {
-        return report.message(stderr, "");
+fn simulate(
+    submission: &Submission,
+    path: &Path,
+    seeds: Seeds,
+    recording: &Path,
+    report: &mut Report,
+) -> Result<(Outcome, Verdict), CourseError> {
+    let (options, count) = match seeds {
+        Seeds::First(count) => (format!("--seeds {count}"), count),
+        Seeds::Traced(seed) => (format!("--seed {seed} --trace"), 1),
     };
-    let text = |key: &str| violation[key].as_str().unwrap_or_default();
-    let (detail, location) = (text("detail"), text("location"));
-    let property = properties::violated(text("property"), detail);
-    report.property(property);
-    report.message(detail, location);
+    let recording = recording.to_string_lossy();
+    let mut arguments = Vec::from_iter(options.split(' ').chain(["--recording", &recording]));
+    arguments.extend(submission.is_debug.then_some("--no-blame"));
+    let failed = |error| CourseError::io("read the output of", path, &error);
+    let mut stdout = process::unnamed_file(path).map_err(failed)?;
+    let seconds_max = GRADER_SEED_SECONDS_MAX.saturating_mul(count.div_ceil(GRADER_SEEDS));
+    let source_hash = submission.source_hash;
+    let outcome = Program { path, source_hash, seconds_max, output: Output::File(&stdout) }
+        .run(&arguments)?;
 
-    let functions = submission.functions.iter();
-    let mut suspects: Vec<_> = match submission.function_at(location) {
-        Some(function) if property == properties::ASSERTION => vec![function],
-        _ => functions.clone().filter(|it| it.properties.iter().any(|it| it == property)).collect(),
-    };
+    let mut verdict = Verdict::default();
+    stdout.rewind().map_err(failed)?;
+    for line in BufReader::new(stdout).split(b'\n') {
+        let line = from_root(&String::from_utf8_lossy(&line.map_err(failed)?));
+        let seed = line.strip_prefix("seed: ").or(line.strip_prefix("passed: "));
+        if seed.is_some_and(|it| it.parse::<u64>().is_ok()) {
+            verdict = Verdict(vec![line]);
+        } else if !verdict.0.is_empty() {
+            verdict.0.push(line);
+        } else if matches!(seeds, Seeds::Traced(_)) {
+            report.line(&line);
+        }
+    }
+    Ok((outcome, verdict))
+}
+
+fn explain(submission: &Submission, verdict: &Verdict, report: &mut Report) {
+    let detail = verdict.get("detail");
+    let property = properties::violated(verdict.get("property"), detail);
+    report.property(property);
     if submission.is_debug {
-        return report.citations(&suspects);
+        report.citations(&upholders(submission, property));
+    } else {
+        report.suspects(&suspects(submission, verdict, property));
     }
-    if suspects.is_empty() {
-        suspects = functions.collect();
+    report.message(detail, verdict.get("location"));
+
+    let steps: Vec<&str> = verdict.all("step").collect();
+    let first = steps.len().saturating_sub(GRADER_STEPS_SHOWN_MAX);
+    match first {
+        _ if steps.is_empty() => {}
+        0 => report.field("run", &format!("{} steps", steps.len())),
+        _ => report.field("run", &format!("{} steps; the page has the earlier ones", steps.len())),
     }
-    report.rules(&suspects);
+    for (number, step) in (1..).zip(steps).skip(first) {
+        report.paragraph(&format!("{number:>8}"), step);
+    }
+}
+
+/// The student's functions that may be at fault, the most likely first.
+fn suspects<'a>(
+    submission: &'a Submission,
+    verdict: &Verdict,
+    property: &str,
+) -> Vec<&'a Function> {
+    let named = |name| submission.functions.iter().find(|function| function.name == name);
+    let mut suspects: Vec<_> = verdict.get("suspects").split(' ').filter_map(named).collect();
+    let panicked = submission.function_at(verdict.get("location"));
+    for function in panicked.into_iter().chain(upholders(submission, property)) {
+        if !suspects.contains(&function) {
+            suspects.push(function);
+        }
+    }
+    suspects
+}
+
+fn upholders<'a>(submission: &'a Submission, property: &str) -> Vec<&'a Function> {
+    let upholds = |function: &&Function| function.properties.iter().any(|it| it == property);
+    submission.functions.iter().filter(upholds).collect()
+}
+
+/// Writes the copy's replay player with this recording in it.
+fn write_page(submission: &Submission, json: &str, page: &Path) -> Result<(), CourseError> {
+    let path = submission.directory.join(PLAYER);
+    let player = fs::read_to_string(&path).map_err(|it| CourseError::io("read", &path, &it))?;
+    // No text may end the script element.
+    let json = from_root(json).replace('<', "\\u003c");
+    let html = player.replacen(RECORDING_ELEMENT, &format!("{RECORDING_ELEMENT}{json}"), 1);
+    fs::write(page, html).map_err(|error| CourseError::io("write", page, &error))
 }
