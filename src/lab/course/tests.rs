@@ -106,6 +106,23 @@ fn every_function_upholds_properties_that_the_simulator_checks() {
     }
 }
 
+/// `tests/course/run` shows that it passes the exercise's tests.
+#[test]
+fn the_solution_of_forwarding_applies_to_the_small_server() {
+    let diff = read("tests/course/forwarding/solution.diff");
+    let files = Vec::from_iter(diff.split("--- a/").skip(1));
+    assert!(!files.is_empty());
+    for file in files {
+        let (path, hunks) = file.split_once('\n').expect("a path");
+        let hunks = hunks.split("\n--- /dev/null").next().unwrap_or_default();
+        for hunk in hunks.split("\n@@ ").skip(1) {
+            let old = hunk.lines().skip(1).filter_map(|line| line.strip_prefix([' ', '-']));
+            let old = Vec::from_iter(old).join("\n");
+            assert!(read(path).contains(&old), "update the solution: {path} has no\n{old}");
+        }
+    }
+}
+
 #[test]
 fn only_the_body_of_the_named_function_is_replaced() {
     let source = "impl A {\n    /// `fn b() {}`\n    fn a() {\n        b(\"}\");\n    }\n    \

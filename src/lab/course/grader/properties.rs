@@ -28,8 +28,6 @@ const MEANINGS: &[(&str, &str)] = &[
     ("A follower accepts entries exactly where the logs match", "Log Matching rests on that."),
     ("A follower is sent the log from its next index on", "otherwise it cannot catch up."),
     ("A leader tracks what its followers report", "it commits and retries by that."),
-    ("The commit index follows the commit rules", "it never falls, and rises as Figure 2 says."),
-    ("A snapshot replaces the log as far as it covers it", "later entries stay if they match."),
 ];
 
 pub(super) fn meaning(property: &str) -> Option<&'static str> {
