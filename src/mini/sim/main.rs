@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn the_core_passes_the_default_seeds() {
         if let Some((seed, outcome)) = search(1..=SEEDS_DEFAULT, Mode::Quiet) {
-            panic!("{}", Report::new(seed, &run::shrink(outcome)));
+            panic!("{}", Report::new(seed, &run::shrink(outcome), true));
         }
     }
 
