@@ -107,7 +107,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
 }
 
 /// Finds the failure that explains the most. Best is a run that shows both a broken rule and the
-/// property that it breaks, and after that a short run.
+/// property that it breaks, and after that a short run of at least three servers.
 fn search(seeds: impl Iterator<Item = u64>, mode: Mode) -> Option<(u64, Outcome)> {
     let mut failures: Vec<(u64, Outcome)> = Vec::new();
     for seed in seeds {
@@ -122,7 +122,7 @@ fn search(seeds: impl Iterator<Item = u64>, mode: Mode) -> Option<(u64, Outcome)
     }
     failures.into_iter().min_by_key(|(_, it)| {
         let has_property = it.ending.as_ref().is_some_and(|it| it.property != ASSERTION);
-        (it.mistake.is_none(), !has_property, it.needed_steps().len())
+        (it.mistake.is_none(), !has_property, it.size < 3, it.needed_steps().len())
     })
 }
 

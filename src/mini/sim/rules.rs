@@ -44,8 +44,8 @@ pub struct Input<'a> {
 pub struct Observer {
     /// The requester of each unfinished read, by the number of its step.
     reads: BTreeMap<u32, ServerId>,
-    /// The last entry of the newest write.
-    written: EntryId,
+    /// The ticket of the newest write, and the last entry that is on disk after that write.
+    written: (u64, EntryId),
     // The rest is reset in each term.
     votes: BTreeSet<ServerId>,
     /// The log matches the leader's up to here.
@@ -273,7 +273,7 @@ fn check_disk(server: &Server, &Input { step, new, .. }: &Input) -> Check {
     let (id, durable) = (new.id, new.id_at(new.durable_index));
     let suspects = match step.action {
         Action::Install => "begin_after restore_from",
-        Action::Sync if new.has(server.observer.written) => "persisted take_write begin_after",
+        Action::Sync if new.has(server.observer.written.1) => "persisted take_write begin_after",
         _ => "clamp begin_after merge_entries",
     };
     ensure!(server.disk.has(durable), DURABLE_ACK, blame suspects, at durable,
@@ -309,7 +309,10 @@ pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Chec
     let Server { raft, disk, write, applied, observer, .. } = server;
     let (id, new) = (input.new.id, input.new);
     if let Some(write) = write {
-        observer.written = write.entries.last().map_or(EntryId::ZERO, |entry| entry.id);
+        if observer.written.0 != write.ticket.0 {
+            let last = write.entries.last().map_or(new.id_at(new.durable_index), |it| it.id);
+            observer.written = (write.ticket.0, last);
+        }
         check_size(&write.entries, "take_write")?;
     } else {
         ensure!(raft.hard_state() == disk.hard_state, DURABLE_VOTE,

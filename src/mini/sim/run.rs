@@ -220,7 +220,7 @@ pub fn shrink(outcome: Outcome) -> Outcome {
     let mut shrinker = Shrinker { best: outcome, budget: SHRINK_STEPS_MAX };
     let mut length = usize::MAX;
     while std::mem::replace(&mut length, shrinker.steps().len()) > length {
-        for size in 1..shrinker.best.size {
+        for size in 3..shrinker.best.size {
             shrinker.attempt(size, shrinker.steps().to_vec());
         }
         for id in 1..=shrinker.best.size {

@@ -9,6 +9,8 @@ use raft_mini::raft::types::ServerId;
 use crate::cluster::{Action, Cluster, Server, Step};
 use crate::properties::{Check, LIVENESS, Violation};
 
+/// Puts the rarest schedules, such as Figure 8, among the default seeds.
+const SEED_OFFSET: u64 = 1400;
 const FAULTY_STEPS: u32 = 250;
 /// Several election timeouts at their longest backoff.
 const RECOVERY_TICKS_MAX: u32 = 300;
@@ -57,7 +59,7 @@ pub struct Scheduler {
 
 impl Scheduler {
     pub fn new(seed: u64) -> Scheduler {
-        let mut rng = Rng(seed);
+        let mut rng = Rng(seed.wrapping_add(SEED_OFFSET));
         Scheduler {
             size: rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5]),
             proposals: rng.pick(&[6, 20, 60]),
