@@ -190,11 +190,14 @@ pub fn recording(report: &Report) -> String {
         step: frames.len(), property: quote(report.property), detail: quote(&report.detail),
         rule: "null", source: optional(report.location.as_deref().map(quote)), diff: "null",
     };
+    let crashes = frames.iter().filter(|it| it.topic == "fault").map(Frame::sentence);
+    let network = "Messages are lost, delayed or duplicated as the diagram shows.".to_owned();
+    let faults = array(crashes.chain([network]).map(|it| quote(&it)));
     object! {
         title: quote(&format!("Simulation of seed {}", report.seed)), command: "null",
         summary: quote("The shortest failing run that the simulator has found."), has_clock: false,
         server_ids: array(1..=report.size), steps: array(steps), messages: array(messages(frames)),
-        violation: violation, faults: "[]", omitted: "null",
+        violation: violation, faults: faults, omitted: "null",
     }
 }
 

@@ -3,6 +3,7 @@
 //! Uniformly random faults rarely build a situation like Figure 8. So each seed draws its own mix
 //! of steps, and a partition tends to strike a leader just after its log or commit index has grown.
 
+use raft_mini::raft::RoleName;
 use raft_mini::raft::message::Message;
 use raft_mini::raft::types::ServerId;
 
@@ -10,7 +11,7 @@ use crate::cluster::{Action, Cluster, Server, Step};
 use crate::properties::{Check, LIVENESS, Violation};
 
 /// Puts the rarest schedules, such as Figure 8, among the default seeds.
-const SEED_OFFSET: u64 = 1400;
+const SEED_OFFSET: u64 = 1420;
 const FAULTY_STEPS: u32 = 250;
 /// Several election timeouts at their longest backoff.
 const RECOVERY_TICKS_MAX: u32 = 300;
@@ -162,7 +163,7 @@ impl Scheduler {
         let snapshots = self.snapshots * if leads && backlog > 0 { 8 } else { 1 };
         let change = if raft.membership().contains(other) { Action::Remove } else { Action::Add };
         [
-            (3, Action::Tick),
+            (if raft.role().name() == RoleName::Candidate { 30 } else { 3 }, Action::Tick),
             (self.restarts, Action::Restart),
             (only(leads || !is_led, timeouts), Action::Timeout),
             (only(write.is_some() && self.stalled >> id.0 & 1 == 0, 150), Action::Sync),
