@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::cargo::SOURCE_HASH;
-use super::{CourseError, from_root};
+use super::{CourseError, Submission, from_root};
 use crate::limits::{
     GRADER_FILE_BYTES_MAX, GRADER_MEMORY_BYTES_MAX, GRADER_OUTPUT_BYTES_MAX, GRADER_WAIT_FACTOR,
 };
@@ -41,8 +41,8 @@ pub(super) enum Output<'a> {
 /// A program with a limit on its processor time, which a busy machine does not use up.
 pub(super) struct Program<'a> {
     pub path: &'a Path,
-    /// A test of a cluster runs Cargo, which must find the grader's build up to date.
-    pub source_hash: u64,
+    /// A test of a cluster runs Cargo, which must find this copy, and its build up to date.
+    pub submission: &'a Submission<'a>,
     pub seconds_max: u64,
     pub output: Output<'a>,
 }
@@ -83,7 +83,8 @@ impl Program<'_> {
             .arg(self.path)
             .args(arguments)
             .env("RUST_BACKTRACE", "0")
-            .env(SOURCE_HASH, self.source_hash.to_string())
+            .env(SOURCE_HASH, self.submission.source_hash.to_string())
+            .current_dir(self.submission.directory)
             // Otherwise glibc reserves 64 MiB of the address space for each thread.
             .env("MALLOC_ARENA_MAX", "2")
             .stdin(Stdio::null())
@@ -169,7 +170,10 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = &directory.path().join("sh");
         std::os::unix::fs::symlink("/bin/sh", path).expect("a link");
-        let program = Program { path, source_hash: 0, seconds_max: 1, output: Output::Hidden };
+        let (directory, functions) = (directory.path(), Vec::new());
+        let submission =
+            &Submission { directory, is_debug: false, functions, command: "", source_hash: 0 };
+        let program = Program { path, submission, seconds_max: 1, output: Output::Hidden };
         let run = |script| program.run(&["-c", script]).expect("the shell starts");
         assert!(matches!(run("true"), Outcome::Passed));
         assert!(matches!(run("echo why >&2; exit 3"), Outcome::Failed(text) if text == "why\n"));

@@ -102,9 +102,8 @@ fn simulate(
     let failed = |error| CourseError::io("read the output of", path, &error);
     let mut stdout = process::unnamed_file(path).map_err(failed)?;
     let seconds_max = GRADER_SEED_SECONDS_MAX.saturating_mul(count.div_ceil(GRADER_SEEDS));
-    let source_hash = submission.source_hash;
-    let outcome = Program { path, source_hash, seconds_max, output: Output::File(&stdout) }
-        .run(&arguments)?;
+    let outcome =
+        Program { path, submission, seconds_max, output: Output::File(&stdout) }.run(&arguments)?;
 
     let mut verdict = Verdict::default();
     stdout.rewind().map_err(failed)?;

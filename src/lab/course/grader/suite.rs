@@ -153,12 +153,7 @@ impl Suite {
         name: &str,
         output: Output,
     ) -> Result<Outcome, CourseError> {
-        let program = Program {
-            path,
-            source_hash: submission.source_hash,
-            seconds_max: self.seconds_max,
-            output,
-        };
+        let program = Program { path, submission, seconds_max: self.seconds_max, output };
         program.run(&["--exact", name, "--include-ignored", "--nocapture"])
     }
 
