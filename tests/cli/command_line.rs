@@ -37,11 +37,12 @@ fn help_lists_the_exit_codes() {
 #[test]
 fn the_manual_names_only_options_that_exist() {
     /// Options of other programs.
-    const OTHERS: [&str; 29] = [
+    const OTHERS: [&str; 30] = [
         "against",
         "always",
         "dirty",
         "durable",
+        "example",
         "exclude",
         "features",
         "kills",
@@ -68,9 +69,11 @@ fn the_manual_names_only_options_that_exist() {
         "target",
         "test",
     ];
+    let simulator = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/sim/main.rs");
     // The completions name every option of every subcommand.
     let known = run(Command::new("bash").args([SCRIPT, "--help"])).1
         + &run(Command::new("bash").args([SCRIPT, "--mini", "--help"])).1
+        + &fs::read_to_string(simulator).expect("the options of the core's simulator")
         + &run(&mut raft_server(&["generate", "completions", "bash"])).1;
     let mut manual = include_str!("../../README.md").to_owned();
     for group in ["learn", "use", "operate", "internals"] {

@@ -71,12 +71,17 @@ pub fn server_options(config: &ServerConfig) -> (raft::Options, gateway::Options
     let gateway_options = gateway::Options {
         pending_bytes_max: config.limits.gateway_bytes,
         deadline_ticks: config.limits.request_deadline_ms.div_ceil(TICK_MS),
-        resend_ticks: config.raft.election_ms[1].div_ceil(TICK_MS),
+        resend_ticks: resend_ticks(config.raft.election_ms[1], config.limits.request_deadline_ms),
         backoff_ticks: 2,
         forward_bytes_max: limits::FORWARD_BYTES_MAX,
         store_bytes_max: store_bytes_max(config.limits.store_bytes, memory_bytes),
     };
     (raft_options, gateway_options)
+}
+
+/// If writes timed out before they were resent, one lost message would fail all later writes.
+fn resend_ticks(election_ms: u64, deadline_ms: u64) -> u64 {
+    election_ms.min(deadline_ms / 2).div_ceil(TICK_MS)
 }
 
 /// The monitor for this server's data directory.
@@ -159,6 +164,11 @@ fn memory_bytes(config: &ServerConfig) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_request_is_resent_before_even_the_shortest_deadline() {
+        assert_eq!([500, 5000].map(|deadline_ms| resend_ticks(500, deadline_ms)), [25, 50]);
+    }
 
     #[test]
     fn only_a_small_machine_lowers_the_default_limit_on_requests() {

@@ -116,10 +116,12 @@ pub(super) fn draw_raft_options(random: &mut Random, seed: u64) -> raft::Options
 }
 
 pub(super) fn draw_gateway_options(random: &mut Random) -> gateway::Options {
+    let pending_bytes_max = random.pick(&[1_000, 20_000, 1_000_000]);
+    let deadline_ticks = random.between(20, 200);
     gateway::Options {
-        pending_bytes_max: random.pick(&[1_000, 20_000, 1_000_000]),
-        deadline_ticks: random.between(20, 200),
-        resend_ticks: random.between(3, 20),
+        pending_bytes_max,
+        deadline_ticks,
+        resend_ticks: random.between(3, 20).min(deadline_ticks - 1),
         backoff_ticks: random.between(1, 5),
         forward_bytes_max: random.pick(&[64, 1_000, 100_000]),
         store_bytes_max: u64::MAX,

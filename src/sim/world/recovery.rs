@@ -37,8 +37,12 @@ impl World {
     /// Runs the recovered, idle cluster until the keys that are about to expire must be gone.
     pub(in crate::sim) fn run_until_keys_expire(&mut self) -> CheckResult {
         // A server can count as recovered while its disk still hangs, but it then receives no more
-        // entries than its leader sends without an acknowledgement.
-        while self.hosts.iter().any(|host| host.disk.hangs_until > self.now) {
+        // entries than its leader sends without an acknowledgement. So can one whose current write
+        // began while its disk was slow.
+        while self.hosts.iter().any(|host| {
+            let is_slow = host.disk.busy_until > self.now + self.plan.entry_latency_max();
+            is_slow || host.disk.hangs_until > self.now
+        }) {
             self.step()?;
         }
         let Some(checker) = ExpiryChecker::start(&self.view()) else { return Ok(()) };

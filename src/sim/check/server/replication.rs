@@ -230,8 +230,9 @@ impl ReplicationChecker {
             let sent = self.peer(peer.id).sent_commit;
             // A follower cannot commit entries that it has not been sent.
             let required = (raft.current_term(), commit_index.min(peer.next_index.previous()));
+            // Every server starts with a commit index of 0.
             ensure(
-                sent >= required || raft.has_messages(peer.id),
+                required.1 == Index::ZERO || sent >= required || raft.has_messages(peer.id),
                 "The commit index is sent in time",
                 || {
                     format!(
