@@ -12,7 +12,7 @@ use super::clock::LogClock;
 use super::divergence::{Divergence, StateHash};
 pub use super::{
     ApplyLimits as AnswerBounds, LocalHandoff as Shelf, SnapshotHandoff as SnapshotShelf,
-    StoreStats as StoreFacts,
+    StoreStats as StoreFacts, execute_bounded as execute_some,
 };
 use crate::gateway::message::{GatewayMessage, MessageBatch};
 use crate::raft::Refused;

@@ -15,6 +15,7 @@ const FIRST_PAGE: &[&str] = &[
     "  SET color blue         stores a value",
     "  SET color \"dark blue\"  a value with spaces needs quotes",
     "  GET color              returns the value",
+    "  GETV color             also returns the log index of its last change",
     "  DEL color              deletes it",
     "  CAS color blue red     stores red, but only if the value is blue",
     "  INCR visits            adds 1 to a number",
