@@ -1,7 +1,7 @@
 //! The simulated servers, their disks and the network, and the steps that move them.
 //!
 //! A step gives one server one input, and then takes all the work that has become due. No clock is
-//! shared: a server's time passes only in its own steps. The network keeps every message for ever,
+//! shared: a server's time passes only in its own steps. The network keeps every message forever,
 //! so a lost message is one that no step receives, and a duplicate is one that two steps receive.
 
 use raft_mini::raft::durability::Write;

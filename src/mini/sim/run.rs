@@ -2,7 +2,7 @@
 //!
 //! The `mini` profile aborts on panic, but only when the panic hook returns. So each run has a
 //! thread of its own, and keeps its `Outcome` where the hook can reach it. The hook sends the
-//! outcome to the caller, and then blocks for ever.
+//! outcome to the caller, and then blocks forever.
 
 use std::backtrace::Backtrace;
 use std::cell::RefCell;
