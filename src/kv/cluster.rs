@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::budget::EntryBudget;
 use super::digest::{Digest, Kind};
 use super::roster::{Roster, RosterChange};
 use super::validate::{Validation, ensure};
@@ -27,8 +28,10 @@ impl ClusterVersion {
     /// Adds [`Control`] entries, [users](super::users), the [roster](super::roster),
     /// [calls](super::request::Call), databases, scripts, channels and leases.
     pub const V6: ClusterVersion = ClusterVersion(6);
+    /// Gives each entry a budget of time and memory that travels in the log.
+    pub const V7: ClusterVersion = ClusterVersion(7);
     /// The highest version that this build supports.
-    pub const LATEST: ClusterVersion = ClusterVersion::V6;
+    pub const LATEST: ClusterVersion = ClusterVersion::V7;
 
     /// Whether this build can execute entries at this version. Only development builds wrote the
     /// versions 2 to 5.
@@ -121,6 +124,8 @@ pub struct ClusterState {
     /// A leader has taken a lease at some time. This too has a snapshot record of its own.
     #[serde(skip)]
     pub(crate) has_had_lease: bool,
+    #[serde(skip)]
+    entry_budget: EntryBudget,
 }
 
 impl ClusterState {
@@ -137,6 +142,11 @@ impl ClusterState {
     /// The server in each place. It is empty at version 1.
     pub fn roster(&self) -> &Roster {
         &self.roster
+    }
+
+    /// The limits of the next entry.
+    pub(crate) fn entry_budget(&self) -> EntryBudget {
+        self.entry_budget
     }
 
     pub(super) fn time_offset_since(&self) -> Option<u64> {

@@ -307,6 +307,7 @@ impl StateMachine {
         assert_eq!(index, self.applied_index + 1, "entries are applied in order, each once");
         self.applied_index = index;
         let mut entry = EntryContext::new(index, self.cluster.version(), events);
+        entry.budget = self.cluster.entry_budget();
         self.databases.advance(&mut entry, timestamp_ms, expired_max);
         if !self.once.clients.is_empty() {
             self.once.evict_idle(self.store().clock_ms(), entry.version); // ext::once

@@ -41,6 +41,7 @@
 
 pub(crate) mod access;
 pub(crate) mod arity;
+pub(crate) mod budget;
 pub(crate) mod bytes;
 pub mod cluster;
 mod collections;

@@ -14,9 +14,9 @@ fn transactions_and_pipelines_of_short_commands_stop_near_the_limit() {
     cluster.start_all();
     let mut client = cluster.client(1);
     client.retry(&format!("SETRANGE large {} x", MIB - 1));
-    wait_for("the cluster has version 6", LEADER_TIMEOUT, || {
+    wait_for("the cluster has version 7", LEADER_TIMEOUT, || {
         let status = Connection::open(&cluster.address(1)).request("STATUS");
-        status.iter().any(|line| line.ends_with("cluster_version: 6")).then_some(())
+        status.iter().any(|line| line.ends_with("cluster_version: 7")).then_some(())
     });
 
     let mut connection = Connection::open(&cluster.address(1));

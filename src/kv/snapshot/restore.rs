@@ -20,7 +20,7 @@ const CONVERSION: &str =
 pub enum RestoreError {
     /// The snapshot uses an encoding that this version cannot read.
     #[error(
-        "the state uses encoding {found}, but this version reads only 1 and {ENCODING}{}",
+        "the state uses encoding {found}, but this version reads only 1, and 6 to {ENCODING}{}",
         if (2..6).contains(found) { CONVERSION } else { "" }
     )]
     Encoding {

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::mem;
 
 use super::{Class, Notifications, SubscriptionChange, Value};
+use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
@@ -113,6 +114,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) index: u64,
     /// The cluster version, which decides the rules for this entry.
     pub(in crate::kv) version: ClusterVersion,
+    /// What the entry may spend, from cluster version 7 on.
+    pub(in crate::kv) budget: EntryBudget,
     /// The database that changes are recorded for. Set it before writing to that database.
     pub(in crate::kv) database: Database,
     /// The setting at the start of the entry.
@@ -154,6 +157,7 @@ impl<'a> EntryContext<'a> {
         EntryContext {
             index,
             version,
+            budget: EntryBudget::default(),
             database: Database::FIRST,
             notifications: Notifications(0),
             events,

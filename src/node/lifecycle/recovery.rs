@@ -20,8 +20,8 @@ use crate::raft::types::{ServerId, SnapshotId};
 use crate::server::Server;
 use crate::state_file::StateFileError;
 use crate::storage::directory::{
-    ClockFile, Conflicts, DIRECTORY_FORMAT_MAX, DataDirectory, DirectoryError, FormatMarker,
-    KnownPeers, random_id, unreleased_version,
+    ClockFile, Conflicts, DIRECTORY_FORMAT_OF_VERSION_6, DataDirectory, DirectoryError,
+    FormatMarker, KnownPeers, random_id, unreleased_version,
 };
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::{Throttle, Urgency};
@@ -111,7 +111,7 @@ pub fn recover(
     progress.set_stage("reading the journal");
     let run_id = random_id()?;
     let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
-    if identity.format == DIRECTORY_FORMAT_MAX
+    if identity.format >= DIRECTORY_FORMAT_OF_VERSION_6
         && state_machine.cluster().version() == ClusterVersion::V1
     {
         check_log_versions(config, directory, snapshot_id)?;

@@ -1,8 +1,9 @@
 //! Rolling upgrades: which binary a host starts, and the checks on the cluster version.
 //!
 //! In at least three runs in four, every server has the new binary, which supports the latest
-//! version. In the others, each start is at random with that binary or with the old one, which
-//! supports version 1. So servers are upgraded and rolled back, until a leader raises the version.
+//! version. In the others, each start is at random with that binary or with an old one, which
+//! supports version 1 in some runs and 6 in others. So servers are upgraded and rolled back, until
+//! a leader raises the version beyond the old binary's.
 //! Where the membership changes, one host instead keeps the old binary, so that the version rises
 //! only when it is removed, and it is too old when it is added again. No handshake keeps an old
 //! server out here, which leaves the server's own rules as the only protection.
@@ -27,14 +28,16 @@ use crate::sim::plan::Plan;
 /// How long the operator takes to upgrade a member that the cluster has left behind.
 const UPGRADE_AFTER_TICKS: u32 = 20;
 
-/// The versions that the two binaries support.
-const OLD: ClusterVersion = ClusterVersion::V1;
+/// The versions that the released binaries support, and the version of the new binary.
+const RELEASED: [ClusterVersion; 2] = [ClusterVersion::V1, ClusterVersion::V6];
 const NEW: ClusterVersion = ClusterVersion::LATEST;
 
 /// The binaries of a run.
 #[derive(Debug)]
 pub(super) struct Rollout {
     random: Random,
+    /// The version that the old binary supports.
+    old: ClusterVersion,
     /// Whether a host may still start the old binary.
     is_under_way: bool,
     /// If set, this host always starts the old binary until the version rises, and no other does.
@@ -60,12 +63,13 @@ impl Rollout {
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let hosts = Default::default();
-        Rollout { random, is_under_way, last_to_upgrade, is_raised: false, hosts }
+        let old = RELEASED[if is_under_way { random.position(RELEASED.len()) } else { 0 }];
+        Rollout { random, old, is_under_way, last_to_upgrade, is_raised: false, hosts }
     }
 
     /// Every host has the new binary.
     pub(super) fn completed(plan: &Plan) -> Rollout {
-        Rollout { is_under_way: false, ..Rollout::new(plan) }
+        Rollout { is_under_way: false, old: ClusterVersion::V1, ..Rollout::new(plan) }
     }
 
     #[cfg(test)]
@@ -80,7 +84,7 @@ impl Rollout {
                 Some(last) => last == usize::from(host),
                 None => self.random.chance(3_000),
             };
-        let version = if is_old { OLD } else { NEW };
+        let version = if is_old { self.old } else { NEW };
         let binary = &mut self.hosts[usize::from(host)];
         let was_ever_new = binary.was_ever_new || !is_old;
         *binary = Binary { version, was_ever_new, ..Binary::default() };
@@ -115,17 +119,18 @@ impl World {
     /// That leader cannot know of a rollback that it has not been told about.
     pub(super) fn check_version_rise(&mut self, host: HostId) -> CheckResult {
         let required = self.host(host).process.as_ref().map(|it| it.server.required_version());
-        if self.rollout.is_raised || required.unwrap_or_default() <= OLD {
+        if self.rollout.is_raised || required.unwrap_or_default() <= self.rollout.old {
             return Ok(());
         }
         (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
+        let old = self.rollout.old;
         let raft = self.server(host).raft();
         let committed = raft.log().membership_at(raft.commit_index().max(raft.log().base().index));
         let voters = raft.membership().servers().chain(committed.servers());
         let members: Vec<_> = voters.chain(raft.learner()).collect();
         members.into_iter().try_for_each(|member| {
             let Binary { version, met, was_ever_new, .. } = self.rollout.binary(host_of(member));
-            let is_known_old = version <= OLD && met & (1 << host) != 0;
+            let is_known_old = version <= old && met & (1 << host) != 0;
             ensure(was_ever_new && !is_known_old, "The version rises only with all members", || {
                 format!("{} raises the cluster version, but {member} is not upgraded", id_of(host))
             })
@@ -139,7 +144,7 @@ impl World {
             return Ok(());
         }
         let needed = entries.iter().map(version_needed).max().unwrap_or_default();
-        ensure(needed <= OLD, "No entry precedes its cluster version", || {
+        ensure(needed <= self.rollout.old, "No entry precedes its cluster version", || {
             format!("{} appends an entry of version {needed} before the upgrade", id_of(host))
         })
     }
@@ -163,12 +168,12 @@ impl World {
     /// Restarts an old server with the new binary, some time after a server that requires the new
     /// version has counted it as a member. Returns whether it has stopped the server.
     pub(super) fn upgrade_if_left_behind(&mut self, host: HostId) -> bool {
-        if self.rollout.binary(host).version > OLD {
+        if self.rollout.binary(host).version > self.rollout.old {
             return false;
         }
         let is_needed = self.hosts.iter().flat_map(|it| &it.process).any(|process| {
             let (raft, id) = (process.server.raft(), id_of(host));
-            process.server.required_version() > OLD
+            process.server.required_version() > self.rollout.old
                 && (raft.membership().contains(id) || raft.learner() == Some(id))
         });
         let binary = &mut self.rollout.hosts[usize::from(host)];

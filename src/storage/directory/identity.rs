@@ -7,7 +7,10 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::error::{DirectoryError, io_error};
-use super::layout::{DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, IDENTITY};
+use super::layout::{
+    DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_OF_VERSION_6, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS,
+    IDENTITY,
+};
 use crate::raft::types::{EntryId, ServerId, SnapshotId};
 use crate::storage::journal;
 
@@ -136,7 +139,7 @@ pub fn random_id() -> Result<u64, DirectoryError> {
 /// Refuses the formats that only development builds wrote.
 fn check_format_is_released(path: &Path, identity: &Identity) -> Result<(), DirectoryError> {
     match identity.format {
-        format @ 3..DIRECTORY_FORMAT_MAX => Err(unreleased_version(path, format - 1)),
+        format @ 3..DIRECTORY_FORMAT_OF_VERSION_6 => Err(unreleased_version(path, format - 1)),
         _ => Ok(()),
     }
 }
@@ -147,7 +150,7 @@ pub(crate) fn unreleased_version(path: &Path, cluster_version: u32) -> Directory
         directory: path.to_path_buf(),
         what: "data of cluster version",
         recorded: cluster_version.to_string(),
-        configured: "1 or 6".to_owned(),
+        configured: "1, 6 or 7".to_owned(),
         advice: "a development build wrote it, and nothing was changed. To convert it, run \
                  raft-server 0.1.1 on all servers until `raft-server status` shows cluster version \
                  6, send RAFT SNAPSHOT to each server, wait for the new file in its snapshots/, \

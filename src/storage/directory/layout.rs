@@ -4,7 +4,9 @@
 pub const DIRECTORY_FORMAT: u32 = 2;
 /// The format of a directory whose log may have entries of cluster version 6. The formats 3 to 6
 /// stand for the cluster versions 2 to 5 in the same way, and are refused.
-pub const DIRECTORY_FORMAT_MAX: u32 = 7;
+pub(crate) const DIRECTORY_FORMAT_OF_VERSION_6: u32 = 7;
+/// The format of a directory whose log may have entries of the latest cluster version.
+pub const DIRECTORY_FORMAT_MAX: u32 = 8;
 /// The earlier format, without `snapshots/`. Startup adds that directory.
 pub const DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS: u32 = 1;
 

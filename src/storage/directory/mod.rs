@@ -45,6 +45,7 @@ pub(crate) use format::FormatMarker;
 pub(crate) use identity::unreleased_version;
 pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};
 pub use known_peers::{KnownPeers, PeerIncarnation};
+pub(crate) use layout::DIRECTORY_FORMAT_OF_VERSION_6;
 pub(crate) use layout::{ADDRESSES, ADDRESSES_NEW};
 pub use layout::{
     DIRECTORY_FORMAT, DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, JOURNAL,
