@@ -31,8 +31,9 @@
 //! | Module | Role | Uses |
 //! |---|---|---|
 //! | [`raft`] | the consensus core (pure) | |
-//! | `lua` | a deterministic sandbox for scripts | |
-//! | [`kv`] | the state machine (pure) | `lua` |
+//! | `numeral` | reads floating-point numbers alike on every host (pure) | |
+//! | `lua` | a deterministic sandbox for scripts | `numeral` |
+//! | [`kv`] | the state machine (pure) | `lua`, `numeral` |
 //! | [`gateway`] | clients' pending requests (pure) | types of `raft`, `kv` |
 //! | [`server`] | one server without I/O (pure) | `raft`, `gateway`, `kv` |
 //! | [`protocol`] | the line protocol and RESP (pure) | types of `kv` |
@@ -117,6 +118,7 @@ pub mod limits;
 mod lua;
 pub mod naming;
 pub mod node;
+mod numeral;
 pub mod protocol;
 pub mod sim;
 pub mod tls;

@@ -49,6 +49,7 @@ chapters! {
     raft_notes = "internals/raft-notes.md",
     storage = "internals/storage.md",
     budgets = "internals/budgets.md",
+    c_library = "internals/c-library.md",
     simulator = "internals/simulator.md",
     extending = "internals/extending.md",
     testing = "internals/testing.md",

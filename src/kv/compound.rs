@@ -22,7 +22,8 @@ impl StateMachine {
         match proposal {
             Proposal::Single(statement) => self.execute_single(entry, revision, statement).0,
             Proposal::Transaction { watches, statements } => {
-                let mut scripting = Scripting::new(&self.users, revision, &mut self.script_log);
+                let mut scripting =
+                    Scripting::new(&self.users, revision, &mut self.script_log, entry.version);
                 self.databases.execute_transaction(entry, &mut scripting, &watches, statements)
             }
             Proposal::Once { client, sequence, statement } => {
@@ -63,7 +64,8 @@ impl StateMachine {
         let (request, executed) = if let Action::Script(_) = statement.action {
             entry.merge_events();
             let mut execution = Execution::new(entry, &self.databases);
-            let mut scripting = Scripting::new(&self.users, revision, &mut self.script_log);
+            let mut scripting =
+                Scripting::new(&self.users, revision, &mut self.script_log, entry.version);
             ("script", scripting.run(&mut execution, &mut self.databases, entry, statement))
         } else {
             ("command", self.execute_statement(entry, statement))

@@ -4,7 +4,7 @@ use mlua::{Error, Lua, Result, Value};
 
 use super::libraries::arguments::as_number;
 use super::libraries::error_value;
-use super::{Digest, base, meter};
+use super::{Conversions, Digest, base, meter};
 
 /// The least cost of raising and catching an error.
 const ERROR_STEPS: u64 = 200;
@@ -60,10 +60,12 @@ fn traceback_bytes(error: &Error) -> usize {
     traceback.len() * traceback.lines().take(TRACEBACK_LINES_MAX).count()
 }
 
-/// `error` prints a number with the C library, where the sign of a NaN depends on the processor.
-/// The sign must not change the steps either, so this comes before the message is charged.
+/// Lua's own `error` prints a number with the C library, where the sign of a NaN depends on the
+/// processor. The sign must not change the steps either, so this comes before the charge.
 fn without_sign_of_nan(lua: &Lua, error: Value) -> Result<Value> {
-    let Value::String(text) = &error else { return Ok(error) };
+    let (Value::String(text), Conversions::Libc) = (&error, Conversions::of(lua)) else {
+        return Ok(error);
+    };
     match text.as_bytes().strip_suffix(b"-nan") {
         Some(start @ ([] | [.., b':', b' '])) => {
             lua.create_string([start, b"nan"].concat()).map(Value::String)

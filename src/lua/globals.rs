@@ -8,7 +8,7 @@ use mlua::{Function, Lua, LuaString, Result, Table, Value};
 
 use super::libraries::arguments::{Arguments, define};
 use super::libraries::{self, Libraries};
-use super::{base, guards, math, meter};
+use super::{base, conversions, guards, math, meter};
 
 const LIBRARIES: [&str; 8] =
     ["bit", "cjson", "cmsgpack", "redis", "server", "string", "struct", "table"];
@@ -30,6 +30,7 @@ impl Globals {
         guards::install(lua, &environment)?;
         let libraries = libraries::install(lua)?;
         let run = base::install(lua, &public, &tables)?;
+        conversions::replace_error(lua, &public)?;
 
         let proxy = |table: Table| read_only(lua, &tables.proxies, table);
         for name in LIBRARIES {

@@ -5,7 +5,7 @@ use mlua::{Lua, MultiValue, Result, Table, Value};
 use super::compiler::{Guard, OPERAND_MARKER};
 use super::libraries::arguments::as_number;
 use super::libraries::numbers;
-use super::{math, meter};
+use super::{Conversions, conversions, math, meter};
 
 /// The cost of calling a guard.
 const GUARD_STEPS: u64 = 6;
@@ -64,6 +64,10 @@ pub(super) fn install(lua: &Lua, environment: &Table) -> Result<()> {
         })?;
         environment.raw_set(guard.variable(), function)?;
     }
+    if Conversions::of(lua) == Conversions::Portable {
+        environment.raw_set(Guard::Operands.variable(), lua.create_function(operands)?)?;
+        environment.raw_set(Guard::Bounds.variable(), lua.create_function(bounds)?)?;
+    }
     Ok(())
 }
 
@@ -80,12 +84,29 @@ fn reading_steps(value: &Value) -> u64 {
 }
 
 fn number(lua: &Lua, value: Value) -> Result<Option<f64>> {
-    if !value.is_string() {
-        return Ok(as_number(&value));
-    }
+    let Value::String(text) = &value else { return Ok(as_number(&value)) };
     // The instruction may read the string a second time.
     meter::charge(lua, 2 * reading_steps(&value))?;
-    lua.coerce_number(value)
+    let number = conversions::to_number(lua, text)?;
+    if number.is_none() && conversions::may_libc_accept(lua, &text.as_bytes()) {
+        return Err(meter::fail(lua, "attempt to perform arithmetic on a string value"));
+    }
+    Ok(number)
+}
+
+/// Unless both are numbers, the instruction calls a metamethod or fails, and computes nothing.
+fn operands(lua: &Lua, (left, right): (Value, Value)) -> Result<(bool, f64, f64)> {
+    meter::charge(lua, GUARD_STEPS)?;
+    let numbers = number(lua, left)?.zip(number(lua, right)?);
+    Ok(numbers.map_or((false, 0.0, 0.0), |(left, right)| (true, left, right)))
+}
+
+type Bounds<T> = (T, T, T);
+
+/// The instruction fails for a bound that has become nil.
+fn bounds(lua: &Lua, (start, limit, step): Bounds<Value>) -> Result<Bounds<Option<f64>>> {
+    meter::charge(lua, GUARD_STEPS)?;
+    Ok((number(lua, start)?, number(lua, limit)?, number(lua, step)?))
 }
 
 /// On some processors a C compiler fuses the multiplication and the subtraction, which changes the

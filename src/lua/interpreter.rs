@@ -7,7 +7,7 @@ use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Value};
 use super::compiler::{self, Profile};
 use super::globals::Globals;
 use super::meter::{self, Halt};
-use super::{Digest, Host, Invocation, Limit, RespValue, errors, math};
+use super::{Conversions, Digest, Host, Invocation, Limit, RespValue, errors, math};
 
 /// The memory for compiled scripts on each thread that runs scripts. A full cache is emptied. No
 /// outcome depends on this limit.
@@ -47,16 +47,21 @@ pub(super) struct Costs {
 }
 
 impl Interpreter {
-    pub(super) fn new() -> Interpreter {
-        Self::try_new().expect("setting up Lua depends on no input")
+    pub(super) fn new(conversions: Conversions) -> Interpreter {
+        Self::try_new(conversions).expect("setting up Lua depends on no input")
     }
 
-    fn try_new() -> mlua::Result<Interpreter> {
+    fn try_new(conversions: Conversions) -> mlua::Result<Interpreter> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE, LuaOptions::new())?;
+        lua.set_app_data(conversions);
         let globals = Globals::new(&lua)?;
         meter::collect(&lua)?;
         let (scripts, live_bytes) = (BTreeMap::new(), lua.used_memory());
         Ok(Interpreter { globals, scripts, text_bytes: 0, live_bytes, is_tainted: false, lua })
+    }
+
+    pub(super) fn conversions(&self) -> Conversions {
+        Conversions::of(&self.lua)
     }
 
     /// Finds a script in the cache, or compiles it. The error is the reply.

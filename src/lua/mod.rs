@@ -15,6 +15,7 @@
 //! | when garbage is collected | only at computed points; no weak tables | `meter` |
 //! | what earlier scripts have left | all shared tables are read-only | `globals` |
 //! | the C library's `sin`, `pow`, `rand` and NaN | `libm`, and a seed from the entry | `math` |
+//! | its `strtod` and `sprintf` | numbers are read and printed in Rust | `conversions` |
 //!
 //! Creating an interpreter takes far longer than a short script, so each thread keeps one, with the
 //! scripts that it has compiled. Two limits in it depend on that history: the memory in use, and
@@ -29,6 +30,7 @@
 
 mod base;
 mod compiler;
+mod conversions;
 mod errors;
 mod globals;
 mod guards;
@@ -42,6 +44,7 @@ pub(crate) mod tests;
 
 use std::cell::Cell;
 
+pub(crate) use conversions::Conversions;
 pub(crate) use host::{Host, Limit, Resp, RespValue};
 use interpreter::Interpreter;
 use meter::Halt;
@@ -63,6 +66,7 @@ pub(crate) struct Invocation<'a> {
     pub(crate) arguments: &'a [&'a [u8]],
     /// For `math.random`.
     pub(crate) seed: u64,
+    pub(crate) conversions: Conversions,
 }
 
 /// The steps to charge before [`check`]. [`run`] charges a fixed share of them, because whether it
@@ -71,9 +75,15 @@ pub(crate) fn compile_steps(text: &[u8]) -> u64 {
     compiler::compile_steps(text)
 }
 
+/// The conversions decide how scripts are compiled, so an interpreter serves only one kind.
+fn take_interpreter(conversions: Conversions) -> Interpreter {
+    let cached = INTERPRETER.take().filter(|it| it.conversions() == conversions);
+    cached.unwrap_or_else(|| Interpreter::new(conversions))
+}
+
 /// Compiles a script without running it. The error is worded as in Redis, with its code.
-pub(crate) fn check(digest: &Digest, text: &[u8]) -> Result<(), Vec<u8>> {
-    let mut interpreter = INTERPRETER.take().unwrap_or_else(Interpreter::new);
+pub(crate) fn check(digest: &Digest, text: &[u8], conversions: Conversions) -> Result<(), Vec<u8>> {
+    let mut interpreter = take_interpreter(conversions);
     let result = interpreter.load(digest, text).map(drop);
     INTERPRETER.set(interpreter.into_reusable());
     result
@@ -86,12 +96,12 @@ pub(crate) fn run(
     steps_left: &mut u64,
     host: &mut dyn Host,
 ) -> Result<RespValue, Limit> {
-    let mut interpreter = INTERPRETER.take().unwrap_or_else(Interpreter::new);
+    let mut interpreter = take_interpreter(invocation.conversions);
     let mut result = interpreter.run(invocation, steps_left, host, false);
     INTERPRETER.set(interpreter.into_reusable());
     if result == Err(Halt::Retry) {
         host.restart();
-        result = Interpreter::new().run(invocation, steps_left, host, true);
+        result = Interpreter::new(invocation.conversions).run(invocation, steps_left, host, true);
     }
     result.map_err(|halt| match halt {
         Halt::Limit(limit) => limit,

@@ -3,14 +3,15 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 23] = [
+const LAYERS: [(&str, &[&str]); 24] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
     ("lab", &["dashboard::Recording"]),
     ("raft", &[]),
-    ("lua", &[]),
-    ("kv", &["lua"]),
+    ("numeral", &[]),
+    ("lua", &["numeral"]),
+    ("kv", &["lua", "numeral"]),
     (
         "gateway",
         &[

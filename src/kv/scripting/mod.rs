@@ -29,6 +29,7 @@ use std::cell::OnceCell;
 
 pub(super) use self::log::ScriptLog;
 use super::bytes::Bytes;
+use super::cluster::ClusterVersion;
 use super::database::Database;
 use super::execution::{Exceeded, Execution};
 use super::reply::{Refused, Reply};
@@ -59,12 +60,22 @@ pub(super) struct Scripting<'a> {
     permissions: OnceCell<Option<Permissions>>,
     log: &'a mut ScriptLog,
     steps_left: u64,
+    conversions: lua::Conversions,
 }
 
 impl<'a> Scripting<'a> {
-    pub(super) fn new(users: &'a Users, revision: u64, log: &'a mut ScriptLog) -> Scripting<'a> {
+    pub(super) fn new(
+        users: &'a Users,
+        revision: u64,
+        log: &'a mut ScriptLog,
+        version: ClusterVersion,
+    ) -> Scripting<'a> {
         let (permissions, steps_left) = (OnceCell::new(), SCRIPT_STEPS_MAX);
-        Scripting { users, revision, permissions, log, steps_left }
+        let conversions = match version >= ClusterVersion::V7 {
+            true => lua::Conversions::Portable,
+            false => lua::Conversions::Libc,
+        };
+        Scripting { users, revision, permissions, log, steps_left, conversions }
     }
 
     /// Like [`Execution::run`], but also for a statement on scripts.
@@ -151,7 +162,8 @@ impl<'a> Scripting<'a> {
             return Ok(Some(Reply::error(&error)));
         }
         self.charge(lua::compile_steps(text))?;
-        let checked = Flags::split(text).and_then(|(_, body)| lua::check(digest, body));
+        let checked =
+            Flags::split(text).and_then(|(_, body)| lua::check(digest, body, self.conversions));
         Ok(checked.err().map(convert::error))
     }
 
@@ -178,8 +190,14 @@ impl<'a> Scripting<'a> {
         let [keys, arguments] = [&call.keys, &call.arguments]
             .map(|words| words.iter().map(|word| &**word).collect::<Vec<_>>());
         let (digest, seed) = (&call.digest, execution.next_seed());
-        let invocation =
-            lua::Invocation { digest, text: body, keys: &keys, arguments: &arguments, seed };
+        let invocation = lua::Invocation {
+            digest,
+            text: body,
+            keys: &keys,
+            arguments: &arguments,
+            seed,
+            conversions: self.conversions,
+        };
 
         let user = self.users.author_of(self.revision);
         let permissions = self.permissions.get_or_init(|| Permissions::unless_unrestricted(user));

@@ -11,6 +11,8 @@ pub(in crate::lua) enum Guard {
     Assign,
     /// `(value)` returns a function that counts an open list and puts the value before it.
     Bind,
+    /// `(start, limit, step)` returns them with strings read as numbers, before a `for` loop.
+    Bounds,
     /// `(left, right)`, before `<` or `<=`.
     Comparison,
     /// `(operands…)` returns true and the result, or false to let the instruction run.
@@ -25,6 +27,8 @@ pub(in crate::lua) enum Guard {
     Lookup,
     /// `(left, right)`, like `Concat`.
     Modulo,
+    /// `(left, right)` returns true and both as numbers, or false to let the instruction run.
+    Operands,
     /// `(left, right)`, like `Concat`.
     Power,
     /// `()` refuses an assignment to a global variable.
@@ -41,6 +45,7 @@ impl Guard {
             Guard::Arithmetic => "(arithmetic)",
             Guard::Assign => "(assign)",
             Guard::Bind => "(bind)",
+            Guard::Bounds => "(bounds)",
             Guard::Comparison => "(comparison)",
             Guard::Concat => "(concat)",
             Guard::Constructor => "(constructor)",
@@ -48,6 +53,7 @@ impl Guard {
             Guard::List => "(list)",
             Guard::Lookup => "(lookup)",
             Guard::Modulo => "(modulo)",
+            Guard::Operands => "(operands)",
             Guard::Power => "(power)",
             Guard::ReadOnly => "(read-only)",
             Guard::Varargs => "(varargs)",

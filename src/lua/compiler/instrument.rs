@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use super::bytecode::{BX_MAX, Constant, FIRST_CONSTANT, Instruction, Prototype, op};
 use super::guard::Guard;
 use super::source::OPERAND_MARKER;
+use crate::lua::Conversions;
 use crate::lua::meter::{LINE_OF_TAIL_CALL, Switch};
 
 /// Lua's limit on the registers of a function.
@@ -34,11 +35,20 @@ enum Argument {
 }
 use Argument::{Number, Operand};
 
-pub(super) fn instrument(function: &mut Prototype<'_>) -> Result<(), &'static str> {
+pub(super) fn instrument(
+    function: &mut Prototype<'_>,
+    conversions: Conversions,
+) -> Result<(), &'static str> {
     let (code, lines) = (std::mem::take(&mut function.code), std::mem::take(&mut function.lines));
     let scratch = function.register_count.into();
-    let mut out =
-        Emitter { function, scratch, registers: scratch, line: 0, constants: BTreeMap::new() };
+    let mut out = Emitter {
+        function,
+        conversions,
+        scratch,
+        registers: scratch,
+        line: 0,
+        constants: BTreeMap::new(),
+    };
     if let Some(register) = out.function.argument_table {
         out.call(Guard::Allocate, &[Number(ARGUMENT_TABLE_BYTES)]);
         out.call(Guard::List, &[Operand(register.into())]);
@@ -83,6 +93,7 @@ pub(super) fn instrument(function: &mut Prototype<'_>) -> Result<(), &'static st
 
 struct Emitter<'a, 'b> {
     function: &'b mut Prototype<'a>,
+    conversions: Conversions,
     /// The first register that the original code does not use.
     scratch: u32,
     /// How many registers the new code uses.
@@ -97,11 +108,15 @@ impl<'a> Emitter<'a, '_> {
     fn rewrite(&mut self, code: &[Instruction], index: usize) {
         let it = code[index];
         let (a, b, c) = (Operand(it.a()), Operand(it.b()), Operand(it.c()));
+        let is_portable = self.conversions == Conversions::Portable;
         match it.op() {
             op::GETTABLE | op::SELF => self.call_if(Switch::Lookup, Guard::Lookup, &[b]),
             op::LEN => self.call_if(Switch::Lookup, Guard::Length, &[b]),
             op::SETTABLE => self.call(Guard::Assign, &[a, b, c]),
             op::SETGLOBAL => self.call(Guard::ReadOnly, &[]),
+            op::ADD..=op::DIV if is_portable => self.read_operands(it, [b, c]),
+            op::UNM if is_portable => self.read_operands(it, [b, b]),
+            op::FORPREP if is_portable => self.read_bounds(it.a()),
             op::ADD..=op::DIV => self.call_if(Switch::Arithmetic, Guard::Arithmetic, &[b, c]),
             op::UNM => self.call_if(Switch::Arithmetic, Guard::Arithmetic, &[b]),
             op::FORPREP => {
@@ -199,6 +214,30 @@ impl<'a> Emitter<'a, '_> {
         self.emit(Instruction::abc(op::MOVE, original.a(), base + 1, 0));
         self.skip(1);
         self.emit(original);
+    }
+
+    /// Precedes an arithmetic instruction, which is skipped if the guard has read a string:
+    /// `if switch then done, x, y = guard(operands); if done then A = x op y; skip end end`
+    fn read_operands(&mut self, it: Instruction, operands: [Argument; 2]) {
+        let base = self.scratch;
+        self.load_global(base, Switch::Arithmetic.variable());
+        self.skip_unless(base, 8);
+        self.call_at(base, Guard::Operands, &operands, 3);
+        self.skip_unless(base, 2);
+        let right = if it.op() == op::UNM { 0 } else { base + 2 };
+        self.emit(Instruction::abc(it.op(), it.a(), base + 1, right));
+        self.skip(1);
+    }
+
+    /// `if switch then start, limit, step = guard(start, limit, step) end`
+    fn read_bounds(&mut self, first: u32) {
+        let (base, bounds) = (self.scratch, [first, first + 1, first + 2]);
+        self.load_global(base, Switch::Arithmetic.variable());
+        self.skip_unless(base, 8);
+        self.call_at(base, Guard::Bounds, &bounds.map(Operand), 3);
+        for (result, bound) in (base..).zip(bounds) {
+            self.load(bound, Operand(result));
+        }
     }
 
     /// `if switch then guard(arguments) end`

@@ -7,11 +7,13 @@
 mod bytecode;
 mod guard;
 mod instrument;
+mod numerals;
 mod source;
 
 use mlua::chunk::ChunkMode;
 use mlua::{Error, Function, Lua, Table};
 
+use super::Conversions;
 use super::meter::{self, Constants};
 use bytecode::Prototype;
 pub(super) use guard::Guard;
@@ -42,11 +44,19 @@ pub(super) fn compile(
     text: &[u8],
     environment: &Table,
 ) -> Result<(Function, Profile), String> {
-    let chunk = lua.load(source::without_folding(text)).set_name(name);
-    let plain = chunk.set_mode(ChunkMode::Text).into_function().map_err(message)?.dump(false);
+    let parse = |text: &[u8]| {
+        let chunk = lua.load(source::without_folding(text)).set_name(name);
+        chunk.set_mode(ChunkMode::Text).into_function().map_err(message)
+    };
+    let conversions = Conversions::of(lua);
+    let plain = match conversions {
+        Conversions::Libc => parse(text),
+        Conversions::Portable => numerals::parse_exactly(text, parse),
+    };
+    let plain = plain?.dump(false);
     let (header, mut main) = bytecode::read(&plain).ok_or("unreadable bytecode")?;
     let mut strings = Vec::new();
-    let code_len_max = instrument_all(&mut main, &mut strings)?;
+    let code_len_max = instrument_all(&mut main, conversions, &mut strings)?;
     let profile = Profile { constants: Constants::of(strings), code_len_max };
 
     let chunk = lua.load(bytecode::write(header, &main)).set_name(name);
@@ -58,13 +68,14 @@ pub(super) fn compile(
 /// interpreter, and returns the length of the longest. Lua nests at most 200 functions.
 fn instrument_all<'a>(
     function: &mut Prototype<'a>,
+    conversions: Conversions,
     strings: &mut Vec<&'a [u8]>,
 ) -> Result<usize, &'static str> {
     strings.extend(function.strings());
-    instrument::instrument(function)?;
+    instrument::instrument(function, conversions)?;
     let mut code_len_max = function.code.len();
     for inner in &mut function.functions {
-        code_len_max = code_len_max.max(instrument_all(inner, strings)?);
+        code_len_max = code_len_max.max(instrument_all(inner, conversions, strings)?);
     }
     Ok(code_len_max)
 }

@@ -68,7 +68,7 @@ pub(super) fn without_folding(text: &[u8]) -> Vec<u8> {
 
 /// Splits off a name, number, string or other character, and skips spaces and comments. Whether the
 /// text is valid is left to Lua.
-fn next_token<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(super) fn next_token<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     loop {
         *rest = rest.trim_ascii_start();
         let Some(comment) = rest.strip_prefix(b"--") else { break };

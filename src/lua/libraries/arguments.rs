@@ -4,7 +4,7 @@
 use mlua::{BorrowedBytes, Error, Function, Lua, Result, Table, Value};
 
 use super::{cost, errors, numbers};
-use crate::lua::meter;
+use crate::lua::{conversions, meter};
 
 /// A function with one result.
 pub(in crate::lua) type Single = fn(&Arguments<'_>) -> Result<Value>;
@@ -148,7 +148,7 @@ pub(in crate::lua) fn as_number(value: &Value) -> Option<f64> {
 pub(super) fn to_number(lua: &Lua, value: &Value) -> Result<Option<f64>> {
     let Value::String(text) = value else { return Ok(as_number(value)) };
     meter::charge(lua, cost::FRACTION + cost::scan(text.as_bytes().len()))?;
-    lua.coerce_number(value.clone())
+    conversions::to_number(lua, text)
 }
 
 pub(super) fn to_string(lua: &Lua, value: &Value) -> Result<Option<BorrowedBytes>> {

@@ -62,7 +62,7 @@ pub(super) enum Halt {
 /// A guard that is off until the script has a value that makes the guarded instructions slow.
 #[derive(Clone, Copy)]
 pub(super) enum Switch {
-    /// There is a long string that starts like a number.
+    /// There is a long string that starts like a number, or one that the C library must not read.
     Arithmetic,
     /// There is a long string.
     Comparison,

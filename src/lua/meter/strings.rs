@@ -4,6 +4,7 @@ use mlua::{Lua, LuaString, Result};
 
 use super::chains::{Chains, Key};
 use super::{Switch, check_buffer, count_bytes, meter, switch_on};
+use crate::lua::{Conversions, conversions};
 
 /// The cost and the size of a string, besides its contents.
 const STRING_STEPS: u64 = 20;
@@ -35,6 +36,7 @@ pub(in crate::lua) struct Constants {
     len_max: usize,
     numeral_len_max: usize,
     longest_chain: u32,
+    has_unusual_numeral: bool,
 }
 
 impl Constants {
@@ -43,6 +45,7 @@ impl Constants {
         for bytes in strings {
             constants.len_max = constants.len_max.max(bytes.len());
             constants.numeral_len_max = constants.numeral_len_max.max(numeral_len(bytes));
+            constants.has_unusual_numeral |= is_short_unusual_numeral(bytes);
             chains.insert_text(bytes);
         }
         constants.longest_chain = chains.longest;
@@ -61,6 +64,18 @@ fn numeral_len(bytes: &[u8]) -> usize {
             if is_short && has_exponent() { SHORT_NUMERAL_BYTES + 1 } else { bytes.len() }
         }
         _ => 0,
+    }
+}
+
+/// A longer numeral turns on the guard of arithmetic by its length.
+fn is_short_unusual_numeral(bytes: &[u8]) -> bool {
+    (1..=SHORT_NUMERAL_BYTES).contains(&numeral_len(bytes)) && !conversions::is_left_to_libc(bytes)
+}
+
+fn note_unusual_numeral(lua: &Lua) -> Result<()> {
+    match Conversions::of(lua) {
+        Conversions::Libc => Ok(()),
+        Conversions::Portable => switch_on(lua, Switch::Arithmetic),
     }
 }
 
@@ -87,12 +102,18 @@ fn count(lua: &Lua, string: &LuaString, bytes: &[u8]) -> Result<()> {
     meter.spend(STRING_STEPS + u64::from(chain) * (1 + bytes.len() as u64 / 256))?;
     meter.object_bytes += STRING_BYTES;
     drop(meter);
+    if is_short_unusual_numeral(bytes) {
+        note_unusual_numeral(lua)?;
+    }
     note_lengths(lua, bytes.len(), numeral_len(bytes))?;
     count_bytes(lua, STRING_BYTES + bytes.len())
 }
 
 pub(in crate::lua) fn count_constants(lua: &Lua, constants: Constants) -> Result<()> {
     meter(lua).strings.constants_chain += constants.longest_chain;
+    if constants.has_unusual_numeral {
+        note_unusual_numeral(lua)?;
+    }
     note_lengths(lua, constants.len_max, constants.numeral_len_max)
 }
 

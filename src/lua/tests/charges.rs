@@ -1,6 +1,6 @@
 //! The steps of a script decide whether its entry is undone, so they are part of the log format.
 
-use super::measure;
+use super::measure_at_version_6;
 use crate::lua::compile_steps;
 
 /// Each statement with the steps of running it 1,000 times. Instructions are counted in thousands,
@@ -25,7 +25,7 @@ const STATEMENTS: [(&str, u64); 12] = [
 fn scripts_cost_the_steps_of_cluster_version_6() {
     let measured = STATEMENTS.map(|(statement, _)| {
         let text = format!("local t = {{}} for i = 1, 1000 do {statement} end return 0");
-        let (result, steps) = measure(&text);
+        let (result, steps) = measure_at_version_6(&text);
         assert_eq!(result, "0", "{statement}");
         steps
     });

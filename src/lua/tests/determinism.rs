@@ -2,6 +2,7 @@
 
 use super::{Counter, check, forget_history, measure, run};
 use crate::limits::{SCRIPT_COLLECTION_BYTES, SCRIPT_MEMORY_BYTES_MAX, SCRIPT_STEPS_MAX};
+use crate::lua::Conversions::Portable;
 
 #[test]
 fn addresses_and_the_sign_of_nan_are_hidden() {
@@ -31,7 +32,7 @@ fn files_the_system_and_bytecode_are_out_of_reach() {
     let bytecode = mlua::Lua::new().load("return 1").into_function().expect("valid").dump(true);
     let escaped: String = bytecode.iter().map(|byte| format!("\\{byte:03}")).collect();
     check(&format!("return {{ select(2, loadstring('{escaped}')) }} => attempt to load a binary"));
-    assert!(crate::lua::check(&[0; 20], &bytecode).is_err());
+    assert!(crate::lua::check(&[0; 20], &bytecode, Portable).is_err());
 }
 
 #[test]
@@ -100,7 +101,7 @@ fn collections_happen_at_the_same_points_and_clear_no_weak_table() {
     assert!(with_collection.starts_with("table v "), "{with_collection}");
     assert_ne!(without_collection, with_collection, "the order shows a collection");
     // Lua's own collector would start later in this larger heap.
-    crate::lua::check(&[1; 20], format!("return '{}'", "x".repeat(1 << 20)).as_bytes())
+    crate::lua::check(&[1; 20], format!("return '{}'", "x".repeat(1 << 20)).as_bytes(), Portable)
         .expect("ok");
     assert_eq!(run(&small), without_collection);
     assert_eq!(run(&small), run(&probe(64)));

@@ -1,12 +1,14 @@
 //! The sandbox keeps Lua's meaning, gives one result after any history, and stops in time.
 
+mod c_library;
 mod charges;
+mod conversions;
 mod determinism;
 mod language;
 mod limits;
 pub(crate) mod random;
 
-use super::{Host, INTERPRETER, Invocation, Limit, Resp, RespValue};
+use super::{Conversions, Host, INTERPRETER, Invocation, Limit, Resp, RespValue};
 use crate::limits::SCRIPT_STEPS_MAX;
 
 /// Answers `FAIL` with an error, and any other command with the number of commands so far.
@@ -14,6 +16,7 @@ use crate::limits::SCRIPT_STEPS_MAX;
 struct Counter {
     calls: i64,
     restarts: u32,
+    is_version_6: bool,
 }
 
 impl Host for Counter {
@@ -41,7 +44,9 @@ impl Counter {
     /// Returns the result as text, and the steps used. All scripts have the same digest.
     fn run(&mut self, steps: u64, seed: u64, text: &str) -> (String, u64) {
         let (digest, text, mut steps_left) = (&[0xab; 20], text.as_bytes(), steps);
-        let invocation = Invocation { digest, text, keys: &[b"key"], arguments: &[b"7"], seed };
+        let conversions = if self.is_version_6 { Conversions::Libc } else { Conversions::Portable };
+        let invocation =
+            Invocation { digest, text, keys: &[b"key"], arguments: &[b"7"], seed, conversions };
         let result = super::run(&invocation, &mut steps_left, self);
         (result.map_or_else(|limit| format!("{limit:?}"), |it| render(&it)), steps - steps_left)
     }
@@ -61,6 +66,10 @@ fn render(reply: &RespValue) -> String {
 /// The result of a script and its steps.
 pub(crate) fn measure(text: &str) -> (String, u64) {
     Counter::default().run(SCRIPT_STEPS_MAX, 0, text)
+}
+
+fn measure_at_version_6(text: &str) -> (String, u64) {
+    Counter { is_version_6: true, ..Counter::default() }.run(SCRIPT_STEPS_MAX, 0, text)
 }
 
 fn run(text: &str) -> String {

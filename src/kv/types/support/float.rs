@@ -5,10 +5,11 @@
 //! of Redis on x86-64.
 
 use rustc_apfloat::Float;
-use rustc_apfloat::ieee::{Double, X87DoubleExtended};
+use rustc_apfloat::ieee::X87DoubleExtended;
 
 use super::{Budget, Failure};
 use crate::kv::bytes::Bytes;
+use crate::numeral::Numeral;
 
 /// Maximum length of a number that INCRBYFLOAT or HINCRBYFLOAT reads, as in Redis. The largest sum
 /// has 4,933 digits.
@@ -20,14 +21,14 @@ const FLOAT_DIGITS_MAX: usize = 100;
 
 /// Parses a score. Infinity is one. NaN is not, nor is a number that overflows or rounds to zero.
 pub(in crate::kv) fn parse_double(text: &[u8]) -> Option<f64> {
-    let literal = Literal::parse(text)?;
-    literal.to_double().filter(|it| literal.is_in_range(*it == 0.0, it.is_infinite()))
+    let numeral = Numeral::parse(text)?;
+    numeral.to_double().filter(|it| numeral.is_in_range(*it == 0.0, it.is_infinite()))
 }
 
 /// Parses a bound of a range of scores. Unlike a score, it may be out of range, start with spaces,
 /// or be empty, which means 0.
 pub(in crate::kv::types) fn parse_bound(text: &[u8]) -> Option<f64> {
-    if text.is_empty() { Some(0.0) } else { Literal::parse(text.trim_ascii_start())?.to_double() }
+    if text.is_empty() { Some(0.0) } else { Numeral::parse(text.trim_ascii_start())?.to_double() }
 }
 
 /// The shortest text that parses as `number` again, with an exponent where Redis 7.2 uses one.
@@ -58,9 +59,9 @@ impl Extended {
         if text.len() > FLOAT_TEXT_BYTES_MAX {
             return None;
         }
-        let literal = Literal::parse(text)?;
-        let number: X87DoubleExtended = literal.shortened().parse().ok()?;
-        literal.is_in_range(number.is_zero(), number.is_infinite()).then_some(Extended(number))
+        let numeral = Numeral::parse(text)?;
+        let number: X87DoubleExtended = numeral.shortened(FLOAT_DIGITS_MAX).parse().ok()?;
+        numeral.is_in_range(number.is_zero(), number.is_infinite()).then_some(Extended(number))
     }
 
     pub(in crate::kv::types) fn is_finite(self) -> bool {
@@ -122,74 +123,4 @@ fn format_shifted(number: u64, mut shift: u32) -> String {
     }
     let digits: String = groups.iter().rev().map(|group| format!("{group:09}")).collect();
     digits.trim_start_matches('0').into()
-}
-
-/// A number in the syntax of C's `strtod`, other than NaN.
-struct Literal<'a> {
-    text: &'a str,
-    /// 10 or 16, or `None` for infinity.
-    radix: Option<u32>,
-    /// The digits before and after the point.
-    whole: &'a str,
-    fraction: &'a str,
-    /// Of 10 in a decimal number, and of 2 in a hexadecimal one.
-    exponent: i64,
-}
-
-impl<'a> Literal<'a> {
-    fn parse(text: &'a [u8]) -> Option<Literal<'a>> {
-        let text = std::str::from_utf8(text).ok()?;
-        let unsigned = |text: &'a str| text.strip_prefix(['+', '-']).unwrap_or(text);
-        let body = unsigned(text);
-        if body.eq_ignore_ascii_case("inf") || body.eq_ignore_ascii_case("infinity") {
-            return Some(Literal { text, radix: None, whole: "", fraction: "", exponent: 0 });
-        }
-        let (body, radix, marks) = match body.split_at_checked(2) {
-            Some(("0x" | "0X", body)) => (body, 16, ['p', 'P']),
-            _ => (body, 10, ['e', 'E']),
-        };
-        let (significand, power) = body.split_once(marks).unwrap_or((body, "0"));
-        let (whole, fraction) = significand.split_once('.').unwrap_or((significand, ""));
-        let is_valid = whole.len() + fraction.len() > 0
-            && whole.chars().chain(fraction.chars()).all(|it| it.is_digit(radix))
-            && !unsigned(power).is_empty()
-            && unsigned(power).bytes().all(|it| it.is_ascii_digit());
-        let extreme = if power.starts_with('-') { i32::MIN } else { i32::MAX };
-        let exponent = power.parse().unwrap_or(extreme).into();
-        is_valid.then_some(Literal { text, radix: Some(radix), whole, fraction, exponent })
-    }
-
-    fn significant_digits(&self) -> impl Iterator<Item = char> {
-        self.whole.chars().chain(self.fraction.chars()).skip_while(|digit| *digit == '0')
-    }
-
-    /// Whether a conversion with this result has neither overflowed nor rounded to zero.
-    fn is_in_range(&self, is_zero: bool, is_infinite: bool) -> bool {
-        !(is_zero || is_infinite) || self.significant_digits().next().is_none()
-    }
-
-    fn to_double(&self) -> Option<f64> {
-        if self.radix != Some(16) {
-            return self.text.parse().ok();
-        }
-        let number: Double = self.shortened().parse().ok()?;
-        Some(f64::from_bits(number.to_bits() as u64))
-    }
-
-    /// The number with a bounded count of digits and a bounded exponent, which bounds the time of
-    /// its conversion. A final 1 stands for omitted digits that are not all zero, so that a number
-    /// just above a tie is still rounded up.
-    fn shortened(&self) -> String {
-        /// Far outside the range of every format.
-        const EXPONENT_MAX: i64 = 100_000;
-        let sign = if self.text.starts_with('-') { "-" } else { "" };
-        let Some(radix) = self.radix else { return format!("{sign}inf") };
-        let mut rest = self.significant_digits();
-        let mut digits: String = rest.by_ref().take(FLOAT_DIGITS_MAX).collect();
-        digits.push(if rest.any(|digit| digit != '0') { '1' } else { '0' });
-        let omitted = self.significant_digits().count() as i64 - digits.len() as i64;
-        let (prefix, mark, per_digit) = if radix == 16 { ("0x", 'p', 4) } else { ("", 'e', 1) };
-        let exponent = self.exponent + (omitted - self.fraction.len() as i64) * per_digit;
-        format!("{sign}{prefix}{digits}{mark}{}", exponent.clamp(-EXPONENT_MAX, EXPONENT_MAX))
-    }
 }

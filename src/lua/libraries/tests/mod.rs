@@ -4,7 +4,7 @@ mod commands;
 mod compatibility;
 mod limits;
 
-use crate::lua::{self, Host, Invocation, Limit, Resp, RespValue};
+use crate::lua::{self, Conversions, Host, Invocation, Limit, Resp, RespValue};
 
 /// Records what a script asks for, and answers every command with `reply`.
 struct Recorder {
@@ -20,8 +20,10 @@ impl Recorder {
 
     fn run_within(&mut self, mut steps: u64, text: &str) -> Result<RespValue, Limit> {
         let digest = &sha1_smol::Sha1::from(text).digest().bytes();
-        let text = text.as_bytes();
-        lua::run(&Invocation { digest, text, keys: &[], arguments: &[], seed: 0 }, &mut steps, self)
+        let (text, conversions) = (text.as_bytes(), Conversions::Portable);
+        let invocation =
+            Invocation { digest, text, keys: &[], arguments: &[], seed: 0, conversions };
+        lua::run(&invocation, &mut steps, self)
     }
 
     fn run(&mut self, text: &str) -> RespValue {
