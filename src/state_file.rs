@@ -11,8 +11,8 @@ use crate::kv::StateMachine;
 use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
 use crate::kv::snapshot::{self, Restore, RestoreError};
-use crate::raft::types::{Entry, Payload, ServerId, SnapshotId};
-use crate::storage::directory::{DirectoryError, unreleased_version};
+use crate::raft::types::{Entry, EntryId, Payload, ServerId, SnapshotId};
+use crate::storage::directory::{DirectoryError, read_skipped, unreleased_version};
 use crate::storage::disk::{Disk, DiskReader};
 use crate::storage::snapshot::{
     Header, Options, Reader, Receiver, SnapshotError, SnapshotFile, Snapshots,
@@ -53,6 +53,27 @@ pub fn check_log_versions(path: &Path, entries: &[Entry]) -> Result<(), Director
         }
     }
     Ok(())
+}
+
+/// Replaces the entries that `raft-server skip-entry` has named for the data directory at `path` by
+/// requests that fail, and returns their positions. The journal keeps the originals.
+///
+/// A leader replicates the log that it has in memory. So a server that gets such an entry later
+/// gets the replacement, and needs to know nothing about the decision.
+pub(crate) fn replace_skipped(
+    path: &Path,
+    entries: &mut [Entry],
+) -> Result<Vec<EntryId>, DirectoryError> {
+    let (skipped, mut replaced) = (read_skipped(path)?, Vec::new());
+    for entry in entries.iter_mut().filter(|entry| skipped.contains(&entry.id)) {
+        if let Payload::Command(command) = &mut entry.payload
+            && let Some(failed) = encoding::failed_in_place_of(&command.0)
+        {
+            command.0 = failed;
+            replaced.push(entry.id);
+        }
+    }
+    Ok(replaced)
 }
 
 /// Writes a state to a new snapshot file. On success the file is durable under its final name and

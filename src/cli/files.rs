@@ -3,8 +3,10 @@
 use std::io;
 use std::path::Path;
 
+use crate::raft::types::SnapshotId;
 use crate::storage::directory::{self, DirectoryError, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::{self, SnapshotError};
 
 use super::exit::{FAILED, Failure, failure};
 use super::output;
@@ -37,6 +39,18 @@ pub fn open_snapshots(directory: &Path) -> Result<Option<RealDisk>, Failure> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(failure(DirectoryError::Io { doing: "opening", path, source })),
     }
+}
+
+/// The snapshot that startup would load, and the errors of the damaged ones that it would skip.
+pub fn newest_snapshot(
+    directory: &Path,
+    cluster_id: &str,
+) -> Result<(SnapshotId, Vec<String>), Failure> {
+    let Some(disk) = open_snapshots(directory)? else {
+        return Ok((SnapshotId::NONE, Vec::new()));
+    };
+    let found = snapshot::discover(&disk, cluster_id).map_err(failure)?;
+    Ok((found.id(), found.damaged.iter().map(SnapshotError::to_string).collect()))
 }
 
 /// Prints what an operator should know about a new data directory.

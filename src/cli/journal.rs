@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 
 use crate::config::is_standard_stream;
 use crate::kv::request::encoding;
-use crate::raft::types::{Command, SnapshotId};
+use crate::raft::types::Command;
 use crate::storage::directory::{self, DirectoryError};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::dump::{self, Format, Verdict};
-use crate::storage::snapshot::{self, SnapshotError};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -48,6 +47,9 @@ struct Summary {
     in_use_by: Option<String>,
     #[serde(rename = "snapshots_left_aside")]
     damaged_snapshots: Vec<String>,
+    /// The entries that `skip-entry` has named, such as `1234@T7`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    skipped_entries: Vec<String>,
 }
 
 pub fn run(command: LogCommand) -> Result<i32, Failure> {
@@ -82,10 +84,13 @@ fn inspect(
     let journal = directory.join(directory::JOURNAL);
     let in_use_by = directory::lock_holder(directory).map_err(failure)?;
     // A running server creates and removes files, so this check would raise false alarms.
-    let directory_error = match in_use_by {
+    let layout_error = match in_use_by {
         None => directory::check_layout(directory, &owner).err(),
         Some(_) => None,
     };
+    let skipped = directory::read_skipped(directory);
+    let skipped_entries = skipped.iter().flatten().map(ToString::to_string).collect();
+    let directory_error = layout_error.or(skipped.err());
     let disk = match RealDisk::open(&journal) {
         Ok(disk) => disk,
         Err(source) => {
@@ -93,7 +98,7 @@ fn inspect(
             return Err(failure(directory_error.unwrap_or(error)));
         }
     };
-    let (snapshot, damaged_snapshots) = newest_snapshot(directory, &owner.cluster_id)?;
+    let (snapshot, damaged_snapshots) = files::newest_snapshot(directory, &owner.cluster_id)?;
     let options = owner.journal_options(0);
     let mut verdict = dump::dump(&disk, &options, snapshot, &render, format, records)?;
     let mut code = if matches!(verdict, Verdict::Starts { .. }) { OK } else { DAMAGED };
@@ -102,19 +107,7 @@ fn inspect(
         verdict = Verdict::Refuses { reason: error.to_string(), file: None, offset_bytes: None };
         code = serve_exit_code(&error.into());
     }
-    Ok((Summary { verdict, in_use_by, damaged_snapshots }, code))
-}
-
-/// The snapshot that startup would load, and the errors of the damaged ones that it would skip.
-fn newest_snapshot(
-    directory: &Path,
-    cluster_id: &str,
-) -> Result<(SnapshotId, Vec<String>), Failure> {
-    let Some(disk) = files::open_snapshots(directory)? else {
-        return Ok((SnapshotId::NONE, Vec::new()));
-    };
-    let found = snapshot::discover(&disk, cluster_id).map_err(failure)?;
-    Ok((found.id(), found.damaged.iter().map(SnapshotError::to_string).collect()))
+    Ok((Summary { verdict, in_use_by, damaged_snapshots, skipped_entries }, code))
 }
 
 fn write_summary(summary: &Summary, output: &mut impl Write) -> io::Result<()> {
@@ -127,6 +120,9 @@ fn write_summary(summary: &Summary, output: &mut impl Write) -> io::Result<()> {
     }
     for damaged in &summary.damaged_snapshots {
         writeln!(output, "a start would skip: {damaged}")?;
+    }
+    for entry in &summary.skipped_entries {
+        writeln!(output, "entry {entry} is skipped: it is applied as a request that failed")?;
     }
     match &summary.verdict {
         Verdict::Starts { snapshot, last, hard_state, report } => {
@@ -150,7 +146,7 @@ fn write_summary(summary: &Summary, output: &mut impl Write) -> io::Result<()> {
 }
 
 /// Formats a command as a user would type it, after the request id that deduplicates it.
-fn render(command: &Command) -> String {
+pub(super) fn render(command: &Command) -> String {
     if let Some(control) = encoding::decode_control(&command.0) {
         return control.to_string();
     }

@@ -26,6 +26,7 @@ mod reset_password;
 mod restore;
 mod serve;
 mod sim;
+mod skip_entry;
 mod snapshot;
 mod spool;
 mod status;
@@ -115,6 +116,13 @@ enum Command {
     /// password's hash there. The server replicates it at its next SIGHUP or start, which takes a
     /// majority of the servers. Other users are not changed.
     ResetPassword(reset_password::ResetPasswordArguments),
+    /// Get past a log entry that kills every server, by applying it as a request that failed
+    ///
+    /// A server that keeps dying at one entry logs the entry's index and term when it starts. Stop
+    /// the client that has sent the request, and ALL servers. Run this on each data directory, and
+    /// then start the servers again. The journal keeps the entry. A server that executes it after
+    /// all stops with exit code 5 when its state differs from that of the majority.
+    SkipEntry(skip_entry::SkipEntryArguments),
     /// Show each server's role, term, leader, commit and applied index, and peers
     Status(status::StatusArguments),
     /// List, add, remove, replace and move the servers of a running cluster
@@ -175,6 +183,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Restore(arguments)) => restore::run(arguments),
         Some(Command::Import(arguments)) => import::run(&arguments),
         Some(Command::ResetPassword(arguments)) => reset_password::run(arguments),
+        Some(Command::SkipEntry(arguments)) => skip_entry::run(&arguments),
         Some(Command::Status(arguments)) => status::run(&arguments),
         Some(Command::Member(arguments)) => member::run(&arguments),
         Some(Command::Leader(arguments)) => member::run_leader(&arguments),

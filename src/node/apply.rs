@@ -14,7 +14,7 @@ use crate::gateway::answer::Answered;
 use crate::kv::StateMachine;
 use crate::kv::store::Event;
 use crate::raft::types::Index;
-use crate::server::apply::run_tasks;
+use crate::server::apply::{Task, run_tasks_with};
 use crate::server::executed::Executed;
 use crate::server::{ApplyLimits, Server, StoreStats};
 
@@ -35,8 +35,11 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
     let mut tasks = VecDeque::from(tasks);
     loop {
         let (mut state, mut handoff) = (node.applied.lock(), &node.snapshot_handoff);
+        let AppliedState { machine, replay_watch, .. } = &mut *state;
+        let watch = |task: &Task| replay_watch.iter_mut().for_each(|it| it.before(task));
         let (executed, events) =
-            run_tasks(&mut state.machine, &mut tasks, clock, limits, &mut handoff);
+            run_tasks_with(machine, &mut tasks, clock, limits, &mut handoff, watch);
+        replay_watch.take_if(|it| it.pause(Index(machine.applied_index()))); // ext::replay
         let memory_bytes = executed.applied.map(|_| state.machine.memory_bytes());
         let changes = Changes { executed: &executed, events, is_simple, compacted_index };
         let feeds = publish(node, &mut state, changes);

@@ -22,6 +22,7 @@ use super::shared::peers::Peers;
 use super::shared::pubsub::PubSub;
 use super::shared::readiness::Readiness;
 use super::shared::replay_time::ReplayTime;
+use super::shared::replay_watch::ReplayWatch;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::waiters::SharedWaiters;
@@ -99,4 +100,6 @@ pub struct AppliedState {
     pub expirations: u64,
     /// The users of the recovered log are still in force, in place of the machine's.
     pub has_recovered_users: bool,
+    /// Present until the recovered log has been applied.
+    pub replay_watch: Option<ReplayWatch>,
 }

@@ -25,6 +25,7 @@ use super::shared::notifier::{Notifier, notifier};
 use super::shared::peers::{Peers, peer_tls};
 use super::shared::pubsub::PubSub;
 use super::shared::readiness::Readiness;
+use super::shared::replay_watch::ReplayWatch;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::{Channels, SharedServer, spawn};
@@ -198,6 +199,7 @@ fn build_node(
     let (links, read_again) = (Arc::clone(&channels.links), channels.discovery.clone());
     let snapshot_handoff =
         SharedHandoff::new(channels.snapshotter.clone(), channels.reclaimer.clone());
+    let replay_watch = Some(ReplayWatch::start(&config.data, server.raft().log()));
     let server = Arc::new(SharedServer::new(server, channels));
     let founding = Founding::new(founding, Arc::clone(&server));
     let peer_tls = peer_tls(config, tls.as_ref());
@@ -236,6 +238,7 @@ fn build_node(
             expirations: state_machine.expirations(),
             machine: state_machine,
             has_recovered_users: true,
+            replay_watch,
         }),
         clients: clients.with_cluster_mode(config.redis.cluster_mode).with_pubsub(&pubsub.status),
         pubsub,

@@ -83,6 +83,18 @@ pub(crate) fn run_tasks(
     limits: ApplyLimits,
     handoff: &mut impl SnapshotHandoff,
 ) -> (Executed, Vec<Event>) {
+    run_tasks_with(machine, tasks, clock, limits, handoff, |_| {})
+}
+
+/// Like [`run_tasks`], and calls `before` with each task that is about to run.
+pub(crate) fn run_tasks_with(
+    machine: &mut StateMachine,
+    tasks: &mut VecDeque<Task>,
+    clock: ReadClock,
+    limits: ApplyLimits,
+    handoff: &mut impl SnapshotHandoff,
+    mut before: impl FnMut(&Task),
+) -> (Executed, Vec<Event>) {
     let outcomes = tasks.len().min(limits.outcomes_max);
     let writes = tasks.iter().take(outcomes).filter(|task| matches!(task, Task::Apply(_))).count();
     let finished = Vec::with_capacity(outcomes);
@@ -107,6 +119,7 @@ pub(crate) fn run_tasks(
             machine.prefetch_gets(next().filter_map(Task::key_to_get));
         }
         prefetched = prefetched.saturating_sub(1);
+        before(&task);
         let done = match task {
             Task::Restore(snapshot) => {
                 let replaced = mem::replace(machine, handoff.restored(snapshot));

@@ -91,9 +91,10 @@ fn read_directory(directory: &Path, check: Check) -> Result<Source, Failure> {
     let journal = RealDisk::open(&path)
         .map_err(|source| failure(DirectoryError::Io { doing: "opening", path, source }))?;
     let options = owner.journal_options(0);
-    let (recovered, report) = recovery::inspect(&journal, &options, snapshot_id, &mut |_| {});
+    let (mut recovered, report) = recovery::inspect(&journal, &options, snapshot_id, &mut |_| {});
     report.map_err(failure)?;
     state_file::check_log_versions(directory, &recovered.entries).map_err(failure)?;
+    state_file::replace_skipped(directory, &mut recovered.entries).map_err(failure)?;
     let id = replay(recovered.entries, &mut state).unwrap_or(snapshot_id);
     if id == SnapshotId::NONE {
         let text = format!("{} has no log entries and no snapshot", directory.display());

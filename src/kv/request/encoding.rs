@@ -20,6 +20,7 @@
 //! `0x7f` and the `Control`. No gateway can forward such a command, because [`check`] rejects it.
 
 mod bounded;
+mod failed;
 pub(in crate::kv) mod legacy;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use self::bounded::Decoder;
+pub(crate) use self::failed::failed_in_place_of;
 use super::{Action, Command, Proposal, RequestId, Statement};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control};

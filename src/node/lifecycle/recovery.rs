@@ -205,13 +205,16 @@ fn open_journal(
     let start = Instant::now();
     let mut options = directory.identity().journal_options(run_id);
     options.segment_bytes = config.storage.segment_bytes;
-    let (journal, log) = recovery::open(directory.journal_disk()?, options, snapshot)?;
+    let (journal, mut log) = recovery::open(directory.journal_disk()?, options, snapshot)?;
     logger::set_context(config.id, log.hard_state.current_term.0, b'F');
     if log.report.cut_bytes > 0 {
         log::info!(
             "ignored bytes={} after the last batch: a torn write, or a recycled segment's old data",
             log.report.cut_bytes
         );
+    }
+    for entry in state_file::replace_skipped(&config.data, &mut log.entries)? {
+        log::warn!("skipping entry={entry}, as an operator has decided: it counts as failed");
     }
     warn_of_unknown_files("journal", &log.report.unrecognised);
     log::info!(

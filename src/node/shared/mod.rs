@@ -27,6 +27,7 @@ pub mod process;
 pub mod pubsub;
 pub mod readiness;
 pub mod replay_time;
+pub mod replay_watch;
 pub mod round_trip;
 mod server;
 pub mod snapshot_files;

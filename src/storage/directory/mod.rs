@@ -10,6 +10,8 @@
 //! clock.json      the wall clock minus log time
 //! token.json      only while `serve --bootstrap` or `--join` waits for a server id
 //! founders.json   the directories that founded the cluster, if `serve --bootstrap` did
+//! applying.json   only while the recovered log is applied: the current entry
+//! skipped.json    the entries that `raft-server skip-entry` has named, if any
 //! journal/        term, vote and log
 //! snapshots/      the state machine at some index
 //! tmp/            cleared at each start
@@ -26,6 +28,7 @@ mod conflicts;
 mod create;
 mod empty;
 mod error;
+mod fatal_entry;
 mod format;
 mod fs;
 mod identity;
@@ -41,6 +44,7 @@ pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub(crate) use empty::{EmptyDirectory, Founders};
 pub use error::{DirectoryError, PeerIdentityError};
+pub(crate) use fatal_entry::{Applying, ApplyingFile, read_skipped, write_skipped};
 pub(crate) use format::FormatMarker;
 pub(crate) use identity::unreleased_version;
 pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};

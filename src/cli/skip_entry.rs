@@ -1,0 +1,114 @@
+//! `raft-server skip-entry`: the way past a log entry that kills every server.
+//!
+//! The command only records the decision. [`crate::state_file::replace_skipped`] carries it out.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use super::exit::{FALSE, Failure, OK, failure};
+use super::{files, journal, output, values};
+use crate::kv::request::encoding;
+use crate::raft::types::{EntryId, Index, Payload, Term};
+use crate::storage::directory::{self, Applying, ApplyingFile, DirectoryError, Identity, JOURNAL};
+use crate::storage::disk::RealDisk;
+use crate::storage::journal::recovery;
+
+#[derive(Args)]
+pub struct SkipEntryArguments {
+    /// A stopped server's data directory, as set by `data` or --data
+    #[arg(value_parser = values::path())]
+    directory: PathBuf,
+    /// The entry's index and term as the server logs them, such as 1234@T7
+    #[arg(value_parser = parse_entry)]
+    entry: EntryId,
+    /// Skip the entry although this server has not died while applying it
+    #[arg(long)]
+    force: bool,
+    /// Execute the entry again from the next start on
+    #[arg(long, conflicts_with = "force")]
+    undo: bool,
+}
+
+pub fn run(arguments: &SkipEntryArguments) -> Result<i32, Failure> {
+    let &SkipEntryArguments { ref directory, entry, force, undo } = arguments;
+    let owner = directory::read_identity(directory).map_err(failure)?;
+    if let Some(process) = directory::lock_holder(directory).map_err(failure)? {
+        return Err(failure(DirectoryError::Locked { directory: directory.clone(), process }));
+    }
+    let server = owner.server_id;
+    let mut skipped = directory::read_skipped(directory).map_err(failure)?;
+    if skipped.contains(&entry) != undo {
+        let state = if undo { "does not skip" } else { "already skips" };
+        output::confirm(&format!("{server} {state} entry {entry}; nothing was changed"));
+        return Ok(OK);
+    }
+    let request = find_request(directory, &owner, entry)?;
+    let done = if undo {
+        skipped.remove(&entry);
+        format!("{server} will execute entry {entry} again: {request}")
+    } else {
+        if !force && ApplyingFile::in_directory(directory).read() != Some(Applying::Entry(entry)) {
+            return Err(refusal(format!(
+                "{server} did not end while applying entry {entry}, which is {request}. A client \
+                 may have been told that it succeeded. If the other servers die at this entry, \
+                 add --force"
+            )));
+        }
+        skipped.insert(entry);
+        format!(
+            "{server} will apply entry {entry} as a request that failed: {request}. Do the same \
+             on every other server before you start any"
+        )
+    };
+    directory::write_skipped(directory, &skipped).map_err(failure)?;
+    output::confirm(&done);
+    Ok(OK)
+}
+
+/// Describes the entry, if it is a client's request that the next start would apply.
+fn find_request(directory: &Path, owner: &Identity, id: EntryId) -> Result<String, Failure> {
+    let server = owner.server_id;
+    let (snapshot, _) = files::newest_snapshot(directory, &owner.cluster_id)?;
+    if id.index <= snapshot.last.index {
+        return Err(refusal(format!(
+            "{server} is past entry {id}: its snapshot {snapshot} includes the result. Replace \
+             the servers that cannot get past the entry, or restore from this directory"
+        )));
+    }
+    let path = directory.join(JOURNAL);
+    let disk = RealDisk::open(&path)
+        .map_err(|source| failure(DirectoryError::Io { doing: "opening", path, source }))?;
+    let (log, report) = recovery::inspect(&disk, &owner.journal_options(0), snapshot, &mut |_| {});
+    report.map_err(failure)?;
+    let Some(entry) = log.entries.iter().find(|entry| entry.id == id) else {
+        let last = log.entries.last().map_or(snapshot.last, |entry| entry.id);
+        return Err(refusal(format!(
+            "the log of {server}, which ends at {last}, has no entry {id}. If the index and the \
+             term are right, this server needs no change: it gets the failed request from the \
+             leader"
+        )));
+    };
+    match &entry.payload {
+        Payload::Command(command) if encoding::failed_in_place_of(&command.0).is_some() => {
+            Ok(journal::render(command))
+        }
+        _ => Err(refusal(format!(
+            "entry {id} is not a client's request, and the cluster depends on its own entries. \
+             `raft-server log dump` shows the entries"
+        ))),
+    }
+}
+
+fn refusal(reason: String) -> Failure {
+    Failure::new(FALSE, format!("nothing was changed: {reason}"))
+}
+
+fn parse_entry(text: &str) -> Result<EntryId, String> {
+    let parse = || {
+        let (index, term) = text.trim().trim_start_matches("entry=").split_once('@')?;
+        let term = term.strip_prefix(['T', 't']).unwrap_or(term);
+        Some(EntryId::new(Term(term.parse().ok()?), Index(index.parse().ok()?)))
+    };
+    parse().ok_or_else(|| "write the index and the term as in 1234@T7".to_owned())
+}
