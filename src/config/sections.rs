@@ -88,6 +88,12 @@ pub struct LimitsSection {
     /// Memory for the requests, transactions and replies of all connections together, in bytes.
     /// 0 means an eighth of all memory, up to a default.
     pub client_memory_bytes: usize,
+    /// Nominal time that one log entry may take, in milliseconds. The lowest among the members
+    /// applies.
+    pub entry_time_ms: u32,
+    /// Memory that one log entry may take, in bytes. The lowest among the members applies. 0 means
+    /// a quarter of all memory, up to a default.
+    pub entry_memory_bytes: u64,
 }
 
 /// `[storage]`.
@@ -179,6 +185,8 @@ impl Default for LimitsSection {
             feed_history_bytes: limits::CHANGE_BUFFER_BYTES_MAX,
             store_bytes: 0,
             client_memory_bytes: 0,
+            entry_time_ms: limits::ENTRY_TIME_MS,
+            entry_memory_bytes: 0,
         }
     }
 }

@@ -234,6 +234,22 @@ fn the_client_memory_limit_is_read_like_any_other_key_of_its_section() {
 }
 
 #[test]
+fn the_budget_of_an_entry_takes_units_and_has_a_range() {
+    let text = with("[limits]\nentry_time_ms = '2s'\nentry_memory_bytes = '32MiB'");
+    let limits = parse(&text).expect("it is valid").limits;
+    assert_eq!((limits.entry_time_ms, limits.entry_memory_bytes), (2000, 32 << 20));
+    for (setting, expected) in [
+        ("entry_time_ms = 0", "must be in 10..=60000"),
+        ("entry_time_ms = '2m'", "must be in 10..=60000"),
+        ("entry_memory_bytes = 64", "must be in 16777216..=1073741824, or 0"),
+        ("entry_memory_bytes = '2GiB'", "must be in 16777216..=1073741824, or 0"),
+    ] {
+        let problem = problem(&with(&format!("[limits]\n{setting}")));
+        assert!(problem.contains(expected), "{problem}");
+    }
+}
+
+#[test]
 fn fast_paths_are_on_unless_the_file_turns_them_off() {
     for (text, is_on, line) in [
         ("", true, "fast_paths = true # default"),

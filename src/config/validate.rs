@@ -113,7 +113,23 @@ impl ClusterConfig {
         if let memory @ 1.. = set.client_memory_bytes as u64 {
             at_least("[limits] client_memory_bytes", memory, one_request, "one full request")?;
         }
-        self.check_request_limits()
+        self.check_request_limits().and_then(|()| self.check_entry_budget())
+    }
+
+    fn check_entry_budget(&self) -> Result<(), String> {
+        let (time_ms, bytes) = (self.limits.entry_time_ms, self.limits.entry_memory_bytes);
+        let allowed = limits::ENTRY_TIME_MS_MIN..=limits::ENTRY_TIME_MS_CEILING;
+        if !allowed.contains(&time_ms) {
+            return Err(format!("[limits] entry_time_ms is {time_ms}; it must be in {allowed:?}"));
+        }
+        let allowed = limits::ENTRY_MEMORY_BYTES_MIN..=limits::ENTRY_MEMORY_BYTES_CEILING;
+        if bytes != 0 && !allowed.contains(&bytes) {
+            return Err(format!(
+                "[limits] entry_memory_bytes is {bytes}; it must be in {allowed:?}, or 0 for a \
+                 share of the memory"
+            ));
+        }
+        Ok(())
     }
 
     fn check_storage(&self) -> Result<(), String> {

@@ -65,6 +65,7 @@ impl MessageSummary {
             PeerMessage::ReadRefused { .. } => refusal("ReadIndexReply"),
             PeerMessage::StateHash { .. }
             | PeerMessage::Space(_)
+            | PeerMessage::Budget(_)
             | PeerMessage::LogTime { .. }
             | PeerMessage::TimeCorrection { .. } => return None,
         })

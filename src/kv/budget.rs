@@ -2,21 +2,107 @@
 //!
 //! Every server executes every entry, so an entry that runs for long stalls the whole cluster, and
 //! one that allocates too much kills it. Whether an entry is stopped must not depend on a server's
-//! speed or settings, so the budget is replicated state, and what is spent is counted, not measured.
+//! speed or settings, so the budget is replicated state, and what is spent is counted, not timed.
+//! The leader records each member's own budget in the log (`server/ext/budget.rs`), and an entry
+//! gets the smallest.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::limits::{
+    ENTRY_MEMORY_BYTES, ENTRY_MEMORY_BYTES_CEILING, ENTRY_MEMORY_BYTES_MIN, ENTRY_TIME_MS,
+    ENTRY_TIME_MS_CEILING, ENTRY_TIME_MS_MIN,
+};
+
 /// The limits of one entry, from cluster version 7 on. Earlier versions have fixed limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct EntryBudget {
+#[non_exhaustive]
+pub struct EntryBudget {
     /// Nominal time in a release build. Fixed factors convert it to counted work.
-    pub(crate) time_ms: u32,
+    pub time_ms: u32,
     /// All that the entry may allocate, whether it stores it or not, including its reply.
-    pub(crate) memory_bytes: u64,
+    pub memory_bytes: u64,
+}
+
+impl EntryBudget {
+    /// The nearest budget that the settings allow.
+    pub fn new(time_ms: u32, memory_bytes: u64) -> EntryBudget {
+        EntryBudget {
+            time_ms: time_ms.clamp(ENTRY_TIME_MS_MIN, ENTRY_TIME_MS_CEILING),
+            memory_bytes: memory_bytes.clamp(ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_BYTES_CEILING),
+        }
+    }
 }
 
 impl Default for EntryBudget {
     fn default() -> EntryBudget {
-        EntryBudget { time_ms: 1_000, memory_bytes: 384 << 20 }
+        EntryBudget { time_ms: ENTRY_TIME_MS, memory_bytes: ENTRY_MEMORY_BYTES }
+    }
+}
+
+impl fmt::Display for EntryBudget {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} ms and {} bytes", self.time_ms, self.memory_bytes)
+    }
+}
+
+/// The budget that one server can afford.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct MemberBudget {
+    /// The incarnation that has reported it, or 0 if the leader has assumed it.
+    pub(crate) incarnation: u64,
+    pub(crate) budget: EntryBudget,
+}
+
+impl MemberBudget {
+    /// Whether this report should replace the server's `record`. A restart with the same budget
+    /// needs no entry.
+    pub(crate) fn replaces(self, record: MemberBudget) -> bool {
+        self.incarnation > record.incarnation && self.budget != record.budget
+    }
+}
+
+/// The budget of each member, by server id.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct MemberBudgets(Arc<BTreeMap<u32, MemberBudget>>);
+
+impl MemberBudgets {
+    pub(crate) fn get(&self, server: u32) -> Option<MemberBudget> {
+        self.0.get(&server).copied()
+    }
+
+    pub(crate) fn servers(&self) -> impl Iterator<Item = u32> {
+        self.0.keys().copied()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The least time and the least memory, which may be those of different members.
+    pub(super) fn smallest(&self) -> Option<EntryBudget> {
+        self.0.values().map(|it| it.budget).reduce(|one, other| EntryBudget {
+            time_ms: one.time_ms.min(other.time_ms),
+            memory_bytes: one.memory_bytes.min(other.memory_bytes),
+        })
+    }
+}
+
+impl FromIterator<(u32, MemberBudget)> for MemberBudgets {
+    fn from_iter<I: IntoIterator<Item = (u32, MemberBudget)>>(records: I) -> MemberBudgets {
+        MemberBudgets(Arc::new(records.into_iter().collect()))
+    }
+}
+
+impl fmt::Display for MemberBudgets {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "entry budget {}", self.smallest().unwrap_or_default())?;
+        self.0.iter().try_for_each(|(server, record)| match record.incarnation {
+            0 => write!(out, "; n{server} has not reported"),
+            _ => write!(out, "; n{server} allows {}", record.budget),
+        })
     }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::budget::EntryBudget;
+pub use super::budget::{EntryBudget, MemberBudgets};
 use super::digest::{Digest, Kind};
 use super::roster::{Roster, RosterChange};
 use super::validate::{Validation, ensure};
@@ -69,6 +69,8 @@ pub enum Control {
     TakeLease,
     /// Ends the leader's lease early.
     EndLease,
+    /// Replaces the budgets of all members. Later entries get the smallest.
+    RecordBudgets(MemberBudgets),
 }
 
 impl fmt::Display for Control {
@@ -82,6 +84,7 @@ impl fmt::Display for Control {
             Control::SetTimeOffset(ms) => write!(out, "time of day is log time {ms:+} ms"),
             Control::TakeLease => out.write_str("lease"),
             Control::EndLease => out.write_str("end of lease"),
+            Control::RecordBudgets(budgets) => budgets.fmt(out),
             Control::Roster(changes) => {
                 let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
                 write!(out, "roster: {}", changes.join("; "))
@@ -124,6 +127,10 @@ pub struct ClusterState {
     /// A leader has taken a lease at some time. This too has a snapshot record of its own.
     #[serde(skip)]
     pub(crate) has_had_lease: bool,
+    /// These have a snapshot record of their own, unless they are empty.
+    #[serde(skip)]
+    member_budgets: MemberBudgets,
+    /// The smallest of them, which every entry reads.
     #[serde(skip)]
     entry_budget: EntryBudget,
 }
@@ -145,8 +152,23 @@ impl ClusterState {
     }
 
     /// The limits of the next entry.
-    pub(crate) fn entry_budget(&self) -> EntryBudget {
+    pub fn entry_budget(&self) -> EntryBudget {
         self.entry_budget
+    }
+
+    /// The same, or `None` until the log has set a budget.
+    pub(crate) fn budget_in_force(&self) -> Option<EntryBudget> {
+        self.member_budgets.smallest()
+    }
+
+    /// What each member can afford. It is empty below version 7.
+    pub(crate) fn member_budgets(&self) -> &MemberBudgets {
+        &self.member_budgets
+    }
+
+    pub(super) fn set_member_budgets(&mut self, budgets: MemberBudgets) {
+        self.entry_budget = budgets.smallest().unwrap_or_default();
+        self.member_budgets = budgets;
     }
 
     pub(super) fn time_offset_since(&self) -> Option<u64> {
@@ -168,6 +190,7 @@ impl ClusterState {
     /// A restored cluster has new servers, which may use any id.
     pub(super) fn forget_servers(&mut self) {
         (self.directories, self.roster) = Default::default();
+        self.set_member_budgets(MemberBudgets::default());
     }
 
     /// `with_session` are the servers that have had a command applied.
@@ -185,6 +208,8 @@ impl ClusterState {
             }
             Control::TakeLease => self.has_had_lease |= self.version >= ClusterVersion::V6,
             Control::EndLease => {}
+            Control::RecordBudgets(_) if self.version < ClusterVersion::V7 => {}
+            Control::RecordBudgets(ref budgets) => self.set_member_budgets(budgets.clone()),
             Control::Roster(_) if self.version < ClusterVersion::V6 => {}
             Control::Roster(ref changes) => changes.iter().for_each(|it| self.change_roster(it)),
             Control::RaiseVersion(version) => {
@@ -224,7 +249,11 @@ impl ClusterState {
     }
 
     pub(super) fn hash(&self) -> u64 {
-        let bytes = postcard::to_stdvec(self).expect("writing to memory cannot fail");
+        let bytes = match self.member_budgets.is_empty() {
+            true => postcard::to_stdvec(self),
+            false => postcard::to_stdvec(&(self, &self.member_budgets)),
+        };
+        let bytes = bytes.expect("writing to memory cannot fail");
         let digest = Digest::of(Kind::Cluster).bytes(&bytes);
         if self.has_had_lease { digest.number(1).value() } else { digest.value() }
     }

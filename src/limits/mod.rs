@@ -1,10 +1,11 @@
 //! The limits that several modules share or that users of the library need, each with its unit and
 //! the reason for its value. Any other limit is a constant in the file that enforces it.
 //!
-//! A limit that affects the result of applying an entry is either a constant or part of the entry,
-//! never a setting. Otherwise two servers with different settings could reach different states.
+//! A limit that affects the result of applying an entry is either a constant or travels in the log.
+//! Otherwise two servers with different settings could reach different states.
 //! Many of the other constants are the defaults of settings in `cluster.toml`.
 
+mod budget;
 mod clients;
 mod compat;
 mod course;
@@ -18,6 +19,7 @@ mod storage;
 mod transport;
 mod version_1;
 
+pub(crate) use budget::*;
 pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;

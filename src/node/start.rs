@@ -182,6 +182,7 @@ fn build_node(
         faults,
     } = state;
     server.support_version(ClusterVersion::LATEST);
+    server.set_own_budget(options::entry_budget(config));
     if config.raft.reads == Reads::Lease {
         server.enable_lease_reads();
     }

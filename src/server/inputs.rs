@@ -65,6 +65,7 @@ impl Server {
         }
         let has_rejoined = self.time.has_rejoined(&self.raft, from); // ext::time
         self.observe_log_time_in(&incoming); // ext::time
+        self.observe_budget_in(from, &incoming); // ext::budget
         self.observe_sign_of_life(from); // ext::roster
         for mut message in incoming.raft {
             self.large_writes.delay_ack(&mut message, &self.raft, &self.clock); // ext::large_writes
@@ -107,7 +108,8 @@ impl Server {
             PeerMessage::Space(space) => self.handle_space(from, space), // ext::space
             // ext::time
             PeerMessage::TimeCorrection { term, index } => self.time.note_correction(term, index),
-            PeerMessage::LogTime { .. } => {} // it was needed before the core's messages
+            // These were needed before the core's messages.
+            PeerMessage::LogTime { .. } | PeerMessage::Budget(_) => {}
         }
     }
 
@@ -115,6 +117,7 @@ impl Server {
     /// ID is the newest.
     pub fn connected(&mut self, peer: ServerId, connection: ConnectionId) {
         self.raft.connected(peer, connection);
+        self.budgets.reported.remove(&peer); // ext::budget: it may have restarted
         self.observe_sign_of_life(peer); // ext::roster
         self.time.newly_connected.insert(peer); // ext::time
         self.gateway.link_renewed(peer); // replies may have been lost with the old connection

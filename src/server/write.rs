@@ -35,9 +35,10 @@ impl Server {
         if self.cluster.version() < ClusterVersion::LATEST && !self.log_allows(&command) {
             return Err(Blocked { bytes, refusal: None });
         }
-        // ext::time: a correction that was put off goes first, as the write may hold a deadline.
+        // ext::time, ext::budget: entries that were put off go first, as the write depends on them.
         if self.is_upkeep_due {
             self.propose_offset_if_due().map_err(blocked)?;
+            self.propose_budgets_if_due().map_err(blocked)?;
         }
 
         let entry = self.raft.propose(command).map_err(blocked)?;

@@ -19,6 +19,8 @@ mod ecosystem;
 #[cfg(target_os = "linux")]
 mod failed_syncs;
 mod failover;
+#[cfg(target_os = "linux")]
+mod fatal_entry;
 mod fault_injection;
 mod feeds;
 mod full_disk;

@@ -2,6 +2,7 @@
 //! `/proc`.
 
 mod budget;
+mod entries;
 mod store;
 
 use std::time::{Duration, Instant};

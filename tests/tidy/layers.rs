@@ -17,6 +17,7 @@ const LAYERS: [(&str, &[&str]); 24] = [
         &[
             "raft::message::Message",
             "raft::types",
+            "kv::budget",
             "kv::bytes",
             "kv::command",
             "kv::read_context",

@@ -63,6 +63,7 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
     if are_all_links_encrypted(probes) {
         lines.push("links between servers: all TLS".to_owned());
     }
+    lines.extend(budget_line(probes));
     lines.extend(version_line(probes));
     lines
 }
@@ -90,6 +91,19 @@ fn version_line(probes: &[Probe]) -> Option<String> {
     if !servers.is_empty() {
         line +=
             &format!("; {cluster_version_max} waits for {} (older, or down)", servers.join(" "));
+    }
+    Some(line)
+}
+
+/// The budget of an entry, according to the server that has applied most.
+fn budget_line(probes: &[Probe]) -> Option<String> {
+    let newest = probes.iter().max_by_key(|probe| probe.report.as_ref().map(|it| it.applied))?;
+    let details = newest.details.as_ref()?;
+    let (ms, mib) = (details.entry_time_ms?, details.entry_memory_bytes? >> 20);
+    let mut line = format!("an entry may take {ms} ms and {mib} MiB");
+    if !details.entry_memory_limited_by.is_empty() {
+        line += "; the memory is limited by";
+        line.extend(details.entry_memory_limited_by.iter().map(|id| format!(" n{id}")));
     }
     Some(line)
 }

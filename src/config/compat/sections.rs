@@ -78,6 +78,8 @@ part! {
 part! {
     default #[derive(Serialize)] #[non_exhaustive] ExtraLimits of LimitsSection {
         client_memory_bytes: usize,
+        entry_time_ms: u32,
+        entry_memory_bytes: u64,
     }
 }
 

@@ -1,5 +1,5 @@
 //! What servers send each other besides Raft's messages: forwarded writes, ReadIndex requests, log
-//! time, state hashes and disk usage.
+//! time, state hashes, disk usage and budgets.
 
 pub(super) mod legacy;
 
@@ -9,6 +9,7 @@ use thiserror::Error;
 use super::Space;
 #[doc(hidden)]
 pub use super::compat::message::*;
+use crate::kv::budget::MemberBudget;
 use crate::kv::request::encoding::{self, DecodeError};
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Index, NUMBER_MAX, ServerId, Term, Timestamp};
@@ -95,6 +96,8 @@ pub(crate) enum PeerMessage {
     /// The index of the leader's latest correction of the time of day. It accompanies a lower read
     /// index.
     TimeCorrection { term: Term, index: Index },
+    /// What one entry may take on the sender. It is the last message of its batch.
+    Budget(MemberBudget),
 }
 
 /// Why a gateway message from the network is invalid.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 pub(in crate::kv) use super::byte_slice::ByteSlice;
 use super::reply::ReplyRecord;
-use crate::kv::cluster::{ClusterState, ClusterVersion};
+use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
@@ -114,6 +114,7 @@ pub(in crate::kv) enum Record<'a> {
     ScriptTime {
         unix_us: u64,
     },
+    Budgets(MemberBudgets),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

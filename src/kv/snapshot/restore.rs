@@ -234,6 +234,11 @@ impl Restore {
                 self.cluster.has_had_lease = true;
                 Ok(())
             }
+            Record::Budgets(budgets) => {
+                self.advance(Stage::Pairs)?;
+                self.cluster.set_member_budgets(budgets);
+                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")
+            }
             Record::ScriptTime { unix_us } => {
                 self.advance(Stage::Pairs)?;
                 self.script_time_us = unix_us;

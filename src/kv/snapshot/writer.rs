@@ -45,6 +45,9 @@ pub fn write<E>(
     if machine.databases.script_time_us != 0 {
         put(&Record::ScriptTime { unix_us: machine.databases.script_time_us })?;
     }
+    if !machine.cluster.member_budgets().is_empty() {
+        put(&Record::Budgets(machine.cluster.member_budgets().clone()))?;
+    }
     let mut sums = Vec::new();
     for (database, store) in machine.databases() {
         if database != Database::FIRST {

@@ -21,6 +21,7 @@ const FILES: &[(&str, &str)] = &[
     ("health.diff", include_str!("health.diff")),
     ("pipelines.diff", include_str!("pipelines.diff")),
     ("upgrade.diff", include_str!("upgrade.diff")),
+    ("budget.diff", include_str!("budget.diff")),
     ("users.diff", include_str!("users.diff")),
     ("kv.diff", include_str!("kv.diff")),
     ("types.diff", include_str!("types.diff")),

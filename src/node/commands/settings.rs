@@ -29,9 +29,19 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
         .then(|| (Notifications::NAME.to_owned(), notifications::get(node).to_string()));
     let matching = all
         .chain(replicated)
+        .chain(entry_budget(node))
         .chain(ignored(node))
         .filter(|(name, _)| globs.iter().any(|glob| glob.matches(name.as_bytes())));
     Reply::Map(matching.map(|(name, value)| [text(name), text(value)]).collect())
+}
+
+/// The budget in force, which may be lower than this server's own settings in `limits`.
+fn entry_budget(node: &Node) -> Vec<(String, String)> {
+    let Some(budget) = node.server.read(|it| it.cluster().budget_in_force()) else { return vec![] };
+    vec![
+        ("entry-time-ms".to_owned(), budget.time_ms.to_string()),
+        ("entry-memory-bytes".to_owned(), budget.memory_bytes.to_string()),
+    ]
 }
 
 fn ignored(node: &Node) -> Vec<(String, String)> {

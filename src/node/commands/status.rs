@@ -49,7 +49,15 @@ fn details(server: &Server) -> StatusDetails {
     };
     let is_admitted =
         |id: &u32| server.roster().is_admitted(*id) && !raft.membership().contains(ServerId(*id));
+    let (records, budget) = (server.cluster().member_budgets(), server.cluster().budget_in_force());
+    let memory_of = |id: &u32| records.get(*id).map(|it| it.budget.memory_bytes);
+    let entry_memory_bytes = budget.map(|it| it.memory_bytes);
+    let (smallest, larger): (Vec<_>, Vec<_>) =
+        records.servers().partition(|id| memory_of(id) == entry_memory_bytes);
     StatusDetails {
+        entry_time_ms: budget.map(|it| it.time_ms),
+        entry_memory_bytes,
+        entry_memory_limited_by: if larger.is_empty() { Vec::new() } else { smallest },
         admitted: server.roster().iter().map(|it| it.server).filter(is_admitted).collect(),
         cluster_version: version.0,
         cluster_version_max: ClusterVersion::LATEST.0,

@@ -2,8 +2,11 @@
 
 use std::path::Path;
 
+use rustix::process::{Resource, getrlimit};
+
 use super::cgroup;
 use crate::config::{LimitsSection, Member, Origin, ServerConfig};
+use crate::kv::budget::EntryBudget;
 use crate::limits::{self, TICK_MS};
 use crate::node::disk_monitor::DiskMonitor;
 use crate::raft::types::ServerId;
@@ -137,6 +140,33 @@ fn default_client_memory_bytes(limits: &LimitsSection, memory_bytes: u64) -> usi
     share.min(CLIENT_MEMORY_BYTES_MAX.max(4 * largest)).max(bytes_min)
 }
 
+/// The most that one entry may take on this server.
+pub fn entry_budget(config: &ServerConfig) -> EntryBudget {
+    let memory_bytes = memory_bytes(config);
+    let bytes = match config.limits.entry_memory_bytes {
+        0 => default_entry_memory_bytes(config.limits.store_bytes, memory_bytes),
+        configured => configured,
+    };
+    if bytes > memory_bytes / 2 {
+        log::warn!(
+            "limits.entry_memory_bytes is {bytes}, which is more than half of the available \
+             memory: one request may kill this server"
+        );
+    }
+    EntryBudget::new(config.limits.entry_time_ms, bytes)
+}
+
+/// An operator who limits the store may know of a limit on the memory that the server cannot see.
+fn default_entry_memory_bytes(store_bytes: u64, memory_bytes: u64) -> u64 {
+    let memory_bytes = match store_bytes {
+        0 => memory_bytes,
+        _ => memory_bytes.min(store_bytes.saturating_mul(STORE_MEMORY_SHARE)),
+    };
+    // Whole MiB, because a machine's memory differs by a few pages from one boot to the next.
+    let share = (memory_bytes / limits::ENTRY_MEMORY_SHARE + (1 << 19)) >> 20 << 20;
+    share.clamp(limits::ENTRY_MEMORY_BYTES_MIN, limits::ENTRY_MEMORY_BYTES)
+}
+
 fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {
     if configured > memory_bytes {
         log::warn!("limits.store_bytes is {configured}, which is more than the available memory");
@@ -149,7 +179,8 @@ fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {
 }
 
 /// This server's share of the machine's memory, or of its cgroup's limit; `u64::MAX` if unknown.
-/// Servers whose peer addresses have the same host share equally.
+/// Servers whose peer addresses have the same host share equally. A resource limit, such as
+/// `ulimit -d`, is not shared.
 fn memory_bytes(config: &ServerConfig) -> u64 {
     let host = |member: &Member| member.peer.rsplit_once(':').map(|(host, _)| host.to_owned());
     let own_host = host(config.member());
@@ -158,7 +189,9 @@ fn memory_bytes(config: &ServerConfig) -> u64 {
     system.refresh_memory();
     let machine = Some(system.total_memory()).filter(|bytes| *bytes > 0);
     let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
-    limits.min().map_or(u64::MAX, |bytes| bytes / servers)
+    let share = limits.min().map_or(u64::MAX, |bytes| bytes / servers);
+    let own_limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
+    own_limits.into_iter().flatten().fold(share, u64::min)
 }
 
 #[cfg(test)]
@@ -174,6 +207,15 @@ mod tests {
     fn only_a_small_machine_lowers_the_default_limit_on_requests() {
         let mib = |memory: u64| default_request_bytes_max(memory << 20) >> 20;
         assert_eq!([16, 160, 320].map(mib), [4, 32, limits::REQUEST_BYTES_MAX >> 20]);
+    }
+
+    #[test]
+    fn the_default_memory_of_an_entry_follows_the_machine_and_the_limit_on_the_store() {
+        let mib =
+            |store_bytes, memory_bytes| default_entry_memory_bytes(store_bytes, memory_bytes) >> 20;
+        let memories = [1 << 20, 256 << 20, 64 << 30, u64::MAX];
+        assert_eq!(memories.map(|memory| mib(0, memory)), [16, 64, 384, 384]);
+        assert_eq!([4096, (256 << 20) / 3, u64::MAX].map(|it| mib(it, 1 << 30)), [16, 64, 256]);
     }
 
     #[test]

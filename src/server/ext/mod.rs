@@ -5,6 +5,7 @@
 //! | `time` | keeps log time across restarts and failovers, and replicates the time of day |
 //! | `lease` | lets a leader answer reads without a round trip |
 //! | `upgrade` | raises the cluster version, and keeps old peers out |
+//! | `budget` | keeps the time and memory of an entry within what every member can afford |
 //! | `roster` | adds and replaces servers, and binds their ids to data directories |
 //! | `space` | refuses writes and transfers leadership when disks are full |
 //! | `large_writes` | makes writes take turns while a large one is involved |
@@ -18,6 +19,7 @@
 //! a fact that `upkeep` depends on must set `is_upkeep_due`, so that the extensions' entries
 //! precede the next write.
 
+pub(super) mod budget;
 pub mod divergence;
 pub(super) mod exclusion;
 pub(super) mod foreign;
@@ -43,6 +45,7 @@ impl Server {
         self.large_writes.observe_leader(&self.raft);
         self.observe_leadership();
         self.raise_version_if_supported();
+        self.record_budgets();
         self.record_directories();
         self.correct_time_of_day();
         self.time.may_need_clock_offset = true;
@@ -50,6 +53,7 @@ impl Server {
             || self.raft.is_leader()
                 && (!self.log_has_version(self.versions.supported)
                     || self.has_directory_work()
+                    || self.budgets_due().is_some()
                     || self.offset_due_ms().is_some());
     }
 
@@ -70,6 +74,9 @@ impl Server {
             return 1;
         }
         if self.has_roster_work() || self.leases.is_wanted(&self.raft, self.clock.monotonic_ms()) {
+            return 1;
+        }
+        if self.budgets_due().is_some() {
             return 1;
         }
         let until_timestamp =

@@ -22,7 +22,7 @@ use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::log::Log;
 use crate::raft::message::Message;
-use crate::raft::types::{Command, Entry, EntryId, Payload, ServerId};
+use crate::raft::types::{Command, Entry, EntryId, Index, Payload, ServerId};
 use crate::server::Server;
 
 /// What a server knows about cluster versions, other than the applied one.
@@ -65,6 +65,19 @@ fn is_stored(log: &Log, entry: EntryId) -> bool {
     log.term_at(entry.index) == Some(entry.term)
 }
 
+/// The result of `pick` for the last control entry after the index `after` for which it has one.
+pub(super) fn last_control<T>(
+    log: &Log,
+    after: Index,
+    pick: impl Fn(Index, Control) -> Option<T>,
+) -> Option<T> {
+    let first = after.max(log.base().index).next();
+    (first.0..=log.last_index().0).rev().map(Index).find_map(|index| {
+        let Payload::Command(command) = log.payload_at(index) else { return None };
+        pick(index, encoding::decode_control(&command.0)?)
+    })
+}
+
 impl Server {
     /// Declares the highest cluster version that this server supports. Without this call it is
     /// [`ClusterVersion::V1`]. The caller must then also call `report_version` and
@@ -87,6 +100,7 @@ impl Server {
             self.cluster = cluster.clone();
             self.is_upkeep_due = true;
             self.versions.required = self.versions.required.max(cluster.version());
+            self.compare_own_budget(); // ext::budget
         }
     }
 
@@ -124,6 +138,11 @@ impl Server {
     /// Whether `peer` can decode the notices that measure a round trip.
     pub(crate) fn accepts_pings(&self, peer: ServerId) -> bool {
         self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V6)
+    }
+
+    /// Whether `peer` has a use for this server's budget.
+    pub(super) fn accepts_budgets(&self, peer: ServerId) -> bool {
+        self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V7)
     }
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.
@@ -176,6 +195,7 @@ impl Server {
         if version.is_supported()
             && !self.log_has_version(version)
             && version >= self.versions.required
+            && (version < ClusterVersion::V7 || self.have_all_reported_budgets())
             && self.raft.log().membership_index() <= self.raft.commit_index()
             && self.majority_can_write()
             && let Ok(entry) = self.propose_control(&Control::RaiseVersion(version))

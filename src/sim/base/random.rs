@@ -24,6 +24,7 @@ pub(crate) mod stream {
     pub(crate) const BOOTSTRAP: u64 = 33;
     pub(crate) const WAITERS: u64 = 34;
     pub(crate) const MODE: u64 = 35;
+    pub(crate) const BUDGETS: u64 = 2_214;
     pub(crate) const USERS: u64 = 107_115;
     pub(crate) const TYPES: u64 = 12_151_523;
     pub(crate) const JOBS: u64 = 1_644_392;

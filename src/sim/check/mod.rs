@@ -11,6 +11,7 @@
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
 //! - `bootstrap` checks that lost disks lead to no second cluster and no reused server id.
+//! - `budget` checks that every voter has the memory that a committed write may take.
 //! - After the faults stop, `liveness` and `expiry` require progress within a computed time.
 //! - At the end, `history` checks every reply that a client received, and `users` checks that no
 //!   revoked right was used.
@@ -19,6 +20,7 @@
 
 pub(super) mod bootstrap;
 pub(super) mod bounds;
+pub(super) mod budget;
 mod durable;
 mod expiry;
 mod history;

@@ -3,6 +3,7 @@
 use super::{World, progress};
 use crate::raft::event::Event;
 use crate::sim::base::{CheckResult, HostId, host_of, id_of};
+use crate::sim::check::budget::check_budgets;
 use crate::sim::check::{ClusterView, HistoryChecker, ServerView, bounds, check_no_divergence};
 use crate::sim::nemesis::Trigger;
 
@@ -15,6 +16,7 @@ impl World {
         self.stats.done = self.clients.counts.done;
         self.stats.refused = self.clients.counts.refused;
         self.users.check(&self.safety)?;
+        check_budgets(self.plan.seed, self.plan.members.initial(), self.safety.committed())?;
         let checker = HistoryChecker::new(&self.safety, &self.clients.history);
         let running = (0..).zip(&self.hosts);
         let states = running.filter_map(|(id, host)| Some((id, &host.process.as_ref()?.state)));

@@ -11,6 +11,7 @@ use crate::server::apply::Task;
 use crate::server::blocking::Waiters;
 use crate::server::{LocalHandoff, RemovalNotice, Server};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
+use crate::sim::check::budget::own_budget;
 use crate::sim::check::identity::directory_of;
 use crate::sim::check::{ServerChecker, check_recovered_users};
 use crate::sim::nemesis::CrashKind;
@@ -115,6 +116,7 @@ impl World {
         if self.plan.takes_leases(host.into()) {
             server.enable_lease_reads();
         }
+        server.set_own_budget(own_budget(self.plan.seed, self.id(host), incarnation));
         server.observe_cluster(state.cluster());
         server.report_directory(self.id(host), self.host(host).directory, true);
         self.report_places(host, &mut server);

@@ -194,6 +194,7 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     let Payload::Command(command) = &entry.payload else { return ClusterVersion::V1 };
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
+        Some(Control::RecordBudgets(_)) => ClusterVersion::V7,
         Some(_) => ClusterVersion::V6,
         None => version_of_proposal(&command.0).max(encoding::version_needed(&command.0)),
     }

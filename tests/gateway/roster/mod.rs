@@ -1,5 +1,6 @@
 //! Adding, replacing and removing servers through the roster.
 
+mod budgets;
 mod cluster;
 mod operator;
 mod replacement;

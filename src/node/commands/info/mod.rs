@@ -134,6 +134,10 @@ fn raft_section(node: &Node, status: &StatusReport) -> Vec<String> {
         format!("raft_snapshot_bytes:{}", status.snapshot_bytes),
         format!("raft_disk_full:{}", u8::from(status.disk_full)),
     ];
+    if let Some(budget) = node.server.read(|it| it.cluster().budget_in_force()) {
+        lines.push(format!("raft_entry_time_ms:{}", budget.time_ms));
+        lines.push(format!("raft_entry_memory_bytes:{}", budget.memory_bytes));
+    }
     for peer in &status.peers {
         let matched = peer.match_index.map_or(String::new(), |index| format!(",match={index}"));
         lines.push(format!("raft_peer{}:state={}{matched}", peer.id, peer.state));

@@ -33,6 +33,15 @@ pub struct StatusDetails {
     /// The servers that have been admitted, but are not voters yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<u32>,
+    /// The nominal time that one entry may take, once the log has set a budget.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry_time_ms: Option<u32>,
+    /// Likewise the memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry_memory_bytes: Option<u64>,
+    /// The members that have the least memory for an entry, unless all have the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub entry_memory_limited_by: Vec<u32>,
 }
 
 impl Default for StatusDetails {
@@ -46,6 +55,9 @@ impl Default for StatusDetails {
             peer_links: BTreeMap::new(),
             authentication: false,
             admitted: Vec::new(),
+            entry_time_ms: None,
+            entry_memory_bytes: None,
+            entry_memory_limited_by: Vec::new(),
         }
     }
 }
@@ -57,7 +69,13 @@ impl StatusDetails {
             format!("cluster_version: {}", self.cluster_version),
             format!("cluster_version_max: {}", self.cluster_version_max),
         ];
-        let lists = [("upgrade_waits_for", &self.upgrade_waits_for), ("admitted", &self.admitted)];
+        lines.extend(self.entry_time_ms.map(|ms| format!("entry_time_ms: {ms}")));
+        lines.extend(self.entry_memory_bytes.map(|bytes| format!("entry_memory_bytes: {bytes}")));
+        let lists = [
+            ("entry_memory_limited_by", &self.entry_memory_limited_by),
+            ("upgrade_waits_for", &self.upgrade_waits_for),
+            ("admitted", &self.admitted),
+        ];
         for (key, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
             let servers: Vec<String> = list.iter().map(u32::to_string).collect();
             lines.push(format!("{key}: {}", servers.join(" ")));
@@ -91,6 +109,10 @@ impl StatusDetails {
             peer_links: fields.or("peer_links", BTreeMap::new(), pairs)?,
             authentication: fields.text("authentication").is_ok_and(|text| text == "on"),
             admitted: fields.or("admitted", Vec::new(), numbers)?,
+            entry_time_ms: fields.or("entry_time_ms", None, |it| it.parse().ok().map(Some))?,
+            entry_memory_bytes: fields
+                .or("entry_memory_bytes", None, |it| it.parse().ok().map(Some))?,
+            entry_memory_limited_by: fields.or("entry_memory_limited_by", Vec::new(), numbers)?,
         })
     }
 }
@@ -107,6 +129,8 @@ mod tests {
         details.health = Some("cut-off".to_owned());
         details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();
         (details.authentication, details.admitted) = (true, vec![1002]);
+        (details.entry_time_ms, details.entry_memory_bytes) = (Some(500), Some(1 << 30));
+        details.entry_memory_limited_by = vec![3];
         details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }

@@ -13,12 +13,12 @@
 use super::Time;
 use crate::gateway::message::PeerMessage;
 use crate::kv::cluster::Control;
-use crate::kv::request::encoding;
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Refused;
 use crate::raft::log::Log;
-use crate::raft::types::{Index, Payload, Term, Timestamp};
+use crate::raft::types::{Index, Term, Timestamp};
 use crate::server::Server;
+use crate::server::ext::upgrade::last_control;
 
 /// An entry that sets the offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,13 +30,9 @@ pub(super) struct LoggedOffset {
 impl LoggedOffset {
     /// The last such entry after the index `after`.
     fn last_in(log: &Log, after: Index) -> Option<LoggedOffset> {
-        let first = after.max(log.base().index).next();
-        (first.0..=log.last_index().0).rev().map(Index).find_map(|index| {
-            let Payload::Command(command) = log.payload_at(index) else { return None };
-            match encoding::decode_control(&command.0)? {
-                Control::SetTimeOffset(offset_ms) => Some(LoggedOffset { index, offset_ms }),
-                _ => None,
-            }
+        last_control(log, after, |index, control| match control {
+            Control::SetTimeOffset(offset_ms) => Some(LoggedOffset { index, offset_ms }),
+            _ => None,
         })
     }
 }

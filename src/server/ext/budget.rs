@@ -1,0 +1,145 @@
+//! Keeps the [budget of an entry](crate::kv::budget) within what every member can afford.
+//!
+//! The log records each member's own budget, and entries get the smallest. Because the record is
+//! replicated, a member counts while it is down, whoever leads.
+//!
+//! A server whose applied record is missing or wrong attaches its budget to every batch of Raft
+//! messages. So its first vote or acknowledgement carries the report, a lost report is repeated
+//! without a timer, and nothing is sent once the record is right.
+//!
+//! Invariants:
+//!
+//! - A leader appends no write at cluster version 7 before its log has a record of every voter, and
+//!   of every report that it has received. A voter that has never reported counts as the smallest
+//!   possible server.
+//! - Only a later incarnation replaces a record, so a delayed report changes nothing, and each
+//!   start of a server changes its record at most once.
+//!
+//! An entry keeps the budget that it was appended under. A server that joins or restarts with less
+//! memory therefore still applies the earlier entries with the larger budget.
+
+use std::collections::BTreeMap;
+
+use super::upgrade::last_control;
+use crate::gateway::message::{MessageBatch, PeerMessage};
+use crate::kv::budget::{EntryBudget, MemberBudget, MemberBudgets};
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::limits::ENTRY_MEMORY_BYTES_MIN;
+use crate::raft::Refused;
+use crate::raft::types::{ServerId, Term};
+use crate::server::Server;
+
+/// What a server knows about budgets, other than the applied records.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::server) struct Budgets {
+    own: Option<MemberBudget>,
+    /// The applied record of this server is missing, or has another budget.
+    pub(in crate::server) is_unrecorded: bool,
+    /// The latest report of each peer since it has connected.
+    pub(in crate::server) reported: BTreeMap<ServerId, MemberBudget>,
+    /// The term in which this server last led, and the last records in its log in that term, unless
+    /// they were already applied when the term began.
+    logged: Option<(Term, Option<MemberBudgets>)>,
+}
+
+impl Server {
+    /// Declares the most that one entry may take on this server. Either all servers of a cluster
+    /// call this when they start, or none does and entries get the default budget.
+    pub fn set_own_budget(&mut self, budget: EntryBudget) {
+        self.budgets.own = Some(MemberBudget { incarnation: self.gateway.incarnation(), budget });
+        self.is_upkeep_due = true;
+        self.compare_own_budget();
+    }
+
+    /// Must run whenever the applied records may have changed.
+    pub(super) fn compare_own_budget(&mut self) {
+        let recorded = self.cluster.member_budgets().get(self.raft.id().0).map(|it| it.budget);
+        self.budgets.is_unrecorded = self.budgets.own.is_some_and(|it| Some(it.budget) != recorded);
+    }
+
+    pub(in crate::server) fn attach_budget(&self, to: ServerId, outgoing: &mut MessageBatch) {
+        if !outgoing.raft.is_empty() && self.accepts_budgets(to) {
+            outgoing.gateway.extend(self.budgets.own.map(PeerMessage::Budget));
+        }
+    }
+
+    /// Must run before the core sees the messages, because they may elect this server or promote
+    /// their sender, and pending writes are then appended at once.
+    pub(in crate::server) fn observe_budget_in(&mut self, from: ServerId, incoming: &MessageBatch) {
+        if let Some(&PeerMessage::Budget(report)) = incoming.gateway.last() {
+            let known = self.budgets.reported.get(&from);
+            if known.is_none_or(|it| it.incarnation < report.incarnation) {
+                self.budgets.reported.insert(from, report);
+                self.is_upkeep_due = true;
+            }
+        }
+    }
+
+    /// Whether the cluster could move to version 7 without a voter that has never reported.
+    pub(super) fn have_all_reported_budgets(&self) -> bool {
+        let mut peers = self.raft.membership().peers_of(self.raft.id());
+        self.budgets.own.is_none() || peers.all(|peer| self.budgets.reported.contains_key(&peer))
+    }
+
+    /// Like a timestamp entry, this one would block reads if a majority of the disks were full. It
+    /// is then put off until a write is proposed.
+    pub(super) fn record_budgets(&mut self) {
+        if !self.raft.is_leader() || self.budgets.own.is_none() {
+            return;
+        }
+        let term = self.raft.current_term();
+        if self.budgets.logged.as_ref().is_none_or(|(logged_in, _)| *logged_in != term) {
+            let unapplied =
+                last_control(self.raft.log(), self.time.reported_index, |_, control| {
+                    if let Control::RecordBudgets(budgets) = control { Some(budgets) } else { None }
+                });
+            self.budgets.logged = Some((term, unapplied));
+        }
+        if self.majority_can_write() {
+            let _retried_at_the_next_input = self.propose_budgets_if_due();
+        }
+    }
+
+    pub(in crate::server) fn propose_budgets_if_due(&mut self) -> Result<(), Refused> {
+        if let Some(budgets) = self.budgets_due() {
+            let entry = self.propose_control(&Control::RecordBudgets(budgets.clone()))?;
+            self.budgets.logged = Some((entry.term, Some(budgets)));
+        }
+        Ok(())
+    }
+
+    /// On the leader, the right records if those in its log are wrong.
+    pub(super) fn budgets_due(&self) -> Option<MemberBudgets> {
+        let own = self.budgets.own?;
+        if !self.raft.is_leader() || !self.log_has_version(ClusterVersion::V7) {
+            return None;
+        }
+        let logged = match &self.budgets.logged {
+            Some((term, Some(logged))) if *term == self.raft.current_term() => logged,
+            _ => self.cluster.member_budgets(),
+        };
+        let budget = EntryBudget { memory_bytes: ENTRY_MEMORY_BYTES_MIN, ..own.budget };
+        let unknown = MemberBudget { incarnation: 0, budget };
+        let record_of = |server: ServerId| {
+            let is_own = server == self.raft.id();
+            let report =
+                if is_own { Some(own) } else { self.budgets.reported.get(&server).copied() };
+            let record = match (logged.get(server.0), report) {
+                (Some(record), Some(report)) if report.replaces(record) => Some(report),
+                (record, report) => record.or(report),
+            };
+            Some((server.0, record.or(self.raft.membership().contains(server).then_some(unknown))?))
+        };
+        let members = self.raft.membership().servers().chain(self.raft.learner());
+        let others = logged.servers().map(ServerId).filter(|it| self.may_become_voter(*it));
+        let right: MemberBudgets = members.chain(others).filter_map(record_of).collect();
+        (right != *logged).then_some(right)
+    }
+
+    /// An admitted server is the learner only at times, and a removal may be undone until it is
+    /// committed.
+    fn may_become_voter(&self, server: ServerId) -> bool {
+        self.roster().is_admitted(server.0)
+            || self.raft.log().membership_index() > self.raft.commit_index()
+    }
+}

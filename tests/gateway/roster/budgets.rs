@@ -1,0 +1,109 @@
+//! The budget of an entry follows the smallest member.
+
+use raft_server::kv::cluster::{ClusterVersion, EntryBudget};
+use raft_server::raft::types::ServerId;
+
+use super::cluster::{Cluster, SILENCE_TICKS, add};
+
+fn budget(time_ms: u32, memory_mib: u64) -> EntryBudget {
+    EntryBudget::new(time_ms, memory_mib << 20)
+}
+
+/// A cluster at version 6 whose servers have all been upgraded just now. Server 1 leads.
+fn upgrading() -> Cluster {
+    let mut cluster = Cluster::new(3);
+    for (id, own) in (1..).zip([budget(1000, 256), budget(500, 128), budget(2000, 64)]) {
+        cluster.upgrade(id, ClusterVersion::V7);
+        cluster.server(id).set_own_budget(own);
+    }
+    cluster
+}
+
+fn settled() -> Cluster {
+    let mut cluster = upgrading();
+    cluster.run(30);
+    cluster
+}
+
+fn in_force(cluster: &mut Cluster) -> EntryBudget {
+    cluster.leader().cluster().entry_budget()
+}
+
+fn assert_stays(cluster: &mut Cluster, expected: EntryBudget, ticks: usize) {
+    for _ in 0..ticks {
+        cluster.run(1);
+        if cluster.leader_id().is_some() {
+            assert_eq!(in_force(cluster), expected);
+        }
+    }
+}
+
+#[test]
+fn the_version_rises_together_with_the_least_time_and_the_least_memory() {
+    let mut cluster = upgrading();
+    cluster.run_until("the version rises", |it| it.leader().cluster().version().0 == 7);
+    assert_stays(&mut cluster, budget(500, 64), 30);
+    for id in 1..=3 {
+        assert_eq!(cluster.machine(id).cluster().entry_budget(), budget(500, 64));
+    }
+}
+
+#[test]
+fn once_the_budgets_are_recorded_nothing_is_sent_or_appended() {
+    let mut cluster = settled();
+    let last_index = cluster.leader().raft().log().last_index();
+    cluster.run(200);
+    assert_eq!(cluster.leader().raft().log().last_index(), last_index);
+    let leader = cluster.leader();
+    while !leader.has_messages(ServerId(2)) {
+        leader.tick(2500);
+    }
+    let heartbeat = leader.take_messages(ServerId(2));
+    assert!(!heartbeat.raft.is_empty() && heartbeat.gateway.is_empty(), "{heartbeat:?}");
+}
+
+#[test]
+fn a_member_that_is_down_still_counts_for_a_new_leader() {
+    let mut cluster = settled();
+    cluster.stop(3);
+    cluster.transfer(2);
+    assert_stays(&mut cluster, budget(500, 64), 2 * SILENCE_TICKS);
+}
+
+#[test]
+fn a_restart_changes_the_budget_in_either_direction_and_a_removal_raises_it() {
+    let mut cluster = settled();
+    for (own, expected) in [(budget(900, 32), budget(500, 32)), (budget(90, 300), budget(90, 128))]
+    {
+        cluster.restart(3, own);
+        cluster.run_until("the budget changes", |it| in_force(it) == expected);
+        assert_stays(&mut cluster, expected, 30);
+    }
+    cluster.leader().remove_server(ServerId(3)).expect("it is a voter");
+    cluster.run_until("the budget rises", |it| in_force(it) == budget(500, 128));
+}
+
+#[test]
+fn a_smaller_server_lowers_the_budget_before_it_votes() {
+    let mut cluster = settled();
+    assert_eq!(cluster.admit(&add(4, "host4")), Ok(4));
+    cluster.start(4, 40);
+    cluster.upgrade(4, ClusterVersion::V7);
+    cluster.server(4).set_own_budget(budget(1000, 20));
+    cluster.run_until("it votes", |it| it.voters().contains(&4));
+    let promoted_at = cluster.leader().raft().log().membership_index().0;
+    cluster.run_until("that is applied", |it| it.machine(1).applied_index() >= promoted_at);
+    assert_eq!(in_force(&mut cluster), budget(500, 20));
+}
+
+/// As after a restore, or when a leader has appended the new version and nothing more.
+#[test]
+fn a_voter_that_has_never_reported_counts_as_the_smallest_possible_server() {
+    let mut cluster = Cluster::at_version(3, ClusterVersion::V7);
+    cluster.stop(3);
+    (1..=3).for_each(|id| cluster.server(id).set_own_budget(budget(1000, 256)));
+    cluster.run(30);
+    assert_eq!(in_force(&mut cluster), budget(1000, 16));
+    cluster.reconnect(3);
+    cluster.run_until("it has reported", |it| in_force(it) == budget(1000, 256));
+}
