@@ -18,7 +18,7 @@ pub(crate) struct Numeral<'a> {
     whole: &'a str,
     fraction: &'a str,
     /// Of 10 in a decimal number, and of 2 in a hexadecimal one.
-    exponent: i64,
+    pub(crate) exponent: i64,
 }
 
 impl<'a> Numeral<'a> {

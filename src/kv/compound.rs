@@ -72,7 +72,7 @@ impl StateMachine {
         };
         match executed {
             Ok(reply) => (reply, None),
-            Err(exceeded) => (exceeded.refusal(request), Some(exceeded)),
+            Err(exceeded) => (exceeded.refusal(request, entry), Some(exceeded)),
         }
     }
 }

@@ -2,7 +2,11 @@
 //!
 //! A write blocks the applier of every server while it runs, and again at every replay. So an entry
 //! has one [`Budget`] for the work that it does, the bytes that it creates and the size of its
-//! reply. A statement is charged before it changes anything.
+//! reply. A statement is charged before it changes anything. Below cluster version 7 the limits are
+//! constants. From then on, work and memory follow from the entry's
+//! [`EntryBudget`](super::budget::EntryBudget).
+
+use std::cell::Cell;
 
 use super::cluster::ClusterVersion;
 use super::database::Database;
@@ -10,7 +14,7 @@ use super::read_context::QueryContext;
 use super::reply::{InvalidRequest, Reply};
 use super::request::{Action, Command, Query, SetReply, Statement};
 use super::store::{Databases, EntryContext, Store, Value};
-use super::types::{Budget, Random};
+use super::types::{Budget, Failure, Random, Step};
 use crate::limits::{
     ENTRY_CREATED_BYTES_MAX, ENTRY_CREATED_STRING_BYTES_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_WORK_MAX,
     SCRIPT_MEMORY_BYTES_MAX, SCRIPT_STEPS_MAX,
@@ -20,6 +24,7 @@ use crate::limits::{
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Exceeded {
     Work,
+    /// From cluster version 7 on, this is all memory that the entry allocates.
     CreatedBytes,
     CreatedStringBytes,
     ReplyBytes,
@@ -31,7 +36,23 @@ pub(super) enum Exceeded {
 
 impl Exceeded {
     /// The error for a `request` of which nothing was executed.
-    pub(super) fn refusal(self, request: &str) -> Reply {
+    pub(super) fn refusal(self, request: &str, entry: &EntryContext<'_>) -> Reply {
+        let (amount, setting) = match self {
+            _ if entry.version < ClusterVersion::V7 => return self.fixed_refusal(request),
+            Exceeded::Work => (format!("{} ms", entry.budget.time_ms), "entry_time_ms"),
+            Exceeded::CreatedBytes => {
+                (format!("{} bytes of memory", entry.budget.memory_bytes), "entry_memory_bytes")
+            }
+            _ => return self.fixed_refusal(request),
+        };
+        Reply::error(&format!(
+            "TOOBIG the {request} would take more than {amount}, the limit of one log entry; \
+             nothing was executed, split it into smaller ones or raise limits.{setting}"
+        ))
+    }
+
+    /// The same for a limit that is not part of the entry's budget.
+    fn fixed_refusal(self, request: &str) -> Reply {
         let (verb, max, unit) = match self {
             Exceeded::Work => ("visit", ENTRY_WORK_MAX, "keys, elements or blocks of 256 bytes"),
             Exceeded::CreatedBytes => ("create", ENTRY_CREATED_BYTES_MAX, "bytes"),
@@ -71,24 +92,42 @@ impl Exceeded {
 pub(super) struct Execution {
     budget: Budget,
     random: Random,
-    string_bytes_left: usize,
+    string_bytes_left: Cell<usize>,
 }
 
 impl Execution {
     pub(super) fn new(entry: &EntryContext<'_>, databases: &Databases) -> Execution {
+        let budget = match entry.version >= ClusterVersion::V7 {
+            true => Budget::of_entry(entry.budget),
+            false => Budget::new(ENTRY_WORK_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_CREATED_BYTES_MAX),
+        };
         Execution {
-            budget: Budget::new(ENTRY_WORK_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_CREATED_BYTES_MAX),
+            budget,
             random: Random::new(entry.index ^ databases.first().clock_ms() << 20),
-            string_bytes_left: ENTRY_CREATED_STRING_BYTES_MAX,
+            string_bytes_left: Cell::new(ENTRY_CREATED_STRING_BYTES_MAX),
         }
+    }
+
+    /// The visits and the memory that are left, and the means to charge for them.
+    pub(super) fn budget(&self) -> &Budget {
+        &self.budget
     }
 
     /// Executes a statement. One that exceeds the budget changes nothing.
     ///
-    /// If the reply to a command or a query does not fit, that is its outcome and not an error
-    /// here: the rest of a transaction goes on, as it does below version 6.
+    /// If the reply to a command or a query exceeds the size of a reply, that is its outcome and
+    /// not an error here: the rest of a transaction goes on, as it does below version 6.
     pub(super) fn run(
         &mut self,
+        databases: &mut Databases,
+        entry: &mut EntryContext<'_>,
+        statement: Statement,
+    ) -> Result<Reply, Exceeded> {
+        self.execute(databases, entry, statement)
+    }
+
+    fn execute(
+        &self,
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
         statement: Statement,
@@ -96,27 +135,36 @@ impl Execution {
         let store = databases.get(statement.database);
         let too_big = || Reply::reply_too_big(ENTRY_REPLY_BYTES_MAX);
         let Statement { database, action } = statement;
-        Exceeded::check(match action {
+        let outcome = match action {
             Action::Call(call) if call.writes() || call.inspects() => {
                 call.execute(databases, database, entry, &self.budget, &self.random)
             }
             Action::Call(call) => call.evaluate(store, None, &self.budget, &self.random),
             Action::Query(query) => {
                 let reply = self.evaluate(store, &query, entry)?;
-                let fits = self.budget.reply(0, reply.bytes()).is_ok();
-                return Ok(if fits { reply } else { too_big() });
+                return Ok(if self.fits_reply(reply.bytes())? { reply } else { too_big() });
             }
             // Check before executing, because GETDEL deletes the only copy of the value.
-            Action::Command(it) if self.budget.reply(0, store.returned_bytes(&it)).is_err() => {
+            Action::Command(it) if !self.fits_reply(store.returned_bytes(&it))? => {
                 return Ok(too_big());
             }
             Action::Command(Command::Flush) => databases.execute_flush(entry, database),
             Action::Command(command) => {
-                self.charge(store, &command)?;
+                self.charge(store, &command, entry.index)?;
                 databases.select(entry, database).execute(entry, command)
             }
             Action::Script(_) => unreachable!("`Scripting::run` executes scripts"),
-        })
+        };
+        self.budget.end_command();
+        Exceeded::check(outcome)
+    }
+
+    /// Charges for the values that a command or a query returns, unless the reply is too large.
+    fn fits_reply(&self, bytes: usize) -> Result<bool, Exceeded> {
+        match self.budget.reply(0, bytes).map_err(Exceeded::from) {
+            Err(Exceeded::ReplyBytes) => Ok(false),
+            charged => charged.map(|()| true),
+        }
     }
 
     /// Executes a command of a script. Its reply goes to the script, so it counts as work and not
@@ -127,9 +175,8 @@ impl Execution {
         entry: &mut EntryContext<'_>,
         statement: Statement,
     ) -> Result<Reply, Exceeded> {
-        let used_bytes = self.budget.replace_reply_bytes(0);
-        let outcome = self.run(databases, entry, statement).and_then(Exceeded::check);
-        let reply_bytes = self.budget.replace_reply_bytes(used_bytes);
+        let run = || self.execute(databases, entry, statement).and_then(Exceeded::check);
+        let (outcome, reply_bytes) = self.budget.with_separate_reply(run);
         self.charge_work(0, reply_bytes)?;
         outcome
     }
@@ -147,7 +194,7 @@ impl Execution {
 
     /// Charges for the result of a script.
     pub(super) fn charge_reply(&self, outcome: Reply) -> Result<Reply, Exceeded> {
-        self.budget.reply(outcome.items(), outcome.bytes()).map_err(|_| Exceeded::ReplyBytes)?;
+        self.budget.reply(outcome.items(), outcome.bytes())?;
         Ok(outcome)
     }
 
@@ -162,27 +209,58 @@ impl Execution {
         query: &Query,
         entry: &EntryContext<'_>,
     ) -> Result<Reply, Exceeded> {
+        let visits_per_key = self.prepare_listing(query)?;
+        // Each key that is visited may become an item of the reply.
+        let memory_left = self.budget.memory_left();
+        let keys_in_memory = memory_left / Budget::size_of_elements(1, 0);
+        let keys_in_time = self.budget.work_left() / visits_per_key;
+        let keys_max = keys_in_time.min(keys_in_memory);
         let mut context = QueryContext {
             applied_index: entry.index,
             now_ms: store.clock_ms(),
-            work_left: self.budget.work_left(),
-            reply_bytes_max: ENTRY_REPLY_BYTES_MAX,
+            work_left: keys_max,
+            reply_bytes_max: ENTRY_REPLY_BYTES_MAX.min(memory_left),
             version: entry.version,
         };
         let outcome = store.evaluate(query, &mut context);
         // A RANGE has a limit of its own, which is an ordinary error.
         let is_out_of_work = context.work_left == 0 || !matches!(query, Query::Range { .. });
         if is_out_of_work && outcome.is_too_many_keys() {
-            return Err(Exceeded::Work);
+            return Err(if keys_max < keys_in_time {
+                Exceeded::CreatedBytes
+            } else {
+                Exceeded::Work
+            });
+        }
+        let is_too_big = matches!(outcome.as_invalid(), Some(InvalidRequest::ReplyTooBig { .. }));
+        if is_too_big && memory_left < ENTRY_REPLY_BYTES_MAX {
+            return Err(Exceeded::CreatedBytes);
         }
         let copied_bytes = if let Query::GetRange { .. } = query { outcome.bytes() } else { 0 };
-        let charged = self.budget.visit(self.budget.work_left() - context.work_left);
-        charged.and(self.budget.process(copied_bytes)).map_err(|_| Exceeded::Work)?;
+        // A page that is too large has not counted its keys.
+        if let (true, Query::Scan { count, .. }) = (is_too_big, query) {
+            self.budget.surcharge(keys_max.min(*count) * visits_per_key)?;
+        }
+        let charged = self.budget.visit((keys_max - context.work_left) * visits_per_key);
+        charged.and(self.budget.process(copied_bytes))?;
+        if keys_max > context.work_left {
+            self.budget.reply_items(outcome.items())?;
+        }
         Ok(outcome)
     }
 
+    /// Charges for the glob of a query, if any. Returns what each key that it visits counts.
+    fn prepare_listing(&self, query: &Query) -> Result<usize, Exceeded> {
+        let visits = 1 + self.budget.visits_of(Step::NextKey);
+        let (Query::Keys { pattern } | Query::Scan { pattern: Some(pattern), .. }) = query else {
+            return Ok(visits);
+        };
+        self.budget.charge(Step::CompileGlob, pattern.len())?;
+        Ok(visits + self.budget.visits_of(Step::MatchGlob))
+    }
+
     /// Charges for the stored data that a command is about to copy or hash. A call does so itself.
-    fn charge(&mut self, store: &Store, command: &Command) -> Result<(), Exceeded> {
+    fn charge(&self, store: &Store, command: &Command, index: u64) -> Result<(), Exceeded> {
         let (processed_bytes, created_bytes) = match command {
             Command::Append { key, .. } | Command::Rename { key, .. } => {
                 (store.string_bytes(key), 0)
@@ -203,11 +281,25 @@ impl Execution {
         };
         // Only strings are processed.
         if processed_bytes > 0 {
-            let left = self.string_bytes_left.checked_sub(created_bytes);
-            self.string_bytes_left = left.ok_or(Exceeded::CreatedStringBytes)?;
+            let left = self.string_bytes_left.get().checked_sub(created_bytes);
+            self.string_bytes_left.set(left.ok_or(Exceeded::CreatedStringBytes)?);
         }
-        self.budget.process(processed_bytes).map_err(|_| Exceeded::Work)?;
-        self.budget.create(created_bytes).map_err(|_| Exceeded::CreatedBytes)
+        self.budget.process(processed_bytes)?;
+        self.budget.create(created_bytes)?;
+        Ok(match command {
+            Command::Append { key, .. } | Command::SetRange { key, .. } => {
+                self.budget.rewrite(store.find(key), processed_bytes, index)
+            }
+            Command::Copy { .. } => self.budget.rewrite(None, processed_bytes, index),
+            _ => Ok(()),
+        }?)
+    }
+}
+
+/// For the failures of a [`Budget`], which has no others.
+impl From<Failure> for Exceeded {
+    fn from(failure: Failure) -> Exceeded {
+        Exceeded::check(failure.into()).err().unwrap_or(Exceeded::Work)
     }
 }
 

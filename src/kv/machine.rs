@@ -93,7 +93,7 @@ impl StateMachine {
         match proposal {
             Proposal::Single(statement) if !matches!(statement.action, Action::Script(_)) => {
                 let executed = self.execute_statement(entry, statement);
-                executed.unwrap_or_else(|exceeded| exceeded.refusal("command"))
+                executed.unwrap_or_else(|exceeded| exceeded.refusal("command", entry))
             }
             proposal => self.execute_compound(entry, revision, proposal),
         }

@@ -17,6 +17,9 @@ use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_SORTED_SET_MEMBERS_MAX};
 /// A longer member is not inline, so that the two trees share it.
 pub(super) const INLINE_MEMBER_BYTES_MAX: usize = PACKED_ELEMENT_BYTES_MAX;
 
+/// Finding and removing one member takes about as long as copying this many.
+const SEARCH_STEPS: usize = 16;
+
 #[derive(Clone, Debug)]
 pub(in crate::kv) struct SortedSet(pub(super) Members);
 
@@ -185,17 +188,27 @@ impl Trees {
     }
 
     fn remove_range(&mut self, ranks: Range<usize>) {
-        let len = self.by_score.len();
-        // Each member is a separate search in `by_name`, so handle the smaller part.
-        if ranks.len() > len / 4 * 3 {
-            let (before, after) = (0..ranks.start, ranks.end..len);
-            *self = Trees::collect(self.by_score.range(before).chain(self.by_score.range(after)));
-            return;
+        if ranks.len() > (self.by_score.len() / SEARCH_STEPS).max(SEARCH_STEPS) {
+            return self.filter_out(ranks);
         }
         for entry in self.by_score.range(ranks.clone()) {
             self.by_name.remove_sorted(name_order(entry.name.digest()), entry.name.get());
             self.sum.subtract(entry_hash(entry));
         }
+        self.by_score.splice(ranks, None);
+    }
+
+    /// Like `remove_range`, in one pass over `by_name` instead of a search for each member.
+    fn filter_out(&mut self, ranks: Range<usize>) {
+        let removed = self.by_score.nth(ranks.start).key()..=self.by_score.nth(ranks.end - 1).key();
+        let mut kept = Tree::new(Trees::LAYOUT);
+        for entry in self.by_name.iter() {
+            match removed.contains(&(score_order(score_of(entry)), entry.name.get())) {
+                true => self.sum.subtract(entry_hash(entry)),
+                false => kept.push(entry),
+            }
+        }
+        self.by_name = kept;
         self.by_score.splice(ranks, None);
     }
 }

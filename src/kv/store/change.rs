@@ -132,8 +132,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     /// What flushes and swaps may still list.
     listed_keys_left: usize,
     listed_bytes_left: usize,
-    /// What messages may still take, or `None` after a [`Effect::MessageGap`].
-    published_bytes_left: Option<usize>,
+    /// What messages have taken, or `None` after a [`Effect::MessageGap`].
+    published_bytes: Option<usize>,
     mark: Mark,
 }
 
@@ -143,7 +143,7 @@ struct Mark {
     events: usize,
     /// The effects that the events before the mark had then, if they have been replaced since.
     replaced: BTreeMap<usize, Effect>,
-    published_bytes_left: Option<usize>,
+    published_bytes: Option<usize>,
     /// The keys and the bytes that flushes and swaps could still list.
     listed_left: (usize, usize),
 }
@@ -167,7 +167,7 @@ impl<'a> EntryContext<'a> {
             indexed_end: 0,
             listed_keys_left: LISTED_KEYS_MAX,
             listed_bytes_left: LISTED_BYTES_MAX,
-            published_bytes_left: Some(ENTRY_PUBLISHED_BYTES_MAX),
+            published_bytes: Some(0),
             mark: Mark::default(),
         }
     }
@@ -187,15 +187,14 @@ impl<'a> EntryContext<'a> {
 
     /// Sets the point that `roll_back_to_mark` returns to, in place of any earlier one.
     pub(in crate::kv) fn mark(&mut self) {
-        let (events, published_bytes_left) = (self.events.len(), self.published_bytes_left);
+        let (events, published_bytes) = (self.events.len(), self.published_bytes);
         let listed_left = (self.listed_keys_left, self.listed_bytes_left);
-        self.mark = Mark { events, replaced: BTreeMap::new(), published_bytes_left, listed_left };
+        self.mark = Mark { events, replaced: BTreeMap::new(), published_bytes, listed_left };
     }
 
     /// Undoes the events and messages since `mark`, because their writes have been rolled back.
     pub(in crate::kv) fn roll_back_to_mark(&mut self) {
-        let Mark { events, replaced, published_bytes_left, listed_left } =
-            mem::take(&mut self.mark);
+        let Mark { events, replaced, published_bytes, listed_left } = mem::take(&mut self.mark);
         for (position, effect) in replaced {
             self.events[position].effect = effect;
         }
@@ -207,7 +206,7 @@ impl<'a> EntryContext<'a> {
             }
         }
         self.indexed_end = self.indexed_end.min(events);
-        self.published_bytes_left = published_bytes_left;
+        self.published_bytes = published_bytes;
         (self.listed_keys_left, self.listed_bytes_left) = listed_left;
     }
 
@@ -233,11 +232,16 @@ impl<'a> EntryContext<'a> {
 
     /// Like `publish`, for any effect that carries a message.
     pub(in crate::kv) fn record_message(&mut self, channel: Bytes, effect: Effect) {
-        let Some(bytes_left) = self.published_bytes_left else { return };
+        let Some(bytes) = self.published_bytes else { return };
+        let bytes_max = match self.version >= ClusterVersion::V7 {
+            true => self.budget.memory_bytes,
+            false => ENTRY_PUBLISHED_BYTES_MAX as u64,
+        };
         let mut event =
             Event { index: self.index, database: Database::FIRST, key: channel, effect };
-        self.published_bytes_left = bytes_left.checked_sub(MESSAGE_OVERHEAD_BYTES + event.bytes());
-        if self.published_bytes_left.is_none() {
+        let bytes = bytes + MESSAGE_OVERHEAD_BYTES + event.bytes();
+        self.published_bytes = (bytes as u64 <= bytes_max).then_some(bytes);
+        if self.published_bytes.is_none() {
             (event.key, event.effect) = (Bytes::default(), Effect::MessageGap);
         }
         self.events.push(event);

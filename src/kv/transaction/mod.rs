@@ -53,8 +53,9 @@ impl Databases {
         if entry.version < ClusterVersion::V6 {
             return self.select(entry, Database::FIRST).run_at_version_1(entry, statements);
         }
-        let mut checkpoint = may_exceed_budget(self, &statements).then(|| self.clone());
         let mut execution = Execution::new(entry, self);
+        let may_exceed = may_exceed_budget(self, &statements, execution.budget());
+        let mut checkpoint = may_exceed.then(|| self.clone());
         let mut outcomes = Vec::with_capacity(statements.len());
         for statement in statements {
             match scripting.run(&mut execution, self, entry, statement) {
@@ -63,10 +64,10 @@ impl Databases {
                     Some(checkpoint) => {
                         self.roll_back(checkpoint);
                         entry.discard_merged_events();
-                        return exceeded.refusal("transaction");
+                        return exceeded.refusal("transaction", entry);
                     }
                     // Only a wrong estimate leads here, and it is wrong on every server alike.
-                    None => outcomes.push(exceeded.refusal("command")),
+                    None => outcomes.push(exceeded.refusal("command", entry)),
                 },
             }
         }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::support::{
-    Arguments, Class, Executed, Failure, Reader, Row, Writer, commands, flag, integer, is,
+    self, Arguments, BLOCK_BYTES, Class, Executed, Failure, Reader, Row, Writer, commands, flag,
+    integer, is,
 };
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::reply::Reply;
@@ -170,6 +171,8 @@ fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     let length = sources.iter().map(|source| source.len()).max().unwrap_or(0);
     writer.budget.process(length.saturating_mul(sources.len()))?;
     writer.budget.create(length)?;
+    writer.budget.hold(length)?;
+    writer.budget.charge(support::Step::CopyBlock, 2 * length / BLOCK_BYTES)?;
     let mut result = vec![initial; length];
     sources.into_iter().for_each(|source| merge(&mut result, source));
     if length > 0 {
@@ -209,6 +212,8 @@ fn run_steps(reader: Reader<'_>, key: &[u8], steps: &[Step]) -> Result<(Reply, P
     let mut bits = Bits::of(reader, key)?;
     reader.budget.visit(steps.len())?;
     reader.budget.reply(steps.len(), 0)?;
+    let edits = steps.iter().filter(|step| step.operation != Operation::Get).count();
+    reader.budget.charge(support::Step::EditBitField, edits)?;
     let outcome =
         |value: Option<i128>| value.map_or(Reply::Nothing, |it| Reply::Integer(it as i64));
     let outcomes = steps.iter().map(|step| outcome(step.run(&mut bits))).collect();
@@ -272,7 +277,11 @@ impl Step {
     /// Returns the step's reply, or `None` if it has overflowed and changed nothing.
     fn run(&self, bits: &mut Bits<'_>) -> Option<i128> {
         let offsets = self.offset..self.offset + u64::from(self.width);
-        let old = self.wrap(offsets.clone().fold(0, |it, at| it << 1 | i128::from(bits.get(at))));
+        let indexes = locate(offsets.start).0..=locate(offsets.end - 1).0;
+        // The bytes that the field is in, and the number of their bits that follow it.
+        let window = indexes.clone().fold(0, |it, index| it << 8 | i128::from(bits.byte(index)));
+        let shift = offsets.end.next_multiple_of(8) - offsets.end;
+        let old = self.wrap(window >> shift);
         let new = match self.operation {
             Operation::Get => return Some(old),
             Operation::Set(value) if self.is_signed => value.into(),
@@ -286,7 +295,12 @@ impl Step {
             Overflow::Saturate => new.clamp(self.min(), self.min() + (1 << self.width) - 1),
             Overflow::Fail => Some(new).filter(|new| self.wrap(*new) == *new)?,
         };
-        offsets.rev().enumerate().for_each(|(shift, at)| bits.set(at, new >> shift & 1 == 1));
+        let flipped = ((old ^ new) & ((1 << self.width) - 1)) << shift;
+        for (index, place) in indexes.rev().zip((0..).step_by(8)) {
+            if (flipped >> place) as u8 != 0 {
+                bits.patch.bytes.insert(index, ((window ^ flipped) >> place) as u8);
+            }
+        }
         Some(if matches!(self.operation, Operation::Set(_)) { old } else { new })
     }
 
@@ -365,6 +379,7 @@ impl Patch {
         }
         writer.budget.process(length)?;
         writer.budget.create(length - old.len())?;
+        writer.budget.rewrite(writer.reader().store.find(key), length, writer.entry.index)?;
         let (store, entry) = writer.select(writer.database);
         store.edit_string(entry, key, length, &mut |string| {
             self.bytes.iter().for_each(|(index, byte)| string[*index] = *byte);

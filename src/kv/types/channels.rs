@@ -8,7 +8,9 @@ mod subscriptions;
 use std::collections::BTreeSet;
 
 pub(crate) use self::subscriptions::{SubscriptionEdit, SubscriptionUpdate};
-use super::support::{Arguments, Budget, Executed, Failure, Row, Writer, commands, integer, is};
+use super::support::{
+    Arguments, Budget, Executed, Failure, Row, Step, Writer, commands, integer, is,
+};
 use crate::kv::bytes::Bytes;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
@@ -144,6 +146,8 @@ fn distinct<'a>(
     for (name, _) in databases.channels.names(kind) {
         budget.visit(1 + name.len() / 256)?;
         if pattern.map_or(Ok(true), |pattern| matches(budget, pattern, name))? {
+            budget.charge(Step::LookUp, 1)?;
+            budget.charge(Step::Collect, 1)?;
             names.insert(name);
         }
     }

@@ -144,13 +144,14 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
 
 fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, field) = (arguments.word()?, arguments.word()?);
-    let delta = Extended::parse(arguments.word()?);
+    let delta = Extended::parse_within(arguments.word()?, writer.budget)?;
     let delta = delta.ok_or_else(|| Failure::new("value is not a valid float"))?;
     if !delta.is_finite() {
         return Err(Failure::new("value is NaN or Infinity"));
     }
     let parse = |value: Slice<'_>| {
-        Extended::parse(&value).ok_or_else(|| Failure::new("hash value is not a float"))
+        Extended::parse_within(&value, writer.budget)?
+            .ok_or_else(|| Failure::new("hash value is not a float"))
     };
     let current = value_of(writer.reader(), key, field)?.map(parse).transpose()?;
     let sum = delta.add_to(current, writer.budget)?;

@@ -1,7 +1,7 @@
 //! The commands that treat a key as a whole, whatever its type, and those on databases.
 
 use super::support::{
-    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Reader, Row, Writer, commands,
+    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Reader, Row, Step, Writer, commands,
     excerpt, flag, form, integer, is,
 };
 use crate::kv::bytes::{Bytes, parse_integer};
@@ -386,6 +386,7 @@ fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
         return Ok(Reply::Nothing);
     }
     for _ in 0..RANDOM_KEY_TRIES_MAX {
+        budget.charge(Step::Sample, 1)?;
         let Some((key, found)) = store.skip_keys(random.below(store.len_with_expired())).next()
         else {
             break;
@@ -399,7 +400,7 @@ fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
     let prefixes = subset.map_or(everything, |subset| subset.prefixes);
     let (mut chosen, mut candidates) = (None, 0);
     for (key, exists) in prefixes.iter().flat_map(|prefix| store.keys_with_prefix(prefix)) {
-        budget.visit(1)?;
+        budget.visit(1 + budget.visits_of(Step::NextKey))?;
         if exists && reader.may_list(&key) {
             candidates += 1;
             chosen = if random.below(candidates) == 0 { Some(key) } else { chosen };

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use super::support::{
-    Arguments, Budget, Class, Executed, Failure, Reader, Row, Writer, commands, index_range,
-    integer,
+    Arguments, BLOCK_BYTES, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands,
+    index_range, integer,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::List;
@@ -208,6 +208,8 @@ fn transfer(
     let element = list.nth(from.positions(list, 1).start).to_bytes();
     writer.get::<List>(destination)?;
     writer.budget.process(element.len())?;
+    writer.budget.charge(Step::CopyBlock, element.len() / BLOCK_BYTES)?;
+    writer.budget.hold(element.len())?;
     let outcome = writer.budget.value(Slice::Shared(&element))?;
     // The push comes first, so that a list that is rotated never gets empty and loses its deadline.
     writer.update_as(to.push_event(), destination, |list: &mut List| {
@@ -314,9 +316,11 @@ fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
     let candidates = end.elements(list, list.len());
     let mut found = occurrences(candidates, arguments.word()?, all_if_zero(count), writer.budget)?;
     found.sort_unstable();
+    let runs = || found.chunk_by(|left, right| left + 1 == *right);
+    writer.budget.charge(Step::RemoveFromList, runs().count())?;
     writer.update_as("lrem", key, |list: &mut List| {
         // From the right, so that the remaining positions stay valid.
-        for run in found.chunk_by(|left, right| left + 1 == *right).rev() {
+        for run in runs().rev() {
             list.remove_range(run[0]..run[0] + run.len());
         }
         !found.is_empty()
@@ -335,7 +339,7 @@ fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         }
         return Ok(Reply::Ok);
     }
-    writer.budget.visit(len - kept.len())?;
+    writer.budget.visit_to_remove(len - kept.len())?;
     writer.update_as("ltrim", key, |list: &mut List| {
         list.remove_range(kept.end..len);
         list.remove_range(0..kept.start);
@@ -356,7 +360,10 @@ fn occurrences<'a>(
         budget.visit(1)?;
         if element.len() == wanted.len() {
             budget.process(wanted.len())?;
-            found.extend((*element == *wanted).then_some(position));
+            if *element == *wanted {
+                budget.hold(size_of::<usize>())?;
+                found.push(position);
+            }
         }
         if found.len() == limit {
             break;

@@ -59,5 +59,5 @@ pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{
     Arguments, Keys, ParseLimits, Positions, Row, Run, Section, Spec, Subcommand, commands, is,
 };
-pub(super) use support::{Budget, Random};
+pub(super) use support::{Budget, Failure, Random, Step};
 pub(crate) use table::{TABLE, find, form, parse};

@@ -4,7 +4,7 @@
 //! SCAN's cursors.
 
 use super::support::{
-    self, Arguments, Executed, Failure, ParseLimits, Parsed, Reader, Row, commands, form, is,
+    self, Arguments, Executed, Failure, ParseLimits, Parsed, Reader, Row, Step, commands, form, is,
 };
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::cluster::ClusterVersion;
@@ -237,8 +237,11 @@ fn scan_type(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let mut candidates = listed.map(|(position, key, found)| {
         (position, key, found.is_some_and(|found| is(wanted, found.value.type_name())))
     });
+    reader.budget.charge(Step::CompileGlob, pattern.map_or(0, |it| it.len()))?;
+    let matching = pattern.map_or(0, |_| reader.budget.visits_of(Step::MatchGlob));
+    let visits = 1 + reader.budget.visits_of(Step::NextKey) + matching;
     let mut charge = |cost| match cost {
-        PageCharge::Work(work) => Ok(reader.budget.visit(work)?),
+        PageCharge::Work(work) => Ok(reader.budget.visit(work * visits)?),
         PageCharge::Reply(bytes) => Ok(reader.budget.reply(1, bytes)?),
     };
     collect_page(&mut candidates, pattern, count, &mut charge).map_err(Failure)

@@ -2,8 +2,8 @@
 
 use super::support::random::Sample;
 use super::support::{
-    Arguments, Budget, Executed, Failure, Reader, Row, Writer, commands, flag, integer, scan,
-    stored_bytes,
+    Arguments, BLOCK_BYTES, Budget, Executed, Failure, Reader, Row, Step, Writer, commands, flag,
+    integer, scan, stored_bytes,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Member, Set};
@@ -97,6 +97,8 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     if let Some(set) = writer.get::<Set>(key)? {
         let count = count.unwrap_or(1).min(set.len());
         writer.budget.visit(count)?;
+        writer.budget.charge(Step::Sample, count)?;
+        writer.budget.charge(Step::RemoveFromSet, count)?;
         let positions = writer.random.distinct(count, set.len());
         popped = writer.budget.values(positions.into_iter().map(|position| set.nth(position)))?;
     }
@@ -186,7 +188,10 @@ fn store(
 ) -> Executed {
     let destination = arguments.word()?;
     let members = operation(operands(writer.reader(), arguments.rest())?, writer.budget)?;
-    writer.budget.create(stored_bytes(&members))?;
+    let bytes = stored_bytes(&members);
+    writer.budget.create(bytes)?;
+    writer.budget.charge(Step::AddToSet, members.len())?;
+    writer.budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
     let mut set = Set::default();
     let len = members.iter().filter(|member| set.insert(member)).count();
     writer.replace_as(arguments.command(), destination, set.into());
@@ -233,6 +238,8 @@ fn difference<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
     }
     let excluded = sorted_members(others.into_iter(), budget)?;
     let mut members = select(first, &[], false, usize::MAX, budget)?;
+    budget.charge(Step::LookUp, members.len())?;
+    budget.charge(Step::SortBlock, stored_bytes(&members) / BLOCK_BYTES)?;
     members.retain(|member| excluded.binary_search(member).is_err());
     Ok(members)
 }
@@ -247,8 +254,17 @@ fn select<'a>(
 ) -> Members<'a> {
     let mut selected = Vec::new();
     for member in set.iter() {
-        let agreeing = others.iter().take_while(|it| it.contains(&member) == contains).count();
+        let mut agreeing = 0;
+        for other in others {
+            budget.charge(Step::LookUp, 1)?;
+            budget.charge(Step::CopyBlock, member.len() / BLOCK_BYTES)?;
+            if other.contains(&member) != contains {
+                break;
+            }
+            agreeing += 1;
+        }
         budget.visit(1 + agreeing)?;
+        budget.charge(Step::Collect, usize::from(agreeing == others.len()))?;
         budget.process(member.len().saturating_mul(others.len().min(1 + agreeing)))?;
         selected.extend((agreeing == others.len()).then_some(member));
         if selected.len() == limit {
@@ -259,12 +275,18 @@ fn select<'a>(
 }
 
 /// The members of all the sets, each once.
-fn sorted_members<'a>(sets: impl Iterator<Item = &'a Set>, budget: &Budget) -> Members<'a> {
+fn sorted_members<'a>(sets: impl Iterator<Item = &'a Set> + Clone, budget: &Budget) -> Members<'a> {
+    budget.charge(Step::Merge, sets.clone().map(Set::len).sum())?;
     let mut members = Vec::new();
-    let mut distinct = 0;
+    let (mut distinct, mut held) = (0, 0);
     for set in sets {
         budget.visit(set.len())?;
-        budget.process(set.iter().map(|member| member.len()).sum())?;
+        let bytes = set.iter().map(|member| member.len()).sum();
+        budget.process(bytes)?;
+        budget.charge(Step::SortBlock, bytes / BLOCK_BYTES)?;
+        let more = (members.len() + set.len()).saturating_sub(held);
+        budget.charge(Step::Collect, more)?;
+        held += more;
         members.extend(set.iter());
         // A key may be named many times, and its members must not pile up.
         if members.len() > 2 * distinct {

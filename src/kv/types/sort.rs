@@ -8,7 +8,8 @@ use std::ops::Range;
 
 use super::support::float::parse_double;
 use super::support::{
-    Arguments, Executed, Failure, Reader, Row, Writer, commands, integer, is, stored_bytes,
+    Arguments, BLOCK_BYTES, Executed, Failure, Reader, Row, Step, Writer, commands, integer, is,
+    stored_bytes,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, List, Member};
@@ -112,8 +113,11 @@ fn sort(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let Some(destination) = options.store else { return reply(writer.reader(), key, options) };
     let results = results(writer.reader(), key, options)?;
     let elements: Vec<_> =
-        results.iter().map(|it| it.unwrap_or(Slice::Packed(b"").into())).collect();
-    writer.budget.create(stored_bytes(&elements))?;
+        results.into_iter().map(|it| it.unwrap_or(Slice::Packed(b"").into())).collect();
+    let bytes = stored_bytes(&elements);
+    writer.budget.create(bytes)?;
+    writer.budget.charge(Step::PushToList, elements.len())?;
+    writer.budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
     let mut list = List::default();
     elements.iter().for_each(|element| list.insert(list.len(), element));
     let len = list.len();
@@ -165,6 +169,7 @@ fn results<'a>(
     // The product of two lengths, so it is charged before anything is allocated.
     let lookups = elements.len().saturating_mul(options.get.len());
     reader.budget.reply(lookups, 0)?;
+    reader.budget.charge(Step::LookUp, lookups)?;
     let each = |element| options.get.iter().map(move |pattern| look_up(reader, pattern, element));
     elements.into_iter().flat_map(each).collect()
 }
@@ -175,6 +180,10 @@ fn elements<'a>(
     positions: Range<usize>,
 ) -> Result<Vec<Member<'a>>, Failure> {
     reader.budget.visit(positions.len())?;
+    reader.budget.charge(Step::Collect, positions.len())?;
+    if let Collection::Set(_) = collection {
+        reader.budget.charge(Step::NextKey, positions.len())?;
+    }
     Ok(match collection {
         Collection::List(list) => list.range(positions).map(Member::from).collect(),
         Collection::SortedSet(set) => set.range(positions).map(|(member, _)| member).collect(),
@@ -189,10 +198,14 @@ fn sorted<'a>(
     options: &Options<'_>,
 ) -> Result<Vec<Member<'a>>, Failure> {
     let not_a_number = || Failure::new("One or more scores can't be converted into double");
+    reader.budget.charge(Step::Sort, elements.len())?;
+    reader.budget.charge(Step::LookUp, options.by.map_or(0, |_| elements.len()))?;
     let mut rows = Vec::with_capacity(elements.len());
     for element in elements {
         let weight = options.by.map_or(Ok(Some(element)), |by| look_up(reader, by, element))?;
-        reader.budget.process(element.len() + weight.map_or(0, |it| it.len()))?;
+        let bytes = element.len() + weight.map_or(0, |it| it.len());
+        reader.budget.process(bytes)?;
+        reader.budget.charge(Step::SortBlock, bytes / BLOCK_BYTES)?;
         let (number, text) = match weight.as_deref() {
             _ if options.is_text => (0.0, weight),
             None | Some(b"") => (0.0, None),
@@ -215,6 +228,7 @@ fn look_up<'a>(
 ) -> Result<Option<Member<'a>>, Failure> {
     reader.budget.visit(1)?;
     reader.budget.process(pattern.len() + element.len())?;
+    reader.budget.charge(Step::SortBlock, (pattern.len() + element.len()) / BLOCK_BYTES)?;
     let Some(star) = pattern.iter().position(|byte| *byte == b'*') else {
         return Ok((pattern == b"#").then_some(element));
     };

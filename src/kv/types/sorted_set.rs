@@ -8,7 +8,8 @@ use std::ops::Range;
 use super::support::float::{format_double, parse_double};
 use super::support::random::Sample;
 use super::support::{
-    Arguments, Budget, Class, Executed, Failure, Reader, Row, Writer, commands, integer, is, scan,
+    Arguments, BLOCK_BYTES, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands,
+    integer, is, scan,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
@@ -378,7 +379,10 @@ fn store_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exe
     let (destination, key) = (arguments.word()?, arguments.word()?);
     let selection = Selection::parse(arguments, None, false)?;
     let result = match writer.get::<SortedSet>(key)? {
-        Some(set) => collect(writer.budget, &mut set.range(selection.ranks(set)))?,
+        Some(set) => {
+            let ranks = selection.ranks(set);
+            collect(writer.budget, ranks.len(), &mut set.range(ranks))?
+        }
         None => SortedSet::default(),
     };
     Ok(store(writer, arguments.command(), destination, result))
@@ -390,6 +394,9 @@ fn count(reader: Reader<'_>, mut arguments: Arguments<'_>, by: By) -> Executed {
     Ok(integer(reader.get(key)?.map_or(0, |set| interval.ranks(set, false).len())))
 }
 
+/// What each member of a sorted set counts when many are removed in one pass over all.
+const FILTER_VISITS: usize = 2;
+
 fn remove_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, by: By) -> Executed {
     let key = arguments.word()?;
     let interval = Interval::parse(by, arguments.word()?, arguments.word()?)?;
@@ -399,7 +406,8 @@ fn remove_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, by: B
         writer.notify(Class::SortedSet, arguments.command(), key);
         writer.delete(key);
     } else {
-        writer.budget.visit(ranks.len())?;
+        let each = ranks.len().saturating_mul(writer.budget.visits_of(Step::RemoveFromSortedSet));
+        writer.budget.visit_to_remove(ranks.len() + each.min(set.len() * FILTER_VISITS))?;
         remove_ranks(writer, arguments.command(), key, &ranks)?;
     }
     Ok(integer(ranks.len()))
@@ -467,6 +475,7 @@ pub(super) fn take(
 ) -> Result<Vec<[Reply; 2]>, Failure> {
     let Some(set) = writer.get::<SortedSet>(key)? else { return Ok(Vec::new()) };
     let ranks = reverse_if(is_max, 0..count.min(set.len()), set);
+    writer.budget.charge(Step::RemoveFromSortedSet, ranks.len())?;
     let pairs = set.range(ranks.clone()).map(|it| pair(writer.budget, it));
     let mut pairs = pairs.collect::<Result<Vec<_>, _>>()?;
     if is_max {
@@ -539,7 +548,7 @@ fn store_combined(
 ) -> Executed {
     let destination = arguments.word()?;
     let (members, _) = combination(writer.reader(), arguments, operator, Use::Store)?;
-    let result = collect(writer.budget, &mut members.into_iter())?;
+    let result = collect(writer.budget, members.len(), &mut members.into_iter())?;
     Ok(store(writer, arguments.command(), destination, result))
 }
 
@@ -549,15 +558,18 @@ fn count_common(reader: Reader<'_>, arguments: Arguments<'_>) -> Executed {
 
 // Results
 
-/// A new sorted set, charged for.
+/// A new sorted set of `len` members, charged for.
 fn collect(
     budget: &Budget,
+    len: usize,
     members: &mut dyn Iterator<Item = Scored<'_>>,
 ) -> Result<SortedSet, Failure> {
+    budget.charge(Step::AddToSortedSet, len)?;
     let mut set = SortedSet::default();
     for (member, score) in members {
         budget.visit(1)?;
         budget.create(member.len() + size_of::<f64>())?;
+        budget.charge(Step::SortBlock, member.len() / BLOCK_BYTES)?;
         insert(&mut set, &member, score);
     }
     Ok(set)
@@ -599,6 +611,7 @@ fn as_double(score: Reply) -> Reply {
 }
 
 fn text(budget: &Budget, score: f64) -> Executed {
+    budget.charge(Step::FormatScore, 1)?;
     let text = format_double(score);
     budget.reply(1, text.len())?;
     Ok(Reply::Value(text.into()))

@@ -660,7 +660,8 @@ impl Store {
 
 fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let parse = |text: &[u8]| {
-        Extended::parse(text).ok_or_else(|| Failure::new("value is not a valid float"))
+        Extended::parse_within(text, writer.budget)?
+            .ok_or_else(|| Failure::new("value is not a valid float"))
     };
     let key = arguments.word()?;
     let current = writer.reader().string(key)?.map(|text| parse(&text)).transpose()?;

@@ -1,9 +1,11 @@
 //! Transactions with calls and several databases, and the budget of an entry.
 
 use super::{Client, render, unescape};
+use crate::kv::budget::EntryBudget;
 use crate::kv::command::*;
 use crate::kv::tests::{Server, bytes};
 use crate::kv::transaction::may_exceed_budget;
+use crate::kv::types::Budget;
 use crate::limits::{ENTRY_REPLY_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 
 pub(super) const MIB: usize = 1024 * 1024;
@@ -122,10 +124,10 @@ fn a_transaction_over_its_budget_executes_nothing() {
     let sources = " string".repeat(5000);
     let fields = " f".repeat(65);
     let cases = [
-        ("400× COPY list copy", "create"),
-        ("400× COPY list copy DB 1 REPLACE", "create"),
+        ("400× COPY list copy", "take"),
+        ("400× COPY list copy DB 1 REPLACE", "take"),
         ("65× COPY string copy", "create"),
-        (&format!("BITOP AND copy {sources}"), "visit"),
+        (&format!("BITOP AND copy {sources}"), "take"),
         ("65× LRANGE list 0 -1; DEL list", "return"),
         ("RPUSH new MIB; 65× LINDEX new 0", "return"),
         ("RENAME list new; 65× LINDEX new 0", "return"),
@@ -189,7 +191,8 @@ fn the_transactions_of_job_queues_need_no_checkpoint() {
         "LREM queue 1 job; ZREMRANGEBYSCORE retries 0 5; LRANGE queue 0 9; GET k; LPOP queue";
     for lines in [[job; 2000].join(";"), [finish; 20].join(";")] {
         let statements: Vec<_> = client.statements(&lines).into_iter().map(Into::into).collect();
-        assert!(!may_exceed_budget(&client.server.machine.databases, &statements));
+        let budget = Budget::of_entry(EntryBudget::default());
+        assert!(!may_exceed_budget(&client.server.machine.databases, &statements, &budget));
     }
 }
 

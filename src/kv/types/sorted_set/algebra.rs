@@ -5,10 +5,11 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use crate::kv::collections::{Collection, Member};
 use crate::kv::store::Value;
-use crate::kv::types::support::{Budget, Failure, Reader};
+use crate::kv::types::support::{BLOCK_BYTES, Budget, Failure, Reader, Step};
 
 /// A member and its score.
 pub(super) type Scored<'a> = (Member<'a>, f64);
@@ -86,6 +87,7 @@ impl Operator {
             Operator::Intersection => intersection(first, others, aggregate, limit, budget)?,
             Operator::Difference => difference(first, others, budget)?,
         };
+        budget.charge(Step::LookUp, members.len())?;
         members.sort_unstable_by(|(a, a_score), (b, b_score)| {
             a_score.partial_cmp(b_score).unwrap_or(Ordering::Equal).then_with(|| a.cmp(b))
         });
@@ -113,7 +115,14 @@ fn zero_if_nan(score: f64) -> f64 {
 /// Charges for looking up a member.
 fn charge(budget: &Budget, member: &[u8]) -> Result<(), Failure> {
     budget.visit(1)?;
-    budget.process(member.len())
+    budget.charge(Step::LookUp, 1)?;
+    charge_bytes(budget, member)
+}
+
+/// Charges for comparing a member with others.
+fn charge_bytes(budget: &Budget, member: &[u8]) -> Result<(), Failure> {
+    budget.process(member.len())?;
+    budget.charge(Step::SortBlock, member.len() / BLOCK_BYTES)
 }
 
 fn union<'a>(
@@ -121,14 +130,18 @@ fn union<'a>(
     aggregate: Aggregate,
     budget: &Budget,
 ) -> Result<Vec<Scored<'a>>, Failure> {
+    budget.charge(Step::Merge, sources.iter().map(Source::len).sum())?;
     let mut totals: BTreeMap<Member<'a>, f64> = BTreeMap::new();
     for source in sources {
         budget.visit(source.len())?;
         for (member, score) in source.iter() {
-            budget.process(member.len())?;
+            charge_bytes(budget, &member)?;
             let score = zero_if_nan(score * source.weight);
             let add = |total: &mut f64| *total = aggregate.of(*total, score);
-            totals.entry(member).and_modify(add).or_insert(score);
+            if let Entry::Vacant(new) = totals.entry(member).and_modify(add) {
+                budget.charge(Step::CollectScored, 1)?;
+                new.insert(score);
+            }
         }
     }
     Ok(totals.into_iter().collect())
@@ -150,6 +163,7 @@ fn intersection<'a>(
             let Some(score) = other.score(&member) else { continue 'members };
             total = aggregate.of(total, score * other.weight);
         }
+        budget.charge(Step::Collect, 1)?;
         members.push((member, total));
         if members.len() == limit {
             break;
@@ -165,7 +179,9 @@ fn difference<'a>(
     budget: &Budget,
 ) -> Result<Vec<Scored<'a>>, Failure> {
     budget.visit(first.len())?;
-    let charged = |it: Scored<'a>| budget.process(it.0.len()).map(|()| it);
+    budget.charge(Step::Merge, first.len())?;
+    budget.charge(Step::CollectScored, first.len())?;
+    let charged = |it: Scored<'a>| charge_bytes(budget, &it.0).map(|()| it);
     let mut remainder = first.iter().map(charged).collect::<Result<BTreeMap<_, _>, _>>()?;
     for other in others {
         if other.len() < remainder.len() {

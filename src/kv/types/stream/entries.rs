@@ -3,7 +3,9 @@
 use super::words::{self, at_least_zero, entries_reply, id_reply};
 use crate::kv::collections::{Keep, Stream, StreamCounters, StreamId};
 use crate::kv::reply::Reply;
-use crate::kv::types::support::{Arguments, Class, Executed, Failure, Reader, Writer, integer, is};
+use crate::kv::types::support::{
+    Arguments, Class, Executed, Failure, Reader, Step, Writer, integer, is,
+};
 use crate::limits::{STREAM_BLOCK_ENTRIES_MAX, STREAM_ENTRY_BYTES_MAX};
 
 /// The number of full blocks that an approximate trim removes at most, unless it has a `LIMIT`.
@@ -144,6 +146,7 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     let id = id.resolve(last, writer.reader().unix_ms())?;
     let bytes = arguments.rest().iter().fold(0, |sum, it| (it.len() + 4).saturating_add(sum));
     words::check_size("the entry", bytes, STREAM_ENTRY_BYTES_MAX)?;
+    writer.budget.charge(Step::CreateStream, usize::from(writer.get::<Stream>(key)?.is_none()))?;
     let mut trimmed = 0;
     writer.update_as("xadd", key, |stream: &mut Stream| {
         stream.append(id, fields);

@@ -4,7 +4,7 @@ use super::words::{self, SEEK_WORK};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Consumer, Cursor, Group, Stream, StreamId};
 use crate::kv::reply::Reply;
-use crate::kv::types::support::{Arguments, Class, Executed, Failure, Writer, flag, integer};
+use crate::kv::types::support::{Arguments, Class, Executed, Failure, Step, Writer, flag, integer};
 
 const HELP: &[&str] = &[
     "CREATE key group id|$ [MKSTREAM] [ENTRIESREAD n]",
@@ -83,6 +83,7 @@ fn create(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2], start: Start<'_
         return Err(Failure(Reply::error("BUSYGROUP Consumer Group name already exists")));
     }
     words::check_name(name)?;
+    writer.budget.charge(Step::CreateStream, 1 + usize::from(stream.is_none()))?;
     let cursor = Cursor { last_id, entries_read: start.entries_read };
     writer.update_as("xgroup-create", key, |stream: &mut Stream| {
         stream.set_group(name, Some(Group::new(cursor)));
@@ -133,7 +134,8 @@ fn delete_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]
     let Some(pending) = group.consumer(name).map(Consumer::pending_len) else {
         return Ok(integer(0));
     };
-    writer.budget.visit(pending.saturating_mul(SEEK_WORK / 4))?;
+    let visits = SEEK_WORK / 4 + writer.budget.visits_of(Step::RemovePending);
+    writer.budget.visit_to_remove(pending.saturating_mul(visits))?;
     modify(writer, target, &mut |group| group.remove_consumer(name))?;
     writer.notify(Class::Stream, "xgroup-delconsumer", target[0]);
     Ok(integer(pending))

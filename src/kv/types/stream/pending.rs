@@ -9,7 +9,9 @@ use super::words::{entry_reply, id_reply, number_reply};
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::collections::{Delivery, Group, Stream, StreamEntry, StreamId};
 use crate::kv::reply::Reply;
-use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Writer, integer};
+use crate::kv::types::support::{
+    Arguments, Budget, Executed, Failure, Reader, Step, Writer, integer,
+};
 
 /// The default and the highest COUNT of XAUTOCLAIM, and how many entries it examines for each.
 const AUTOCLAIM_COUNT: usize = 100;
@@ -146,6 +148,7 @@ impl<'a> Claim<'a> {
             _ => return Ok(None),
         };
         budget.visit(SEEK_WORK)?;
+        budget.charge(Step::UpdatePending, 1)?;
         let at_ms = self.delivered_ms.unwrap_or(self.now_ms).min(self.now_ms);
         let count = self.deliveries.unwrap_or(deliveries.saturating_add((!self.is_just_id).into()));
         group.see(self.consumer, self.now_ms);
@@ -175,6 +178,7 @@ pub(super) fn claim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
     let mut is_changed = group.cursor != before.cursor;
     for id in ids {
         reader.budget.visit(SEEK_WORK)?;
+        reader.budget.charge(Step::LookUp, 1)?;
         match stream.get(id) {
             Some(entry) => claimed.extend(claim.apply(&mut group, entry, reader.budget)?),
             None => is_changed |= group.acknowledge(id),
@@ -202,6 +206,7 @@ pub(super) fn claim_from(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'
             break;
         }
         reader.budget.visit(SEEK_WORK)?;
+        reader.budget.charge(Step::LookUp, 1)?;
         if let Some(entry) = stream.get(id) {
             claimed.extend(claim.apply(&mut group, entry, reader.budget)?);
         } else {

@@ -13,7 +13,7 @@ use crate::kv::collections::{Delivery, Group, Stream, StreamId};
 use crate::kv::reply::{Reply, in_pairs};
 use crate::kv::request::Call;
 use crate::kv::types::Demand;
-use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Writer, is};
+use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Step, Writer, is};
 
 /// The options of an XREAD or XREADGROUP, and where its keys and ids are among the arguments.
 #[derive(Clone, Debug, Default)]
@@ -228,6 +228,7 @@ impl Visit<'_> {
     ) -> Result<Vec<Reply>, Failure> {
         self.budget.visit(SEEK_WORK)?;
         self.budget.create(self.consumer.len())?;
+        self.budget.charge(Step::VisitGroup, 1)?;
         group.see(self.consumer, self.now_ms);
         match history {
             None => self.deliver_new(stream, group),
@@ -243,6 +244,7 @@ impl Visit<'_> {
             if !self.read.is_noack {
                 self.budget.visit(SEEK_WORK)?;
                 self.budget.create(size_of::<(StreamId, Delivery)>())?;
+                self.budget.charge(Step::AddPending, 1)?;
                 group.assign(entry.id, self.consumer, Delivery { at_ms: self.now_ms, count: 1 });
             }
         }
@@ -260,6 +262,7 @@ impl Visit<'_> {
         let pending = before.pending_in(after_id.following(), before.consumer(self.consumer));
         for (id, pending) in pending.take(self.read.count_max()) {
             self.budget.visit(2 * SEEK_WORK)?;
+            self.budget.charge(Step::UpdatePending, 1)?;
             let Some(entry) = stream.get(id) else {
                 entries.push(Reply::List(vec![charged_id(self.budget, id)?, Reply::NullList]));
                 continue;

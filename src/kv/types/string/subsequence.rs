@@ -2,7 +2,7 @@
 
 use crate::kv::bytes::Slice;
 use crate::kv::reply::{Reply, in_pairs};
-use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, integer, is};
+use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Step, integer, is};
 
 /// Maximum product of the lengths of the two strings of an LCS, as in Redis. Its table takes one
 /// bit for each pair of bytes.
@@ -10,6 +10,9 @@ const LCS_PAIRS_MAX: usize = 128 * 1024 * 1024;
 
 /// Comparing this many pairs of bytes takes about as long as visiting a stored element.
 const PAIRS_PER_VISIT: usize = 64;
+
+/// The same for starting a row of the table, or for a step back through it.
+const BYTES_PER_VISIT: usize = 8;
 
 /// A part of the subsequence that is contiguous in both strings.
 struct Match {
@@ -71,6 +74,9 @@ fn longest(a: &[u8], b: &[u8], budget: &Budget) -> Result<Vec<Match>, Failure> {
         return Ok(Vec::new());
     }
     budget.visit(pairs / PAIRS_PER_VISIT)?;
+    budget.charge(Step::CompareSubsequences, pairs / PAIRS_PER_VISIT)?;
+    budget.surcharge((a.len() + b.len()) / BYTES_PER_VISIT)?;
+    budget.hold(b.len() * size_of::<u16>())?;
 
     // For each pair of prefixes, whether dropping the last byte of `a` leaves a longer subsequence
     // than dropping that of `b`. Of the lengths only one row is kept. They fit into 16 bits,

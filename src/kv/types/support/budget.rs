@@ -1,13 +1,18 @@
 //! What a command may cost. It counts elements and bytes, never time, so that a limit is reached at
 //! the same point on every server.
+//!
+//! From cluster version 7 on, the limits of an entry follow from its [`EntryBudget`]. Its slower
+//! steps then have [prices](super::prices), and all that it allocates shares one limit.
 
 use std::cell::Cell;
 
-use super::Failure;
+use super::{BLOCK_BYTES, Failure, Step, VISITS_PER_MS};
+use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Slice;
 use crate::kv::collections::Member;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::store::Value;
+use crate::kv::store::{Found, Value};
+use crate::limits::ENTRY_REPLY_BYTES_MAX;
 
 /// What each item of a reply counts in addition to its length.
 const ITEM_BYTES: usize = 8;
@@ -21,6 +26,26 @@ pub(crate) struct Budget {
     work: Allowance,
     reply_bytes: Allowance,
     created_bytes: Allowance,
+    /// `None` below cluster version 7, and for a read outside the log.
+    memory: Option<Memory>,
+}
+
+/// What an entry has allocated, by how long it lives. The sum is at most `bytes_max`.
+#[derive(Clone, Debug, Default)]
+struct Memory {
+    bytes_max: usize,
+    /// Until the entry ends, or longer.
+    kept_bytes: Cell<usize>,
+    /// Until the entry ends or, for a script's command, until the script has received the reply.
+    reply_bytes: Cell<usize>,
+    /// Until the command ends.
+    temporary_bytes: Cell<usize>,
+}
+
+impl Memory {
+    fn left(&self) -> usize {
+        self.bytes_max - self.kept_bytes.get() - self.reply_bytes.get() - self.temporary_bytes.get()
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -40,7 +65,20 @@ impl Budget {
     pub(in crate::kv) fn new(work: usize, reply_bytes: usize, created_bytes: usize) -> Budget {
         let [work, reply_bytes, created_bytes] =
             [work, reply_bytes, created_bytes].map(|max| Allowance { max, used: Cell::new(0) });
-        Budget { work, reply_bytes, created_bytes }
+        Budget { work, reply_bytes, created_bytes, memory: None }
+    }
+
+    /// The budget of an entry from cluster version 7 on.
+    pub(in crate::kv) fn of_entry(EntryBudget { time_ms, memory_bytes }: EntryBudget) -> Budget {
+        let work = (time_ms as usize).saturating_mul(VISITS_PER_MS);
+        let bytes_max = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
+        let memory = Some(Memory { bytes_max, ..Memory::default() });
+        Budget { memory, ..Budget::new(work, ENTRY_REPLY_BYTES_MAX, usize::MAX) }
+    }
+
+    /// Whether it was made by [`Budget::of_entry`].
+    pub(in crate::kv) fn has_prices(&self) -> bool {
+        self.memory.is_some()
     }
 
     /// What a copy of a value counts. No reply that lists the value counts more.
@@ -56,9 +94,23 @@ impl Budget {
         bytes + elements * ELEMENT_BYTES
     }
 
-    /// Sets how much of the reply has been used, and returns the old amount.
-    pub(in crate::kv) fn replace_reply_bytes(&self, used: usize) -> usize {
-        self.reply_bytes.used.replace(used)
+    /// Runs a command whose reply is not part of the entry's. Also returns the size of that reply.
+    pub(in crate::kv) fn with_separate_reply<T>(&self, run: impl FnOnce() -> T) -> (T, usize) {
+        let used_bytes = self.reply_bytes.used.replace(0);
+        let memory = self.memory.as_ref().map(|it| (it, it.reply_bytes.get()));
+        let outcome = run();
+        memory.inspect(|(memory, bytes)| memory.reply_bytes.set(*bytes));
+        (outcome, self.reply_bytes.used.replace(used_bytes))
+    }
+
+    /// Returns the temporary memory of a command that has ended.
+    pub(in crate::kv) fn end_command(&self) {
+        self.memory.as_ref().inspect(|memory| memory.temporary_bytes.set(0));
+    }
+
+    /// What may still be allocated. There is no such limit below cluster version 7.
+    pub(in crate::kv) fn memory_left(&self) -> usize {
+        self.memory.as_ref().map_or(usize::MAX, Memory::left)
     }
 
     pub(in crate::kv) fn work_left(&self) -> usize {
@@ -74,14 +126,78 @@ impl Budget {
 
     /// Charges for reading, copying or hashing this many stored bytes.
     pub(in crate::kv) fn process(&self, bytes: usize) -> Result<(), Failure> {
-        self.visit(bytes / 256)
+        self.visit(bytes / BLOCK_BYTES)
+    }
+
+    /// Like `visit`, from cluster version 7 on.
+    pub(in crate::kv) fn surcharge(&self, visits: usize) -> Result<(), Failure> {
+        if self.has_prices() { self.visit(visits) } else { Ok(()) }
+    }
+
+    /// Charges for taking a step this many times.
+    pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
+        let price = step.price();
+        self.surcharge(count.saturating_mul(price.visits))?;
+        self.hold(count.saturating_mul(price.temporary_bytes))?;
+        self.allocate(count.saturating_mul(price.kept_bytes), |it| &it.kept_bytes)
+    }
+
+    /// What `charge` counts as work for one step.
+    pub(in crate::kv) fn visits_of(&self, step: Step) -> usize {
+        if self.has_prices() { step.price().visits } else { 0 }
+    }
+
+    /// Charges for a removal that has no count to lower, such as that of LTRIM.
+    ///
+    /// From cluster version 7 on it may exceed the work that is left, and then uses all of it.
+    /// Otherwise a collection could grow until the command that keeps it short is refused forever.
+    pub(in crate::kv) fn visit_to_remove(&self, visits: usize) -> Result<(), Failure> {
+        self.visit(if self.has_prices() { visits.min(self.work_left().max(1)) } else { visits })
+    }
+
+    /// Charges for memory that is freed when the command ends.
+    pub(in crate::kv) fn hold(&self, bytes: usize) -> Result<(), Failure> {
+        self.allocate(bytes, |it| &it.temporary_bytes)
+    }
+
+    fn allocate(&self, bytes: usize, part: fn(&Memory) -> &Cell<usize>) -> Result<(), Failure> {
+        let Some(memory) = &self.memory else { return Ok(()) };
+        if bytes > memory.left() {
+            let bytes_max = memory.bytes_max;
+            return Err(Failure(InvalidRequest::CreatesTooMuch { bytes, bytes_max }.into()));
+        }
+        part(memory).set(part(memory).get() + bytes);
+        Ok(())
+    }
+
+    /// Charges for replacing what a key holds with an edited copy, a string of `length` bytes, in
+    /// the entry at `index`. A transaction or script keeps the original in case it is undone.
+    pub(in crate::kv) fn rewrite(
+        &self,
+        old: Option<Found<'_>>,
+        length: usize,
+        index: u64,
+    ) -> Result<(), Failure> {
+        self.charge(Step::CopyBlock, length / BLOCK_BYTES)?;
+        match old.map(|old| (old.value, old.version)) {
+            Some((Value::String(old), version)) if version == index => self.hold(old.len()),
+            Some((Value::String(old), _)) => self.allocate(old.len(), |it| &it.kept_bytes),
+            _ => Ok(()),
+        }
     }
 
     /// Charges for items of the reply, which have `bytes` in total.
     pub(in crate::kv) fn reply(&self, items: usize, bytes: usize) -> Result<(), Failure> {
         let failure = || Failure(Reply::reply_too_big(self.reply_bytes.max));
-        let bytes = items.saturating_mul(ITEM_BYTES).saturating_add(bytes);
-        self.reply_bytes.take(bytes).then_some(()).ok_or_else(failure)
+        let with_items = |item_bytes| items.saturating_mul(item_bytes).saturating_add(bytes);
+        self.reply_bytes.take(with_items(ITEM_BYTES)).then_some(()).ok_or_else(failure)?;
+        self.surcharge(items)?;
+        self.allocate(with_items(ELEMENT_BYTES), |it| &it.reply_bytes)
+    }
+
+    /// Charges for the memory of items that do not count toward the size of the reply.
+    pub(in crate::kv) fn reply_items(&self, items: usize) -> Result<(), Failure> {
+        self.allocate(items.saturating_mul(ELEMENT_BYTES), |it| &it.reply_bytes)
     }
 
     /// Charges for a value or an element that a command stores and that is not among its arguments.
@@ -91,16 +207,16 @@ impl Budget {
                 InvalidRequest::CreatesTooMuch { bytes, bytes_max: self.created_bytes.max }.into(),
             )
         };
-        self.created_bytes
-            .take(bytes.saturating_add(ELEMENT_BYTES))
-            .then_some(())
-            .ok_or_else(failure)
+        let bytes = bytes.saturating_add(ELEMENT_BYTES);
+        self.created_bytes.take(bytes).then_some(()).ok_or_else(failure)?;
+        self.allocate(bytes, |it| &it.kept_bytes)
     }
 
     /// Charges for a COPY of this value. A collection is shared at first, but not after a restart.
     pub(in crate::kv) fn copy(&self, value: Value<'_>) -> Result<(), Failure> {
         if let Value::String(string) = value {
             self.process(string.len())?;
+            self.charge(Step::CopyBlock, string.len() / BLOCK_BYTES)?;
         }
         self.create(Budget::size_of(value))
     }

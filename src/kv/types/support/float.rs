@@ -64,6 +64,19 @@ impl Extended {
         numeral.is_in_range(number.is_zero(), number.is_infinite()).then_some(Extended(number))
     }
 
+    /// Like `parse`, charged for. The time grows with the digits and with the exponent.
+    pub(in crate::kv::types) fn parse_within(
+        text: &[u8],
+        budget: &Budget,
+    ) -> Result<Option<Extended>, Failure> {
+        if text.len() <= FLOAT_TEXT_BYTES_MAX {
+            let exponent = Numeral::parse(text).map_or(0, |it| it.exponent.unsigned_abs());
+            let exponent = exponent.min(FLOAT_TEXT_BYTES_MAX as u64) as usize;
+            budget.surcharge(text.len() / 2 + exponent / 8)?;
+        }
+        Ok(Extended::parse(text))
+    }
+
     pub(in crate::kv::types) fn is_finite(self) -> bool {
         self.0.is_finite()
     }

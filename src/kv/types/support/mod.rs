@@ -6,6 +6,7 @@
 //! | `arguments` | the cursor over a command's arguments |
 //! | `context` | a command's access to the store |
 //! | `budget` | what a command may cost |
+//! | `prices` | what its slower steps count |
 //! | `failure` | the errors of its execution |
 //! | `float` | floating-point numbers as text |
 //! | `random` | deterministic random choices |
@@ -16,6 +17,7 @@ mod budget;
 mod context;
 mod failure;
 pub(super) mod float;
+mod prices;
 pub(super) mod random;
 mod row;
 pub(super) mod scan;
@@ -25,7 +27,9 @@ pub(super) use arguments::index_range;
 pub(crate) use arguments::{Arguments, ParseLimits, Parsed, is};
 pub(in crate::kv) use budget::Budget;
 pub(super) use context::{Reader, Writer};
-pub(super) use failure::{Executed, Failure};
+pub(super) use failure::Executed;
+pub(in crate::kv) use failure::Failure;
+pub(in crate::kv) use prices::{BLOCK_BYTES, Step, VISITS_PER_MS};
 pub(in crate::kv) use random::Random;
 pub(crate) use row::{Keys, Positions, Row, Run, Section, Spec, Subcommand, commands};
 

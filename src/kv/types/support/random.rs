@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use super::{Arguments, Budget, Failure};
+use super::{Arguments, Budget, Failure, Step};
 use crate::kv::digest::mix;
 
 /// A SplitMix64 generator. Its output is part of the log format. A write seeds it from its entry.
@@ -73,6 +73,7 @@ impl Sample {
         let count = if self.count < 0 { count } else { count.min(len) };
         budget.reply(count, 0)?;
         budget.visit(count)?;
+        budget.charge(Step::Sample, count)?;
         Ok(match self.count < 0 {
             true => (0..count).map(|_| random.below(len)).collect(),
             false => random.distinct(count, len),

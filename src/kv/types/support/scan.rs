@@ -1,6 +1,6 @@
 //! What HSCAN, SSCAN and ZSCAN share: their options, and where a page ends.
 
-use super::{Arguments, Budget, Executed, Failure};
+use super::{Arguments, Budget, Executed, Failure, Step};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Member;
 use crate::kv::glob::Pattern;
@@ -43,6 +43,7 @@ pub(in crate::kv::types) fn page<'a, T>(
     if glob_bytes > crate::limits::KEY_BYTES_CEILING {
         return Err(Failure::new("the pattern is longer than any key"));
     }
+    budget.charge(Step::CompileGlob, glob_bytes)?;
     let pattern = glob.map(|glob| Pattern::new(glob));
     let (mut items, mut last) = (Vec::new(), None);
     for (visited, (cursor, name, other)) in candidates.enumerate() {
@@ -51,7 +52,9 @@ pub(in crate::kv::types) fn page<'a, T>(
         }
         last = Some(cursor);
         let name: Member<'_> = name.into();
-        budget.visit(1 + name.len().saturating_mul(glob_bytes) / 1024)?;
+        let work = 1 + name.len().saturating_mul(glob_bytes) / 1024;
+        budget.visit(work)?;
+        budget.charge(Step::MatchGlob, if glob.is_some() { work * 2 } else { 0 })?;
         if pattern.as_ref().is_none_or(|pattern| pattern.matches(&name)) {
             items.push(budget.value(name)?);
             items.extend(rest(other).transpose()?);
