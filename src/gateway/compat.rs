@@ -179,7 +179,8 @@ impl Gateway {
 
     /// The state machine has applied an entry. `outcome` is `None` for a duplicate.
     pub fn applied(&mut self, request: RequestId, outcome: Option<Outcome>) {
-        self.write_applied(request, outcome.map(Into::into));
+        self.write_applied(request, outcome.map(Into::into), 0);
+        self.start_throttled_writes();
     }
 
     #[deprecated(note = "use `next_read_request`")]

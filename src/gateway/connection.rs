@@ -5,11 +5,12 @@ use std::collections::VecDeque;
 
 use super::answer::{Answer, Answered};
 use super::ext::large;
+use super::ext::throttle::Window;
 use super::request::{Footprint, RequestKind};
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
 use super::{ClientId, Gateway, Refusal, Slot, is_large};
 use crate::kv::read_context::ReadClock;
-use crate::kv::request::Statement;
+use crate::kv::request::{Statement, WorkKind};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Connection {
@@ -18,7 +19,11 @@ pub(super) struct Connection {
     /// The connection is in line for capacity.
     pub(super) has_turn: bool,
     /// Requests that are admitted but not started, in order.
-    queue: VecDeque<(Slot, RequestKind)>,
+    pub(super) queue: VecDeque<(Slot, RequestKind)>,
+    /// The first of them may be slow, and waits for its turn.
+    pub(super) is_throttled: bool,
+    /// Limits the started writes that may be slow.
+    pub(super) window: Window,
     /// All requests that are accepted and not answered. Deadlines increase with slots.
     pub(super) pending: SequenceMap<Slot, PendingRequest>,
     /// The number of pending writes that have started.
@@ -114,7 +119,7 @@ impl Connection {
     fn may_start(&self, request: &RequestKind) -> bool {
         match request {
             RequestKind::Wait { .. } => true,
-            _ if self.waits_started > 0 => false,
+            _ if self.waits_started > 0 || self.is_throttled => false,
             RequestKind::Write(_) => self.reads_started == 0,
             RequestKind::Read(_) | RequestKind::StaleRead(_) => true,
         }
@@ -156,7 +161,7 @@ impl Gateway {
     }
 
     /// Adds an admitted request to the totals.
-    pub(super) fn charge(&mut self, Footprint { bytes, growth }: Footprint) {
+    pub(super) fn charge(&mut self, Footprint { bytes, growth, .. }: Footprint) {
         self.pending_growth += growth;
         match is_large(bytes) {
             false => self.pending_bytes += bytes,
@@ -164,7 +169,7 @@ impl Gateway {
         }
     }
 
-    fn release(&mut self, Footprint { bytes, growth }: Footprint) {
+    fn release(&mut self, Footprint { bytes, growth, .. }: Footprint) {
         self.pending_growth -= growth;
         match is_large(bytes) {
             false => self.pending_bytes -= bytes,
@@ -205,7 +210,7 @@ impl Gateway {
     }
 
     /// Starts as many of the connection's queued requests as its order allows.
-    fn start_queued(&mut self, client: ClientId) {
+    pub(super) fn start_queued(&mut self, client: ClientId) {
         while let Some(connection) = self.connections.get_mut(&client)
             && let Some((_, request)) = connection.queue.front()
             && connection.may_start(request)
@@ -218,6 +223,15 @@ impl Gateway {
     fn start(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
         let connection = self.connections.get_mut(&client).expect("submit adds the connection");
         let pending = connection.pending.get_mut(slot).expect("only accepted requests start");
+        let kind = pending.footprint.kind;
+        // ext::throttle
+        if kind != WorkKind::NONE
+            && !self.throttle.try_start((client, slot), kind, &mut connection.window, self.now)
+        {
+            connection.is_throttled = true;
+            connection.queue.push_front((slot, request));
+            return self.throttle.turns.push_back(client);
+        }
         pending.stage = match request {
             RequestKind::Write(command) => {
                 let origin = (self.id, self.incarnation);
@@ -311,6 +325,9 @@ impl Gateway {
                 completion.orphaned_reads = self.writes.finish(sequence);
                 connection.writes_started -= 1;
                 self.backpressure.write_ticks = self.now - request.admitted_at;
+                if request.footprint.kind != WorkKind::NONE {
+                    self.throttle.finish((client, slot), &mut connection.window); // ext::throttle
+                }
             }
             Stage::Read | Stage::Wait => {
                 connection.waits_started -= usize::from(request.stage == Stage::Wait);

@@ -70,6 +70,7 @@ use self::connection::Connection;
 use self::ext::backpressure::Backpressure;
 use self::ext::space::ClusterSpace;
 pub use self::ext::space::{Level, Space};
+use self::ext::throttle::Throttle;
 use self::inbox::Inbox;
 use self::message::PeerMessage;
 pub use self::options::Options;
@@ -113,6 +114,7 @@ pub struct Gateway {
     /// The most that the admitted writes can add to the store.
     pending_growth: Growth,
     backpressure: Backpressure,
+    throttle: Throttle,
     writes: Writes,
     /// While we lead: what each peer has forwarded in this term.
     inboxes: BTreeMap<ServerId, Inbox>,
@@ -149,6 +151,7 @@ impl Gateway {
             pending_large_bytes: 0,
             pending_growth: Growth::NONE,
             backpressure: Backpressure::default(),
+            throttle: Throttle::default(),
             writes: Writes::default(),
             inboxes: BTreeMap::new(),
             reads: Reads::default(),
@@ -197,7 +200,7 @@ impl Gateway {
     }
 
     /// False if no request waits and this one is well within the limits, so that it need not wait.
-    fn is_busy(&self, Footprint { bytes, growth }: Footprint) -> bool {
+    fn is_busy(&self, Footprint { bytes, growth, .. }: Footprint) -> bool {
         let growth_bytes = (self.pending_growth + growth).bytes_in(self.space.store_bytes);
         !self.backpressure.turns.is_empty()
             || self.pending_bytes + bytes > self.options.pending_bytes_max
@@ -246,6 +249,9 @@ impl Gateway {
         if !self.backpressure.turns.is_empty() {
             self.admit_waiting(); // ext::backpressure
         }
+        if !self.throttle.turns.is_empty() {
+            self.start_throttled_writes(); // ext::throttle
+        }
         if self.has_abandoned_reads {
             self.drop_abandoned_reads();
         }
@@ -272,7 +278,8 @@ impl Gateway {
     /// Whether ticks have no effect: no request is pending or awaits cleanup, and no server is low
     /// on disk space.
     pub fn is_idle(&self) -> bool {
-        let needs_cleanup = self.has_abandoned_reads || !self.backpressure.turns.is_empty();
+        let has_turns = !self.backpressure.turns.is_empty() || !self.throttle.turns.is_empty();
+        let needs_cleanup = self.has_abandoned_reads || has_turns;
         self.pending_requests == 0 && !needs_cleanup && self.all_have_space()
     }
 
@@ -348,6 +355,11 @@ impl Gateway {
     /// Whether this server leads, and has reads that need a ReadIndex request.
     pub(crate) fn has_reads_to_confirm(&self) -> bool {
         self.is_leader() && self.reads.has_unsent()
+    }
+
+    /// Whether a write waits because it may be slow.
+    pub(crate) fn has_throttled_writes(&self) -> bool {
+        !self.throttle.turns.is_empty()
     }
 
     /// Whether there are messages for `to`.

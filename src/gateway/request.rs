@@ -1,6 +1,6 @@
 //! A request as the gateway takes it.
 
-use crate::kv::request::{Cost, Growth, Proposal, Statement, encoding};
+use crate::kv::request::{Cost, Growth, Proposal, Statement, WorkKind, encoding};
 use crate::kv::users::UserChange;
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::raft::types::{Command, Index};
@@ -53,6 +53,8 @@ pub(super) struct Footprint {
     pub(super) bytes: usize,
     /// The most that it can add to the store. There is none unless it needs space.
     pub(super) growth: Growth,
+    /// The kind of its work, if it may be slow to apply.
+    pub(super) kind: WorkKind,
 }
 
 /// A read, and the request that it belongs to.
@@ -99,13 +101,13 @@ impl Request {
     }
 
     pub(super) fn footprint(&self) -> Footprint {
-        let (bytes, growth) = match &self.kind {
+        let (bytes, growth, kind) = match &self.kind {
             RequestKind::Write(command) => {
                 let text_bytes = command.len().saturating_sub(encoding::HEADER_BYTES);
-                (command.len(), self.cost.growth.with_text(text_bytes))
+                (command.len(), self.cost.growth.with_text(text_bytes), self.cost.kind)
             }
-            _ => (self.cost.bytes, Growth::NONE),
+            _ => (self.cost.bytes, Growth::NONE, WorkKind::NONE),
         };
-        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth }
+        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth, kind }
     }
 }

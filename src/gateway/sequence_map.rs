@@ -124,6 +124,11 @@ impl<K: Copy + Ord + Into<u64>, V> SequenceMap<K, V> {
         self.first.iter().map(|(key, value)| (*key, value)).chain(others)
     }
 
+    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        let others = self.others.iter_mut().filter_map(|(_, value)| value.as_mut());
+        self.first.iter_mut().map(|(_, value)| value).chain(others)
+    }
+
     pub(super) fn len(&self) -> usize {
         usize::from(self.first.is_some()) + self.others.len() - self.gaps
     }

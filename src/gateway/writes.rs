@@ -289,12 +289,20 @@ impl Gateway {
             .collect()
     }
 
-    /// The state machine has applied an entry. `reply` is `None` for a duplicate, which answers
-    /// no client: only the first copy has a reply.
-    pub(crate) fn write_applied(&mut self, request: RequestId, reply: Option<Reply>) {
+    /// The state machine has applied an entry, in `elapsed_us`. `reply` is `None` for a duplicate,
+    /// which answers no client: only the first copy has a reply.
+    pub(crate) fn write_applied(
+        &mut self,
+        request: RequestId,
+        reply: Option<Reply>,
+        elapsed_us: u64,
+    ) {
         let Some(reply) = reply else { return };
         let Some(&PendingWrite { client, slot, .. }) = self.pending_write(request) else { return };
         self.writes.progress_at = self.now;
+        if !self.throttle.started.is_empty() {
+            self.observe_write_time(client, slot, elapsed_us); // ext::throttle
+        }
         self.answer(client, slot, Answer::Done(reply));
         // An abandoned write was answered earlier, so `answer` has not removed it.
         self.writes.remove(request.serial);

@@ -1,6 +1,6 @@
 //! Detects reads that the state is too old for.
 //!
-//! A key expires when an entry says so. While nothing can commit, it outlives its deadline: it is
+//! A key expires when an entry says so. From its deadline until that entry is applied, it is
 //! *overdue*. A linearizable read may not return such a key. Nor may it report the key absent,
 //! because an earlier entry that extends the deadline may still commit. The read has to wait.
 //!
@@ -13,7 +13,7 @@ use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
 use crate::kv::store::{Store, is_time_of_day};
-use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
+use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_WORK_MAX};
 
 /// Why a state is too old for a read. See [`TooOld`] for the fields.
 pub(in crate::kv) struct Staleness {
@@ -64,7 +64,7 @@ impl Store {
     }
 
     fn reads_overdue_key(&self, read: &Action, outcome: &ReadResult, now_ms: u64) -> bool {
-        let cutoff = self.clock().advanced_to(now_ms.saturating_sub(OVERDUE_MS));
+        let cutoff = self.clock().advanced_to(now_ms);
         let is_overdue = |deadline| cutoff.has_reached(deadline);
         cutoff != self.clock() && self.reads_any(read, outcome, self.due_until(cutoff), is_overdue)
     }

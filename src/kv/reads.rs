@@ -13,7 +13,7 @@ use super::reply::{ReadResult, Reply, SlowQuery};
 use super::request::{Action, Call, KeySubset, Query, Statement};
 use super::store::{Databases, Store};
 use super::types::{Budget, Random};
-use crate::limits::{DEFERRED_WORK_MAX, OVERDUE_MS, QUERY_WORK_MAX};
+use crate::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
 
 impl StateMachine {
     /// Runs a statement that only reads, and marks a result that depends on an entry still to
@@ -27,7 +27,7 @@ impl StateMachine {
     ) -> ReadResult {
         let result = self.read_as_is(&statement, clock.now_ms, reply_bytes_max);
         let store = self.databases.get(statement.database);
-        let is_key_overdue = clock.now_ms.saturating_sub(OVERDUE_MS) > store.clock_ms()
+        let is_key_overdue = clock.now_ms > store.clock_ms()
             && store.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= clock.now_ms);
         let may_be_too_old = is_key_overdue
             || self.applied_index < clock.correction_index

@@ -1,4 +1,4 @@
-//! Released names of constants that have been renamed.
+//! Released names of constants that have been renamed or are no longer used.
 
 #[deprecated(note = "use `THRIFTY_COMMITS_PER_TICK`")]
 #[doc(hidden)]
@@ -91,3 +91,7 @@ pub const TRANSACTION_CREATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 #[deprecated(note = "no supported cluster version has this limit")]
 #[doc(hidden)]
 pub const TRANSACTION_PROCESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+#[deprecated(note = "a linearizable read returns no key past its deadline")]
+#[doc(hidden)]
+pub const OVERDUE_MS: u64 = 0;

@@ -36,7 +36,8 @@ pub const OUTCOME_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const READERS_MAX: usize = 64;
 
 /// Minimum interval between clock entries, which a leader appends only to advance log time. On an
-/// idle cluster a key expires late by at most this much plus the time to commit an entry.
+/// idle cluster a key is removed late by at most this much plus the time to commit an entry. The
+/// interval is one tick while clients read, because a read of such a key waits for that entry.
 pub const CLOCK_ENTRY_MS_MIN: u64 = 100;
 
 /// A leader appends a clock entry after this long without a write. It bounds how far log time falls
@@ -45,10 +46,6 @@ pub const CLOCK_ENTRY_MS_MAX: u64 = 60_000;
 
 /// Replaces [`CLOCK_ENTRY_MS_MAX`] while any key has a deadline.
 pub const CLOCK_ENTRY_MS_EXPIRING: u64 = 1000;
-
-/// A linearizable read does not return a key that is further than this past its deadline. A healthy
-/// cluster expires keys well before.
-pub const OVERDUE_MS: u64 = 500;
 
 /// A scan looks at this many overdue keys to find out whether one is in its range. If there are
 /// more, it checks the keys that it returns.

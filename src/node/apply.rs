@@ -4,17 +4,19 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
+use std::time::Instant;
 
 use super::client::Client;
 use super::context::{AppliedState, Node};
 use super::shared::ApplyBatch;
+use super::shared::replay_watch::ReplayWatch;
 use super::{blocking, users};
 use crate::gateway::ClientId;
 use crate::gateway::answer::Answered;
 use crate::kv::StateMachine;
 use crate::kv::store::Event;
 use crate::raft::types::Index;
-use crate::server::apply::{Task, run_tasks_with};
+use crate::server::apply::{Observer, Task, run_tasks};
 use crate::server::executed::Executed;
 use crate::server::{ApplyLimits, Server, StoreStats};
 
@@ -32,13 +34,14 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
     let limits = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
     let is_simple = tasks.iter().all(|task| task.reader().is_some() || task.is_short());
     let slow_since = if is_simple { None } else { node.replay_time.start(&tasks) }; // ext::replay
+    let since = (!is_simple).then(Instant::now);
     let mut tasks = VecDeque::from(tasks);
     loop {
         let (mut state, mut handoff) = (node.applied.lock(), &node.snapshot_handoff);
         let AppliedState { machine, replay_watch, .. } = &mut *state;
-        let watch = |task: &Task| replay_watch.iter_mut().for_each(|it| it.before(task));
+        let observer = Timing { replay_watch, since };
         let (executed, events) =
-            run_tasks_with(machine, &mut tasks, clock, limits, &mut handoff, watch);
+            run_tasks(machine, &mut tasks, clock, limits, &mut handoff, observer);
         replay_watch.take_if(|it| it.pause(Index(machine.applied_index()))); // ext::replay
         let memory_bytes = executed.applied.map(|_| state.machine.memory_bytes());
         let changes = Changes { executed: &executed, events, is_simple, compacted_index };
@@ -61,6 +64,24 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
         && node.replay_time.add(since.elapsed(), node.server.read(Server::store_memory_bytes))
     {
         node.server.update(Server::request_snapshot);
+    }
+}
+
+/// Times the entries of a batch that may be slow, and records the progress of a replay.
+struct Timing<'a> {
+    replay_watch: &'a mut Option<ReplayWatch>,
+    since: Option<Instant>,
+}
+
+impl Observer for Timing<'_> {
+    fn before(&mut self, task: &Task) {
+        if let Some(watch) = self.replay_watch {
+            watch.before(task); // ext::replay
+        }
+    }
+
+    fn now_us(&self) -> u64 {
+        self.since.map_or(0, |since| since.elapsed().as_micros() as u64)
     }
 }
 

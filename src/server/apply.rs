@@ -10,6 +10,7 @@ use super::executed::{Executed, Finished};
 use super::{SnapshotHandoff, StoreStats};
 use crate::gateway::ClientId;
 use crate::gateway::request::PendingRead;
+use crate::kv::machine::Applied;
 use crate::kv::reply::ReadResult;
 use crate::kv::request::encoding::{self, EntryBody};
 use crate::kv::request::{Action, Query};
@@ -23,6 +24,22 @@ const PREFETCH_TASKS: usize = 32;
 
 /// The length of the longest command that can be short.
 pub(super) const SHORT_ENTRY_BYTES_MAX: usize = 4096;
+
+/// The results so far are reported after an entry that takes this long.
+const REPORT_AFTER_US: u64 = 10_000;
+
+/// Watches tasks run. `()` ignores them, and has no clock.
+pub(crate) trait Observer {
+    /// Called right before each task.
+    fn before(&mut self, _task: &Task) {}
+
+    /// The time since any fixed moment, with which entries are timed.
+    fn now_us(&self) -> u64 {
+        0
+    }
+}
+
+impl Observer for () {}
 
 /// A task for the state machine. Tasks must run in the order in which they were taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,18 +99,7 @@ pub(crate) fn run_tasks(
     clock: ReadClock,
     limits: ApplyLimits,
     handoff: &mut impl SnapshotHandoff,
-) -> (Executed, Vec<Event>) {
-    run_tasks_with(machine, tasks, clock, limits, handoff, |_| {})
-}
-
-/// Like [`run_tasks`], and calls `before` with each task that is about to run.
-pub(crate) fn run_tasks_with(
-    machine: &mut StateMachine,
-    tasks: &mut VecDeque<Task>,
-    clock: ReadClock,
-    limits: ApplyLimits,
-    handoff: &mut impl SnapshotHandoff,
-    mut before: impl FnMut(&Task),
+    mut observer: impl Observer,
 ) -> (Executed, Vec<Event>) {
     let outcomes = tasks.len().min(limits.outcomes_max);
     let writes = tasks.iter().take(outcomes).filter(|task| matches!(task, Task::Apply(_))).count();
@@ -105,7 +111,9 @@ pub(crate) fn run_tasks_with(
     let (mut answers, mut bytes, mut events_counted) = (0, 0, 0);
     let (mut readers, mut last_reader) = (0, None);
     let mut prefetched = 0_usize;
+    let mut was_slow = false;
     while answers < limits.outcomes_max
+        && !was_slow
         && bytes <= limits.outcome_bytes_max
         && let Some(task) = tasks.pop_front_if(|task| {
             let is_next_reader = task.reader().is_some_and(|reader| last_reader != Some(reader));
@@ -119,7 +127,7 @@ pub(crate) fn run_tasks_with(
             machine.prefetch_gets(next().filter_map(Task::key_to_get));
         }
         prefetched = prefetched.saturating_sub(1);
-        before(&task);
+        observer.before(&task);
         let done = match task {
             Task::Restore(snapshot) => {
                 let replaced = mem::replace(machine, handoff.restored(snapshot));
@@ -135,11 +143,18 @@ pub(crate) fn run_tasks_with(
                 None
             }
             Task::Apply(entry) => {
+                let started_us = observer.now_us();
                 let done = apply(machine, entry, &mut executed, &mut events);
+                let elapsed_us = observer.now_us() - started_us;
+                was_slow = elapsed_us >= REPORT_AFTER_US;
                 if machine.has_garbage() {
                     handoff.discard(machine.take_garbage()); // ext::garbage
                 }
-                done
+                done.map(|Applied { request, reply }| Finished::Applied {
+                    request,
+                    reply,
+                    elapsed_us,
+                })
             }
             Task::Query(PendingRead { client, slot, statement }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
@@ -167,7 +182,7 @@ fn apply(
     committed: CommittedEntry,
     executed: &mut Executed,
     events: &mut Vec<Event>,
-) -> Option<Finished> {
+) -> Option<Applied> {
     // Use the entry's timestamp and never the local clock, so that all servers expire the same
     // keys.
     let (index, timestamp_ms) = (committed.entry.id.index.0, committed.entry.stamp.0);
@@ -176,8 +191,7 @@ fn apply(
     let is_user_change = matches!(body, Some(EntryBody::UserChange(..)));
     let is_control = matches!(body, Some(EntryBody::Control(_)));
     let done = match body {
-        Some(body) => (machine.apply_body(index, timestamp_ms, body, events))
-            .map(|applied| Finished::Applied { request: applied.request, reply: applied.reply }),
+        Some(body) => machine.apply_body(index, timestamp_ms, body, events),
         None => {
             machine.apply_leader_entry(index, timestamp_ms, None, events);
             None

@@ -39,6 +39,8 @@ pub(crate) enum Finished {
         request: RequestId,
         /// Its reply, or `None` if it was ignored as a duplicate.
         reply: Option<Reply>,
+        /// How long it took. Zero if it was not measured.
+        elapsed_us: u64,
     },
     /// A query was executed.
     Answered {

@@ -226,11 +226,16 @@ impl Server {
                 // ext::foreign
                 Finished::Applied { request, .. }
                     if self.foreign.in_flight > 0 && self.foreign.take(request) => {}
-                Finished::Applied { request, reply } => self.gateway.write_applied(request, reply),
+                Finished::Applied { request, reply, elapsed_us } => {
+                    self.gateway.write_applied(request, reply, elapsed_us)
+                }
                 Finished::Answered { client, slot, result } => {
                     self.gateway.read_executed(client, slot, result);
                 }
             }
+        }
+        if self.gateway.has_throttled_writes() {
+            self.gateway.start_throttled_writes(); // ext::throttle
         }
         self.relay();
     }

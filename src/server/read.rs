@@ -5,6 +5,7 @@
 
 use super::Server;
 use crate::gateway::message::ReadRequestId;
+use crate::limits::CLOCK_ENTRY_MS_MIN;
 use crate::raft::types::ServerId;
 use crate::raft::{ReadId, ReadOutcome};
 
@@ -23,6 +24,8 @@ impl Server {
     }
 
     fn request_read_index(&mut self, requester: ServerId, number: u64) {
+        // ext::time
+        self.time.has_readers_until_ms = self.clock.monotonic_ms() + CLOCK_ENTRY_MS_MIN;
         // ext::lease
         if self.leases.is_enabled && self.leases.confirm(&self.raft, self.clock.monotonic_ms()) {
             return self.gateway.read_confirmed(number, self.raft.commit_index());

@@ -44,6 +44,7 @@ mod repeated_restores;
 mod restore_crashes;
 mod security;
 mod shutdown;
+mod slow_writes;
 mod startup;
 mod store_limit;
 mod support;

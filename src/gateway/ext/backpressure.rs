@@ -32,7 +32,7 @@ impl Gateway {
 
     /// Whether a new request has to wait.
     pub(in crate::gateway) fn must_wait(&mut self, client: ClientId, footprint: Footprint) -> bool {
-        let Footprint { bytes, growth } = footprint;
+        let Footprint { bytes, growth, .. } = footprint;
         !(self.has_next_turn(client, footprint) && self.can_admit(bytes, growth))
     }
 

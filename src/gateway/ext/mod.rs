@@ -6,6 +6,7 @@
 //! | `pipeline` | extending a refusal to the rest of its pipeline |
 //! | `backpressure` | waiting for capacity, in turns |
 //! | `growth` | how much the writes in flight may add to the store |
+//! | `throttle` | keeping slow writes from piling up in the log |
 //! | `space` | refusing writes when disks or memory are full |
 //! | `large` | deadlines, retries and admission of large requests |
 //! | `overdue` | retrying reads that found the state too old |
@@ -17,3 +18,4 @@ pub(super) mod large;
 mod overdue;
 mod pipeline;
 pub(super) mod space;
+pub(super) mod throttle;

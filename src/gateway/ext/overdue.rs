@@ -1,7 +1,7 @@
 //! Reads that found the state too old: they need an entry that expires a key or corrects the time
 //! of day, and that has not been applied (`kv/overdue.rs`).
 //!
-//! After a pause or on a slow disk that entry is on its way, so a linearizable read executes again
+//! That entry is usually on its way, so a linearizable read executes again
 //! after each further one. It needs only what was due at its first execution. Otherwise it would
 //! never catch up with keys that keep expiring. If nothing commits, the read is refused.
 //!

@@ -4,7 +4,6 @@ use super::Reply;
 use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::request::{Action, Statement};
 use crate::kv::store::{Databases, Store};
-use crate::limits::OVERDUE_MS;
 
 /// What the applier has made of a read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -49,9 +48,8 @@ pub(crate) struct TooOld {
 impl TooOld {
     /// Whether the state is recent enough for a read that arrived by the `earlier` clock reading.
     pub(crate) fn suffices_at(&self, earlier: ReadClock) -> bool {
-        let cutoff_ms = earlier.now_ms.saturating_sub(OVERDUE_MS);
         !self.lacks_time_of_day
-            && self.overdue_at_ms.is_none_or(|log_ms| log_ms >= cutoff_ms)
+            && self.overdue_at_ms.is_none_or(|log_ms| log_ms >= earlier.now_ms)
             && (!self.lacks_correction || self.applied_index >= earlier.correction_index)
     }
 }

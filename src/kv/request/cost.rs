@@ -6,7 +6,7 @@ use std::ops::{Add, AddAssign, SubAssign};
 
 use super::{
     Action, Call, Command, Condition, Expiry, Proposal, Query, ScriptAction, ScriptSource,
-    SetReply, Statement,
+    SetReply, Statement, WorkKind,
 };
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
@@ -55,6 +55,8 @@ pub(crate) struct Cost {
     pub(crate) values_derived: usize,
     /// The most stored strings that its reply refers to, and so keeps alive.
     pub(crate) values_returned: usize,
+    /// The kind of its work, if its size does not bound its time.
+    pub(crate) kind: WorkKind,
 }
 
 impl Cost {
@@ -85,7 +87,12 @@ impl Cost {
             Action::Call(_) | Action::Script(_) => (0, 0, 0),
         };
         let (bytes, growth, since) = (statement.bytes(), action.growth(), action.since());
-        Cost { bytes, growth, since, memory_bytes, values_derived, values_returned }
+        let kind = match action {
+            Action::Query(_) => WorkKind::NONE,
+            _ if action.complexity() <= Complexity::Element => WorkKind::NONE,
+            _ => WorkKind::of(action),
+        };
+        Cost { bytes, growth, since, memory_bytes, values_derived, values_returned, kind }
     }
 
     /// Whether the request may grow the store. One that cannot is accepted when space is short.
@@ -98,6 +105,7 @@ impl AddAssign for Cost {
     fn add_assign(&mut self, other: Cost) {
         self.bytes += other.bytes;
         self.growth += other.growth;
+        self.kind |= other.kind;
         self.since = self.since.max(other.since);
         self.memory_bytes = self.memory_bytes.saturating_add(other.memory_bytes);
         self.values_derived += other.values_derived;

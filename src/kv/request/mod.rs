@@ -13,6 +13,7 @@
 //! | `command`, `query`, `range` | the commands on strings and keys, which are parsed in advance |
 //! | `script` | EVAL and SCRIPT |
 //! | `cost` | what a request needs, worked out once when it is admitted |
+//! | `work_kind` | which writes probably take equally long |
 //! | `coalesce` | merging pipelined SETs or GETs |
 //! | `encoding` | the bytes of a log entry |
 //! | `render` | a request as one line of text |
@@ -25,6 +26,7 @@ mod query;
 pub(crate) mod range;
 mod render;
 mod script;
+mod work_kind;
 
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +41,7 @@ pub(crate) use query::{KeySubset, Query};
 pub use range::RangeLimit;
 pub use script::{ScriptAction, ScriptCall, ScriptDigest};
 pub(crate) use script::{ScriptLimits, ScriptSource, digest_from_hex, digest_to_hex};
+pub(crate) use work_kind::WorkKind;
 
 /// A write: the payload of one log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]

@@ -123,7 +123,7 @@ pub fn execute_with_events(
     handoff: &mut impl SnapshotHandoff,
 ) -> (Executed, Vec<Event>) {
     let mut current = tasks.iter().cloned().map(Into::into).collect();
-    let (executed, events) = run_tasks(machine, &mut current, clock, limits, handoff);
+    let (executed, events) = run_tasks(machine, &mut current, clock, limits, handoff, ());
     tasks.drain(..tasks.len() - current.len());
     let executed::Executed { finished, restored_at, hash, .. } = executed;
     let (finished, store) =
@@ -135,7 +135,7 @@ impl From<executed::Finished> for Finished {
     fn from(finished: executed::Finished) -> Finished {
         match finished {
             executed::Finished::Restored { sessions } => Finished::Restored { sessions },
-            executed::Finished::Applied { request, reply } => {
+            executed::Finished::Applied { request, reply, .. } => {
                 Finished::Applied { request, outcome: reply.map(Outcome::from) }
             }
             executed::Finished::Answered { client, slot, result } => {
@@ -150,7 +150,8 @@ impl From<Finished> for executed::Finished {
         match finished {
             Finished::Restored { sessions } => executed::Finished::Restored { sessions },
             Finished::Applied { request, outcome } => {
-                executed::Finished::Applied { request, reply: outcome.map(Reply::from) }
+                let (reply, elapsed_us) = (outcome.map(Reply::from), 0);
+                executed::Finished::Applied { request, reply, elapsed_us }
             }
             Finished::Answered { client, slot, outcome } => {
                 executed::Finished::Answered { client, slot, result: outcome.into() }

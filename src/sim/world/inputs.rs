@@ -74,13 +74,14 @@ impl World {
         let applied_before = process.state.applied_index();
         let clock = process.server.read_clock();
         let (state, handoff) = (&mut process.state, &mut process.handoff);
-        let (executed, events) = run_tasks(state, &mut tasks.into(), clock, whole_batch(), handoff);
+        let (executed, events) =
+            run_tasks(state, &mut tasks.into(), clock, whole_batch(), handoff, ());
         if !process.waiters.is_empty() {
             process.waiters.observe(&process.state, &events, executed.restored_at.is_some());
         }
         self.users.on_state(host, &process.state);
         for finished in &executed.finished {
-            if let Finished::Applied { request, reply } = finished {
+            if let Finished::Applied { request, reply, .. } = finished {
                 let index = indexes.next().expect("each command has one result");
                 self.safety.after_apply(host, index, *request, reply.is_some())?;
                 if let Some(outcome) = reply {

@@ -14,7 +14,6 @@ use crate::kv::request::{
     Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
     SetReply, Statement,
 };
-use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
 use crate::sim::nemesis::CrashKind;
 use crate::sim::workload::{Emphasis, call_with_id};
@@ -52,7 +51,7 @@ impl World {
         self.run_until_converged()
     }
 
-    /// `reader` learns of a lock late. Then all disks hang until the lock is long overdue.
+    /// `reader` learns of a lock late. Then all disks hang until the lock is overdue.
     fn watch_lock_from(&mut self, reader: HostId) -> CheckResult {
         let Some((leader, _)) = self.view().leader_with_quorum() else { return Ok(()) };
         // A leader sends its log time with a read index only from version 6 on.
@@ -81,7 +80,7 @@ impl World {
             format!("{} returns {left:?}, but at most {left_ms_max} ms were left", id_of(reader))
         })?;
 
-        let overdue_at = ends_by + (OVERDUE_MS + ROUNDING_MS) * 1000;
+        let overdue_at = ends_by + ROUNDING_MS * 1000;
         self.hosts.iter_mut().for_each(|host| host.disk.hangs_until = overdue_at + 100_000);
         self.run_until(overdue_at)?;
         let is_read =
@@ -89,7 +88,7 @@ impl World {
         ensure(
             !is_read || self.view().highest_term() != term,
             "No read returns an overdue key",
-            || format!("{} returns the lock {OVERDUE_MS} ms after its end", id_of(reader)),
+            || format!("{} returns the lock after its end", id_of(reader)),
         )
     }
 

@@ -74,12 +74,39 @@ fn a_read_catches_up_with_keys_that_keep_expiring_on_slow_disks() {
         }
         (0..3).for_each(|_| cluster.run_with_slow_disks(disk_ms));
         cluster.run(100);
-        let left_max = 200 - (cluster.now_ms - 500 - start_ms) / 100;
+        let left_max = 200 - (cluster.now_ms - start_ms) / 100;
         for answer in cluster.pipeline(at, vec![Request::Read(Query::Count); 8], disk_ms) {
             let Answer::Done(Outcome::Integer(left)) = answer else { panic!("{answer:?}") };
             assert!(left <= left_max + 1, "{left} keys, of which {left_max} are not overdue");
         }
     }
+}
+
+#[test]
+fn no_read_returns_a_key_after_its_deadline_or_waits_long_for_that() {
+    for at in 0..3 {
+        let mut cluster = Cluster::new(3);
+        cluster.lock(20);
+        cluster.run(10);
+        assert!(cluster.pttl(at, "lock") > 0);
+        cluster.run(10);
+        let asked_ms = cluster.now_ms;
+        assert_eq!(cluster.read(at, get("lock")), Outcome::Nothing);
+        assert!(cluster.now_ms - asked_ms <= 20, "it took {} ms", cluster.now_ms - asked_ms);
+    }
+}
+
+#[test]
+fn reads_add_no_more_entries_than_there_are_deadlines() {
+    let mut cluster = Cluster::new(3);
+    cluster.set(0, "first", Expiry::Set(Deadline::In(200)));
+    cluster.set(0, "second", Expiry::Set(Deadline::In(250)));
+    let before = cluster.hosts[0].machine.applied_index();
+    for _ in 0..50 {
+        cluster.run(10);
+        (0..3).for_each(|at| drop(cluster.read(at, Query::Count)));
+    }
+    assert_eq!(cluster.hosts[0].machine.applied_index(), before + 2);
 }
 
 #[test]

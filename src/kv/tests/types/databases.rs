@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::super::{bytes, get, set, set_for};
 use super::{Client, check, render};
 use crate::kv::command::*;
-use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, OVERDUE_MS, QUERY_WORK_MAX, REPLY_BYTES_MAX};
+use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, QUERY_WORK_MAX, REPLY_BYTES_MAX};
 
 fn database(number: i64) -> Database {
     Database::new(number).expect("a database")
@@ -140,7 +140,7 @@ fn a_long_call_is_deferred_on_a_view_of_its_database() {
 fn a_read_of_an_overdue_key_is_marked_in_its_database_only() {
     let mut client = Client::new();
     client.check("SELECT 2 \n HSET h f v \n PEXPIRE h 10 \n HSET kept f v");
-    let clock = ReadClock { now_ms: 100 + OVERDUE_MS, correction_index: 0 };
+    let clock = ReadClock { now_ms: 100, correction_index: 0 };
     for (number, action, is_marked) in [
         (2, call("HGET h f"), true),
         (2, call("RANDOMKEY"), true),

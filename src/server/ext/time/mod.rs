@@ -43,6 +43,8 @@ pub(in crate::server) struct Time {
     pub(in crate::server) newly_connected: BTreeSet<ServerId>,
     /// A peer has rejoined and may know only an old timestamp.
     pub(in crate::server) is_timestamp_due: bool,
+    /// Until this monotonic time, a read may be waiting for a timestamp entry.
+    pub(in crate::server) has_readers_until_ms: u64,
 
     /// The wall clock minus the monotonic clock. It changes only when the wall clock steps.
     wall_minus_monotonic_ms: Option<i64>,

@@ -18,6 +18,10 @@ impl Time {
 impl Server {
     /// The time until an idle leader appends a timestamp entry. One is due when a key expires or a
     /// peer rejoins, subject to a minimum interval, and in any case after a maximum interval.
+    ///
+    /// A read of an expired key waits for the entry. The leader does not know which keys are being
+    /// read, so after any recent read the minimum interval is a single tick, once the last entry has
+    /// committed.
     pub(in crate::server) fn ms_until_timestamp(&self) -> u64 {
         let idle_ms = self.clock.idle_ms();
         let until_due = match self.store.next_deadline {
@@ -25,7 +29,10 @@ impl Server {
             Some(deadline) => deadline.0.saturating_sub(self.clock.now().0),
             None => u64::MAX,
         };
-        let at_least = CLOCK_ENTRY_MS_MIN.saturating_sub(idle_ms);
+        let has_readers = self.clock.monotonic_ms() < self.time.has_readers_until_ms;
+        let is_committed = self.raft.commit_index() == self.raft.log().last_index();
+        let is_awaited = has_readers && is_committed && !self.time.is_timestamp_due;
+        let at_least = if is_awaited { 0 } else { CLOCK_ENTRY_MS_MIN.saturating_sub(idle_ms) };
         until_due.max(at_least).min(self.idle_ms_max().saturating_sub(idle_ms))
     }
 

@@ -7,7 +7,6 @@ use super::HistoryChecker;
 use super::replay::Replay;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
-use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::check::TrueTimeChecker;
 use crate::sim::workload::ClientRequest;
@@ -22,7 +21,7 @@ impl HistoryChecker<'_> {
             };
             let Some(floor_ms) = time.log_time_floor_ms(entry.call, ret) else { continue };
             let Statement { database, action } = query.clone();
-            let overdue = |key| ("No read returns an overdue key", key, -i128::from(OVERDUE_MS));
+            let overdue = |key| ("No read returns an overdue key", key, 1);
             let (property, key, left_ms_min) = match (&action, reply) {
                 (
                     Action::Query(Query::TimeToLive { key, format: DeadlineFormat::Milliseconds }),
