@@ -1,8 +1,9 @@
-//! A rolling upgrade from the released binary, under load.
+//! A rolling upgrade from the first release, under load.
 //!
 //! `RAFT_TEST_OLD_BINARY` names that binary. `.ci/soak upgrade` builds it and runs this test.
 
 mod counter;
+mod from_version_6;
 mod member;
 mod mixed;
 
@@ -34,7 +35,7 @@ fn a_loaded_cluster_is_upgraded_server_by_server() {
             let _stopper = StopOnDrop(&counter.stop);
             scope.spawn(|| counter.count(addresses.clone()));
             scope.spawn(|| counter.follow(&addresses));
-            snapshots_pass_between_the_builds(&mixed);
+            snapshots_pass_between_the_builds(&mixed, || assert_version_1(&mixed, 1));
             a_server_is_rolled_back(&mixed);
             an_old_member_holds_the_version_down(&mixed);
             the_last_upgrade_raises_the_version(&mixed);
@@ -61,11 +62,11 @@ fn a_loaded_cluster_is_upgraded_server_by_server() {
 }
 
 /// Installing a snapshot also verifies that both builds compute the same state hash.
-fn snapshots_pass_between_the_builds(mixed: &MixedCluster) {
+fn snapshots_pass_between_the_builds(mixed: &MixedCluster, check_version: impl Fn()) {
     mixed.restart_from_snapshot(1, New, 2);
-    assert_version_1(mixed, 1);
+    check_version();
     mixed.restart_from_snapshot(2, Old, 1);
-    assert_version_1(mixed, 1);
+    check_version();
     mixed.make_leader(2);
 }
 
@@ -102,7 +103,7 @@ fn an_old_member_holds_the_version_down(mixed: &MixedCluster) {
 /// Checks server `id`, which runs the new build.
 fn assert_version_1(mixed: &MixedCluster, id: usize) {
     assert_eq!(mixed.number(id, "cluster_version"), 1);
-    assert_eq!(mixed.number(id, "cluster_version_max"), 6);
+    assert_eq!(mixed.number(id, "cluster_version_max"), 7);
     let mut client = mixed.cluster.client(id);
     let refusal = "-ERR TIME needs cluster version 6, and the cluster is at version 1";
     let reply = client.retry("TIME");
@@ -119,7 +120,7 @@ fn assert_version_1(mixed: &MixedCluster, id: usize) {
 fn the_last_upgrade_raises_the_version(mixed: &MixedCluster) {
     mixed.restart(3, New);
     mixed.wait_until("the version rises", &MEMBERS, || {
-        MEMBERS.iter().all(|id| mixed.number(*id, "cluster_version") == 6)
+        MEMBERS.iter().all(|id| mixed.number(*id, "cluster_version") == 7)
     });
     let table = mixed.status_table();
     assert!(table.contains("cluster version 7\n"), "{table}");
