@@ -45,7 +45,10 @@ fn a_loaded_cluster_at_version_6_is_upgraded_server_by_server() {
         });
     });
     observed.check();
-    cluster.assert_servers_equal(&load.keys);
+    for key in &load.keys {
+        let values = MEMBERS.map(|id| cluster.client(id).retry(&format!("GETV {key}")));
+        assert!(values.iter().all(|it| *it == values[0]), "{key}: {values:?}");
+    }
     let counts = MEMBERS.map(|id| cluster.client(id).retry("HGET hash n"));
     assert!(counts.iter().all(|it| *it == counts[0] && it.ends_with("000")), "{counts:?}");
 
