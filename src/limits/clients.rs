@@ -30,7 +30,7 @@ pub const PIPELINE_COMMANDS_MAX: usize = 1024;
 /// The server stops reading from a connection whose unanswered commands reach this size.
 pub const PIPELINE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The server stops reading from a connection whose unread replies reach this size.
+/// The server stops executing the requests of a connection whose unread replies reach this size.
 pub const UNREAD_REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Maximum total size of the requests pending in a gateway. Beyond it a request waits, and is

@@ -66,7 +66,7 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
         for (id, order) in orders {
             let Some(client) = node.clients.get(id) else { continue };
             match order {
-                Order::Submit(request) => match admit(&client, request) {
+                Order::Submit(request) => match admit(node, &client, request) {
                     Some(request) => requests.push(request),
                     None => {
                         waiters.leave(id);
@@ -76,6 +76,9 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
                 Order::Block => {
                     client.with_connection(Connection::block);
                     client.abort_if_waiter_is_gone();
+                    if client.with_connection(|connection| connection.is_waiting()) {
+                        client.wake(); // it must read ahead from now on
+                    }
                 }
                 Order::Finish(answer) => {
                     let slot = client.with_connection(|connection| connection.waiting_slot());
@@ -96,9 +99,12 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
 }
 
 /// `None` if the client has disconnected or has lost its right. Its wait is then over.
-fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
+fn admit(node: &Node, client: &Client, request: WaiterRequest) -> Option<Submission> {
     let now = Instant::now();
     client.with_connection(|connection| connection.block_if_delayed(now));
+    if request.writes() {
+        client.check_before_pop(&node.changes, now);
+    }
     client.abort_if_waiter_is_gone();
     let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, now);
     let (slot, revision) = client.with_connection(admit)?;

@@ -39,6 +39,7 @@ mod paging;
 #[cfg(target_os = "linux")]
 mod partitions;
 mod pipelines;
+mod read_ahead;
 mod readiness;
 mod repeated_restores;
 mod restore_crashes;

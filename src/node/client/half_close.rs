@@ -6,17 +6,25 @@
 //! disconnected, because an element that is popped for nobody is lost.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::net::{SendFlags, send};
 use socket2::{SockRef, TcpKeepalive};
 
-use super::Client;
 use super::connection::HalfClose;
+use super::{Client, ClientSocket, Connection, ReadAheadStatus};
+use crate::node::shared::change_buffer::ChangeBuffer;
 use crate::transport::socket::{is_read_closed, send_nonblocking};
 
 /// The idle time before the first keepalive probe, and between probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The size of one read before a pop.
+const READ_BYTES: usize = 64 * 1024;
+
+/// The calls to [`Client::read_ahead`] before a pop. Each reads up to 1 MiB, or all that there is.
+/// A client that still has input afterwards is still sending.
+const READ_AHEAD_CALLS_MAX: usize = 16;
 
 impl Client {
     /// The driver has read the end of the input.
@@ -49,7 +57,7 @@ impl Client {
     /// Closes the connection of a blocked client that has disconnected, even if the driver has not
     /// read that far.
     pub fn abort_if_waiter_is_gone(&self) {
-        if !self.with_connection(|connection| connection.is_blocked_on_keys()) {
+        if !self.with_connection(|it| it.is_blocked_on_keys() || it.is_wait_queued()) {
             return;
         }
         let is_read_closed = is_read_closed(self.socket.tcp());
@@ -62,6 +70,36 @@ impl Client {
         if is_gone {
             self.abort();
         }
+    }
+
+    /// Call it before a blocking command takes an element. Ends the wait if the client has
+    /// disconnected, or if requests that the server cannot read would hide that.
+    pub fn check_before_pop(&self, changes: &ChangeBuffer, now: Instant) {
+        let (is_queued, is_blocked) =
+            self.with_connection(|it| (it.is_wait_queued(), it.is_blocked_on_keys()));
+        if is_queued {
+            // A closed socket answers the earlier replies with a reset.
+            self.flush(changes, &mut Vec::new(), ClientSocket::send_nonblocking);
+            if self.has_failed() || self.with_connection(|it| it.is_closed()) {
+                return self.abort();
+            }
+            self.wake();
+        } else if is_blocked && self.socket.has_input() {
+            match self.read_ahead_to_end(now) {
+                Ok(ReadAheadStatus::Postponed(_)) => {
+                    self.with_connection(Connection::refuse_attempt);
+                }
+                Ok(_) => {}
+                Err(_) => self.abort(),
+            }
+        }
+    }
+
+    fn read_ahead_to_end(&self, now: Instant) -> io::Result<ReadAheadStatus> {
+        let mut scratch = vec![0; READ_BYTES];
+        let mut statuses = (0..READ_AHEAD_CALLS_MAX).map(|_| self.read_ahead(&mut scratch, now));
+        let last = statuses.find(|status| !matches!(status, Ok(ReadAheadStatus::More)));
+        last.unwrap_or(Ok(ReadAheadStatus::More))
     }
 
     fn has_failed(&self) -> bool {

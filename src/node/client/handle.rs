@@ -38,7 +38,7 @@ pub struct Client {
     pub opened: Instant,
     /// The progress of its own thread, if it has one, for `arrival_order`.
     pub turns: InputTurns,
-    activity: Arc<Activity>,
+    pub(super) activity: Arc<Activity>,
     state: Mutex<State>,
 }
 
@@ -48,6 +48,8 @@ struct State {
     /// A thread is writing output to the socket, outside the lock.
     is_writing: bool,
     /// Since when every write has found the socket full, whichever thread tried.
+    full_since: Option<Instant>,
+    /// The same, but it starts again while the client is still sending.
     stalled_since: Option<Instant>,
 }
 
@@ -101,6 +103,7 @@ impl Client {
             connection,
             driver: Driver::None,
             is_writing: false,
+            full_since: None,
             stalled_since: None,
         });
         let (opened, turns) = (Instant::now(), InputTurns::default());
@@ -112,6 +115,18 @@ impl Client {
         let connection = &mut self.state.lock().connection;
         let result = access(connection);
         connection.publish(self.address);
+        result
+    }
+
+    /// Like [`with_connection`](Self::with_connection), and says since when the socket is full.
+    /// `access` may read the socket without blocking.
+    pub(super) fn with_connection_and_stall<R>(
+        &self,
+        access: impl FnOnce(&mut Connection, Option<Instant>) -> R,
+    ) -> R {
+        let State { connection, full_since, .. } = &mut *self.state.lock();
+        let result = access(connection, *full_since);
+        connection.charge_memory();
         result
     }
 
@@ -195,7 +210,7 @@ impl Client {
         self.finish_write(write(&self.socket, buffer))
     }
 
-    /// For how long the socket has accepted no output.
+    /// For how long the socket has accepted no output, and the client has sent next to nothing.
     pub fn stalled_for(&self) -> Duration {
         self.state.lock().stalled_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
@@ -220,10 +235,14 @@ impl Client {
         connection.set_tls_buffer_bytes(self.socket.buffered_bytes());
         connection.charge_memory();
         if is_stalled {
-            state.stalled_since.get_or_insert_with(Instant::now);
+            let now = Instant::now();
+            if connection.is_still_sending() || state.stalled_since.is_none() {
+                state.stalled_since = Some(now);
+            }
+            state.full_since.get_or_insert(now);
             return Flushed::Stalled;
         }
-        state.stalled_since = None;
+        (state.full_since, state.stalled_since) = (None, None);
         let connection = &state.connection;
         if connection.is_closed() {
             self.socket.shut_down(Shutdown::Both); // also ends a blocking read

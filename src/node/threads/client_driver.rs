@@ -11,8 +11,8 @@ use crate::kv::reply::Reply;
 use crate::node::auth::Attempt;
 use crate::node::auth::password::Digest;
 use crate::node::client::{
-    Client, ClientSocket, DriverAction, LoginRequest, LoginVerdict, PollQueue, Submission,
-    TurnReport,
+    Client, ClientSocket, DriverAction, LoginRequest, LoginVerdict, PollQueue, ReadAheadStatus,
+    Submission, TurnReport,
 };
 use crate::node::context::Node;
 use crate::node::{blocking, commands, fast_path};
@@ -92,6 +92,14 @@ pub fn advance(
     (Next::Continue, report)
 }
 
+/// Call it after [`Next::Wait`]. See [`Client::read_ahead`].
+pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAheadStatus {
+    client.read_ahead(scratch, Instant::now()).unwrap_or_else(|error| {
+        abort_failed(node, client, &error);
+        ReadAheadStatus::Idle
+    })
+}
+
 fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
     if commands::topology::defer(node, client, &command) {
         return;
@@ -150,8 +158,8 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
     }
 }
 
-/// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`. A
-/// subscriber is limited by the size of its backlog instead.
+/// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`, unless
+/// it is still sending. A subscriber is limited by the size of its backlog instead.
 pub fn abort_stalled(client: &Client) {
     if client.with_connection(|connection| connection.is_subscribed()) {
         return client.wake();

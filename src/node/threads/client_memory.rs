@@ -115,7 +115,7 @@ fn is_caused_by_client(node: &Node, client: &Client, stall: Stall, now: Instant)
     if stall.has_unread_replies {
         client.flush(&node.changes, &mut Vec::new(), ClientSocket::send_nonblocking);
         client.wake();
-    } else if client.socket.has_input() {
+    } else if client.socket.has_input() && !client.with_connection(|it| it.is_blocked_on_keys()) {
         return false;
     }
     let again = client.with_connection(|connection| connection.observe_stall(now));

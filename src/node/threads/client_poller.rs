@@ -21,7 +21,7 @@ use mio::{Events, Interest, Poll, Token, Waker};
 use super::client_driver::{self, Next};
 use crate::gateway::ClientId;
 use crate::node::client::{
-    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Submission,
+    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, ReadAheadStatus, Submission,
 };
 use crate::node::context::Node;
 
@@ -64,6 +64,8 @@ struct Entry {
     is_unauthenticated: bool,
     /// While the socket is full: when the client is disconnected for not reading.
     write_deadline: Option<Instant>,
+    /// When a waiting connection may take the input that its socket has.
+    read_ahead_at: Option<Instant>,
 }
 
 impl Entry {
@@ -72,7 +74,7 @@ impl Entry {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.read_deadline().into_iter().chain(self.write_deadline).min()
+        self.read_deadline().into_iter().chain(self.write_deadline).chain(self.read_ahead_at).min()
     }
 
     fn can_read(&self) -> bool {
@@ -106,6 +108,24 @@ impl Entry {
         }
     }
 
+    /// Reads for a connection that waits. Returns whether that has left more to do.
+    fn read_ahead(&mut self, node: &Node, buffer: &mut [u8]) -> bool {
+        self.read_ahead_at = None;
+        if self.next != Next::Wait || !self.is_readable {
+            return false;
+        }
+        match client_driver::read_ahead(node, &self.client, buffer) {
+            ReadAheadStatus::Idle => {}
+            ReadAheadStatus::Drained => self.is_readable = false,
+            ReadAheadStatus::Postponed(time) => self.read_ahead_at = Some(time),
+            ReadAheadStatus::More => {
+                self.client.abort_if_gone();
+                return true;
+            }
+        }
+        false
+    }
+
     /// Writes once. Returns whether that has left more to do.
     fn write(&mut self, node: &Node, buffer: &mut Vec<u8>, now: Instant) -> bool {
         let flushed = self.client.flush(&node.changes, buffer, ClientSocket::send_nonblocking);
@@ -113,7 +133,10 @@ impl Entry {
         let deadline = self.write_deadline.unwrap_or(now + timeout);
         self.write_deadline = (flushed == Flushed::Stalled).then_some(deadline);
         if self.write_deadline.take_if(|deadline| *deadline <= now).is_some() {
-            client_driver::abort_stalled(&self.client);
+            match timeout.checked_sub(self.client.stalled_for()) {
+                Some(remaining) => self.write_deadline = Some(now + remaining),
+                None => client_driver::abort_stalled(&self.client),
+            }
         }
         flushed == Flushed::More
     }
@@ -218,6 +241,7 @@ impl Poller {
             is_runnable: false,
             is_unauthenticated: true,
             write_deadline: None,
+            read_ahead_at: None,
         };
         self.entries.insert(id, entry);
         id
@@ -233,7 +257,7 @@ impl Poller {
         client_driver::submit(node, &mut self.requests);
     }
 
-    /// One client's turn: at most one read and one write.
+    /// One client's turn: at most one read and one write, unless it reads ahead.
     fn serve(&mut self, node: &Arc<Node>, id: ClientId, now: Instant) {
         let entry = self.entries.get_mut(&id).expect("only entries are runnable");
         entry.is_runnable = false;
@@ -247,7 +271,8 @@ impl Poller {
         if entry.next == Next::Close {
             return self.close(node, id);
         }
-        let has_more = entry.write(node, &mut self.write_buffer, now);
+        let mut has_more = entry.write(node, &mut self.write_buffer, now);
+        has_more |= entry.read_ahead(node, &mut self.read_buffer); // ext::read_ahead
         if has_more || entry.next == Next::Continue || entry.can_read() {
             mark_runnable(entry, &mut self.runnable);
         }

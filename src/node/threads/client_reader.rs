@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::client_driver::{self, Next};
 use super::client_writer;
-use crate::node::client::{Client, Connection, TurnReport, await_earlier_input};
+use crate::node::client::{Client, Connection, ReadAheadStatus, TurnReport, await_earlier_input};
 use crate::node::context::Node;
 use crate::node::fast_path;
 use crate::node::shared::notifier::{Wakeups, notifier};
@@ -30,6 +30,10 @@ const BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a socket that is not being read is checked for an error.
 const HALF_CLOSED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A thread cannot wait for its socket and its notifier at once. While it reads ahead, it checks an
+/// empty socket after this time, and then at intervals that double.
+const READ_AHEAD_INTERVAL_MIN: Duration = Duration::from_micros(500);
+
 /// Starts the blocking driver: this thread and the client's writer.
 pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
     let ((reader, reader_wakeups), (writer, writer_wakeups)) = (notifier(), notifier());
@@ -46,7 +50,12 @@ pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
 /// The body of the thread.
 fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let (mut received, mut requests) = (Vec::new(), Vec::new());
-    let mut input = Input { buffer: vec![0; READ_BYTES], timeout: None, is_checking: false };
+    let mut input = Input {
+        buffer: vec![0; READ_BYTES],
+        timeout: None,
+        is_checking: false,
+        read_ahead_at: Instant::now(),
+    };
     loop {
         let now = Instant::now();
         let (next, report) =
@@ -65,11 +74,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
                 Some(poller) => return client.use_polling_driver(poller),
             },
             Next::Continue => {}
-            Next::Wait if client.may_leave_unnoticed() => {
-                wakeups.wait_timeout(HALF_CLOSED_CHECK_INTERVAL);
-                client.abort_if_gone();
-            }
-            Next::Wait => drop(wakeups.wait()),
+            Next::Wait => input.wait(node, client, wakeups, now),
             Next::Close => return client_driver::close(node, client),
         }
     }
@@ -81,9 +86,28 @@ struct Input {
     timeout: Option<Duration>,
     /// See [`REFUSAL_CHECK_INTERVAL`].
     is_checking: bool,
+    /// When the connection last had input to read ahead, or no reason to look for any.
+    read_ahead_at: Instant,
 }
 
 impl Input {
+    /// Blocks until the thread is woken, or must look at the socket again.
+    fn wait(&mut self, node: &Node, client: &Client, wakeups: &Wakeups, now: Instant) {
+        let status = client_driver::read_ahead(node, client, &mut self.buffer);
+        if status != ReadAheadStatus::Drained {
+            self.read_ahead_at = now;
+        }
+        let timeout = match status {
+            ReadAheadStatus::More => return,
+            ReadAheadStatus::Drained => READ_AHEAD_INTERVAL_MIN.max(now - self.read_ahead_at),
+            ReadAheadStatus::Postponed(time) => time.saturating_duration_since(now),
+            ReadAheadStatus::Idle if client.may_leave_unnoticed() => HALF_CLOSED_CHECK_INTERVAL,
+            ReadAheadStatus::Idle => return drop(wakeups.wait()),
+        };
+        wakeups.wait_timeout(timeout.min(HALF_CLOSED_CHECK_INTERVAL));
+        client.abort_if_gone();
+    }
+
     /// Blocks until bytes arrive, the input ends, or the deadline passes.
     fn read(
         &mut self,

@@ -106,14 +106,19 @@ impl WaiterRequest {
         WaiterRequest { statement: Statement { database: Database::FIRST, action }, is_stale }
     }
 
+    /// Whether it is an attempt that may take an element.
+    pub(crate) fn writes(&self) -> bool {
+        matches!(&self.statement.action, Action::Call(call) if call.writes())
+    }
+
     /// The request as the gateway takes it. `revision` is that of the user who has authorized it.
     pub(crate) fn encode(self, revision: u64) -> Request {
-        match &self.statement.action {
-            Action::Call(call) if call.writes() => {
-                Request::write(&Proposal::Single(self.statement), revision)
-            }
-            _ if self.is_stale => Request::stale_read(self.statement),
-            _ => Request::read(self.statement),
+        if self.writes() {
+            Request::write(&Proposal::Single(self.statement), revision)
+        } else if self.is_stale {
+            Request::stale_read(self.statement)
+        } else {
+            Request::read(self.statement)
         }
     }
 }

@@ -36,6 +36,12 @@ const PROGRESS_BYTES_MAX: usize = 256 * 1024;
 /// No value is estimated at more than this, whatever the limit on values.
 const ESTIMATED_VALUE_BYTES_MAX: usize = 1024 * 1024;
 
+/// The replies that a connection may hold on the strength of what it has read ahead.
+const READ_AHEAD_REPLY_BYTES_MAX: usize = 1024 * 1024;
+
+/// A client that does not read is given more time whenever it has sent this much.
+const SENDING_BYTES_MIN: usize = 64 * 1024;
+
 /// A connection's state with regard to memory.
 pub(super) struct Memory {
     account: Account,
@@ -61,6 +67,8 @@ pub(super) struct Memory {
     wait_max: Duration,
     /// Bytes received and sent since `stalled_since`.
     pub(super) transferred_bytes: usize,
+    /// Bytes received since [`Connection::is_still_sending`] last found enough of them.
+    received_bytes: usize,
     /// When the connection was first seen waiting for its client, since it last made progress.
     stalled_since: Option<Instant>,
 }
@@ -80,12 +88,17 @@ impl Memory {
             // The rest is a margin, in which the refusal is noticed and sent.
             wait_max: Duration::from_millis(limits.request_deadline_ms) / 5 * 4,
             transferred_bytes: 0,
+            received_bytes: 0,
             stalled_since: None,
         }
     }
 
     pub(super) fn is_waiting(&self) -> bool {
         self.account.is_waiting()
+    }
+
+    pub(super) fn stop_waiting(&mut self) {
+        self.account.stop_waiting();
     }
 }
 
@@ -191,7 +204,7 @@ impl Connection {
     /// Whether the bytes of a partial request may be parsed, and more of them read. Between
     /// requests one read is always allowed, because only that shows whether the client needs more.
     fn may_take_input(&mut self) -> bool {
-        if self.memory.account.budget().is_plentiful(0) {
+        if self.memory.account.budget().is_plentiful(0) || self.is_covered_by_read_ahead(0) {
             self.memory.account.stop_waiting();
             return true;
         }
@@ -211,11 +224,45 @@ impl Connection {
 
     /// Whether the connection may take `bytes` more now. If not, it waits for a reservation.
     pub fn may_grow(&mut self, bytes: usize) -> bool {
-        if self.memory.account.budget().is_plentiful(bytes) {
+        if self.memory.account.budget().is_plentiful(bytes) || self.is_covered_by_read_ahead(bytes)
+        {
             self.memory.account.stop_waiting();
             return true;
         }
         self.fits(bytes) || self.reserve(bytes)
+    }
+
+    /// Parsing is what frees the input that was read ahead. If it had to wait for memory, connections
+    /// that have used up the budget in that way would wait for each other.
+    fn is_covered_by_read_ahead(&self, bytes: usize) -> bool {
+        let reply_bytes = self.replies.held_bytes() + self.replies.shared_bytes();
+        reply_bytes <= READ_AHEAD_REPLY_BYTES_MAX && reply_bytes + bytes < self.read_ahead.bytes / 4
+    }
+
+    /// Whether `bytes` more may be read ahead now. They need no reservation, because they are
+    /// charged at once.
+    pub(super) fn has_space_to_read_ahead(&self, bytes: usize) -> bool {
+        let account = &self.memory.account;
+        account.has_overdraft() || account.fits(self.held_bytes() + bytes)
+    }
+
+    /// Queues for space or the overdraft. A connection that is queued already keeps its place.
+    pub(super) fn reserve_to_read_ahead(&mut self, bytes: usize) -> bool {
+        !self.memory.is_waiting() && self.reserve(bytes)
+    }
+
+    pub(super) fn count_received(&mut self, bytes: usize) {
+        self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
+        self.memory.received_bytes = self.memory.received_bytes.saturating_add(bytes);
+    }
+
+    /// Whether a client that does not read has a good reason: it has not finished sending.
+    pub fn is_still_sending(&mut self) -> bool {
+        let has_sent = self.memory.received_bytes >= SENDING_BYTES_MIN;
+        if has_sent {
+            self.memory.received_bytes = 0;
+        }
+        has_sent || self.read_ahead.needs_memory
     }
 
     /// Whether `bytes` more are within the reservation or the allowance.
@@ -234,6 +281,7 @@ impl Connection {
         self.memory.uses_budget = true;
         self.report_held();
         self.memory.account.reserve(self.held_bytes() + bytes + SLACK_BYTES, self.has_no_replies())
+            || self.read_ahead.bytes > 0 && self.memory.account.extend_overdraft()
     }
 
     fn report_held(&mut self) {
@@ -285,6 +333,7 @@ impl Connection {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
             self.session.discard_input();
+            self.read_ahead.clear();
             (self.memory.paused, self.memory.refuse_at) = (None, None);
             self.memory.is_finishing = false;
             self.memory.account.stop_waiting();
@@ -303,8 +352,9 @@ impl Connection {
     fn has_repaid_overdraft(&self) -> bool {
         let continues_transaction =
             self.session.has_large_transaction(SLACK_BYTES) && !self.memory.is_waiting();
+        let has_finished = self.has_no_replies() && self.read_ahead.bytes == 0;
         // A blocked client may wait indefinitely.
-        (self.has_no_replies() || self.is_blocked_on_keys()) && !continues_transaction
+        (has_finished || self.is_blocked_on_keys()) && !continues_transaction
     }
 
     /// Samples the progress. `None` if the connection holds little, or waits for the server.
@@ -314,9 +364,10 @@ impl Connection {
         let has_unread_replies = self.unsent_bytes() > 0;
         let waits_for_input =
             !self.is_waiting && self.replies.is_answered() || self.is_blocked_on_keys();
+        let waits_for_client =
+            (has_unread_replies || waits_for_input) && !self.read_ahead.needs_memory;
         let memory = &mut self.memory;
-        if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !(has_unread_replies || waits_for_input)
-        {
+        if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !waits_for_client {
             memory.stalled_since = None;
             return None;
         }

@@ -27,6 +27,7 @@ mod local_steps;
 mod login;
 mod memory;
 mod pipeline;
+mod read_ahead;
 mod report;
 mod requests;
 mod routing;
@@ -44,12 +45,15 @@ use std::time::{Duration, Instant};
 use self::access::AccessState;
 use self::answers::LongQuery;
 use self::blocked::Blocked;
+use self::blocking::HeldUp;
 pub use self::blocking::{HalfClose, WaitRequest};
 use self::feed::Feed;
 pub use self::login::LoginVerdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
 use self::pipeline::Pipeline;
+pub use self::read_ahead::Intake;
+use self::read_ahead::ReadAhead;
 pub use self::report::ConnectionReport;
 use self::subscriber::Subscriber;
 use super::activity::Activity;
@@ -81,7 +85,8 @@ pub enum DriverAction {
     Read { deadline: Option<Instant> },
     /// Call `advance` again, after other connections have had their turn.
     Continue,
-    /// Do not read until an answer has arrived, output has been sent or memory has been granted.
+    /// Nothing is parsed until an answer has arrived, output has been sent or memory has been
+    /// granted. Read only what [`Connection::intake`] asks for.
     Wait,
     /// Execute this command and pass its reply to `complete_command`.
     Execute(Box<ServerCommand>),
@@ -149,6 +154,8 @@ pub struct Connection {
     request_timeout: Duration,
     /// The last action was [`DriverAction::Wait`].
     is_waiting: bool,
+    held_up: HeldUp,
+    read_ahead: ReadAhead,
     requests_parsed: u64,
     /// Why the server is closing the connection, until the driver has logged it.
     protocol_error: Option<String>,
@@ -201,6 +208,8 @@ impl Connection {
             request_deadline: None,
             request_timeout: Duration::from_millis(limits.request_arrival_ms),
             is_waiting: false,
+            held_up: HeldUp::default(),
+            read_ahead: ReadAhead::default(),
             requests_parsed: 0,
             protocol_error: None,
         }
@@ -221,10 +230,16 @@ impl Connection {
         if self.followed_generation != Some(generation) {
             self.follow_server(generation);
         }
-        self.memory.transferred_bytes =
-            self.memory.transferred_bytes.saturating_add(received.len());
+        self.count_received(received.len());
         let action = match &mut self.phase {
-            Phase::Open => self.take_requests(received, now, requests),
+            Phase::Open => match self.take_requests(received, now, requests) {
+                read @ DriverAction::Read { .. }
+                    if !self.is_waiting && self.read_ahead.bytes == 0 =>
+                {
+                    read
+                }
+                action => self.after_wait(action, now), // ext::read_ahead
+            },
             Phase::Draining { .. } => self.drain(now),
             Phase::Lingering { deadline, discarded_bytes } => {
                 *discarded_bytes += received.len();
@@ -417,6 +432,7 @@ impl Connection {
         self.session.held_bytes()
             + self.replies.held_bytes()
             + paused_bytes
+            + self.read_ahead.bytes
             + self.memory.write_buffer_bytes
             + self.memory.tls_buffer_bytes
     }

@@ -55,8 +55,7 @@ impl Connection {
     ) -> DriverAction {
         let mut turn = Turn { requests, last: None, reply_bytes: 0 };
         if !received.is_empty() {
-            self.pipeline.last_input = Some(now);
-            self.pipeline.is_withholding = self.pipeline.refusal.is_some();
+            self.pipeline.observe_input(now);
         }
         (self.subscriber.is_publishing, self.pipeline.is_timing_pause) = (false, false);
         self.session.lend_buffer(received);

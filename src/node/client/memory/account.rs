@@ -111,10 +111,11 @@ impl Account {
     /// The lifetime of the overdraft:
     ///
     /// 1. It begins here, if the reservation does not fit and no connection has the overdraft.
-    /// 2. Its holder does not wait for the rest of a large request or transaction
-    ///    ([`extend_overdraft`](Self::extend_overdraft)). For anything else it waits like others.
+    /// 2. Its holder does not wait for the rest of a large request, a transaction or a pipeline
+    ///    that it reads ahead ([`extend_overdraft`](Self::extend_overdraft)). For anything else it
+    ///    waits like others.
     /// 3. It ends when the holder has no reservation, and has given back what it took: its replies
-    ///    are sent, and its transaction is over ([`end_overdraft`](Self::end_overdraft)).
+    ///    are sent, and that work is over ([`end_overdraft`](Self::end_overdraft)).
     ///
     /// If it ended sooner, it would pass from one connection to the next, each leaving more memory
     /// held. A holder that stalls is evicted.
@@ -179,7 +180,8 @@ impl Account {
         own_bytes + self.shared_bytes < SMALL_CONNECTION_BYTES
     }
 
-    fn fits(&self, total_bytes: usize) -> bool {
+    /// Whether the budget has space for this connection to hold `total_bytes`.
+    pub fn fits(&self, total_bytes: usize) -> bool {
         let bytes = total_bytes.saturating_sub(self.charged_bytes);
         if self.is_small(total_bytes) {
             self.budget.fits_small(bytes)

@@ -93,6 +93,11 @@ impl MemoryBudget {
         self.limit_bytes / 8
     }
 
+    /// The most that one connection may read ahead. The rest is for its replies and for others.
+    pub fn read_ahead_bytes_max(&self) -> usize {
+        self.limit_bytes / 4 * 3
+    }
+
     /// What the connections hold or have reserved.
     pub fn used_bytes(&self) -> usize {
         self.used_bytes.load(Relaxed)

@@ -1,0 +1,149 @@
+//! Clients that send more than the server can parse at once: a whole pipeline before the first
+//! read, or requests behind a blocking command.
+
+use std::thread;
+use std::time::Duration;
+
+use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
+
+const MIB: usize = 1024 * 1024;
+
+/// A test that has not finished sending by then has stalled.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs `test` on both drivers, with a server whose clients may hold `budget_mib`.
+fn on_both_drivers(budget_mib: usize, test: impl Fn(&Cluster, &mut Connection)) {
+    let cluster = Cluster::prepare(1);
+    cluster.limit(&format!("client_memory_bytes = {}", budget_mib * MIB));
+    cluster.start_all();
+    for driver in [Driver::Blocking, Driver::Polling] {
+        let _idle = driver.select(&cluster);
+        let mut other = open(&cluster, Protocol::Line);
+        wait_for("blocking commands", REPLY_TIMEOUT, || {
+            (other.call("BLPOP nothing 0.001") == "_").then_some(())
+        });
+        assert_eq!(other.call("FLUSHALL"), "+OK");
+        test(&cluster, &mut other);
+        wait_for_info(&mut other, "client_memory_used:0");
+    }
+}
+
+fn open(cluster: &Cluster, protocol: Protocol) -> Connection {
+    let client = Connection::try_open(&cluster.address(1), protocol, TIMEOUT).expect("connect");
+    client.socket().set_write_timeout(Some(TIMEOUT)).expect("set a socket option");
+    client
+}
+
+fn wait_for_info(client: &mut Connection, line: &str) {
+    wait_for(line, REPLY_TIMEOUT, || {
+        client.request("INFO").iter().any(|it| it.ends_with(line)).then_some(())
+    });
+}
+
+/// Sends `count` rounds of a large write, a read and a transaction, and only then reads.
+fn send_then_read(cluster: &Cluster, key: &str, count: usize) {
+    let mut client = open(cluster, Protocol::Resp);
+    let padding = "x".repeat(100_000);
+    for number in 0..count {
+        let echo = format!("ECHO {number}{padding}");
+        for request in [&echo, "MULTI", &format!("INCR {key}"), "EXEC", &format!("GET {key}")] {
+            client.send(&Protocol::Resp.encode(request));
+        }
+    }
+    for number in 0..count {
+        assert!(client.reply() == [format!("+{number}{padding}")], "reply {number}");
+        let replies = [(); 4].map(|()| client.reply().join(" ")).join(" ");
+        assert_eq!(replies, format!("+OK +QUEUED *1 :{0} +{0}", number + 1));
+    }
+}
+
+/// The replies exceed `limits.unread_reply_bytes`, and the remaining requests TCP's buffers.
+#[test]
+fn a_pipeline_beyond_the_limit_on_unread_replies_is_answered() {
+    on_both_drivers(256, |cluster, _| send_then_read(cluster, "n", 500));
+}
+
+#[test]
+fn pipelines_that_together_exceed_the_budget_are_all_answered() {
+    on_both_drivers(32, |cluster, other| {
+        thread::scope(|scope| {
+            for key in ["a", "b", "c", "d"] {
+                scope.spawn(move || send_then_read(cluster, key, 240));
+            }
+        });
+        wait_for_info(other, "evicted_clients:0");
+    });
+}
+
+#[test]
+fn a_pipeline_beyond_the_limit_ends_with_an_error_and_its_rest_is_not_executed() {
+    const ROUNDS: usize = 600;
+    on_both_drivers(8, |cluster, other| {
+        let mut client = open(cluster, Protocol::Line);
+        let round = format!("INCR n\nECHO {}\n", "x".repeat(100_000));
+        (0..ROUNDS).for_each(|_| client.send(&round));
+        let replies = client.read_to_end();
+        let last = replies.lines().last().expect("a reply");
+        assert!(last.starts_with("-TOOBIG") && last.contains("client_memory_bytes"), "{last:.99}");
+        let executed = replies.lines().filter(|line| line.starts_with(':')).count();
+        assert!((1..ROUNDS).contains(&executed));
+        assert_eq!(other.call("GET n"), format!("+{executed}"));
+    });
+}
+
+fn assert_job_stays(other: &mut Connection) {
+    assert_eq!(other.integer("RPUSH jobs a"), 1);
+    wait_for_info(other, "blocked_clients:0");
+    assert_eq!(other.call("LPOP jobs"), "+a");
+}
+
+#[test]
+fn a_closed_client_takes_no_job_however_much_it_has_queued() {
+    on_both_drivers(8, |cluster, other| {
+        for protocol in [Protocol::Line, Protocol::Resp] {
+            let request = protocol.encode(&format!("ECHO {}", "x".repeat(1000)));
+            // The second amount is above the limit, and its end stays in the client's kernel.
+            for bytes in [MIB, 6 * MIB + MIB / 2] {
+                let mut client = open(cluster, protocol);
+                client.send(&protocol.encode("BLPOP jobs 0"));
+                wait_for_info(other, "blocked_clients:1");
+                client.send(&request.repeat(bytes / request.len()));
+                drop(client);
+                assert_job_stays(other);
+            }
+        }
+    });
+}
+
+#[test]
+fn a_closed_client_takes_no_job_with_a_command_that_is_still_queued() {
+    on_both_drivers(8, |cluster, other| {
+        for protocol in [Protocol::Line, Protocol::Resp] {
+            assert_eq!(other.integer("RPUSH jobs a"), 1);
+            let mut client = open(cluster, protocol);
+            let id = client.integer("CLIENT ID");
+            let requests = ["WAITINDEX 99999999999 300", "BLPOP jobs 0"];
+            client.send(&requests.map(|it| protocol.encode(it)).concat());
+            drop(client);
+            wait_for("the connection is closed", REPLY_TIMEOUT, || {
+                let list = other.request(&format!("CLIENT LIST ID {id}")).concat();
+                (!list.contains("id=")).then_some(())
+            });
+            assert_eq!(other.call("LPOP jobs"), "+a", "{protocol:?}");
+        }
+    });
+}
+
+#[test]
+fn a_half_closed_line_client_gets_its_jobs_and_the_replies_behind_them() {
+    on_both_drivers(8, |cluster, other| {
+        let mut netcat = open(cluster, Protocol::Line);
+        let echo = format!("ECHO {}\n", "x".repeat(1000));
+        netcat.send(&format!("BLPOP jobs 0\n{}BLPOP jobs 0\n", echo.repeat(1000)));
+        netcat.half_close();
+        wait_for_info(other, "blocked_clients:1");
+        assert_eq!(other.integer("RPUSH jobs a b"), 2);
+        let echoes = echo.replace("ECHO ", "+").repeat(1000);
+        assert!(netcat.read_to_end() == format!("*2\n+jobs\n+a\n{echoes}*2\n+jobs\n+b\n"));
+    });
+}
