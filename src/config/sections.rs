@@ -74,7 +74,7 @@ pub struct LimitsSection {
     pub transaction_bytes: usize,
     /// Largest reply to one request, in bytes of keys and values.
     pub reply_bytes: usize,
-    /// Bytes of unread replies per connection at which the server stops reading from it.
+    /// Bytes of unread replies per connection at which its further requests wait.
     pub unread_reply_bytes: usize,
     /// Total bytes of pending requests on one server. Further requests wait their turn, and get
     /// `TRYAGAIN` if it comes too late.

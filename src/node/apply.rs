@@ -16,7 +16,7 @@ use crate::gateway::answer::Answered;
 use crate::kv::StateMachine;
 use crate::kv::store::Event;
 use crate::raft::types::Index;
-use crate::server::apply::{Observer, Task, run_tasks};
+use crate::server::apply::{Observer, Task, run_tasks, split_after_hash};
 use crate::server::executed::Executed;
 use crate::server::{ApplyLimits, Server, StoreStats};
 
@@ -38,6 +38,8 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
     let mut tasks = VecDeque::from(tasks);
     loop {
         let (mut state, mut handoff) = (node.applied.lock(), &node.snapshot_handoff);
+        let later =
+            if is_simple { VecDeque::new() } else { split_after_hash(&state.machine, &mut tasks) };
         let AppliedState { machine, replay_watch, .. } = &mut *state;
         let observer = Timing { replay_watch, since };
         let (executed, events) =
@@ -47,6 +49,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
         let changes = Changes { executed: &executed, events, is_simple, compacted_index };
         let feeds = publish(node, &mut state, changes);
         drop(state);
+        tasks.extend(later);
 
         let answers;
         (answers, clock) = node.server.report_executed(executed, memory_bytes, tasks.is_empty());

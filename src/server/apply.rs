@@ -209,6 +209,17 @@ fn apply(
     done
 }
 
+/// Removes and returns the tasks after the first entry whose state is hashed. Peers tell from the
+/// hashes whether they are behind, so a server must report that entry before it begins a slow one.
+pub(crate) fn split_after_hash(
+    machine: &StateMachine,
+    tasks: &mut VecDeque<Task>,
+) -> VecDeque<Task> {
+    let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
+    let is_hashed = |task: &Task| matches!(task, Task::Apply(it) if it.entry.stamp.0 / STATE_HASH_EVERY_MS > period);
+    tasks.iter().position(is_hashed).map_or_else(VecDeque::new, |at| tasks.split_off(at + 1))
+}
+
 impl Task {
     /// The client, if the task is a query.
     pub(crate) fn reader(&self) -> Option<ClientId> {

@@ -1,9 +1,10 @@
-//! `status --wait-ready` keeps its promise, whichever addresses it gets.
+//! `status --wait-ready` keeps its promise, whichever addresses it gets, and a slow entry makes no
+//! server unready.
 
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::support::{BINARY, Cluster, authorize, output_within, text};
+use crate::support::{BINARY, Cluster, Connection, authorize, output_within, text};
 
 /// Runs `status`, asserts its exit code, and returns what it printed.
 fn status(option: &str, seconds: u64, addresses: &[&String], code: i32) -> String {
@@ -59,4 +60,39 @@ fn servers_of_two_clusters_are_not_ready_even_if_the_clusters_have_one_id() {
     other.start_all();
     let printed = status("--wait-ready", 0, &[&one.address(1), &other.address(1)], 12);
     assert!(printed.contains("different clusters"), "{printed}");
+}
+
+/// The servers are watched for longer than any of their timeouts, and are killed before the script
+/// ends. So no answer here has waited for the applier.
+#[test]
+fn an_entry_that_is_slow_on_every_server_leaves_them_ready_and_responsive() {
+    const WATCHED: Duration = Duration::from_millis(4000);
+    let cluster = Cluster::prepare(3);
+    cluster.enable_http();
+    cluster.set("raft", "election_ms = [1000, 1100]");
+    cluster.limit("request_deadline_ms = 1100\nentry_time_ms = 60000");
+    cluster.start_all();
+    (1..=3).for_each(|id| drop(cluster.wait_for_probe(id, "/readyz", 200)));
+    let leader = cluster.leader();
+    let term = cluster.status(leader).expect("a status").term;
+    let mut client = Connection::open(&cluster.address(leader));
+    let script = "EVAL \"while true do redis.call('INCR', 'n') end\" 0";
+    assert!(client.call(script).starts_with("-UNKNOWN"));
+    assert!(Connection::open(&cluster.address(leader)).call("SET later 1").starts_with('-'));
+    let start = Instant::now();
+    while start.elapsed() < WATCHED {
+        for id in 1..=3 {
+            for path in ["/readyz", "/livez", "/metrics", "/status"] {
+                let response = cluster.http_get(id, path).expect("a response");
+                assert_eq!(response.status, 200, "{path} of server {id}: {}", response.body);
+            }
+            let mut client = Connection::open(&cluster.address(id));
+            assert_eq!(client.request("SENTINEL MASTERS")[0], "*1");
+            assert!(client.request("STATUS").concat().contains("health: ok"));
+            assert_eq!(cluster.status(id).expect("a status").term, term);
+        }
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    let mut reader = Connection::open(&cluster.address(leader));
+    assert!(reader.call("GET later").starts_with("-TRYAGAIN"), "the script has ended too soon");
 }

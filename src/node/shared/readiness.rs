@@ -5,6 +5,11 @@
 //! at once. The timeout is shorter than that of [`Server::health`], which ends feeds, and a server
 //! that has just started is not given the benefit of the doubt.
 //!
+//! Readiness is about one server. All servers execute a slow entry at the same time, and a client
+//! gains nothing by moving. So once a server has caught up, its state machine is compared with those
+//! of the other voters, and not with the commit index. Their [state hashes](crate::server::divergence)
+//! show how far they are.
+//!
 //! The ticker publishes the result, so a probe never waits for the server mutex. A server whose
 //! ticker cannot get that mutex for many seconds is not *live*.
 
@@ -58,7 +63,12 @@ pub struct Observation {
     committed: Index,
     /// Until an entry of the current term is committed, `committed` may be far too low (§8).
     has_committed_in_term: bool,
-    applied: Index,
+    /// The last committed entry that this server has received.
+    received: Index,
+    /// The last entry that the state machine has finished.
+    pub applied: Index,
+    /// The highest index that another voter is known to have applied.
+    applied_elsewhere: Index,
 }
 
 impl Observation {
@@ -74,7 +84,9 @@ impl Observation {
             },
             committed: raft.leader_commit().max(incoming.unwrap_or_default()),
             has_committed_in_term: status.committed_in_term,
-            applied: status.last_applied,
+            received: raft.commit_index(),
+            applied: server.executed_index(),
+            applied_elsewhere: server.executed_by_other_voters(),
         }
     }
 }
@@ -93,9 +105,18 @@ struct Tracker {
     age_ticks: u64,
     /// `None` before the first contact.
     silent_ticks: Option<u64>,
-    /// A sample of the commit index, and its age. The next is taken once this one is applied.
-    target: Option<(Index, u64)>,
+    /// The next sample is taken once this one is reached.
+    target: Option<Target>,
+    /// The server has applied what was committed when it got in touch.
+    has_replayed: bool,
     is_caught_up: bool,
+}
+
+/// What a server must have received and applied, as of `age_ticks` ago.
+struct Target {
+    received: Index,
+    applied: Index,
+    age_ticks: u64,
 }
 
 impl Tracker {
@@ -108,7 +129,7 @@ impl Tracker {
         if is_in_touch {
             self.measure_lag(seen, timeout_ticks);
         } else {
-            (self.target, self.is_caught_up) = (None, false);
+            (self.target, self.has_replayed, self.is_caught_up) = (None, false, false);
         }
         match seen.exclusion {
             Some(exclusion) => Err(Unready::Excluded(exclusion)),
@@ -121,15 +142,21 @@ impl Tracker {
 
     fn measure_lag(&mut self, seen: &Observation, timeout_ticks: u64) {
         if self.target.is_none() && (self.is_caught_up || seen.has_committed_in_term) {
-            self.target = Some((seen.committed, 0));
+            let (received, applied) = (seen.committed, seen.committed);
+            self.target = Some(Target { received, applied, age_ticks: 0 });
         }
-        let Some((target, age_ticks)) = self.target.take() else { return };
-        let is_in_time = age_ticks <= timeout_ticks;
-        if seen.applied >= target {
-            self.is_caught_up = is_in_time;
+        let Some(mut target) = self.target.take() else { return };
+        if self.has_replayed {
+            // At every tick, because the voter that was ahead may have gone.
+            target.applied = target.applied.min(seen.applied_elsewhere);
+        }
+        let is_in_time = target.age_ticks <= timeout_ticks;
+        if seen.received >= target.received && seen.applied >= target.applied {
+            (self.has_replayed, self.is_caught_up) = (true, is_in_time);
         } else {
             self.is_caught_up &= is_in_time;
-            self.target = Some((target, age_ticks + 1));
+            target.age_ticks += 1;
+            self.target = Some(target);
         }
     }
 }
@@ -158,10 +185,11 @@ impl Readiness {
         Readiness { state: Mutex::new(state), ticked: Condvar::new(), timeout }
     }
 
-    /// Call after each tick of the server.
-    pub fn tick(&self, seen: &Observation, now: Instant) {
+    /// Call after each tick of the server. Returns whether it keeps pace with the other servers.
+    pub fn tick(&self, seen: &Observation, now: Instant) -> bool {
         let mut state = self.record_tick(now);
         state.verdict = state.tracker.tick(seen, self.timeout.as_millis() as u64 / TICK_MS);
+        state.tracker.is_caught_up
     }
 
     /// Call for each tick that slow motion leaves out, so that the server does not seem stalled.
@@ -225,8 +253,14 @@ mod tests {
         contact_ticks: Some(0),
         committed: Index(9),
         has_committed_in_term: true,
+        received: Index(9),
         applied: Index(9),
+        applied_elsewhere: Index(9),
     };
+
+    /// An entry is committed, and no server has finished it.
+    const SLOW: Observation =
+        Observation { committed: Index(10), received: Index(10), ..CAUGHT_UP };
 
     fn after(tracker: &mut Tracker, ticks: u64, seen: Observation) -> Result<(), Unready> {
         (0..ticks).map(|_| tracker.tick(&seen, TIMEOUT_TICKS)).last().expect("a tick")
@@ -239,7 +273,7 @@ mod tests {
         assert_eq!(after(tracker, 1, alone), Err(Unready::NoLeader));
         let new_leader = Observation { has_committed_in_term: false, ..CAUGHT_UP };
         assert_eq!(after(tracker, 2, new_leader), Err(Unready::Behind));
-        let replaying = Observation { applied: Index(8), ..CAUGHT_UP };
+        let replaying = Observation { applied: Index(8), applied_elsewhere: Index(0), ..CAUGHT_UP };
         assert_eq!(after(tracker, 2, replaying), Err(Unready::Behind));
         assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
         let learner = Observation { is_voter: false, ..CAUGHT_UP };
@@ -251,13 +285,27 @@ mod tests {
         let electing =
             Observation { contact_ticks: None, has_committed_in_term: false, ..CAUGHT_UP };
         let lagging = Observation { committed: Index(10), ..CAUGHT_UP };
-        for (trouble, reason) in [(electing, Unready::NoLeader), (lagging, Unready::Behind)] {
+        let stuck = Observation { applied_elsewhere: Index(10), ..SLOW };
+        for (trouble, reason) in
+            [(electing, Unready::NoLeader), (lagging, Unready::Behind), (stuck, Unready::Behind)]
+        {
             let tracker = &mut Tracker::default();
             assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
             assert_eq!(after(tracker, TIMEOUT_TICKS, trouble), Ok(()));
             assert_eq!(after(tracker, 2, trouble), Err(reason));
-            assert_eq!(after(tracker, 2, Observation { applied: Index(10), ..lagging }), Ok(()));
+            assert_eq!(after(tracker, 2, Observation { applied: Index(10), ..stuck }), Ok(()));
         }
+    }
+
+    #[test]
+    fn a_slow_entry_counts_only_from_when_another_server_has_finished_it() {
+        let tracker = &mut Tracker::default();
+        assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
+        assert_eq!(after(tracker, 100 * TIMEOUT_TICKS, SLOW), Ok(()));
+        let overtaken = Observation { applied_elsewhere: Index(10), ..SLOW };
+        assert_eq!(after(tracker, TIMEOUT_TICKS, overtaken), Ok(()));
+        assert_eq!(after(tracker, 2, overtaken), Err(Unready::Behind));
+        assert_eq!(after(tracker, 2, SLOW), Ok(()), "the faster server has gone");
     }
 
     #[test]

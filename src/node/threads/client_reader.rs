@@ -102,7 +102,10 @@ impl Input {
             ReadAheadStatus::Drained => READ_AHEAD_INTERVAL_MIN.max(now - self.read_ahead_at),
             ReadAheadStatus::Postponed(time) => time.saturating_duration_since(now),
             ReadAheadStatus::Idle if client.may_leave_unnoticed() => HALF_CLOSED_CHECK_INTERVAL,
-            ReadAheadStatus::Idle => return drop(wakeups.wait()),
+            ReadAheadStatus::Idle => {
+                wakeups.wait();
+                return;
+            }
         };
         wakeups.wait_timeout(timeout.min(HALF_CLOSED_CHECK_INTERVAL));
         client.abort_if_gone();

@@ -14,11 +14,16 @@ use crate::limits::TICK_MS;
 use crate::node::commands::topology;
 use crate::node::context::Node;
 use crate::node::shared::readiness::Observation;
+use crate::raft::types::Index;
 use crate::server::Server;
+use crate::server::divergence::StateHash;
+
+/// The state machine counts as idle after this many ticks without an entry.
+const IDLE_TICKS: u32 = 25;
 
 /// The body of the thread.
 pub fn run(node: &Node, client_timer: &Sender<Due>) {
-    let mut pace = Pace::default();
+    let (mut pace, mut idle) = (Pace::default(), IdleWatch::default());
     for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
         if node.faults.is_paused() {
             pause(node);
@@ -26,7 +31,10 @@ pub fn run(node: &Node, client_timer: &Sender<Due>) {
         let mut answers = Vec::new();
         if pace.is_tick_due(node) {
             answers = node.server.tick();
-            node.readiness.tick(&node.server.read(Observation::of), Instant::now());
+            let seen = node.server.read(Observation::of);
+            let keeps_pace = node.readiness.tick(&seen, Instant::now());
+            node.server.take(|server| server.set_keeps_pace(keeps_pace));
+            idle.tick(node, seen.applied);
             topology::tick(node);
         } else {
             node.readiness.skip_tick(Instant::now());
@@ -49,6 +57,29 @@ fn pause(node: &Node) {
             wait();
         });
     });
+}
+
+/// Shows the peers where the state machine has stopped. The regular hashes cover only the first
+/// entry of each period, so a peer that is stuck at a later one would not know that it is behind.
+#[derive(Default)]
+struct IdleWatch {
+    applied: Index,
+    ticks: u32,
+}
+
+impl IdleWatch {
+    fn tick(&mut self, node: &Node, applied: Index) {
+        self.ticks = if applied == self.applied { self.ticks.saturating_add(1) } else { 0 };
+        self.applied = applied;
+        if self.ticks != IDLE_TICKS || node.server.read(Server::last_hashed_index) >= applied {
+            return;
+        }
+        // The ticker never waits for the applier.
+        let Some(state) = node.applied.try_lock() else { return self.ticks = 0 };
+        let (index, hash) = (Index(state.machine.applied_index()), state.machine.state_hash());
+        drop(state);
+        node.server.update(|server| server.announce_state(StateHash { index, hash }));
+    }
 }
 
 /// Which ticks of the timer reach the server.

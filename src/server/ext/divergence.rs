@@ -64,9 +64,16 @@ pub struct Divergence {
 impl Divergence {
     /// Records the hash of our own state. `id` is this server.
     pub fn record_own(&mut self, id: ServerId, state: StateHash, membership: &Membership) {
-        self.newest = Some(state);
-        self.unsent = membership.peers_of(id).collect();
+        self.announce(id, state, membership);
         self.record(id, id, state, membership);
+    }
+
+    /// Queues the hash of our own state for the peers, unless they have been sent a later one.
+    pub(super) fn announce(&mut self, id: ServerId, state: StateHash, membership: &Membership) {
+        if self.newest.is_none_or(|newest| newest.index <= state.index) {
+            self.newest = Some(state);
+            self.unsent = membership.peers_of(id).collect();
+        }
     }
 
     /// Records the hash of the state of peer `from`. `id` is this server.

@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use crate::raft::types::Index;
 use crate::raft::{Raft, Role};
+use crate::server::divergence::StateHash;
 use crate::server::{Exclusion, Server};
 
 /// The timeout is at least this many election timeouts: one to miss the leader, one for an election
@@ -60,6 +61,8 @@ pub(in crate::server) struct Health {
     /// How long the previous sample took to be applied. Without it, a server that is always far
     /// behind would look healthy again at each new sample.
     last_lag_ticks: u64,
+    /// See [`Server::set_keeps_pace`].
+    keeps_pace: bool,
 }
 
 impl Health {
@@ -96,10 +99,36 @@ impl Server {
         if health.silent_ticks > timeout_ticks {
             return Err(Unhealthy::CutOff);
         }
-        if health.target_age_ticks.max(health.last_lag_ticks) > timeout_ticks {
+        if health.target_age_ticks.max(health.last_lag_ticks) > timeout_ticks && !health.keeps_pace
+        {
             return Err(Unhealthy::Behind);
         }
         Ok(())
+    }
+
+    /// Reports whether no other server is far ahead of this one. If so, it is not behind, however
+    /// slow the entries are: its clients would get nothing newer elsewhere.
+    pub(crate) fn set_keeps_pace(&mut self, keeps_pace: bool) {
+        self.health.keeps_pace = keeps_pace;
+    }
+
+    /// The last entry that the state machine has finished. The core's `last_applied` also covers
+    /// those that the applier is working on.
+    pub(crate) fn executed_index(&self) -> Index {
+        self.places.applied_index
+    }
+
+    /// The highest index that another voter has finished, as far as its state hashes show. Only
+    /// servers that are connected count, since clients cannot move to the others.
+    pub(crate) fn executed_by_other_voters(&self) -> Index {
+        let voters = self.raft.membership().peers_of(self.raft.id());
+        let connected = voters.filter(|voter| self.raft.is_connected(*voter));
+        connected.map(|voter| self.divergence.last_index_of(voter)).max().unwrap_or_default()
+    }
+
+    /// Sends the peers a hash outside the usual periods, to show them how far this server is.
+    pub(crate) fn announce_state(&mut self, state: StateHash) {
+        self.divergence.announce(self.raft.id(), state, self.raft.membership());
     }
 
     /// A listening client is told about as soon as a request would time out.
