@@ -44,6 +44,11 @@ pub fn configured_cluster(cluster: &str) -> &str {
     cluster.split_once(RESTORE_SEPARATOR).map_or(cluster, |(configured, _)| configured)
 }
 
+/// Whether `restore --replace` has created the cluster with this id.
+pub(crate) fn replaces_cluster(cluster: &str) -> bool {
+    configured_cluster(cluster) != cluster
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -71,6 +71,8 @@ pub enum Control {
     EndLease,
     /// Replaces the budgets of all members. Later entries get the smallest.
     RecordBudgets(MemberBudgets),
+    /// Raises the [index offset](ClusterState::index_offset) to this.
+    SetIndexOffset(u64),
 }
 
 impl fmt::Display for Control {
@@ -82,6 +84,7 @@ impl fmt::Display for Control {
                 directories.iter().try_for_each(|(server, id)| write!(out, " n{server}={id:016x}"))
             }
             Control::SetTimeOffset(ms) => write!(out, "time of day is log time {ms:+} ms"),
+            Control::SetIndexOffset(offset) => write!(out, "clients see each index + {offset}"),
             Control::TakeLease => out.write_str("lease"),
             Control::EndLease => out.write_str("end of lease"),
             Control::RecordBudgets(budgets) => budgets.fmt(out),
@@ -127,6 +130,9 @@ pub struct ClusterState {
     /// A leader has taken a lease at some time. This too has a snapshot record of its own.
     #[serde(skip)]
     pub(crate) has_had_lease: bool,
+    /// It has a snapshot record of its own, unless it is 0.
+    #[serde(skip)]
+    pub(super) index_offset: u64,
     /// These have a snapshot record of their own, unless they are empty.
     #[serde(skip)]
     member_budgets: MemberBudgets,
@@ -171,6 +177,12 @@ impl ClusterState {
         self.member_budgets = budgets;
     }
 
+    /// What is added to a log index wherever a client uses it: in versions, feeds, LASTINDEX and
+    /// WAITINDEX. The sum is the *visible index*. The offset is 0 unless the cluster was restored.
+    pub(crate) fn index_offset(&self) -> u64 {
+        self.index_offset
+    }
+
     pub(super) fn time_offset_since(&self) -> Option<u64> {
         self.time_offset_since
     }
@@ -208,6 +220,8 @@ impl ClusterState {
             }
             Control::TakeLease => self.has_had_lease |= self.version >= ClusterVersion::V6,
             Control::EndLease => {}
+            Control::SetIndexOffset(_) if self.version < ClusterVersion::V7 => {}
+            Control::SetIndexOffset(offset) => self.index_offset = self.index_offset.max(offset),
             Control::RecordBudgets(_) if self.version < ClusterVersion::V7 => {}
             Control::RecordBudgets(ref budgets) => self.set_member_budgets(budgets.clone()),
             Control::Roster(_) if self.version < ClusterVersion::V6 => {}
@@ -255,6 +269,7 @@ impl ClusterState {
         };
         let bytes = bytes.expect("writing to memory cannot fail");
         let digest = Digest::of(Kind::Cluster).bytes(&bytes);
+        let digest = if self.index_offset > 0 { digest.number(self.index_offset) } else { digest };
         if self.has_had_lease { digest.number(1).value() } else { digest.value() }
     }
 

@@ -140,7 +140,7 @@ impl StateMachine {
         if let Control::SetTimeOffset(offset_ms) = *control {
             self.databases.set_time_offset(&mut entry, offset_ms);
         }
-        self.cluster.apply(index, control, self.sessions.iter().map(|(server, _)| server));
+        self.cluster.apply(entry.index, control, self.sessions.iter().map(|(server, _)| server));
     }
 
     /// Prefetches the memory that the next GETs, of these keys, will read. Affects only speed.
@@ -167,6 +167,11 @@ impl StateMachine {
     /// The index of the last entry applied; 0 before the first.
     pub fn applied_index(&self) -> u64 {
         self.applied_index
+    }
+
+    /// The applied index as clients see it. The store knows entries only by this index.
+    pub(crate) fn visible_index(&self) -> u64 {
+        self.applied_index + self.cluster.index_offset
     }
 
     /// The keys and values of database 0.
@@ -295,6 +300,13 @@ impl StateMachine {
         self.reset_for_new_cluster_at(self.applied_index + RESTORE_INDEX_GAP);
     }
 
+    /// Takes the jump of a restore out of the index offset, as far as possible. `before` is the
+    /// visible index of the backup. Otherwise each restore of a restore would get further ahead of
+    /// the clock, by which the first leader chooses the next offset.
+    pub(crate) fn keep_visible_index(&mut self, before: u64) {
+        self.cluster.index_offset = (before + 1).saturating_sub(self.applied_index);
+    }
+
     /// Starts an entry: advances log time and removes expired keys, old tombstones and idle
     /// clients.
     pub(super) fn advance_to<'a>(
@@ -306,7 +318,7 @@ impl StateMachine {
     ) -> EntryContext<'a> {
         assert_eq!(index, self.applied_index + 1, "entries are applied in order, each once");
         self.applied_index = index;
-        let mut entry = EntryContext::new(index, self.cluster.version(), events);
+        let mut entry = EntryContext::new(self.visible_index(), self.cluster.version(), events);
         entry.budget = self.cluster.entry_budget();
         self.databases.advance(&mut entry, timestamp_ms, expired_max);
         if !self.once.clients.is_empty() {

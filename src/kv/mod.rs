@@ -60,7 +60,7 @@ pub(crate) mod read_context;
 mod reads;
 pub(crate) mod reply;
 pub(crate) mod request;
-mod restore_index;
+pub(crate) mod restore_index;
 pub(crate) mod rights;
 pub mod roster;
 mod scripting;

@@ -51,7 +51,7 @@ impl StateMachine {
     ) -> ReadResult {
         let (database, read) = (statement.database, &statement.action);
         let context = QueryContext {
-            applied_index: self.applied_index,
+            applied_index: self.visible_index(),
             now_ms,
             work_left: QUERY_WORK_MAX,
             reply_bytes_max,

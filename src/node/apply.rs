@@ -110,7 +110,10 @@ struct Changes<'a> {
 /// Returns the feeds that have something to read.
 fn publish(node: &Node, state: &mut AppliedState, changes: Changes<'_>) -> Vec<ClientId> {
     let Changes { executed, mut events, is_simple, compacted_index } = changes;
-    let (machine, restored_at) = (&mut state.machine, executed.restored_at);
+    let (machine, index_offset) = (&mut state.machine, &node.clients.settings.index_offset);
+    let offset = machine.cluster().index_offset();
+    let restored_at = executed.restored_at.map(|index| index + offset);
+    let mut skipped_to = restored_at;
     // The state is hashed after every change to the users.
     let is_unusual = restored_at.is_some() || executed.hash.is_some();
     if !node.waiters.is_empty.load(Acquire) {
@@ -119,6 +122,9 @@ fn publish(node: &Node, state: &mut AppliedState, changes: Changes<'_>) -> Vec<C
     }
     if let Some(cluster) = &executed.cluster {
         node.clients.version().raise(cluster.version()); // ext::upgrade
+        // ext::restore: the indexes that are left out may be those of an earlier restore.
+        let step = offset - index_offset.swap(offset, Relaxed);
+        skipped_to = skipped_to.or((step > 0).then(|| node.changes.applied_index() + step));
     }
     if is_unusual || state.has_recovered_users {
         state.has_recovered_users = !users::publish(node, machine); // ext::users
@@ -136,14 +142,18 @@ fn publish(node: &Node, state: &mut AppliedState, changes: Changes<'_>) -> Vec<C
         node.pubsub.append(&mut events, machine.channels(), restored_at); // ext::pubsub
     }
     // ext::feed: a client may ask for these changes later, so they are kept in any case.
-    let mut feeds = restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
-    feeds.extend(node.changes.append(events, applied_index.0, compacted_index.0));
+    let mut feeds = skipped_to.map_or(Vec::new(), |at| {
+        events.retain(|event| event.index > at);
+        node.changes.reset(at)
+    });
+    feeds.extend(node.changes.append(events, applied_index.0 + offset, compacted_index.0 + offset));
     feeds
 }
 
 /// Publishes the state that the server has recovered.
 pub fn publish_initial_state(node: &Node) {
     let machine = &mut node.applied.lock().machine;
+    node.clients.settings.index_offset.store(machine.cluster().index_offset(), Relaxed);
     publish_gauges(node, machine, &StoreStats::of(machine));
     node.clients.settings.scripts.follow(machine);
 }

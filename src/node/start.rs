@@ -232,7 +232,7 @@ fn build_node(
         dashboard: Dashboard::new(Arc::clone(server.timeline())),
         server,
         readiness: Readiness::new(&config.raft),
-        changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
+        changes: ChangeBuffer::new(state_machine.visible_index(), config.limits.feed_history_bytes),
         expired_keys: Default::default(),
         key_counts: Default::default(),
         applied: Mutex::new(AppliedState {

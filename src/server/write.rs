@@ -37,6 +37,7 @@ impl Server {
         }
         // ext::time, ext::budget: entries that were put off go first, as the write depends on them.
         if self.is_upkeep_due {
+            self.propose_index_offset_if_due().map_err(blocked)?; // ext::restore
             self.propose_offset_if_due().map_err(blocked)?;
             self.propose_budgets_if_due().map_err(blocked)?;
         }

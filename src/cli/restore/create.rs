@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::config::ServerConfig;
 use crate::kv::restore_index;
+use crate::naming;
 use crate::node::ServeError;
 use crate::raft::types::{EntryId, Index, SnapshotId};
 use crate::state_file;
@@ -22,7 +23,11 @@ pub fn create(
     source: &mut Source,
 ) -> Result<Index, Failure> {
     let Source { header, state, .. } = source;
+    let visible_index = state.visible_index();
     state.reset_for_new_cluster_at(first_index(header, path, expected)?);
+    if naming::replaces_cluster(&expected.cluster_id) {
+        state.keep_visible_index(visible_index);
+    }
     let last = EntryId::new(header.id.last.term, Index(state.applied_index()));
     let id = SnapshotId { last, ..header.id };
     let origin = Origin {

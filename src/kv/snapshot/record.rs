@@ -115,6 +115,8 @@ pub(in crate::kv) enum Record<'a> {
         unix_us: u64,
     },
     Budgets(MemberBudgets),
+    /// How much of the `applied_index` in the header is the index offset.
+    IndexOffset(u64),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

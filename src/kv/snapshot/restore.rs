@@ -138,6 +138,7 @@ impl Restore {
         databases.script_time_us = self.script_time_us;
         databases.channels = self.channels;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
+        let applied_index = applied_index - cluster.index_offset;
         let script_log = Default::default();
         let machine =
             StateMachine { databases, sessions, once, cluster, users, applied_index, script_log };
@@ -238,6 +239,12 @@ impl Restore {
                 self.advance(Stage::Pairs)?;
                 self.cluster.set_member_budgets(budgets);
                 ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")
+            }
+            Record::IndexOffset(offset) => {
+                self.advance(Stage::Pairs)?;
+                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")?;
+                self.cluster.index_offset = offset;
+                ensure(offset <= self.applied_index, "the index offset is out of range")
             }
             Record::ScriptTime { unix_us } => {
                 self.advance(Stage::Pairs)?;

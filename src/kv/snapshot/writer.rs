@@ -39,6 +39,9 @@ pub fn write<E>(
     if machine.cluster.has_had_lease {
         put(&Record::HasHadLease)?;
     }
+    if machine.cluster.index_offset > 0 {
+        put(&Record::IndexOffset(machine.cluster.index_offset))?;
+    }
     if !machine.notifications().is_off() {
         put(&Record::Notifications { flags: machine.notifications().bits() })?;
     }
@@ -74,7 +77,7 @@ pub fn write<E>(
 /// The records that precede the databases.
 fn cluster_records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
     let header = Record::Header {
-        applied_index: machine.applied_index,
+        applied_index: machine.visible_index(),
         clock_ms: machine.store().clock_ms(),
         horizon: machine.store().tombstones().horizon(),
     };

@@ -48,6 +48,8 @@ impl AppliedVersion {
 pub struct RuntimeSettings {
     pub generation: Generation,
     pub version: AppliedVersion,
+    /// The index offset that this server has applied.
+    pub index_offset: AtomicU64,
     /// The values of the settings that have no effect.
     pub ignored: Mutex<BTreeMap<&'static str, String>>,
     /// `maxmemory`, or 0. It applies in addition to `limits.store_bytes`.
@@ -65,6 +67,7 @@ impl Default for RuntimeSettings {
         RuntimeSettings {
             version: AppliedVersion { version, generation: generation.clone() },
             generation,
+            index_offset: AtomicU64::new(0),
             ignored: Mutex::default(),
             max_memory_bytes: AtomicU64::new(0),
             store_bytes: AtomicU64::new(0),

@@ -33,6 +33,8 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
             Reply::Text("a snapshot will be taken")
         }
         AdminCommand::BackupBegin { index } => {
+            let offset = node.server.read(|server| server.cluster().index_offset());
+            let index = index.saturating_sub(offset);
             node.backups.begin(client.id, index, &node.server, &node.snapshot_files)
         }
         AdminCommand::BackupRead { index, offset_bytes, count_bytes } => {

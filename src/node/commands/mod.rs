@@ -108,14 +108,16 @@ fn next_uncommitted_index(node: &Node) -> Option<u64> {
     node.server.read(|server| {
         let raft = server.raft();
         let is_known = raft.leader().is_some() && raft.status().committed_in_term;
-        is_known.then(|| raft.leader_commit().0 + 1)
+        let offset = server.known_index_offset().filter(|_| is_known)?;
+        Some(raft.leader_commit().0 + offset + 1)
     })
 }
 
 /// An index far beyond the log comes from another restore of the same backup. A feed that waited
 /// for it would stay silent forever.
 fn refuse_foreign_index(node: &Node, from: u64) -> Option<Reply> {
-    let committed = node.server.read(|server| server.raft().leader_commit().0);
+    let committed =
+        node.server.read(|it| it.raft().leader_commit().0 + it.cluster().index_offset());
     if from.saturating_sub(committed) <= FEED_AHEAD_ENTRIES_MAX {
         return None;
     }

@@ -9,8 +9,9 @@ use super::progress::Progress;
 use crate::config::ServerConfig;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
-use crate::naming::place;
+use crate::naming::{place, replaces_cluster};
 use crate::node::error::ServeError;
 use crate::node::shared::faults::Faults;
 use crate::node::shared::founding::FoundingFacts;
@@ -141,6 +142,7 @@ pub fn recover(
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     let mut server = build_server(config, members, log, snapshot_bytes, run_id);
     let clock = open_clock(config, directory, &mut server, &state_machine)?;
+    declare_restore(directory, &mut server, &state_machine);
     log_membership(config, server.raft().membership());
     let journal_disk = directory.journal_disk()?;
     let format = FormatMarker::new(&config.data, identity)?;
@@ -275,6 +277,17 @@ fn open_clock(
         server.restore_clock_offset(offset_ms);
     }
     Ok(file)
+}
+
+/// Tells the server of a restored cluster where that cluster began. The backup's time is used only
+/// until the first write, and until then the recovered state is the backup's.
+fn declare_restore(directory: &DataDirectory, server: &mut Server, state_machine: &StateMachine) {
+    let identity = directory.identity();
+    let Some(origin) = &identity.restored else { return };
+    let offset_ms = state_machine.cluster().time_offset_ms().unwrap_or(0);
+    let unix_ms = origin.snapshot.stamp.0.saturating_add_signed(offset_ms);
+    let is_replaced = replaces_cluster(&identity.cluster_id);
+    server.set_restored(origin.snapshot.last.index, Backup { unix_ms, is_replaced });
 }
 
 fn warn_of_unknown_files(directory: &str, names: &[String]) {

@@ -154,8 +154,13 @@ impl ChangeBuffer {
         woken
     }
 
-    /// A snapshot has replaced the store, so the changes up to `applied_index` are unknown. Returns
-    /// all subscribers. The next read fails for those that wanted any of these changes.
+    /// The index up to which the changes have been appended.
+    pub fn applied_index(&self) -> u64 {
+        self.state.lock().applied_index
+    }
+
+    /// The changes up to `applied_index` are unknown, as after a snapshot has replaced the store.
+    /// Returns all subscribers. The next read fails for those that wanted any of these changes.
     pub fn reset(&self, applied_index: u64) -> Vec<ClientId> {
         let mut state = self.state.lock();
         // The unknown changes count as one dropped change that matches every prefix.

@@ -6,9 +6,9 @@
 //! that has just started is not given the benefit of the doubt.
 //!
 //! Readiness is about one server. All servers execute a slow entry at the same time, and a client
-//! gains nothing by moving. So once a server has caught up, its state machine is compared with those
-//! of the other voters, and not with the commit index. Their [state hashes](crate::server::divergence)
-//! show how far they are.
+//! gains nothing by moving. So once a server has caught up, its state machine is compared with
+//! those of the other voters, and not with the commit index. Their [state
+//! hashes](crate::server::divergence) show how far they are.
 //!
 //! The ticker publishes the result, so a probe never waits for the server mutex. A server whose
 //! ticker cannot get that mutex for many seconds is not *live*.

@@ -6,6 +6,7 @@
 //! | `lease` | lets a leader answer reads without a round trip |
 //! | `upgrade` | raises the cluster version, and keeps old peers out |
 //! | `budget` | keeps the time and memory of an entry within what every member can afford |
+//! | `restore` | moves a restored cluster to indexes that no earlier restore has used |
 //! | `roster` | adds and replaces servers, and binds their ids to data directories |
 //! | `space` | refuses writes and transfers leadership when disks are full |
 //! | `large_writes` | makes writes take turns while a large one is involved |
@@ -27,6 +28,7 @@ pub(super) mod health;
 pub(super) mod large_writes;
 pub(super) mod lease;
 mod replicas;
+pub(super) mod restore;
 pub(super) mod roster;
 pub(super) mod space;
 pub(super) mod time;
@@ -45,6 +47,7 @@ impl Server {
         self.large_writes.observe_leader(&self.raft);
         self.observe_leadership();
         self.raise_version_if_supported();
+        self.leave_used_indexes();
         self.record_budgets();
         self.record_directories();
         self.correct_time_of_day();
@@ -52,6 +55,7 @@ impl Server {
         self.is_upkeep_due = !self.gateway.all_have_space()
             || self.raft.is_leader()
                 && (!self.log_has_version(self.versions.supported)
+                    || self.is_index_offset_due()
                     || self.has_directory_work()
                     || self.budgets_due().is_some()
                     || self.offset_due_ms().is_some());

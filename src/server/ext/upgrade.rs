@@ -198,10 +198,15 @@ impl Server {
             && (version < ClusterVersion::V7 || self.have_all_reported_budgets())
             && self.raft.log().membership_index() <= self.raft.commit_index()
             && self.majority_can_write()
-            && let Ok(entry) = self.propose_control(&Control::RaiseVersion(version))
         {
-            self.versions.observe_raise(version, entry);
+            let _retried_at_the_next_input = self.propose_version(version);
         }
+    }
+
+    pub(super) fn propose_version(&mut self, version: ClusterVersion) -> Result<(), Refused> {
+        let entry = self.propose_control(&Control::RaiseVersion(version))?;
+        self.versions.observe_raise(version, entry);
+        Ok(())
     }
 
     /// A silent peer counts as disconnected, because a host can fail without closing its sockets.

@@ -272,8 +272,8 @@ impl Connection {
         self.wait().is_some_and(|wait| wait.queued_for.is_some() && !wait.is_blocked)
     }
 
-    /// `None` unless the client counts as blocked and its input has ended. The connection knows that
-    /// only if it has read everything, so the socket is asked too: `is_read_closed`.
+    /// `None` unless the client counts as blocked and its input has ended. The connection knows
+    /// that only if it has read everything, so the socket is asked too: `is_read_closed`.
     pub fn half_close(&mut self, is_read_closed: bool) -> Option<HalfClose> {
         let has_ended = is_read_closed || self.read_ahead.has_ended || self.phase != Phase::Open;
         // The replies to a line client's earlier requests have probed its socket.

@@ -232,8 +232,8 @@ impl Connection {
         self.fits(bytes) || self.reserve(bytes)
     }
 
-    /// Parsing is what frees the input that was read ahead. If it had to wait for memory, connections
-    /// that have used up the budget in that way would wait for each other.
+    /// Parsing is what frees the input that was read ahead. If it had to wait for memory,
+    /// connections that have used up the budget in that way would wait for each other.
     fn is_covered_by_read_ahead(&self, bytes: usize) -> bool {
         let reply_bytes = self.replies.held_bytes() + self.replies.shared_bytes();
         reply_bytes <= READ_AHEAD_REPLY_BYTES_MAX && reply_bytes + bytes < self.read_ahead.bytes / 4

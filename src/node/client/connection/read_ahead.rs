@@ -3,8 +3,8 @@
 //! A connection that waits normally stops reading, and TCP then slows its client down. That fails
 //! when the wait may never end:
 //!
-//! - The client sends its whole pipeline before it reads, as redis-py and Jedis do. It cannot finish
-//!   sending while the server waits for it to read.
+//! - The client sends its whole pipeline before it reads, as redis-py and Jedis do. It cannot
+//!   finish sending while the server waits for it to read.
 //! - The client is blocked on a key. If it disconnects, the end of its input comes after everything
 //!   that it has sent, and a server that does not read that far would pop an element for nobody.
 //!

@@ -1,6 +1,8 @@
 //! Routes every request that cannot go straight to the gateway: to the driver, to a feature of the
 //! [`Connection`], or to the gateway with a note for its answer.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::blocking::blocking_call;
 use super::feed::Feed;
 use super::requests::Turn;
@@ -91,6 +93,7 @@ impl Connection {
             }
             ClientRequest::WaitIndex { index, wait_ms } => {
                 self.submit_last(turn);
+                let index = index.saturating_sub(self.settings.index_offset.load(Relaxed));
                 let request = Request::wait(Index(index), wait_ms.div_ceil(TICK_MS));
                 turn.requests.push((self.id, self.replies.push(pending), request));
             }
