@@ -1,6 +1,7 @@
 //! A request as the gateway takes it.
 
 use crate::kv::request::{Cost, Growth, Proposal, Statement, WorkKind, encoding};
+use crate::kv::store::StoreLimit;
 use crate::kv::users::UserChange;
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::raft::types::{Command, Index};
@@ -79,6 +80,18 @@ impl Request {
     /// Like [`Request::write`], for a caller that has already worked out the cost.
     pub(crate) fn write_costing(proposal: &Proposal, revision: u64, cost: Cost) -> Request {
         Request { kind: RequestKind::Write(Command(encoding::encode(proposal, revision))), cost }
+    }
+
+    /// Like [`Request::write_costing`], for a write that [drains](Proposal::drains) the store. No
+    /// gateway refuses it for lack of space, because the state machine applies `limit` to it.
+    pub(crate) fn draining(
+        proposal: &Proposal,
+        revision: u64,
+        cost: Cost,
+        limit: StoreLimit,
+    ) -> Request {
+        let command = Command(encoding::encode_draining(proposal, revision, limit));
+        Request { kind: RequestKind::Write(command), cost: Cost { growth: Growth::NONE, ..cost } }
     }
 
     /// It needs no space: users have a limit of their own, and a full store must not keep an

@@ -1,14 +1,42 @@
-//! Executes the proposals that are more than one command: scripts, transactions and ONCE.
+//! Executes the proposals that are more than one command: scripts, transactions, ONCE, and the
+//! writes that drain a full store.
 
 use super::bytes::Bytes;
+use super::cluster::ClusterVersion;
+use super::dedup::Capacity;
 use super::execution::{Exceeded, Execution};
-use super::machine::StateMachine;
+use super::machine::{Applied, StateMachine};
 use super::reply::Reply;
+use super::request::encoding::{Draining, Header};
 use super::request::{Action, Proposal, Statement};
 use super::scripting::{self, Scripting};
-use super::store::EntryContext;
+use super::store::{EntryContext, Event, StoreLimit};
+use super::users::UsersError;
+use crate::limits::EXPIRED_PER_ENTRY_MAX;
 
 impl StateMachine {
+    /// Applies the entry with this index and timestamp, like any other proposal.
+    pub(super) fn apply_draining(
+        &mut self,
+        (index, timestamp_ms): (u64, u64),
+        Header { request, low_water_mark, revision }: Header,
+        Draining { limit, proposal }: Draining,
+        events: &mut Vec<Event>,
+    ) -> Applied {
+        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
+        entry.store_limit = Some(limit);
+        let reply = self.sessions.admit(request, low_water_mark).then(|| {
+            if !self.users.allows_write(revision, timestamp_ms) {
+                UsersError::Revoked.into()
+            } else if entry.version < ClusterVersion::V7 {
+                Reply::error("ERR this command needs cluster version 7")
+            } else {
+                self.execute_compound(&mut entry, revision, proposal)
+            }
+        });
+        Applied { request, reply }
+    }
+
     /// `revision` is that of the user who has sent the proposal.
     pub(super) fn execute_compound(
         &mut self,
@@ -49,7 +77,10 @@ impl StateMachine {
         }
         let (reply, exceeded) = self.execute_single(entry, revision, statement);
         if !matches!(exceeded, Some(Exceeded::Space)) {
-            self.once.record(entry.index, clock_ms, entry.version, (client, sequence), &reply);
+            let is_full = |it: &StoreLimit| self.databases.open_claim(*it).is_store_full();
+            let reserve_bytes = entry.store_limit.filter(is_full).map(|it| it.reserve_bytes);
+            let capacity = Capacity { version: entry.version, budget: entry.budget, reserve_bytes };
+            self.once.record(entry.index, clock_ms, capacity, (client, sequence), &reply);
         }
         reply
     }
@@ -61,14 +92,18 @@ impl StateMachine {
         revision: u64,
         statement: Statement,
     ) -> (Reply, Option<Exceeded>) {
-        let (request, executed) = if let Action::Script(_) = statement.action {
+        let is_script = matches!(statement.action, Action::Script(_));
+        let request = if is_script { "script" } else { "command" };
+        let executed = if is_script || entry.store_limit.is_some() {
             entry.merge_events();
             let mut execution = Execution::new(entry, &self.databases);
             let mut scripting =
                 Scripting::new(&self.users, revision, &mut self.script_log, entry.version);
-            ("script", scripting.run(&mut execution, &mut self.databases, entry, statement))
+            execution.within_store_limit(&mut self.databases, entry, |it, databases, entry| {
+                scripting.run(it, databases, entry, statement)
+            })
         } else {
-            ("command", self.execute_statement(entry, statement))
+            self.execute_statement(entry, statement)
         };
         match executed {
             Ok(reply) => (reply, None),

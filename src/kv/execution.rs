@@ -30,7 +30,7 @@ pub(super) enum Exceeded {
     ReplyBytes,
     ScriptSteps,
     ScriptMemory,
-    /// A script has grown a full store.
+    /// The request has grown a full store by more than it may.
     Space,
 }
 
@@ -39,6 +39,14 @@ impl Exceeded {
     pub(super) fn refusal(self, request: &str, entry: &EntryContext<'_>) -> Reply {
         let (amount, setting) = match self {
             _ if entry.version < ClusterVersion::V7 => return self.fixed_refusal(request),
+            Exceeded::Space => {
+                return Reply::error(&format!(
+                    "NOSPACE the {request} would add data to a store that is at \
+                     limits.store_bytes or whose disk is full, beyond the reserve for workers; \
+                     nothing was executed; delete data, acknowledge pending entries, reuse \
+                     existing keys and consumers, or raise the limit"
+                ));
+            }
             Exceeded::Work => (format!("{} ms", entry.budget.time_ms), "entry_time_ms"),
             Exceeded::CreatedBytes => {
                 (format!("{} bytes of memory", entry.budget.memory_bytes), "entry_memory_bytes")
@@ -111,6 +119,29 @@ impl Execution {
     /// The visits and the memory that are left, and the means to charge for them.
     pub(super) fn budget(&self) -> &Budget {
         &self.budget
+    }
+
+    /// Calls `run`, and undoes its writes if the entry drains a full store and they have added more
+    /// than their share of the reserve. The entry's events must be merged.
+    pub(super) fn within_store_limit(
+        &mut self,
+        databases: &mut Databases,
+        entry: &mut EntryContext<'_>,
+        run: impl FnOnce(&mut Self, &mut Databases, &mut EntryContext<'_>) -> Result<Reply, Exceeded>,
+    ) -> Result<Reply, Exceeded> {
+        let Some(limit) = entry.store_limit else { return run(self, databases, entry) };
+        let claim = databases.open_claim(limit);
+        let checkpoint = claim.is_store_full().then(|| databases.clone());
+        self.budget.deliveries.set(claim.deliveries());
+        let outcome = run(self, databases, entry)?;
+        match checkpoint {
+            Some(checkpoint) if !databases.close_claim(claim, self.budget.deliveries.get()) => {
+                databases.roll_back(checkpoint);
+                entry.discard_merged_events();
+                Err(Exceeded::Space)
+            }
+            _ => Ok(outcome),
+        }
     }
 
     /// Executes a statement. One that exceeds the budget changes nothing.

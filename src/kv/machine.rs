@@ -65,6 +65,9 @@ impl StateMachine {
                 });
                 Some(Applied { request, reply })
             }
+            EntryBody::Draining(header, draining) => {
+                Some(self.apply_draining((index, timestamp_ms), header, *draining, events))
+            }
             EntryBody::UserChange(Header { request, low_water_mark, revision }, change) => {
                 let entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
                 let reply = self.sessions.admit(request, low_water_mark).then(|| {
@@ -257,7 +260,7 @@ impl StateMachine {
 
     /// A rough measure of the memory. It is equal on all servers, so a write may depend on it.
     pub(crate) fn nominal_bytes(&self) -> u64 {
-        self.databases.nominal_bytes()
+        self.databases.nominal_bytes(self.cluster.version())
     }
 
     /// Takes the large values that the last entry has removed. The next entry would free them.

@@ -17,7 +17,7 @@ use crate::server::blocking::{Order, WaiterRequest, Waiters};
 pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
     let WaitRequest { slot, database, call, revision } = request;
     let first = node.waiters.update(|it| it.join(client, database, call, node.waiters.now_ms()));
-    (client, slot, first.encode(revision))
+    (client, slot, first.encode(revision, None))
 }
 
 /// Gives each answer to its waiter or its connection, and lets the waiters take their next steps.
@@ -108,7 +108,7 @@ fn admit(node: &Node, client: &Client, request: WaiterRequest) -> Option<Submiss
     client.abort_if_waiter_is_gone();
     let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, now);
     let (slot, revision) = client.with_connection(admit)?;
-    Some((client.id, slot, request.encode(revision)))
+    Some((client.id, slot, request.encode(revision, node.clients.settings.store_limit())))
 }
 
 fn dismiss(node: &Node, client: &Client, unhealthy: Unhealthy) {

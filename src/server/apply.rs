@@ -251,6 +251,7 @@ impl Task {
             Task::Restore(_) | Task::Freeze(_) => false,
             Task::Apply(committed) => match committed.short_body() {
                 Some(EntryBody::Proposal(_, proposal)) => proposal.is_short(),
+                Some(EntryBody::Draining(_, draining)) => draining.proposal.is_short(),
                 _ => !matches!(committed.entry.payload, Payload::Command(_)),
             },
             Task::Query(read) => read.statement.is_short(),

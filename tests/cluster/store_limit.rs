@@ -1,4 +1,5 @@
-//! Short commands that create long values do not take the store far beyond `limits.store_bytes`.
+//! Short commands that create long values do not take the store far beyond `limits.store_bytes`,
+//! and a full store accepts the commands that drain it.
 
 use std::thread;
 
@@ -42,4 +43,31 @@ fn transactions_and_pipelines_of_short_commands_stop_near_the_limit() {
     let keys = connection.integer("DBSIZE");
     assert!(keys <= LIMIT_MIB + 6, "{keys} values of 1 MiB");
     assert_eq!(client.retry("FLUSHALL"), "+OK");
+}
+
+#[test]
+fn workers_drain_a_store_that_is_far_beyond_its_limit() {
+    let cluster = Cluster::prepare(1);
+    cluster.limit(&format!("store_bytes = {MIB}"));
+    cluster.start_all();
+    let mut client = cluster.client(1);
+    client.retry("RPUSH jobs a b c");
+    wait_for("the cluster has version 7", LEADER_TIMEOUT, || {
+        let status = Connection::open(&cluster.address(1)).request("STATUS");
+        status.iter().any(|line| line.ends_with("cluster_version: 7")).then_some(())
+    });
+    client.retry(&format!("SETRANGE large {} x", 4 * MIB));
+
+    let mut connection = Connection::open(&cluster.address(1));
+    let mut reply = |request: &str| {
+        connection.send(&format!("{request}\n"));
+        connection.line()
+    };
+    assert!(reply("RPUSH jobs d").starts_with("-NOSPACE"));
+    for (job, request) in [("a", "BLMOVE jobs one LEFT LEFT 1"), ("c", "RPOPLPUSH jobs other")] {
+        let moved = reply(request);
+        assert!(!moved.starts_with('-') && moved.contains(job), "{request}: {moved}");
+    }
+    assert_eq!(reply("RENAME one renamed"), "+OK");
+    assert!(reply(&format!("RENAME jobs {}", "n".repeat(60_000))).starts_with("-NOSPACE"));
 }

@@ -12,6 +12,7 @@
 //! Memory needs no messages, because all servers hold the same store. Without a limit, the store
 //! would grow until the operating system killed every server, and again after every restart, so no
 //! client could delete anything. `growth` keeps the writes in flight from overshooting the limit.
+//! The writes that drain the store are not refused here: see `kv/store/reserve.rs`.
 
 use std::collections::BTreeMap;
 

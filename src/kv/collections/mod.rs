@@ -31,7 +31,9 @@ pub(super) use form::Form;
 pub(super) use list::List;
 pub(super) use set::{Member, Set};
 pub(super) use sorted_set::SortedSet;
-pub(super) use stream::{Consumer, Cursor, Group, Keep, Stream, StreamBuilder};
+pub(super) use stream::{
+    Consumer, Cursor, Group, Keep, PENDING_MEMORY_BYTES, Stream, StreamBuilder,
+};
 pub use stream::{Delivery, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart};
 pub(super) use table::Hash;
 
@@ -172,6 +174,11 @@ impl Collection {
             Collection::SortedSet(SortedSet(Members::Trees(trees))) => trees.by_score.bytes(),
             Collection::Stream(stream) => stream.bytes(),
         }
+    }
+
+    /// What a stream takes in memory beyond `bytes`, or else 0. The same on all servers.
+    pub(super) fn stream_overhead_bytes(&self) -> usize {
+        if let Collection::Stream(it) = self { it.memory_bytes() - it.bytes() } else { 0 }
     }
 
     /// The memory that it takes on this server, in constant time. No outcome may depend on it.

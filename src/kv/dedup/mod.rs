@@ -10,9 +10,11 @@
 //!
 //! Both tables are part of the replicated state, so every server ignores the same entries.
 
+mod capacity;
 mod evicted;
 mod once;
 mod session;
 
+pub(super) use capacity::Capacity;
 pub(super) use once::OnceTable;
 pub use session::Sessions;

@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use super::Capacity;
 use super::evicted::EvictedClients;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
@@ -153,10 +154,13 @@ impl OnceTable {
         &mut self,
         index: u64,
         clock_ms: u64,
-        version: ClusterVersion,
+        capacity: Capacity,
         (name, sequence): (Bytes, u64),
         reply: &Reply,
     ) {
+        let version = capacity.version;
+        let bytes_max = capacity.limit(self.bytes - self.large_bytes, ONCE_BYTES_MAX);
+        let large_bytes_max = capacity.limit(self.large_bytes, ONCE_LARGE_BYTES_MAX);
         let known = self.remove(&name);
         let mut client = known.unwrap_or_else(|| Client::new(&name, sequence - 1, index, clock_ms));
         client.last += 1;
@@ -176,10 +180,10 @@ impl OnceTable {
         self.sum.add(client.hash(&name));
         self.by_last_use.insert(client.used_at, name.clone());
         self.clients.insert(name, client);
-        while self.is_over_limit(version) {
+        while self.is_over_limit(version, bytes_max) {
             self.evict_least_recent(version);
         }
-        while self.large_bytes > ONCE_LARGE_BYTES_MAX
+        while self.large_bytes > large_bytes_max
             && let Some((_, name)) =
                 self.least_recent_large().filter(|(used_at, _)| *used_at < index)
         {
@@ -255,7 +259,7 @@ impl OnceTable {
         let has_replies = self.clients.values().all(|client| !client.replies.is_empty());
         ensure(has_replies, "a client has no reply")?;
         ensure(
-            !self.is_over_limit(ClusterVersion::LATEST),
+            !self.is_over_limit(ClusterVersion::LATEST, ONCE_BYTES_MAX),
             "the ONCE table exceeds its size limit",
         )?;
         let names = self.by_last_use.values();
@@ -263,10 +267,10 @@ impl OnceTable {
         ensure(uses.is_sorted(), "log time decreases between two clients")
     }
 
-    fn is_over_limit(&self, version: ClusterVersion) -> bool {
+    fn is_over_limit(&self, version: ClusterVersion, bytes_max: usize) -> bool {
         let exempt_bytes = if version >= ClusterVersion::V6 { self.large_bytes } else { 0 };
         self.clients.len() > ONCE_CLIENTS_MAX
-            || self.bytes - exempt_bytes > ONCE_BYTES_MAX && self.clients.len() > 1
+            || self.bytes - exempt_bytes > bytes_max && self.clients.len() > 1
     }
 
     /// The index of its last use, and its name.

@@ -32,6 +32,9 @@ pub(crate) const MEMORY_KEY_BYTES: u64 = 100;
 /// The approximate overhead in memory of each argument that a call adds to a large collection.
 const MEMORY_ARGUMENT_BYTES: u64 = 48;
 
+/// The approximate memory of a new stream or consumer group.
+const MEMORY_STREAM_BYTES: u64 = 1800;
+
 /// The size of the largest statement that can be short, including the overhead of its items.
 const SHORT_BYTES_MAX: usize = 8192;
 
@@ -165,6 +168,10 @@ impl Growth {
             "SORT" if !has("STORE") => Growth::keys(1, 0),
             // Each GET can repeat one stored value for each element.
             "SORT" if has("GET") => Growth::keys(1, CREATED_BYTES_MAX),
+            "XADD" | "XGROUP" => Growth::keys(
+                1,
+                MEMORY_STREAM_BYTES + arguments.len() as u64 * MEMORY_ARGUMENT_BYTES,
+            ),
             _ if call.spec().complexity(arguments.len()) == Complexity::Unbounded => Growth::copy(),
             _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),
         }
@@ -206,6 +213,14 @@ pub(crate) enum Complexity {
 }
 
 impl Proposal {
+    /// Whether it may add a little to the store, but only in order to work off what is there. From
+    /// cluster version 7 on such a write draws on the store's reserve, and is not refused outright.
+    pub(crate) fn drains(&self) -> bool {
+        let mut actions = self.statements().iter().map(|statement| &statement.action);
+        let may_add = matches!(self, Proposal::Once { .. }) || actions.clone().any(Action::drains);
+        may_add && actions.all(|it| it.drains() || !it.needs_space())
+    }
+
     /// See [`Statement::is_short`].
     pub(crate) fn is_short(&self) -> bool {
         matches!(self, Proposal::Single(statement) if statement.is_short())
@@ -294,6 +309,16 @@ impl Action {
             Action::Query(_) => false,
             Action::Call(call) => call.name() == "SET",
             Action::Script(_) => true,
+        }
+    }
+
+    /// See [`Proposal::drains`]. A restarted worker also has to load its scripts and to subscribe.
+    pub(crate) fn drains(&self) -> bool {
+        match self {
+            Action::Command(command) => matches!(command, Command::Rename { .. }),
+            Action::Query(_) => false,
+            Action::Call(call) => call.drains(),
+            Action::Script(action) => matches!(action, ScriptAction::Load { .. }),
         }
     }
 

@@ -8,6 +8,7 @@
 //!        28  0x7e revision    of the user who sent the request; left out if it is 0
 //!            0x00 Command     one command in database 0, or
 //!            0x7c Proposal    any other write, or
+//!            0x7b Draining    a write with the store's limit, from cluster version 7 on, or
 //!            0x7d UserChange
 //! ```
 //!
@@ -36,6 +37,7 @@ use super::{Action, Command, Proposal, RequestId, Statement};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::database::Database;
+use crate::kv::store::StoreLimit;
 use crate::kv::users::UserChange;
 use crate::limits::ARGUMENTS_CEILING;
 
@@ -43,6 +45,7 @@ use crate::limits::ARGUMENTS_CEILING;
 pub const HEADER_BYTES: usize = 28;
 
 const COMMAND_TAG: u8 = 0x00;
+const DRAINING_TAG: u8 = 0x7b;
 const PROPOSAL_TAG: u8 = 0x7c;
 const USER_CHANGE_TAG: u8 = 0x7d;
 const REVISION_TAG: u8 = 0x7e;
@@ -65,6 +68,14 @@ pub(crate) enum EntryBody {
     Control(Control),
     UserChange(Header, UserChange),
     Proposal(Header, Proposal),
+    Draining(Header, Box<Draining>),
+}
+
+/// A write that [drains](Proposal::drains) the store, and is accepted even if the store is full.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Draining {
+    pub(crate) limit: StoreLimit,
+    pub(crate) proposal: Proposal,
 }
 
 impl EntryBody {
@@ -119,6 +130,11 @@ pub(crate) fn encode(proposal: &Proposal, revision: u64) -> ByteView {
         _ => legacy::encode(proposal, revision)
             .unwrap_or_else(|| encode_body(revision, &(PROPOSAL_TAG, proposal))),
     }
+}
+
+/// Like [`encode`], for a [`Draining`] write.
+pub(crate) fn encode_draining(proposal: &Proposal, revision: u64, limit: StoreLimit) -> ByteView {
+    encode_body(revision, &(DRAINING_TAG, limit, PROPOSAL_TAG, proposal))
 }
 
 /// Encodes a change to the users that was authorized under this revision of the requesting user.
@@ -192,6 +208,9 @@ pub(crate) fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
         [USER_CHANGE_TAG, change @ ..] => {
             decode_exactly(change).map(|change| EntryBody::UserChange(header, change))
         }
+        [DRAINING_TAG, fields @ ..] => {
+            decode_draining(command, fields).map(|it| EntryBody::Draining(header, Box::new(it)))
+        }
         _ => decode_proposal(command, body).map(|proposal| EntryBody::Proposal(header, proposal)),
     };
     decoded.ok_or(DecodeError::Command)
@@ -206,6 +225,11 @@ pub(crate) fn decode_committed(index: u64, command: &ByteView) -> EntryBody {
     decode(command).unwrap_or_else(|error| {
         panic!("State Machine Safety: the committed entry {index} cannot be executed: {error}")
     })
+}
+
+fn decode_draining(command: &ByteView, fields: &[u8]) -> Option<Draining> {
+    let (limit, body) = postcard::take_from_bytes(fields).ok()?;
+    Some(Draining { limit, proposal: decode_proposal(command, body)? })
 }
 
 /// `body` is a suffix of `command`.
@@ -306,6 +330,7 @@ pub fn describe(bytes: &[u8]) -> Result<String, DecodeError> {
         EntryBody::Control(_) => return Err(DecodeError::Header { serial: 0, floor: 0 }),
         EntryBody::UserChange(header, change) => (header, change.to_string()),
         EntryBody::Proposal(header, proposal) => (header, proposal.to_string()),
+        EntryBody::Draining(header, draining) => (header, draining.proposal.to_string()),
     };
     Ok(match header.revision {
         0 => text,
@@ -315,6 +340,9 @@ pub fn describe(bytes: &[u8]) -> Result<String, DecodeError> {
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
+    if split_revision(bytes).1.first() == Some(&DRAINING_TAG) {
+        return ClusterVersion::V7;
+    }
     let is_proposal = bytes.get(HEADER_BYTES) == Some(&PROPOSAL_TAG);
     let has_users = matches!(bytes.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
     // A session measures a write without its header and its revision.
@@ -327,7 +355,10 @@ pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
 
 /// The write in a command whose header may not be filled in yet.
 pub(crate) fn decode_untagged(command: &ByteView) -> Option<Proposal> {
-    decode_proposal(command, split_revision(command).1)
+    match split_revision(command).1 {
+        [DRAINING_TAG, fields @ ..] => decode_draining(command, fields).map(|it| it.proposal),
+        body => decode_proposal(command, body),
+    }
 }
 
 /// Splits what follows the header into the revision and the write or change. A malformed revision

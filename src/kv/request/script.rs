@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use sha1_smol::Sha1;
 
 use crate::kv::bytes::Bytes;
+use crate::kv::store::StoreLimit;
 use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The SHA-1 of a script's text, by which clients name it.
@@ -67,6 +68,12 @@ pub(crate) struct ScriptLimits {
     pub(crate) reserve_bytes: u64,
     /// The store has reached the limit from CONFIG SET maxmemory.
     pub(crate) is_at_max_memory: bool,
+}
+
+impl ScriptLimits {
+    pub(in crate::kv) fn store_limit(&self) -> StoreLimit {
+        StoreLimit { bytes_max: self.store_bytes_max, reserve_bytes: self.reserve_bytes }
+    }
 }
 
 impl ScriptCall {

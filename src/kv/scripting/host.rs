@@ -12,12 +12,13 @@ use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, ScriptLimits, Statement};
 use crate::kv::rights::{Denied, Permissions, Target, command_target, query_target};
-use crate::kv::store::{Checkpoint, Databases, EntryContext};
+use crate::kv::store::{Checkpoint, Claim, Databases, EntryContext};
 use crate::kv::types::{ParseLimits, StreamRead, is};
 use crate::kv::users::User;
 use crate::lua::{Host, Limit, Resp, RespValue};
@@ -56,6 +57,8 @@ struct Start {
     execution: Execution,
     log_lines: usize,
     store_bytes: u64,
+    /// `None` below cluster version 7.
+    claim: Option<Claim>,
     script_time_us: u64,
 }
 
@@ -92,9 +95,13 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         caller: Caller<'a>,
     ) -> ScriptHost<'a, 'entry> {
         entry.mark();
-        let (log_lines, store_bytes) = (log.len(), databases.nominal_bytes());
+        let (log_lines, store_bytes) = (log.len(), databases.nominal_bytes(entry.version));
+        let claim = (entry.version >= ClusterVersion::V7)
+            .then(|| databases.open_claim(caller.limits.store_limit()));
+        claim.inspect(|claim| execution.budget().deliveries.set(claim.deliveries()));
         let script_time_us = databases.script_time_us;
-        let start = Start { execution: execution.clone(), log_lines, store_bytes, script_time_us };
+        let start =
+            Start { execution: execution.clone(), log_lines, store_bytes, claim, script_time_us };
         ScriptHost {
             execution,
             databases,
@@ -108,8 +115,9 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 
     /// The outcome of the script that has ended with `result`. After an error it has been undone.
     pub(super) fn finish(mut self, result: Result<RespValue, Limit>) -> Result<Reply, Exceeded> {
+        let has_overfilled_store = result.is_ok() && self.has_overfilled_store();
         let outcome = match result {
-            Ok(_) if self.has_overfilled_store() => Err(Exceeded::Space),
+            Ok(_) if has_overfilled_store => Err(Exceeded::Space),
             Ok(reply) => self.execution.charge_reply(convert::to_reply(reply)),
             Err(Limit::Steps) => Err(Exceeded::ScriptSteps),
             Err(Limit::Memory) => Err(Exceeded::ScriptMemory),
@@ -121,12 +129,15 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         outcome
     }
 
-    fn has_overfilled_store(&self) -> bool {
+    fn has_overfilled_store(&mut self) -> bool {
         let ScriptLimits { store_bytes_max, reserve_bytes, .. } = self.caller.limits;
         let has_reserve = self.progress.is_consumer == Some(true) || self.caller.flags.allow_oom;
+        if has_reserve && let Some(claim) = self.start.claim {
+            return !self.databases.close_claim(claim, self.execution.budget().deliveries.get());
+        }
         let bytes_max = store_bytes_max.saturating_add(if has_reserve { reserve_bytes } else { 0 });
         self.start.store_bytes >= bytes_max
-            && self.databases.nominal_bytes() > self.start.store_bytes
+            && self.databases.nominal_bytes(self.entry.version) > self.start.store_bytes
     }
 
     fn undo(&mut self) {
@@ -221,7 +232,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             if needs_space && limits.is_at_max_memory && !flags.allow_oom {
                 return Err(Stop::Error(OUT_OF_MEMORY.into()));
             }
-            self.progress.is_consumer = Some(!needs_space || parsed.spec.moves_data);
+            let drains = self.start.claim.is_some() && parsed.action.drains();
+            self.progress.is_consumer = Some(!needs_space || parsed.spec.moves_data || drains);
         }
         Ok(())
     }

@@ -90,9 +90,15 @@ impl<'a> Scripting<'a> {
             return execution.run(databases, entry, statement);
         };
         let now_ms = databases.first().clock_ms();
+        let may_add = match &action {
+            ScriptAction::Run(call) if entry.version >= ClusterVersion::V7 => {
+                databases.may_keep_text(call)
+            }
+            _ => true,
+        };
         let scripts = &mut databases.scripts;
         match action {
-            ScriptAction::Run(call) => match self.find_or_add(scripts, &call, now_ms)? {
+            ScriptAction::Run(call) => match self.find_or_add(scripts, &call, may_add, now_ms)? {
                 Ok(text) => {
                     self.call(execution, databases, entry, statement.database, &call, &text)
                 }
@@ -137,6 +143,7 @@ impl<'a> Scripting<'a> {
         &mut self,
         scripts: &mut ScriptTable,
         call: &ScriptCall,
+        may_add: bool,
         now_ms: u64,
     ) -> Result<Result<Bytes, Reply>, Exceeded> {
         if let Some(text) = scripts.use_script(&call.digest, now_ms) {
@@ -148,7 +155,9 @@ impl<'a> Scripting<'a> {
         if let Some(error) = self.compile(&call.digest, text)? {
             return Ok(Err(error));
         }
-        scripts.add_evaluated(call.digest, text.clone(), now_ms);
+        if may_add {
+            scripts.add_evaluated(call.digest, text.clone(), now_ms);
+        }
         Ok(Ok(text.clone()))
     }
 

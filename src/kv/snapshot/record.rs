@@ -8,7 +8,7 @@ use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
-use crate::kv::store::{Host, ScriptStatus, Subscription};
+use crate::kv::store::{Host, Reserve, ScriptStatus, Subscription};
 use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
@@ -114,6 +114,7 @@ pub(in crate::kv) enum Record<'a> {
     ScriptTime {
         unix_us: u64,
     },
+    Reserve(Reserve),
     Budgets(MemberBudgets),
     /// How much of the `applied_index` in the header is the index offset.
     IndexOffset(u64),

@@ -8,7 +8,7 @@ use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
-use crate::kv::store::{Channels, Loader, Notifications, ScriptTable, StoredScript};
+use crate::kv::store::{Channels, Loader, Notifications, Reserve, ScriptTable, StoredScript};
 use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
 
@@ -69,6 +69,7 @@ pub struct Restore {
     cluster: ClusterState,
     notifications: Notifications,
     script_time_us: u64,
+    reserve: Reserve,
     users: Option<Users>,
     channels: Channels,
     /// The expected state hash, from the last record.
@@ -137,6 +138,7 @@ impl Restore {
         databases.notifications = self.notifications;
         databases.script_time_us = self.script_time_us;
         databases.channels = self.channels;
+        databases.reserve = self.reserve;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let applied_index = applied_index - cluster.index_offset;
         let script_log = Default::default();
@@ -249,6 +251,11 @@ impl Restore {
             Record::ScriptTime { unix_us } => {
                 self.advance(Stage::Pairs)?;
                 self.script_time_us = unix_us;
+                Ok(())
+            }
+            Record::Reserve(reserve) => {
+                self.advance(Stage::Pairs)?;
+                self.reserve = reserve;
                 Ok(())
             }
             Record::Notifications { flags } => {

@@ -51,6 +51,9 @@ pub fn write<E>(
     if !machine.cluster.member_budgets().is_empty() {
         put(&Record::Budgets(machine.cluster.member_budgets().clone()))?;
     }
+    if machine.databases.reserve.used_bytes != 0 {
+        put(&Record::Reserve(machine.databases.reserve))?;
+    }
     let mut sums = Vec::new();
     for (database, store) in machine.databases() {
         if database != Database::FIRST {

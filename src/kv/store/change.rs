@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
-use super::{Class, Notifications, SubscriptionChange, Value};
+use super::{Class, Notifications, StoreLimit, SubscriptionChange, Value};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
@@ -116,6 +116,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) version: ClusterVersion,
     /// What the entry may spend, from cluster version 7 on.
     pub(in crate::kv) budget: EntryBudget,
+    /// The limit of a write that drains the store.
+    pub(in crate::kv) store_limit: Option<StoreLimit>,
     /// The database that changes are recorded for. Set it before writing to that database.
     pub(in crate::kv) database: Database,
     /// The setting at the start of the entry.
@@ -158,6 +160,7 @@ impl<'a> EntryContext<'a> {
             index,
             version,
             budget: EntryBudget::default(),
+            store_limit: None,
             database: Database::FIRST,
             notifications: Notifications(0),
             events,

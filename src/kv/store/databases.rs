@@ -6,7 +6,8 @@
 
 use std::{iter, mem};
 
-use super::{Channels, EntryContext, Notifications, ScriptTable, Store, Tally};
+use super::{Channels, EntryContext, Notifications, Reserve, ScriptTable, Store, Tally};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
@@ -28,6 +29,7 @@ pub(in crate::kv) struct Databases {
     reads: Tally,
     pub(in crate::kv) scripts: ScriptTable,
     pub(in crate::kv) channels: Channels,
+    pub(in crate::kv) reserve: Reserve,
 }
 
 impl Default for Databases {
@@ -50,6 +52,7 @@ impl From<Store> for Databases {
             reads: Tally::default(),
             scripts: ScriptTable::default(),
             channels: Channels::default(),
+            reserve: Reserve::default(),
         }
     }
 }
@@ -85,7 +88,12 @@ impl Databases {
 
     /// The sum of [`Store::memory_bytes`], and the memory of the scripts and the subscriptions.
     pub(in crate::kv) fn memory_bytes(&self) -> u64 {
-        let mut bytes = self.iter().map(|(_, store)| store.memory_bytes()).sum();
+        self.iter().map(|(_, store)| store.memory_bytes()).sum::<u64>() + self.shared_bytes()
+    }
+
+    /// The memory of the scripts and the subscriptions. It is the same on all servers.
+    fn shared_bytes(&self) -> u64 {
+        let mut bytes = 0;
         if !self.scripts.by_digest.is_empty() {
             bytes += self.scripts.memory_bytes(); // ext::scripts
         }
@@ -100,9 +108,15 @@ impl Databases {
         self.iter().any(|(_, store)| store.has_garbage())
     }
 
-    /// The sum of [`Store::nominal_bytes`].
-    pub(in crate::kv) fn nominal_bytes(&self) -> u64 {
-        self.iter().map(|(_, store)| store.nominal_bytes()).sum()
+    /// The sum of [`Store::nominal_bytes`]. From cluster version 7 on it also counts the overhead
+    /// of streams and their consumers, the scripts and the subscriptions.
+    pub(in crate::kv) fn nominal_bytes(&self, version: ClusterVersion) -> u64 {
+        let bytes = self.iter().map(|(_, store)| store.nominal_bytes()).sum();
+        if version < ClusterVersion::V7 {
+            return bytes;
+        }
+        let streams: u64 = self.iter().map(|(_, store)| store.totals.stream_overhead_bytes).sum();
+        bytes + streams + self.shared_bytes()
     }
 
     /// A store to write to. The changes that `entry` records next are in this database.
@@ -148,6 +162,9 @@ impl Databases {
         self.unused.clock = self.first().clock;
         if !self.scripts.by_digest.is_empty() {
             self.scripts.prune(self.unused.clock.log_ms); // ext::scripts
+        }
+        if self.reserve.used_bytes > 0 {
+            self.repay_reserve(); // ext::reserve
         }
     }
 
@@ -213,10 +230,12 @@ impl Databases {
         self.reads.0
     }
 
-    /// The hash of all databases, and of the two values beside them unless they are unused.
+    /// The hash of all databases, and of the values beside them unless they are unused.
     pub(in crate::kv) fn hash(&self) -> u64 {
         let with = |hash, value| Digest::of(Kind::Table).number(hash).number(value).value();
-        let values = [self.notifications.bits().into(), self.script_time_us];
+        let Reserve { used_bytes, store_bytes } = self.reserve;
+        let values =
+            [self.notifications.bits().into(), self.script_time_us, used_bytes, store_bytes];
         values.into_iter().filter(|value| *value != 0).fold(self.stores_hash(), with)
     }
 

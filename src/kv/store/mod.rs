@@ -26,6 +26,7 @@ mod loader;
 mod memory;
 mod notifications;
 mod read;
+mod reserve;
 mod scan_order;
 mod scripts;
 mod table;
@@ -57,6 +58,8 @@ pub use garbage::Garbage;
 pub(super) use loader::Loader;
 pub(super) use notifications::Class;
 pub(crate) use notifications::Notifications;
+pub(crate) use reserve::StoreLimit;
+pub(super) use reserve::{Claim, Deliveries, Reserve};
 #[cfg(test)]
 pub(super) use scan_order::scan_position;
 pub(crate) use scripts::ScriptTable;
@@ -324,6 +327,8 @@ struct Totals {
     bytes: u64,
     /// The number of elements in collections.
     elements: u64,
+    /// What streams take beyond their size.
+    stream_overhead_bytes: u64,
     memory_bytes: Tally,
 }
 
@@ -332,7 +337,10 @@ impl Totals {
     fn add(&mut self, row: &Row<'_>) {
         self.hashes.add(row.hash());
         self.bytes += row.bytes();
-        self.elements += row.elements();
+        if let Value::Collection(collection) = row.found.value {
+            self.elements += collection.len() as u64;
+            self.stream_overhead_bytes += collection.stream_overhead_bytes() as u64;
+        }
         self.memory_bytes.0 += row.memory_bytes();
     }
 
@@ -340,7 +348,10 @@ impl Totals {
     fn subtract(&mut self, row: &Row<'_>) {
         self.hashes.subtract(row.hash());
         self.bytes -= row.bytes();
-        self.elements -= row.elements();
+        if let Value::Collection(collection) = row.found.value {
+            self.elements -= collection.len() as u64;
+            self.stream_overhead_bytes -= collection.stream_overhead_bytes() as u64;
+        }
         // A copy of a collection may have less spare capacity than the original, or more.
         self.memory_bytes.0 = self.memory_bytes.0.saturating_sub(row.memory_bytes());
     }

@@ -20,7 +20,7 @@ use crate::limits::{REMOVED_SCRIPT_KEPT_MS, STORED_SCRIPT_BYTES_MAX, STORED_SCRI
 const SCRIPT_USE_PRECISION_MS: u64 = 100;
 
 /// About the memory of a script beyond its text.
-const OVERHEAD_BYTES: usize = 192;
+pub(super) const OVERHEAD_BYTES: usize = 192;
 
 type Sha1 = [u8; 20];
 

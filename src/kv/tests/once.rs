@@ -80,7 +80,7 @@ fn a_full_table_evicts_the_least_recently_used_client() {
             table.record(
                 index,
                 0,
-                ClusterVersion::V1,
+                crate::kv::dedup::Capacity { version: ClusterVersion::V1, ..Default::default() },
                 (bytes(name), sequence),
                 &reply.clone().into(),
             );

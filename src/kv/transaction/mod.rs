@@ -20,7 +20,7 @@ mod version_1;
 
 use super::cluster::ClusterVersion;
 use super::database::Database;
-use super::execution::Execution;
+use super::execution::{Exceeded, Execution};
 use super::request::{Statement, Watch};
 use super::scripting::Scripting;
 use super::store::{Databases, EntryContext};
@@ -54,24 +54,38 @@ impl Databases {
             return self.select(entry, Database::FIRST).run_at_version_1(entry, statements);
         }
         let mut execution = Execution::new(entry, self);
+        let outcome = execution.within_store_limit(self, entry, |execution, databases, entry| {
+            databases.run_within_budget(execution, entry, scripting, statements)
+        });
+        outcome.unwrap_or_else(|exceeded| exceeded.refusal("transaction", entry))
+    }
+
+    /// After an error, nothing has been executed.
+    fn run_within_budget(
+        &mut self,
+        execution: &mut Execution,
+        entry: &mut EntryContext<'_>,
+        scripting: &mut Scripting<'_>,
+        statements: Vec<Statement>,
+    ) -> Result<Reply, Exceeded> {
         let may_exceed = may_exceed_budget(self, &statements, execution.budget());
         let mut checkpoint = may_exceed.then(|| self.clone());
         let mut outcomes = Vec::with_capacity(statements.len());
         for statement in statements {
-            match scripting.run(&mut execution, self, entry, statement) {
+            match scripting.run(execution, self, entry, statement) {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(exceeded) => match checkpoint.take() {
                     Some(checkpoint) => {
                         self.roll_back(checkpoint);
                         entry.discard_merged_events();
-                        return exceeded.refusal("transaction", entry);
+                        return Err(exceeded);
                     }
                     // Only a wrong estimate leads here, and it is wrong on every server alike.
                     None => outcomes.push(exceeded.refusal("command", entry)),
                 },
             }
         }
-        Reply::List(outcomes)
+        Ok(Reply::List(outcomes))
     }
 
     fn has_changed(&self, database: Database, watch: &Watch) -> bool {

@@ -173,6 +173,15 @@ impl Call {
         self.spec().may_grow_with(self.arguments.first().map_or(&[], |first| first))
     }
 
+    /// See [`Action::drains`].
+    pub(crate) fn drains(&self) -> bool {
+        match self.name() {
+            "SUBSCRIPTIONS" => *self.arguments[2] == *b"ADD",
+            "SORT" => self.keys().count() == 1, // it has no destination
+            _ => self.spec().moves_data,
+        }
+    }
+
     /// Whether the outcome may depend on keys that are not among the arguments.
     pub(in crate::kv) fn reads_unnamed_keys(&self) -> bool {
         self.spec().keys.listed().is_empty() && !self.inspects() || self.has_key_pattern()

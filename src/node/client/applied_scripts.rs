@@ -13,11 +13,16 @@ use parking_lot::RwLock;
 use crate::gateway::Gateway;
 use crate::kv::StateMachine;
 use crate::kv::request::{ScriptCall, ScriptSource};
-use crate::kv::store::ScriptTable;
+use crate::kv::store::{ScriptTable, StoreLimit};
 use crate::node::shared::log_sampler::LogSampler;
 
-/// Scripts that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.
-const SCRIPT_RESERVE_DIVISOR: u64 = 16;
+/// The writes that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.
+const RESERVE_DIVISOR: u64 = 16;
+
+/// A small store has a larger fraction, within these bounds, because its workers need as much.
+const SMALL_RESERVE_DIVISOR: u64 = 4;
+const RESERVE_BYTES_MIN: u64 = 64 * 1024;
+const SMALL_RESERVE_BYTES: u64 = 1024 * 1024;
 
 /// The scripts and the size of the store, as of the last batch of entries.
 #[derive(Default)]
@@ -69,13 +74,25 @@ impl AppliedScripts {
         }
         let limits = &mut call.limits;
         limits.is_at_max_memory = is_at_max_memory;
-        (limits.store_bytes_max, limits.reserve_bytes) = match self.store_bytes_max.load(Relaxed) {
+        (limits.store_bytes_max, limits.reserve_bytes) = match self.store_limit() {
             _ if self.is_disk_full.load(Relaxed) => (0, 0),
-            0 => return,
-            bytes => (
-                bytes.saturating_add_signed(self.nominal_excess_bytes.load(Relaxed)),
-                bytes / SCRIPT_RESERVE_DIVISOR,
-            ),
+            Some(limit) => (limit.bytes_max, limit.reserve_bytes),
+            None => return,
         };
+    }
+
+    /// The limit on the store in nominal bytes, unless there is none or it is not known yet.
+    pub(super) fn store_limit(&self) -> Option<StoreLimit> {
+        if self.is_disk_full.load(Relaxed) {
+            return Some(StoreLimit { bytes_max: 0, reserve_bytes: SMALL_RESERVE_BYTES });
+        }
+        let bytes =
+            Some(self.store_bytes_max.load(Relaxed)).filter(|it| (1..u64::MAX).contains(it))?;
+        let small_bytes =
+            (bytes / SMALL_RESERVE_DIVISOR).clamp(RESERVE_BYTES_MIN, SMALL_RESERVE_BYTES);
+        Some(StoreLimit {
+            bytes_max: bytes.saturating_add_signed(self.nominal_excess_bytes.load(Relaxed)),
+            reserve_bytes: (bytes / RESERVE_DIVISOR).max(small_bytes),
+        })
     }
 }

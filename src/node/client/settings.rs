@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::applied_scripts::AppliedScripts;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::Proposal;
-use crate::kv::store::Notifications;
+use crate::kv::store::{Notifications, StoreLimit};
 
 /// Counts the changes of what connections keep a copy of: the users, the cluster version and
 /// `maxmemory`. A connection compares this one number before it parses.
@@ -98,6 +98,11 @@ impl RuntimeSettings {
     /// Adapts the calls of scripts in a proposal to this server's state.
     pub fn prepare_scripts(&self, proposal: &mut Proposal) {
         proposal.script_calls().for_each(|it| self.scripts.prepare(it, self.is_at_max_memory()));
+    }
+
+    /// The limit for a write that drains the store, if there is one and the log can carry it.
+    pub(crate) fn store_limit(&self) -> Option<StoreLimit> {
+        self.scripts.store_limit().filter(|_| self.version.get() >= ClusterVersion::V7)
     }
 
     /// Whether the store cannot grow by another byte and stay below `maxmemory`.

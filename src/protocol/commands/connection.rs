@@ -209,7 +209,7 @@ fn connection_name(name: &Bytes) -> Result<Bytes, InvalidRequest> {
     let (bytes, max) = (name.len(), CONNECTION_NAME_BYTES_MAX);
     if bytes > max {
         return Err(InvalidRequest::TooBig(format!(
-            "bytes of the name: {bytes}, the limit is {max}"
+            "bytes of the name: {bytes}, the limit is {max}; choose a shorter one"
         )));
     }
     Ok(name.clone())

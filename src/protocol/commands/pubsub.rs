@@ -56,7 +56,8 @@ fn names(arguments: Arguments<'_>) -> Result<Vec<Bytes>, InvalidRequest> {
     check_subscription_count(arguments.len())?;
     let (bytes, max) = (arguments.rest().iter().map(|it| it.len()).max(), CHANNEL_BYTES_MAX);
     if let Some(bytes) = bytes.filter(|bytes| *bytes > max) {
-        let text = format!("bytes of a channel or pattern: {bytes}, the limit is {max}");
+        let text =
+            format!("bytes of a channel or pattern: {bytes}, the limit is {max}; shorten it");
         return Err(InvalidRequest::TooBig(text));
     }
     Ok(arguments.rest().to_vec())
@@ -65,7 +66,10 @@ fn names(arguments: Arguments<'_>) -> Result<Vec<Bytes>, InvalidRequest> {
 /// Fails if one connection may not have this many subscriptions.
 pub fn check_subscription_count(count: usize) -> Result<(), InvalidRequest> {
     if count > SUBSCRIPTIONS_MAX {
-        let text = format!("channels and patterns: {count}, the limit is {SUBSCRIPTIONS_MAX}");
+        let text = format!(
+            "channels and patterns: {count}, the limit is {SUBSCRIPTIONS_MAX}; unsubscribe from some, \
+             or use another connection"
+        );
         return Err(InvalidRequest::TooBig(text));
     }
     Ok(())

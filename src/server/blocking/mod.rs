@@ -55,8 +55,9 @@ use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
 use crate::kv::StateMachine;
 use crate::kv::database::Database;
-use crate::kv::request::{Action, Call, Proposal, Query, Statement};
+use crate::kv::request::{Action, Call, Cost, Proposal, Query, Statement};
 use crate::kv::store::Event;
+use crate::kv::store::StoreLimit;
 use crate::kv::types::BlockingCall;
 
 /// What the driver must do for a client.
@@ -112,9 +113,13 @@ impl WaiterRequest {
     }
 
     /// The request as the gateway takes it. `revision` is that of the user who has authorized it.
-    pub(crate) fn encode(self, revision: u64) -> Request {
+    pub(crate) fn encode(self, revision: u64, limit: Option<StoreLimit>) -> Request {
         if self.writes() {
-            Request::write(&Proposal::Single(self.statement), revision)
+            let proposal = Proposal::Single(self.statement);
+            match limit.filter(|_| proposal.drains()) {
+                Some(it) => Request::draining(&proposal, revision, Cost::of(&proposal), it),
+                None => Request::write(&proposal, revision),
+            }
         } else if self.is_stale {
             Request::stale_read(self.statement)
         } else {

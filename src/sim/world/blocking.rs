@@ -120,7 +120,7 @@ impl World {
     }
 
     fn submit_for_waiter(&mut self, host: HostId, number: usize, request: WaiterRequest) {
-        let request = [(Slot(0), request.encode(0))];
+        let request = [(Slot(0), request.encode(0, None))];
         self.trace(|| format!("for waiter {number}: {}", describe::requests(&request)));
         self.server(host).submit_requests(request.map(|(slot, it)| (client_of(number), slot, it)));
     }

@@ -13,9 +13,10 @@ use super::{PartKind, StreamId, Totals, digest};
 use crate::kv::bytes::Bytes;
 
 /// The memory of a group, a consumer and a pending entry, besides names. Nodes are half full.
+/// The numbers are part of the log format.
 const GROUP_MEMORY_BYTES: usize = 1800;
 const CONSUMER_MEMORY_BYTES: usize = 450;
-const PENDING_MEMORY_BYTES: usize = 135;
+pub(in crate::kv) const PENDING_MEMORY_BYTES: usize = 135;
 
 /// About the size of the numbers in a record of a snapshot.
 const RECORD_BYTES: usize = 20;

@@ -20,7 +20,7 @@ use triomphe::Arc;
 
 pub use block::{StreamBlock, StreamEntry};
 pub use group::Delivery;
-pub(in crate::kv) use group::{Consumer, Cursor, Group};
+pub(in crate::kv) use group::{Consumer, Cursor, Group, PENDING_MEMORY_BYTES};
 pub use id::StreamId;
 pub(in crate::kv) use parts::StreamBuilder;
 pub use parts::{StreamCounters, StreamPart};
@@ -30,6 +30,7 @@ use crate::kv::digest::{Digest, Kind, Sum};
 use block::Block;
 
 /// The memory of a stream with the first node of its blocks, and what a block adds to its bytes.
+/// Both are part of the log format.
 const STREAM_MEMORY_BYTES: usize = 1700;
 const BLOCK_MEMORY_BYTES: usize = 220;
 

@@ -3,8 +3,9 @@
 use super::transactions::MIB;
 use super::{Client, render};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Outcome, Proposal};
-use crate::kv::dedup::OnceTable;
+use crate::kv::dedup::{Capacity, OnceTable};
 use crate::kv::tests::snapshot::round_trip;
 use crate::kv::tests::{bytes, value};
 
@@ -44,16 +45,29 @@ fn a_retry_returns_the_first_reply_even_after_a_snapshot() {
 
 #[test]
 fn large_replies_evict_only_each_other() {
-    use crate::kv::cluster::ClusterVersion;
-
     let large = Outcome::List(vec![Outcome::Value(Bytes::from(vec![0; MIB])); 60]);
     let replies =
         [("small", Outcome::Done), ("a", large.clone()), ("b", large.clone()), ("c", large)];
     let mut table = OnceTable::default();
     for (index, (name, reply)) in (1..).zip(&replies) {
-        table.record(index, 0, ClusterVersion::V6, (bytes(name), 1), &reply.clone().into());
+        let rules = Capacity { version: ClusterVersion::V6, ..Capacity::default() };
+        table.record(index, 0, rules, (bytes(name), 1), &reply.clone().into());
     }
     let kept: Vec<_> = table.clients().map(|(name, _)| name.clone()).collect();
     assert_eq!(kept, ["b", "c", "small"].map(bytes));
     assert_eq!(table.lookup(5, 0, &bytes("a"), 1), Some(Outcome::OnceForgotten { last: 1 }.into()));
+}
+
+#[test]
+fn the_table_shrinks_with_the_memory_of_the_smallest_member() {
+    let reply = Outcome::Value(vec![0; 1_000_000].into()).into();
+    let budget = crate::kv::budget::EntryBudget { time_ms: 1000, memory_bytes: 64 << 20 };
+    for (version, kept) in [(ClusterVersion::V6, 16), (ClusterVersion::V7, 11)] {
+        let mut table = OnceTable::default();
+        for index in 1..=16 {
+            let capacity = Capacity { version, budget, reserve_bytes: None };
+            table.record(index, 0, capacity, (index.to_string().into(), 1), &reply);
+        }
+        assert_eq!(table.clients().count(), kept);
+    }
 }

@@ -248,8 +248,10 @@ fn a_snapshot_holds_the_scripts_and_any_cached_result() {
 }
 
 #[test]
-fn a_full_store_refuses_producers_and_lets_consumers_use_a_reserve() {
-    let mut client = Client::new();
+fn a_full_store_refuses_producers_and_lets_consumers_use_a_reserve_at_version_6() {
+    let mut client = Client { server: Server::default(), ..Client::new() };
+    let raise = Control::RaiseVersion(crate::kv::cluster::ClusterVersion::V6);
+    client.server.machine.apply_control(1, 0, &raise, &mut Vec::new());
     client.check("RPUSH jobs a b c d\nSET lock 1");
     let store_bytes_max = client.server.machine.nominal_bytes();
     let full = |text| {

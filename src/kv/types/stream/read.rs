@@ -236,9 +236,16 @@ impl Visit<'_> {
         }
     }
 
+    /// Stops early if the store is full. The first entry is delivered even then, because an empty
+    /// reply would mean that there is none. If it does not fit, the whole write is undone.
     fn deliver_new(&self, stream: &Stream, group: &mut Group) -> Result<Vec<Reply>, Failure> {
         let mut entries = Vec::new();
+        let is_idle = group.consumer(self.consumer).is_some_and(|it| it.pending_len() == 0);
         for entry in stream.range(group.cursor.last_id.following()).take(self.read.count_max()) {
+            let fits = self.read.is_noack || self.budget.deliver(is_idle && entries.is_empty());
+            if !fits && !entries.is_empty() {
+                break;
+            }
             entries.push(entry_reply(self.budget, entry)?);
             group.cursor = lag::advance(stream, group.cursor, entry.id);
             if !self.read.is_noack {

@@ -11,7 +11,7 @@ use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Slice;
 use crate::kv::collections::Member;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::store::{Found, Value};
+use crate::kv::store::{Deliveries, Found, Value};
 use crate::limits::ENTRY_REPLY_BYTES_MAX;
 
 /// What each item of a reply counts in addition to its length.
@@ -28,6 +28,8 @@ pub(crate) struct Budget {
     created_bytes: Allowance,
     /// `None` below cluster version 7, and for a read outside the log.
     memory: Option<Memory>,
+    /// The pending entries that the store has space for.
+    pub(in crate::kv) deliveries: Cell<Deliveries>,
 }
 
 /// What an entry has allocated, by how long it lives. The sum is at most `bytes_max`.
@@ -65,7 +67,8 @@ impl Budget {
     pub(in crate::kv) fn new(work: usize, reply_bytes: usize, created_bytes: usize) -> Budget {
         let [work, reply_bytes, created_bytes] =
             [work, reply_bytes, created_bytes].map(|max| Allowance { max, used: Cell::new(0) });
-        Budget { work, reply_bytes, created_bytes, memory: None }
+        let deliveries = Cell::new(Deliveries::UNLIMITED);
+        Budget { work, reply_bytes, created_bytes, memory: None, deliveries }
     }
 
     /// The budget of an entry from cluster version 7 on.
@@ -210,6 +213,14 @@ impl Budget {
         let bytes = bytes.saturating_add(ELEMENT_BYTES);
         self.created_bytes.take(bytes).then_some(()).ok_or_else(failure)?;
         self.allocate(bytes, |it| &it.kept_bytes)
+    }
+
+    /// Counts a new pending entry, if the store has space for it.
+    pub(in crate::kv) fn deliver(&self, is_consumer_idle: bool) -> bool {
+        let mut deliveries = self.deliveries.get();
+        let fits = deliveries.take(is_consumer_idle);
+        self.deliveries.set(deliveries);
+        fits
     }
 
     /// Charges for a COPY of this value. A collection is shared at first, but not after a restart.

@@ -53,7 +53,7 @@ pub(crate) struct Spec {
     /// It is a call that is refused while the store is full.
     pub(crate) may_grow: bool,
 
-    /// It needs space, but only moves what is stored.
+    /// It only moves what is stored, or hands it to a consumer, but may need a new key or record.
     pub(crate) moves_data: bool,
     /// It may write to a database other than the selected one.
     pub(crate) crosses_databases: bool,
@@ -92,9 +92,9 @@ pub(crate) enum Run {
     /// All other kinds are calls.
     Parse(fn(ParseLimits, Arguments<'_>) -> Parsed),
     Read(fn(Reader<'_>, Arguments<'_>) -> Executed),
-    /// It may need more memory, and is refused while the store is full.
+    /// It may need more memory, and is refused while the store is full unless it `moves_data`.
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
-    /// It only removes data, or is needed to work off a backlog.
+    /// It only removes data. If it may add anything, it needs the flag `moves_data`.
     Shrink(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
     /// It reads no key, but a table that all databases share.
     #[allow(private_interfaces)] // only the state machine calls it

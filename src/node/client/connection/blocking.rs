@@ -107,7 +107,7 @@ impl Connection {
     /// Gives a blocking command its place.
     pub(super) fn schedule_wait(&mut self, command: (Database, BlockingCall), place: PendingReply) {
         if command.1.keys().len() > WAITED_KEYS_MAX {
-            let text = format!("a command can wait for at most {WAITED_KEYS_MAX} keys");
+            let text = format!("a command can wait for at most {WAITED_KEYS_MAX} keys; name fewer");
             let response = Some(Response::Reply(InvalidRequest::TooBig(text).into()));
             self.replies.push(PendingReply { response, ..place });
             return;

@@ -207,6 +207,12 @@ impl Connection {
         let Some(Unsubmitted { slot, request, cost }) = turn.last.take() else { return };
         let revision = self.access.revision.expect("only a user's request is submitted");
         let request = match request {
+            ClientRequest::Write(proposal)
+                if proposal.drains()
+                    && let Some(limit) = self.settings.store_limit() =>
+            {
+                Request::draining(&proposal, revision, cost, limit)
+            }
             ClientRequest::Write(proposal) => Request::write_costing(&proposal, revision, cost),
             ClientRequest::Read(it) => Request { kind: RequestKind::Read(it), cost },
             ClientRequest::StaleRead(it) => Request { kind: RequestKind::StaleRead(it), cost },

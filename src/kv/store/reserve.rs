@@ -1,0 +1,163 @@
+//! The reserve beyond the store's limit, for the writes that drain a full store.
+//!
+//! A worker needs a little memory before it can free more: a list for its jobs in progress, a
+//! consumer, a pending entry. Refusing that would keep the store full forever, and allowing it
+//! without a limit would let the store grow without bound. So from cluster version 7 on, such a
+//! write carries the [`StoreLimit`] of the server that has accepted it. It is executed, and is
+//! undone if it has found the store full and has added more than its share of the reserve.
+//!
+//! The reserve counts what these writes have added, and not how far the store is beyond its limit,
+//! because the last ordinary write may have overshot the limit by any amount. Whatever shrinks the
+//! store pays the reserve back.
+//!
+//! A share is a fraction of what is left. Large claims therefore fail first, and a client that
+//! invents long names leaves enough for the workers. The fractions are part of the log format.
+
+use serde::{Deserialize, Serialize};
+
+use super::Databases;
+use super::scripts::OVERHEAD_BYTES;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::collections::PENDING_MEMORY_BYTES;
+use crate::kv::request::{ScriptCall, ScriptSource};
+
+/// One write may add this fraction of what is left, apart from pending entries.
+const SHARE_DIVISOR: u64 = 16;
+
+/// One write may use this fraction of what is left for pending entries.
+const PENDING_SHARE_DIVISOR: u64 = 2;
+
+/// This fraction of the reserve is only for consumers that have no pending entry.
+const IDLE_CONSUMERS_DIVISOR: u64 = 4;
+
+const PENDING_BYTES: u64 = PENDING_MEMORY_BYTES as u64;
+
+/// The limit on the store at the server that has accepted a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct StoreLimit {
+    /// The [nominal size](Databases::nominal_bytes) at which the store is full.
+    pub(crate) bytes_max: u64,
+    /// How much the writes that drain a full store may add to it.
+    pub(crate) reserve_bytes: u64,
+}
+
+/// How much of the reserve is in use. It is replicated, and all zero while none is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(in crate::kv) struct Reserve {
+    pub(in crate::kv) used_bytes: u64,
+    /// The nominal size of the store when `used_bytes` was last updated.
+    pub(super) store_bytes: u64,
+}
+
+/// What a write has found, and may therefore add.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) struct Claim {
+    limit: StoreLimit,
+    start: Reserve,
+}
+
+/// How many entries of streams a write has made pending, and how many it may.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) struct Deliveries {
+    count: u64,
+    count_max: u64,
+    /// In place of `count_max`, for a consumer that has no pending entry.
+    idle_count_max: u64,
+}
+
+impl Reserve {
+    /// The reserve once the store has this size. Only shrinking counts.
+    fn at(self, store_bytes: u64) -> Reserve {
+        let freed_bytes = self.store_bytes.saturating_sub(store_bytes);
+        Reserve { used_bytes: self.used_bytes.saturating_sub(freed_bytes), store_bytes }
+    }
+}
+
+impl Claim {
+    /// Whether the write may have to be undone.
+    pub(in crate::kv) fn is_store_full(&self) -> bool {
+        self.start.store_bytes >= self.limit.bytes_max
+    }
+
+    /// What is left of the reserve, without the part for idle consumers.
+    fn left_bytes(&self) -> u64 {
+        let reserve_bytes = self.limit.reserve_bytes;
+        (reserve_bytes - reserve_bytes / IDLE_CONSUMERS_DIVISOR)
+            .saturating_sub(self.start.used_bytes)
+    }
+
+    pub(in crate::kv) fn deliveries(&self) -> Deliveries {
+        let free_bytes = self.limit.bytes_max.saturating_sub(self.start.store_bytes);
+        let count = |left_bytes| {
+            free_bytes.saturating_add(left_bytes / PENDING_SHARE_DIVISOR) / PENDING_BYTES
+        };
+        let all_left_bytes = self.limit.reserve_bytes.saturating_sub(self.start.used_bytes);
+        let (count_max, idle_count_max) = (count(self.left_bytes()), count(all_left_bytes));
+        Deliveries { count: 0, count_max, idle_count_max }
+    }
+}
+
+impl Deliveries {
+    pub(in crate::kv) const UNLIMITED: Deliveries =
+        Deliveries { count: 0, count_max: u64::MAX, idle_count_max: u64::MAX };
+
+    /// Counts one more, if that fits.
+    pub(in crate::kv) fn take(&mut self, is_consumer_idle: bool) -> bool {
+        let fits = self.count < if is_consumer_idle { self.idle_count_max } else { self.count_max };
+        self.count += u64::from(fits);
+        fits
+    }
+}
+
+impl Databases {
+    /// Call it before a write that may use the reserve.
+    pub(in crate::kv) fn open_claim(&self, limit: StoreLimit) -> Claim {
+        let mut start = self.reserve.at(self.nominal_bytes(ClusterVersion::V7));
+        start.used_bytes = start.used_bytes.min(start.store_bytes.saturating_sub(limit.bytes_max));
+        Claim { limit, start }
+    }
+
+    /// Call it after the write. Returns whether the write may stand, and if so accounts for it.
+    pub(in crate::kv) fn close_claim(&mut self, claim: Claim, deliveries: Deliveries) -> bool {
+        if !claim.is_store_full() {
+            return true;
+        }
+        let store_bytes = self.nominal_bytes(ClusterVersion::V7);
+        let added_bytes = store_bytes.saturating_sub(claim.start.store_bytes);
+        let share_bytes = claim.left_bytes() / SHARE_DIVISOR + deliveries.count * PENDING_BYTES;
+        let used_bytes = claim.start.at(store_bytes).used_bytes + added_bytes;
+        if added_bytes > share_bytes || added_bytes > 0 && used_bytes > claim.limit.reserve_bytes {
+            return false;
+        }
+        self.set_reserve(Reserve { used_bytes, store_bytes });
+        true
+    }
+
+    /// Whether the text of an EVAL may be stored, and if so accounts for it. The script can run
+    /// without that, so texts get only the first half of the reserve.
+    pub(in crate::kv) fn may_keep_text(&mut self, call: &ScriptCall) -> bool {
+        let ScriptSource::Text(text) = &call.source else { return true };
+        let (limit, bytes) = (call.limits.store_limit(), (OVERHEAD_BYTES + text.len()) as u64);
+        let claim = self.open_claim(limit);
+        if !claim.is_store_full() || self.scripts.contains(&call.digest) {
+            return true;
+        }
+        let Reserve { used_bytes, store_bytes } = claim.start;
+        let fits = bytes <= claim.left_bytes() / SHARE_DIVISOR
+            && used_bytes + bytes <= limit.reserve_bytes / 2;
+        if fits {
+            self.reserve =
+                Reserve { used_bytes: used_bytes + bytes, store_bytes: store_bytes + bytes };
+        }
+        fits
+    }
+
+    /// Pays back what has been freed since the last entry started.
+    pub(super) fn repay_reserve(&mut self) {
+        self.set_reserve(self.reserve.at(self.nominal_bytes(ClusterVersion::V7)));
+    }
+
+    fn set_reserve(&mut self, reserve: Reserve) {
+        self.reserve = if reserve.used_bytes > 0 { reserve } else { Reserve::default() };
+    }
+}
