@@ -63,7 +63,8 @@ pub const CHANNEL_BYTES_MAX: usize = 128 * 1024;
 /// What a subscription counts in addition to its name.
 pub const SUBSCRIPTION_OVERHEAD_BYTES: usize = 160;
 
-/// Maximum size of all subscriptions at one server. It applies in place of the store's limit.
+/// Maximum size of all subscriptions at one server. Those in a full store must also fit in its
+/// reserve.
 pub const SERVER_SUBSCRIPTIONS_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Maximum number of a connection's patterns that receive the events of Sentinel.
@@ -90,5 +91,6 @@ pub const CLOSED_SUBSCRIBERS_PER_ENTRY_MAX: usize = 4096;
 pub const MESSAGE_OVERHEAD_BYTES: usize = 96;
 
 /// Maximum size of the messages of one entry. PUBLISH reaches the entry's budget first, so only
-/// keyspace notifications can exceed it. All subscribers are then disconnected.
+/// keyspace notifications can exceed it. All subscribers are then disconnected. From cluster
+/// version 7 on, `limits.entry_memory_bytes` applies instead.
 pub const ENTRY_PUBLISHED_BYTES_MAX: usize = 384 * 1024 * 1024;

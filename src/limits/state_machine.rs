@@ -22,12 +22,12 @@ pub const LISTED_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// thread, against a copy-on-write view of the store.
 pub const QUERY_WORK_MAX: usize = 4096;
 
-/// Maximum number of keys, elements and 256-byte blocks of strings that one entry visits. It allows
-/// a union of several sets of a million members, and blocks the applier for seconds, not minutes.
+/// At cluster version 6: maximum number of keys, elements and 256-byte blocks of strings that one
+/// entry visits. It allows a union of several sets of a million members.
 pub const ENTRY_WORK_MAX: usize = 20_000_000;
 
-/// Maximum number of bytes that one entry stores beyond its own text, counting 48 more for each
-/// element. It allows a copy of a million elements of 256 bytes.
+/// At cluster version 6: maximum number of bytes that one entry stores beyond its own text,
+/// counting 48 more for each element. It allows a copy of a million elements of 256 bytes.
 pub const ENTRY_CREATED_BYTES_MAX: usize = 384 * 1024 * 1024;
 
 /// Maximum number of those bytes that SETRANGE and COPY add to strings. Ordinary use needs far less
