@@ -2,7 +2,7 @@
 
 use byteview::ByteView;
 
-use super::{EntryBody, decode, decode_header, encode, revision, tag};
+use super::{decode_header, decode_untagged, encode, revision, tag};
 use crate::kv::request::{Action, Command, Proposal, Statement};
 
 /// A write with the same request id that fails in every state, and that every cluster version can
@@ -16,8 +16,8 @@ pub(crate) fn failed_in_place_of(original: &ByteView) -> Option<ByteView> {
     let (key, value) = ("skipped by an operator".into(), "-".into());
     let too_big = Command::Append { key, value, value_bytes_max: 0 };
     let statement = Statement::in_first(Action::Command(too_big));
-    let proposal = match decode(original) {
-        Ok(EntryBody::Proposal(_, Proposal::Once { client, sequence, .. })) => {
+    let proposal = match decode_untagged(original) {
+        Some(Proposal::Once { client, sequence, .. }) => {
             Proposal::Once { client, sequence, statement }
         }
         _ => Proposal::Single(statement),
@@ -33,7 +33,7 @@ mod tests {
     use crate::kv::StateMachine;
     use crate::kv::cluster::{ClusterVersion, Control};
     use crate::kv::reply::Reply;
-    use crate::kv::request::encoding::{encode_control, version_needed};
+    use crate::kv::request::encoding::{decode, encode_control, version_needed};
     use crate::kv::request::{Condition, RequestId};
 
     fn once(serial: u64) -> ByteView {
