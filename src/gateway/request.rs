@@ -1,7 +1,6 @@
 //! A request as the gateway takes it.
 
-use crate::kv::request::{Cost, Growth, Proposal, Statement, WorkKind, encoding};
-use crate::kv::store::StoreLimit;
+use crate::kv::request::{Cost, Growth, Proposal, Statement, StoreLimit, WorkKind, encoding};
 use crate::kv::users::UserChange;
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::raft::types::{Command, Index};

@@ -8,9 +8,9 @@ use super::execution::{Exceeded, Execution};
 use super::machine::{Applied, StateMachine};
 use super::reply::Reply;
 use super::request::encoding::{Draining, Header};
-use super::request::{Action, Proposal, Statement};
+use super::request::{Action, Proposal, Statement, StoreLimit};
 use super::scripting::{self, Scripting};
-use super::store::{EntryContext, Event, StoreLimit};
+use super::store::{EntryContext, Event};
 use super::users::UsersError;
 use crate::limits::EXPIRED_PER_ENTRY_MAX;
 

@@ -95,6 +95,8 @@ impl Exceeded {
     }
 }
 
+type Outcome = Result<Reply, Exceeded>;
+
 /// What the statements of one entry share.
 #[derive(Clone)]
 pub(super) struct Execution {
@@ -127,8 +129,8 @@ impl Execution {
         &mut self,
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
-        run: impl FnOnce(&mut Self, &mut Databases, &mut EntryContext<'_>) -> Result<Reply, Exceeded>,
-    ) -> Result<Reply, Exceeded> {
+        run: impl FnOnce(&mut Self, &mut Databases, &mut EntryContext<'_>) -> Outcome,
+    ) -> Outcome {
         let Some(limit) = entry.store_limit else { return run(self, databases, entry) };
         let claim = databases.open_claim(limit);
         let checkpoint = claim.is_store_full().then(|| databases.clone());

@@ -33,11 +33,10 @@ use thiserror::Error;
 
 use self::bounded::Decoder;
 pub(crate) use self::failed::failed_in_place_of;
-use super::{Action, Command, Proposal, RequestId, Statement};
+use super::{Action, Command, Proposal, RequestId, Statement, StoreLimit};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::database::Database;
-use crate::kv::store::StoreLimit;
 use crate::kv::users::UserChange;
 use crate::limits::ARGUMENTS_CEILING;
 

@@ -107,6 +107,15 @@ pub struct Watch {
     pub existed: bool,
 }
 
+/// The limit on the store at the server that has accepted a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct StoreLimit {
+    /// The [nominal size](crate::kv::StateMachine::nominal_bytes) at which the store is full.
+    pub(crate) bytes_max: u64,
+    /// How much the writes that drain a full store may add to it.
+    pub(crate) reserve_bytes: u64,
+}
+
 /// Identifies a write uniquely, so that the state machine executes it at most once no matter how
 /// often it is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
-use super::{Class, Notifications, StoreLimit, SubscriptionChange, Value};
+use super::{Class, Notifications, SubscriptionChange, Value};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
 use crate::kv::database::Database;
+use crate::kv::request::StoreLimit;
 use crate::limits::{ENTRY_PUBLISHED_BYTES_MAX, MESSAGE_OVERHEAD_BYTES};
 use crate::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
 

@@ -58,7 +58,6 @@ pub use garbage::Garbage;
 pub(super) use loader::Loader;
 pub(super) use notifications::Class;
 pub(crate) use notifications::Notifications;
-pub(crate) use reserve::StoreLimit;
 pub(super) use reserve::{Claim, Deliveries, Reserve};
 #[cfg(test)]
 pub(super) use scan_order::scan_position;

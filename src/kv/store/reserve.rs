@@ -19,7 +19,7 @@ use super::Databases;
 use super::scripts::OVERHEAD_BYTES;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::PENDING_MEMORY_BYTES;
-use crate::kv::request::{ScriptCall, ScriptSource};
+use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 
 /// One write may add this fraction of what is left, apart from pending entries.
 const SHARE_DIVISOR: u64 = 16;
@@ -31,15 +31,6 @@ const PENDING_SHARE_DIVISOR: u64 = 2;
 const IDLE_CONSUMERS_DIVISOR: u64 = 4;
 
 const PENDING_BYTES: u64 = PENDING_MEMORY_BYTES as u64;
-
-/// The limit on the store at the server that has accepted a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct StoreLimit {
-    /// The [nominal size](Databases::nominal_bytes) at which the store is full.
-    pub(crate) bytes_max: u64,
-    /// How much the writes that drain a full store may add to it.
-    pub(crate) reserve_bytes: u64,
-}
 
 /// How much of the reserve is in use. It is replicated, and all zero while none is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

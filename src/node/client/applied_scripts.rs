@@ -12,8 +12,8 @@ use parking_lot::RwLock;
 
 use crate::gateway::Gateway;
 use crate::kv::StateMachine;
-use crate::kv::request::{ScriptCall, ScriptSource};
-use crate::kv::store::{ScriptTable, StoreLimit};
+use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
+use crate::kv::store::ScriptTable;
 use crate::node::shared::log_sampler::LogSampler;
 
 /// The writes that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 
 use super::applied_scripts::AppliedScripts;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::request::Proposal;
-use crate::kv::store::{Notifications, StoreLimit};
+use crate::kv::request::{Proposal, StoreLimit};
+use crate::kv::store::Notifications;
 
 /// Counts the changes of what connections keep a copy of: the users, the cluster version and
 /// `maxmemory`. A connection compares this one number before it parses.

@@ -67,8 +67,8 @@ fn names(arguments: Arguments<'_>) -> Result<Vec<Bytes>, InvalidRequest> {
 pub fn check_subscription_count(count: usize) -> Result<(), InvalidRequest> {
     if count > SUBSCRIPTIONS_MAX {
         let text = format!(
-            "channels and patterns: {count}, the limit is {SUBSCRIPTIONS_MAX}; unsubscribe from some, \
-             or use another connection"
+            "channels and patterns: {count}, the limit is {SUBSCRIPTIONS_MAX}; unsubscribe from \
+             some, or use another connection"
         );
         return Err(InvalidRequest::TooBig(text));
     }

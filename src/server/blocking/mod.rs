@@ -55,9 +55,8 @@ use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
 use crate::kv::StateMachine;
 use crate::kv::database::Database;
-use crate::kv::request::{Action, Call, Cost, Proposal, Query, Statement};
+use crate::kv::request::{Action, Call, Cost, Proposal, Query, Statement, StoreLimit};
 use crate::kv::store::Event;
-use crate::kv::store::StoreLimit;
 use crate::kv::types::BlockingCall;
 
 /// What the driver must do for a client.

@@ -8,8 +8,8 @@ use crate::kv::database::Database;
 use crate::kv::request::encoding;
 use crate::kv::request::{
     Action, Call, Cost, Proposal, RequestId, ScriptAction, ScriptCall, ScriptLimits, Statement,
+    StoreLimit,
 };
-use crate::kv::store::StoreLimit;
 use crate::kv::tests::snapshot::round_trip;
 use crate::kv::types::{self, ParseLimits, TABLE};
 
