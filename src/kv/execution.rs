@@ -194,7 +194,7 @@ impl Execution {
 
     /// Charges for the values that a command or a query returns, unless the reply is too large.
     fn fits_reply(&self, bytes: usize) -> Result<bool, Exceeded> {
-        match self.budget.reply(0, bytes).map_err(Exceeded::from) {
+        match self.budget.reply_value(0, bytes).map_err(Exceeded::from) {
             Err(Exceeded::ReplyBytes) => Ok(false),
             charged => charged.map(|()| true),
         }

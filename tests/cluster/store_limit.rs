@@ -24,7 +24,7 @@ fn transactions_and_pipelines_of_short_commands_stop_near_the_limit() {
     let copies: String = (0..100).map(|number| format!("COPY large copy{number}\n")).collect();
     connection.send(&format!("MULTI\n{copies}EXEC\n"));
     let reply = (0..102).map(|_| connection.line()).last().expect("there are replies");
-    assert!(reply.starts_with("-TOOBIG the transaction would create"), "{reply}");
+    assert!(reply.starts_with("-TOOBIG the transaction would take more"), "{reply}");
     assert_eq!(client.retry("DBSIZE"), ":1");
 
     thread::scope(|scope| {

@@ -209,7 +209,6 @@ fn transfer(
     writer.get::<List>(destination)?;
     writer.budget.process(element.len())?;
     writer.budget.charge(Step::CopyBlock, element.len() / BLOCK_BYTES)?;
-    writer.budget.hold(element.len())?;
     let outcome = writer.budget.value(Slice::Shared(&element))?;
     // The push comes first, so that a list that is rotated never gets empty and loses its deadline.
     writer.update_as(to.push_event(), destination, |list: &mut List| {

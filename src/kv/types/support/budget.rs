@@ -42,6 +42,8 @@ struct Memory {
     reply_bytes: Cell<usize>,
     /// Until the command ends.
     temporary_bytes: Cell<usize>,
+    /// The longest value in the reply, which is not part of the sum.
+    longest_value_bytes: Cell<usize>,
 }
 
 impl Memory {
@@ -191,11 +193,25 @@ impl Budget {
 
     /// Charges for items of the reply, which have `bytes` in total.
     pub(in crate::kv) fn reply(&self, items: usize, bytes: usize) -> Result<(), Failure> {
+        self.reply_except(items, bytes, 0)
+    }
+
+    /// Like `reply`, for one stored value. The longest counts no memory, or a job that is larger
+    /// than the budget could be added to a queue and never be taken from it.
+    pub(in crate::kv) fn reply_value(&self, items: usize, bytes: usize) -> Result<(), Failure> {
+        let longest = self.memory.as_ref().map(|memory| &memory.longest_value_bytes);
+        let exempt_bytes = longest.map_or(0, |it| bytes.saturating_sub(it.get()));
+        self.reply_except(items, bytes, exempt_bytes)?;
+        longest.inspect(|it| it.set(it.get() + exempt_bytes));
+        Ok(())
+    }
+
+    fn reply_except(&self, items: usize, bytes: usize, exempt_bytes: usize) -> Result<(), Failure> {
         let failure = || Failure(Reply::reply_too_big(self.reply_bytes.max));
         let with_items = |item_bytes| items.saturating_mul(item_bytes).saturating_add(bytes);
         self.reply_bytes.take(with_items(ITEM_BYTES)).then_some(()).ok_or_else(failure)?;
         self.surcharge(items)?;
-        self.allocate(with_items(ELEMENT_BYTES), |it| &it.reply_bytes)
+        self.allocate(with_items(ELEMENT_BYTES) - exempt_bytes, |it| &it.reply_bytes)
     }
 
     /// Charges for the memory of items that do not count toward the size of the reply.
@@ -236,7 +252,7 @@ impl Budget {
     pub(in crate::kv) fn value<'a>(&self, value: impl Into<Member<'a>>) -> Result<Reply, Failure> {
         let value = value.into();
         self.visit(1)?;
-        self.reply(1, value.len())?;
+        self.reply_value(1, value.len())?;
         Ok(Reply::Value(value.to_bytes()))
     }
 
