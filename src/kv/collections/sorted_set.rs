@@ -18,7 +18,7 @@ use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_SORTED_SET_MEMBERS_MAX};
 pub(super) const INLINE_MEMBER_BYTES_MAX: usize = PACKED_ELEMENT_BYTES_MAX;
 
 /// Finding and removing one member takes about as long as copying this many.
-const SEARCH_STEPS: usize = 16;
+const SEARCH_STEPS: usize = 8;
 
 #[derive(Clone, Debug)]
 pub(in crate::kv) struct SortedSet(pub(super) Members);

@@ -395,7 +395,7 @@ fn count(reader: Reader<'_>, mut arguments: Arguments<'_>, by: By) -> Executed {
 }
 
 /// What each member of a sorted set counts when many are removed in one pass over all.
-const FILTER_VISITS: usize = 2;
+const FILTER_VISITS: usize = 5;
 
 fn remove_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, by: By) -> Executed {
     let key = arguments.word()?;
