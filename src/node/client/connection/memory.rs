@@ -241,9 +241,9 @@ impl Connection {
 
     /// Whether `bytes` more may be read ahead now. They need no reservation, because they are
     /// charged at once.
-    pub(super) fn has_space_to_read_ahead(&self, bytes: usize) -> bool {
-        let account = &self.memory.account;
-        account.has_overdraft() || account.fits(self.held_bytes() + bytes)
+    pub(super) fn has_space_to_read_ahead(&mut self, bytes: usize) -> bool {
+        self.memory.account.read_ahead_on_overdraft()
+            || self.memory.account.fits(self.held_bytes() + bytes)
     }
 
     /// Queues for space or the overdraft. A connection that is queued already keeps its place.

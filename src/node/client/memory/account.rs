@@ -26,6 +26,8 @@ pub struct Account {
     /// While the connection waits: its place in the queue, and the reservation that it wants.
     wanted: Option<(Ticket, usize)>,
     has_overdraft: bool,
+    /// The overdraft has been used for reading ahead.
+    is_long_overdraft: bool,
 }
 
 impl Account {
@@ -41,6 +43,7 @@ impl Account {
             small_bytes: 0,
             wanted: None,
             has_overdraft: false,
+            is_long_overdraft: false,
         }
     }
 
@@ -168,10 +171,19 @@ impl Account {
         self.has_overdraft
     }
 
+    /// Whether the connection has the overdraft, which it then uses for reading ahead.
+    pub fn read_ahead_on_overdraft(&mut self) -> bool {
+        self.is_long_overdraft = self.has_overdraft;
+        self.has_overdraft
+    }
+
     /// Lets another connection have the overdraft, unless a reservation is still in use.
     pub fn end_overdraft(&mut self) {
         if self.has_overdraft && self.reserved_bytes == 0 {
             self.has_overdraft = false;
+            if std::mem::take(&mut self.is_long_overdraft) {
+                self.budget.waiters.lock().end_long_turn();
+            }
             self.budget.is_overdrawn.store(false, Relaxed);
         }
     }

@@ -104,3 +104,23 @@ fn the_small_share_outlasts_an_exceeded_budget_and_is_itself_limited() {
     assert!(late.grant_if_free());
     assert_eq!(budget.small_waiter(), None);
 }
+
+#[test]
+fn new_requests_go_first_after_a_connection_has_read_ahead_on_the_overdraft() {
+    const LIMIT_BYTES: usize = 8 << 20;
+    let budget = MemoryBudget::new(LIMIT_BYTES, notifier().0);
+    let waiting = |id, is_new| {
+        let mut account = Account::new(&budget, ClientId(id));
+        assert!(!account.reserve(LIMIT_BYTES, is_new));
+        account
+    };
+    let mut holder = waiting(1, false);
+    assert!(holder.grant() && holder.read_ahead_on_overdraft());
+    let accounts = [waiting(2, false), waiting(3, true), waiting(4, true)];
+    drop(holder);
+    let [oldest, first, second] = accounts;
+    for (id, mut account) in [(3, first), (4, second), (2, oldest)] {
+        assert_eq!(budget.next_waiter(), Some(ClientId(id)));
+        assert!(account.grant());
+    }
+}

@@ -4,6 +4,9 @@
 //! admitted and evicted. So turns rotate. The smallest reservation and the newest one keep the
 //! server responsive, and the oldest lets none starve. A connection that queues again in the middle
 //! of its pipeline does not count as new.
+//!
+//! The turn of a connection that reads ahead lasts for its whole pipeline. New requests have a
+//! deadline, so those that have arrived meanwhile go next.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +26,8 @@ pub struct Waiters {
     newcomers: BTreeSet<Ticket>,
     tickets_issued: u64,
     turn: Turn,
+    /// The turns that go to newcomers before the rotation continues.
+    extra_turns: usize,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -57,6 +62,7 @@ impl Waiters {
 
     pub fn remove(&mut self, ticket: Ticket) {
         self.newcomers.remove(&ticket);
+        self.extra_turns = self.extra_turns.min(self.newcomers.len());
         if let Some((_, size)) = self.by_age.remove(&ticket) {
             self.by_size.remove(&(size, Reverse(ticket)));
         }
@@ -70,6 +76,7 @@ impl Waiters {
     /// The connection whose turn it is.
     pub fn next(&self) -> Option<ClientId> {
         let waiter = match self.turn {
+            _ if self.extra_turns > 0 => self.by_age.get(self.newcomers.first()?).copied(),
             Turn::Smallest => self.smallest(),
             Turn::Oldest => self.by_age.values().next().copied(),
             Turn::Newest => match self.newcomers.last() {
@@ -80,8 +87,17 @@ impl Waiters {
         waiter.map(|(client, _)| client)
     }
 
+    /// A connection that has read ahead has given up the overdraft.
+    pub fn end_long_turn(&mut self) {
+        self.extra_turns = self.newcomers.len();
+    }
+
     /// A waiter has got its reservation.
     pub fn end_turn(&mut self) {
+        if self.extra_turns > 0 {
+            self.extra_turns -= 1;
+            return;
+        }
         self.turn = match self.turn {
             Turn::Smallest => Turn::Oldest,
             Turn::Oldest => Turn::Newest,
