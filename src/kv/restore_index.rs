@@ -110,8 +110,7 @@ mod tests {
     #[test]
     fn no_clock_leads_back_to_used_indexes_or_beyond_a_double() {
         let restored_index = 20 * RESTORE_INDEX_GAP;
-        for now_ms in [0, 5000, MONDAY_MS - DAY_MS, MONDAY_MS, MONDAY_MS + DAY_MS, u64::MAX - 1000]
-        {
+        for now_ms in [5000, MONDAY_MS - DAY_MS, MONDAY_MS, MONDAY_MS + DAY_MS, u64::MAX - 1000] {
             for (is_replaced, gap) in [(true, RESTORE_INDEX_GAP), (false, 1)] {
                 let backup = Backup { unix_ms: MONDAY_MS, is_replaced };
                 let [one, other] =

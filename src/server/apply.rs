@@ -216,7 +216,10 @@ pub(crate) fn split_after_hash(
     tasks: &mut VecDeque<Task>,
 ) -> VecDeque<Task> {
     let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
-    let is_hashed = |task: &Task| matches!(task, Task::Apply(it) if it.entry.stamp.0 / STATE_HASH_EVERY_MS > period);
+    let is_hashed = |task: &Task| match task {
+        Task::Apply(committed) => committed.entry.stamp.0 / STATE_HASH_EVERY_MS > period,
+        _ => false,
+    };
     tasks.iter().position(is_hashed).map_or_else(VecDeque::new, |at| tasks.split_off(at + 1))
 }
 
