@@ -217,9 +217,9 @@ impl StateMachine {
         &self.databases.scripts
     }
 
-    /// Takes the messages of `redis.log`, escaped, each with its level from 0 to 3.
-    pub(crate) fn take_script_log(&mut self) -> Vec<(u8, String)> {
-        self.script_log.take()
+    /// Takes what scripts have left for the server's log.
+    pub(crate) fn take_script_log(&mut self) -> ScriptLog {
+        std::mem::take(&mut self.script_log)
     }
 
     /// Which keyspace notifications are published.

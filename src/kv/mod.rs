@@ -82,3 +82,4 @@ pub use machine::StateMachine;
 pub use read_context::ReadClock;
 pub use request::encoding::{DecodeError, check};
 pub use restore_index::restore_index;
+pub(crate) use scripting::StopReason;

@@ -19,9 +19,6 @@ const UNCHANGED: [&str; 5] = ["_VERSION", "error", "getmetatable", "rawequal", "
 /// Lua's limit on the arguments plus results of a C function.
 const UNPACK_VALUES_MAX: i64 = 8000;
 
-/// The memory of a new coroutine.
-const COROUTINE_BYTES: usize = 2048;
-
 /// At most the memory of a compiled chunk.
 const CHUNK_BYTES: usize = 4096;
 const CHUNK_BYTES_PER_BYTE: usize = 64;
@@ -230,8 +227,9 @@ fn refuse_concat(call: &Arguments<'_>) -> Result<Vec<Value>> {
 
 /// A coroutine has its own countdown to the next tick, so it pays for one in advance.
 fn count_coroutine(call: &Arguments<'_>) -> Result<Vec<Value>> {
-    meter::charge(call.lua, meter::TICK_STEPS.into())?;
-    none(meter::allocate(call.lua, COROUTINE_BYTES + meter::COROUTINE_BYTES_PER_TICK / 4))
+    let tariff = meter::meter(call.lua).tariff;
+    meter::charge(call.lua, tariff.tick)?;
+    none(meter::allocate(call.lua, tariff.coroutine_bytes))
 }
 
 /// Compiles text as a script is compiled. Bytecode is refused.
@@ -243,6 +241,7 @@ fn loadstring(call: &Arguments<'_>) -> Result<Vec<Value>> {
     let compiled = if text.len() > SCRIPT_TEXT_BYTES_MAX {
         Err("the chunk is too long".to_owned())
     } else {
+        meter::check_memory(lua, compiler::compile_bytes(text.len(), 0))?;
         meter::charge(lua, compiler::compile_steps(&text))?;
         meter::allocate(lua, CHUNK_BYTES + CHUNK_BYTES_PER_BYTE * text.len())?;
         let environment = meter::shared(lua).environment.clone();

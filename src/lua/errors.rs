@@ -44,7 +44,7 @@ fn visible(lua: &Lua, error: Value) -> Result<Value> {
         note_failure(lua, error);
         meter::allocate(lua, traceback_bytes(error))?;
     }
-    meter::charge(lua, steps(lua, error.is_error()))?;
+    meter::charge_light(lua, steps(lua, error.is_error()))?;
     let value = error_value(lua, without_sign_of_nan(lua, error)?)?;
     if let Value::String(text) = &value {
         meter::count_string(lua, text)?;

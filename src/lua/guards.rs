@@ -22,7 +22,11 @@ const CHECKS: [(Guard, Check); 9] = [
     (Guard::Arithmetic, |lua, a, b, c| {
         meter::charge(lua, [a, b, c].iter().map(reading_steps).sum())
     }),
-    (Guard::Comparison, |lua, left, right, _| meter::charge(lua, len(&left).min(len(&right)))),
+    (Guard::Comparison, |lua, left, right, _| {
+        let (Value::String(left), Value::String(right)) = (left, right) else { return Ok(()) };
+        let (left, right) = (left.as_bytes(), right.as_bytes());
+        meter::count_comparison(lua, if left.len() < right.len() { &left } else { &right })
+    }),
     (Guard::ReadOnly, |lua, _, _, _| Err(meter::fail(lua, "Attempt to modify a readonly table"))),
     (Guard::Assign, |lua, target, key, value| match target {
         Value::Table(table) => meter::assign(lua, table, &key, value.is_nil()),

@@ -21,6 +21,25 @@ pub(crate) enum RespValue {
     },
 }
 
+impl RespValue {
+    /// The memory of an element, with what the allocator adds to its text.
+    pub(crate) const ELEMENT_BYTES: usize = 56;
+
+    /// About the memory that it takes.
+    pub(super) fn bytes(&self) -> usize {
+        use RespValue::{Array, BigNumber, Bulk, Error, Map, Set, Status, Verbatim};
+        let contents = match self {
+            Bulk(text) | Status(text) | Error(text) | BigNumber(text) | Verbatim { text, .. } => {
+                text.len()
+            }
+            Array(items) | Set(items) => items.iter().map(RespValue::bytes).sum(),
+            Map(pairs) => pairs.iter().map(|(name, value)| name.bytes() + value.bytes()).sum(),
+            _ => 0,
+        };
+        RespValue::ELEMENT_BYTES + contents
+    }
+}
+
 /// The protocol in which a script sees replies, as chosen with `redis.setresp`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resp {
@@ -39,6 +58,13 @@ pub(crate) enum Limit {
     Host,
 }
 
+/// What an entry has left for a script.
+#[derive(Clone, Copy)]
+pub(crate) struct Remainder {
+    pub(crate) steps: u64,
+    pub(crate) memory_bytes: usize,
+}
+
 /// The server, as a script sees it.
 pub(crate) trait Host {
     /// Executes a command, given with its name. With [`Resp::Two`], the reply has only the types
@@ -50,6 +76,17 @@ pub(crate) trait Host {
 
     /// `redis.log`, with a level from 0 for debug to 3 for warning.
     fn log(&mut self, level: u8, message: &[u8]);
+
+    /// For a host whose commands draw on the same budget as the script: charges for all steps but
+    /// `steps_left`, and sets aside the script's memory until [`Host::take_back`].
+    fn settle(&mut self, _steps_left: u64, _used_bytes: usize) -> Result<(), Limit> {
+        Ok(())
+    }
+
+    /// What the commands have left of that budget, or `None` if they have their own.
+    fn take_back(&mut self) -> Option<Remainder> {
+        None
+    }
 
     /// Undoes every call and restores the budget, because the script starts again.
     fn restart(&mut self);

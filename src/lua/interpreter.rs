@@ -6,7 +6,7 @@ use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Value};
 
 use super::compiler::{self, Profile};
 use super::globals::Globals;
-use super::meter::{self, Halt};
+use super::meter::{self, Halt, Heap};
 use super::{Conversions, Digest, Host, Invocation, Limit, RespValue, errors, math};
 
 /// The memory for compiled scripts on each thread that runs scripts. A full cache is emptied. No
@@ -26,6 +26,8 @@ pub(super) struct Interpreter {
     text_bytes: usize,
     /// The memory in use after the last collection.
     live_bytes: usize,
+    /// The most that the heap has grown at once, other than by a string.
+    jump_bytes_max: usize,
     /// A script has left something that the next one could observe.
     is_tainted: bool,
     lua: Lua,
@@ -44,6 +46,8 @@ pub(super) struct Costs {
     profile: Profile,
     /// What each run pays towards compiling the script again, whether or not that is needed.
     steps_per_run: u64,
+    /// An estimate of the compiled script's memory.
+    bytes: usize,
 }
 
 impl Interpreter {
@@ -57,7 +61,15 @@ impl Interpreter {
         let globals = Globals::new(&lua)?;
         meter::collect(&lua)?;
         let (scripts, live_bytes) = (BTreeMap::new(), lua.used_memory());
-        Ok(Interpreter { globals, scripts, text_bytes: 0, live_bytes, is_tainted: false, lua })
+        Ok(Interpreter {
+            globals,
+            scripts,
+            text_bytes: 0,
+            live_bytes,
+            jump_bytes_max: 0,
+            is_tainted: false,
+            lua,
+        })
     }
 
     pub(super) fn conversions(&self) -> Conversions {
@@ -80,7 +92,7 @@ impl Interpreter {
                 .map_err(|error| format!("ERR Error compiling script (new function): {error}"))?;
         let steps = compiler::compile_steps(text);
         let runs = if steps > CACHED_SCRIPT_STEPS_MAX { 1 } else { RUNS_PER_COMPILATION };
-        let costs = Costs { profile, steps_per_run: steps / runs };
+        let costs = Costs { profile, steps_per_run: steps / runs, bytes: steps as usize / 2 };
         if let Ok(key) = self.lua.create_registry_value(&function) {
             self.text_bytes += text.len();
             self.scripts.insert(*digest, Compiled { text: text.into(), function: key, costs });
@@ -101,8 +113,17 @@ impl Interpreter {
             Err(error) => return Ok(RespValue::Error(error)),
         };
         let lua = &self.lua;
-        let result = meter::start(lua, *steps_left, is_new).and_then(|()| {
-            meter::charge(lua, costs.steps_per_run)?;
+        // The compiler's garbage would hide as much growth after the first collection.
+        if is_new && invocation.entry_bytes.is_some() && meter::collect(lua).is_err() {
+            return Err(Halt::Limit(Limit::Memory));
+        }
+        let heap = invocation
+            .entry_bytes
+            .map(|bytes| Heap::new(bytes, costs.bytes, lua.used_memory(), self.jump_bytes_max));
+        let result = meter::start(lua, *steps_left, heap, is_new).and_then(|()| {
+            meter::charge_light(lua, costs.steps_per_run)?;
+            // This finds out how much memory the entry has left.
+            meter::lend(lua, host, |_| Ok(()))?;
             costs.profile.count(lua)?;
             self.globals.libraries.with_host(lua, host, || self.execute(script, invocation))
         });
@@ -112,6 +133,7 @@ impl Interpreter {
         let cleared = ["KEYS", "ARGV"].map(|name| self.globals.set(name, Value::Boolean(false)));
         let account = meter::finish(lua);
         self.is_tainted |= account.is_tainted || cleared.iter().any(Result::is_err);
+        self.jump_bytes_max = account.heap.map_or(0, |heap| heap.jump_bytes_max);
         if account.has_colliding_strings() {
             self.live_bytes = 0;
         }

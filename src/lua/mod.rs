@@ -21,7 +21,7 @@
 //! scripts that it has compiled. Two limits in it depend on that history: the memory in use, and
 //! the number of references that `mlua` has left. A script that comes near either is undone and run
 //! again in a new interpreter, whose verdict is the same everywhere. A script that stays clear of
-//! them would have done so there too.
+//! them would have done so there too. A long script moves early, so that little work is repeated.
 //!
 //! Every charge, limit and message here decides outcomes, and so do the versions of Lua, `mlua` and
 //! `libm`. Changing one needs a new cluster version.
@@ -45,9 +45,10 @@ pub(crate) mod tests;
 use std::cell::Cell;
 
 pub(crate) use conversions::Conversions;
-pub(crate) use host::{Host, Limit, Resp, RespValue};
+pub(crate) use host::{Host, Limit, Remainder, Resp, RespValue};
 use interpreter::Interpreter;
 use meter::Halt;
+pub(crate) use meter::{STEPS_PER_MS, light_steps};
 
 thread_local! {
     /// A cache: no result depends on whether it is there, or on what it has run.
@@ -67,12 +68,19 @@ pub(crate) struct Invocation<'a> {
     /// For `math.random`.
     pub(crate) seed: u64,
     pub(crate) conversions: Conversions,
+    /// The memory of the whole entry. `None` selects the charges and limits of cluster version 6.
+    pub(crate) entry_bytes: Option<usize>,
 }
 
 /// The steps to charge before [`check`]. [`run`] charges a fixed share of them, because whether it
 /// compiles depends on the cache.
 pub(crate) fn compile_steps(text: &[u8]) -> u64 {
     compiler::compile_steps(text)
+}
+
+/// At most the memory that compiling takes, for a text of this length and with these steps.
+pub(crate) fn compile_bytes(text_len: usize, steps: u64) -> usize {
+    compiler::compile_bytes(text_len, steps)
 }
 
 /// The conversions decide how scripts are compiled, so an interpreter serves only one kind.
@@ -101,7 +109,9 @@ pub(crate) fn run(
     INTERPRETER.set(interpreter.into_reusable());
     if result == Err(Halt::Retry) {
         host.restart();
-        result = Interpreter::new(invocation.conversions).run(invocation, steps_left, host, true);
+        let mut interpreter = Interpreter::new(invocation.conversions);
+        result = interpreter.run(invocation, steps_left, host, true);
+        INTERPRETER.set(interpreter.into_reusable());
     }
     result.map_err(|halt| match halt {
         Halt::Limit(limit) => limit,

@@ -4,11 +4,26 @@
 //! them and its request is limited. A script repeats them for nothing, so it pays for those that
 //! are slow to handle. The numbers are part of the log format.
 
+use super::footprint::Write;
 use super::parse::ScriptCommand;
+use crate::kv::access::AclCategory;
 use crate::kv::collections::Form;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::request::Action;
 use crate::kv::store::{Store, Value};
+use crate::kv::types::{BLOCK_BYTES, Budget, Step, VISITS_PER_MS};
+use crate::lua::STEPS_PER_MS;
+
+/// From cluster version 7 on, steps of Lua and visits are drawn from the same budget.
+pub(super) const STEPS_PER_VISIT: u64 = STEPS_PER_MS / VISITS_PER_MS as u64;
+
+/// The visits of any write at version 7, of each key that it names, and of a key's first write.
+const WRITE_WORK: usize = 10;
+pub(super) const KEY_WORK: usize = 10;
+pub(super) const FIRST_WRITE_WORK: usize = 30;
+
+/// A write to a stream encodes an entry or copies a block.
+const STREAM_WORK: usize = 40;
 
 /// A packed collection is searched linearly. This many of its elements count as one visit.
 const PACKED_ELEMENTS_PER_VISIT: usize = 32;
@@ -25,6 +40,11 @@ const PATTERN_BYTES_PER_VISIT: usize = 4;
 /// About the memory of a stream with one short entry.
 const NEW_STREAM_BYTES: usize = 2048;
 
+/// What remains of an entry's work, in steps.
+pub(super) fn steps_left(budget: &Budget) -> u64 {
+    budget.work_left() as u64 * STEPS_PER_VISIT
+}
+
 /// Charges for a command, whose words have `bytes` in total, before it runs on `store`.
 pub(super) fn charge(
     execution: &Execution,
@@ -39,17 +59,56 @@ pub(super) fn charge(
         }
         _ => (None, 0),
     };
+    // With prices, the commands charge for floats, globs and new streams themselves.
+    let has_prices = execution.budget().has_prices();
     let work = match (parsed.spec.name, value) {
-        ("INCRBYFLOAT" | "HINCRBYFLOAT", _) => FLOAT_WORK,
-        ("KEYS" | "SCAN" | "HSCAN" | "SSCAN" | "ZSCAN", _) => bytes / PATTERN_BYTES_PER_VISIT,
         ("XDEL", _) => other_arguments * DELETED_ID_WORK,
-        ("XADD" | "XGROUP", None) => return execution.charge_created(0, NEW_STREAM_BYTES),
+        ("INCRBYFLOAT" | "HINCRBYFLOAT", _) if !has_prices => FLOAT_WORK,
+        ("KEYS" | "SCAN" | "HSCAN" | "SSCAN" | "ZSCAN", _) if !has_prices => {
+            bytes / PATTERN_BYTES_PER_VISIT
+        }
+        ("XADD" | "XGROUP", None) if !has_prices => {
+            return execution.charge_created(0, NEW_STREAM_BYTES);
+        }
         (_, Some(Value::Collection(it))) if is_packed(it.form()) => {
             other_arguments * (it.len() / PACKED_ELEMENTS_PER_VISIT)
         }
         _ => 0,
     };
     execution.charge_work(work, 0)
+}
+
+/// Charges for the elements that a write names, at version 7. It has `words` of `bytes` in total.
+pub(super) fn charge_write(
+    budget: &Budget,
+    parsed: &ScriptCommand,
+    words: usize,
+    bytes: usize,
+) -> Result<Write, Exceeded> {
+    let is = |category| parsed.spec.categories.contains(&category);
+    let (stores, arguments) = (parsed.action.needs_space(), words.saturating_sub(2));
+    let are_pairs = stores && (is(AclCategory::Hash) || is(AclCategory::SortedSet));
+    let elements = if are_pairs { arguments / 2 } else { arguments }.max(1);
+    let work = if is(AclCategory::SortedSet) {
+        elements * budget.visits_of(Step::AddToSortedSet)
+    } else if is(AclCategory::Hash) || is(AclCategory::Set) {
+        elements * budget.visits_of(Step::AddToSet)
+    } else if is(AclCategory::Stream) {
+        STREAM_WORK + elements * budget.visits_of(Step::PushToList)
+    } else {
+        elements * budget.visits_of(Step::PushToList)
+    };
+    budget.visit(WRITE_WORK + work)?;
+    budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
+    let is_at_end = match parsed.spec.name {
+        "XADD" | "XTRIM" | "XREADGROUP" => true,
+        "LSET" | "LINSERT" | "LREM" => false,
+        _ => is(AclCategory::List),
+    };
+    let argument_bytes = if stores { Budget::size_of_elements(elements, bytes) } else { 0 };
+    // A sorted set has each member in two trees.
+    let trees = if is(AclCategory::SortedSet) { 2 } else { 1 };
+    Ok(Write { argument_bytes, elements: elements * trees, is_at_end })
 }
 
 fn is_packed(form: Form) -> bool {

@@ -7,7 +7,9 @@
 
 use std::mem;
 
+use super::commands::{Local, WRONG_ARITY, denial, for_each_key, parse_error};
 use super::flags::Flags;
+use super::footprint::{Footprint, Write};
 use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
 use crate::kv::access::AclCategory;
@@ -17,11 +19,11 @@ use crate::kv::database::Database;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, ScriptLimits, Statement};
-use crate::kv::rights::{Denied, Permissions, Target, command_target, query_target};
+use crate::kv::rights::{Denied, Permissions};
 use crate::kv::store::{Checkpoint, Claim, Databases, EntryContext};
-use crate::kv::types::{ParseLimits, StreamRead, is};
+use crate::kv::types::{Budget, Failure, ParseLimits, StreamRead};
 use crate::kv::users::User;
-use crate::lua::{Host, Limit, Resp, RespValue};
+use crate::lua::{Host, Limit, Remainder, Resp, RespValue};
 
 /// What a command counts against the entry's work, besides what it visits.
 const COMMAND_WORK: usize = 8;
@@ -29,7 +31,9 @@ const COMMAND_WORK: usize = 8;
 /// The same for a write that may affect a whole database.
 const DATABASE_WORK: usize = 256;
 
-const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from script";
+/// A reply takes this much more for each item while it is converted, and a short item is a copy.
+const ITEM_BYTES: usize = 48 + RespValue::ELEMENT_BYTES;
+const COPIED_ITEM_BYTES_MAX: usize = 256;
 
 /// Who calls a script, and how.
 pub(super) struct Caller<'a> {
@@ -47,6 +51,7 @@ pub(super) struct ScriptHost<'a, 'entry> {
     databases: &'a mut Databases,
     entry: &'a mut EntryContext<'entry>,
     log: &'a mut ScriptLog,
+    footprint: &'a mut Footprint,
     caller: Caller<'a>,
     start: Start,
     progress: Progress,
@@ -71,6 +76,8 @@ struct Progress {
     /// Whether its first write has removed or moved data. `None` before that write.
     is_consumer: Option<bool>,
     exceeded: Option<Exceeded>,
+    /// The memory of Lua, while the script waits for a command.
+    lua_bytes: usize,
 }
 
 /// Why a command has no outcome.
@@ -86,16 +93,23 @@ impl From<Exceeded> for Stop {
     }
 }
 
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Stop {
+        Stop::Exceeded(failure.into())
+    }
+}
+
 impl<'a, 'entry> ScriptHost<'a, 'entry> {
     pub(super) fn new(
         execution: &'a mut Execution,
         databases: &'a mut Databases,
         entry: &'a mut EntryContext<'entry>,
-        log: &'a mut ScriptLog,
+        (log, footprint): (&'a mut ScriptLog, &'a mut Footprint),
         caller: Caller<'a>,
     ) -> ScriptHost<'a, 'entry> {
         entry.mark();
-        let (log_lines, store_bytes) = (log.len(), databases.nominal_bytes(entry.version));
+        footprint.mark();
+        let (log_lines, store_bytes) = (log.messages.len(), databases.nominal_bytes(entry.version));
         let claim = (entry.version >= ClusterVersion::V7)
             .then(|| databases.open_claim(caller.limits.store_limit()));
         claim.inspect(|claim| execution.budget().deliveries.set(claim.deliveries()));
@@ -107,6 +121,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             databases,
             entry,
             log,
+            footprint,
             caller,
             start,
             progress: Progress::default(),
@@ -119,6 +134,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let outcome = match result {
             Ok(_) if has_overfilled_store => Err(Exceeded::Space),
             Ok(reply) => self.execution.charge_reply(convert::to_reply(reply)),
+            Err(Limit::Steps) if self.budget().has_prices() => Err(Exceeded::Work),
+            Err(Limit::Memory) if self.budget().has_prices() => Err(Exceeded::CreatedBytes),
             Err(Limit::Steps) => Err(Exceeded::ScriptSteps),
             Err(Limit::Memory) => Err(Exceeded::ScriptMemory),
             Err(Limit::Host) => Err(self.progress.exceeded.unwrap_or(Exceeded::Work)),
@@ -127,6 +144,10 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             self.undo();
         }
         outcome
+    }
+
+    fn budget(&self) -> &Budget {
+        self.execution.budget()
     }
 
     fn has_overfilled_store(&mut self) -> bool {
@@ -149,6 +170,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     fn execute(&mut self, words: &[&[u8]]) -> Result<Reply, Stop> {
         let bytes = words.iter().map(|word| word.len()).sum();
         self.execution.charge_work(COMMAND_WORK + words.len(), bytes)?;
+        self.budget().hold(Budget::size_of_elements(words.len(), bytes))?;
         if let Some(local) = Local::named(words) {
             return self.execute_local(local, &words[1..]);
         }
@@ -170,9 +192,12 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             return Ok(bytes.map_or(Reply::Nothing, |it| Reply::Integer(it.cast_signed())));
         }
         cost::charge(self.execution, store, &parsed, bytes)?;
+        let mut written = None;
         if parsed.spec.writes {
             self.admit_write(&parsed)?;
-            if parsed.action.needs_space() {
+            if self.budget().has_prices() {
+                written = Some(self.charge_before_write(database, &parsed, words.len(), bytes)?);
+            } else if parsed.action.needs_space() {
                 self.execution.charge_created(words.len(), bytes)?;
             }
             self.save(database, &parsed)?;
@@ -182,10 +207,60 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         }
         let statement = Statement { database, action: parsed.action };
         let mut outcome = self.execution.run_for_script(self.databases, self.entry, statement)?;
+        if let Some((write, keys)) = written {
+            self.charge_after_write(database, write, &keys)?;
+        }
         if parsed.spec.name == "TIME" {
             outcome.make_time_unique(&mut self.databases.script_time_us);
         }
         Ok(outcome)
+    }
+
+    /// Returns what the write does, and to which keys.
+    fn charge_before_write(
+        &mut self,
+        database: Database,
+        parsed: &ScriptCommand,
+        words: usize,
+        bytes: usize,
+    ) -> Result<(Write, Vec<Bytes>), Exceeded> {
+        let (budget, store) = (self.execution.budget(), self.databases.get(database));
+        let write = cost::charge_write(budget, parsed, words, bytes)?;
+        let mut keys = Vec::new();
+        for_each_key(&parsed.action, &mut |key| keys.push(key.clone()));
+        for key in &keys {
+            budget.visit(cost::KEY_WORK)?;
+            if let Some(bytes) = self.footprint.before(store, database, key) {
+                budget.visit(cost::FIRST_WRITE_WORK)?;
+                budget.keep(bytes)?;
+            }
+            if self.entry.is_notifying() {
+                budget.visit(cost::KEY_WORK)?;
+                budget.keep(Footprint::notification_bytes(key))?;
+            }
+        }
+        Ok((write, keys))
+    }
+
+    fn charge_after_write(
+        &mut self,
+        database: Database,
+        write: Write,
+        keys: &[Bytes],
+    ) -> Result<(), Exceeded> {
+        let store = self.databases.get(database);
+        let bytes = keys.iter().map(|key| self.footprint.after(store, database, key, write)).sum();
+        Ok(self.budget().keep(bytes)?)
+    }
+
+    /// Checks that a reply fits in memory both as it is and as the script gets it.
+    fn hold_reply(&self, reply: &Reply) -> Result<(), Exceeded> {
+        let (items, bytes) = (1 + reply.items(), reply.bytes());
+        let copied_bytes = bytes.min(items * COPIED_ITEM_BYTES_MAX);
+        self.budget().end_command();
+        Ok(self
+            .budget()
+            .hold(self.progress.lua_bytes + items * ITEM_BYTES + bytes + copied_bytes)?)
     }
 
     fn parse(&self, words: &[&[u8]]) -> Result<ScriptCommand, ParseError> {
@@ -278,7 +353,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 
 impl Host for ScriptHost<'_, '_> {
     fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<RespValue, Limit> {
-        match self.execute(words) {
+        let outcome = self.execute(words);
+        match outcome.and_then(|it| Ok(self.hold_reply(&it).map(|()| it)?)) {
             Ok(outcome) => Ok(convert::for_script(&outcome, resp)),
             Err(Stop::Error(text)) => Ok(RespValue::Error(text.into())),
             Err(Stop::Exceeded(exceeded)) => {
@@ -314,83 +390,28 @@ impl Host for ScriptHost<'_, '_> {
         self.log.push(level, message);
     }
 
+    fn settle(&mut self, steps_left: u64, used_bytes: usize) -> Result<(), Limit> {
+        self.progress.lua_bytes = used_bytes;
+        let budget = self.budget();
+        let visits_left = usize::try_from(steps_left / cost::STEPS_PER_VISIT).unwrap_or(usize::MAX);
+        budget
+            .surcharge(budget.work_left().saturating_sub(visits_left))
+            .map_err(|_| Limit::Steps)?;
+        budget.hold(used_bytes).map_err(|_| Limit::Memory)
+    }
+
+    fn take_back(&mut self) -> Option<Remainder> {
+        let budget = self.budget();
+        budget.end_command();
+        let (steps, memory_bytes) = (cost::steps_left(budget), budget.memory_left());
+        budget.has_prices().then_some(Remainder { steps, memory_bytes })
+    }
+
     fn restart(&mut self) {
         self.undo();
         self.entry.mark();
+        self.footprint.roll_back();
         self.execution.clone_from(&self.start.execution);
-        self.log.truncate(self.start.log_lines);
+        self.log.messages.truncate(self.start.log_lines);
     }
-}
-
-/// The commands of a connection that a script may use too.
-#[derive(Clone, Copy)]
-enum Local {
-    Ping,
-    Echo,
-    Select,
-}
-
-impl Local {
-    fn named(words: &[&[u8]]) -> Option<Local> {
-        let word = words.first()?;
-        [Local::Ping, Local::Echo, Local::Select].into_iter().find(|it| is(word, it.name()))
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            Local::Ping => "PING",
-            Local::Echo => "ECHO",
-            Local::Select => "SELECT",
-        }
-    }
-
-    fn allows(self, arguments: usize) -> bool {
-        arguments == 1 || arguments == 0 && matches!(self, Local::Ping)
-    }
-}
-
-/// Passes on the keys that an action names. Returns whether there are any.
-fn for_each_key(action: &Action, each: &mut dyn FnMut(&Bytes)) -> bool {
-    let mut has_keys = false;
-    let mut each = |key: &Bytes| {
-        has_keys = true;
-        each(key);
-    };
-    let target = match action {
-        Action::Command(command) => command_target(command),
-        Action::Query(query) => query_target(query),
-        Action::Call(call) => {
-            call.keys().for_each(|(key, _)| each(key));
-            Target::Nothing
-        }
-        Action::Script(_) => Target::Nothing,
-    };
-    match target {
-        Target::Keys(keys) => keys.iter().for_each(each),
-        Target::Inspected(key) => each(key),
-        Target::Pairs(pairs) => pairs.iter().for_each(|(key, _)| each(key)),
-        Target::FromTo(from, to) => [from, to].into_iter().for_each(each),
-        _ => {}
-    }
-    has_keys
-}
-
-fn parse_error(error: &ParseError) -> String {
-    match error {
-        ParseError::Unknown => "ERR Unknown Redis command called from script".into(),
-        ParseError::NotInScripts => "ERR This Redis command is not allowed from script".into(),
-        ParseError::Arity => WRONG_ARITY.into(),
-        ParseError::Invalid(error) => error.resp_message(),
-    }
-}
-
-fn denial(denied: &Denied) -> String {
-    let reason = match denied {
-        Denied::Command => "can't run this command or subcommand",
-        Denied::Channel(_) => "can't publish to the channel mentioned in the command",
-        Denied::Key(_) | Denied::Range(_) | Denied::AllKeys | Denied::Listing => {
-            "can't access at least one of the keys mentioned in the command arguments"
-        }
-    };
-    format!("ERR The user executing the script {reason}")
 }

@@ -1,38 +1,83 @@
-//! The messages of `redis.log`. The state machine only collects them, for its driver to write.
+//! The messages of `redis.log`, and the scripts that have reached a limit. The state machine only
+//! collects them, for its driver to write.
 
 use std::hash::{Hash, Hasher};
-use std::mem;
+
+use crate::kv::execution::Exceeded;
+use crate::kv::request::{ScriptDigest, digest_to_hex};
+use crate::kv::users::Users;
 
 /// Maximum length of a message of `redis.log`. The rest is cut off.
 const SCRIPT_LOG_LINE_BYTES_MAX: usize = 1024;
 
-/// Maximum number of such messages that are kept from one batch of entries.
+/// Maximum number of such messages, and of stopped scripts, that are kept from a batch of entries.
 const SCRIPT_LOG_LINES_MAX: usize = 32;
 
-/// Messages with their levels, from 0 for debug to 3 for warning. They are not part of the state,
-/// so all values compare and hash as equal.
+/// The limit that a script has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StopReason {
+    Time,
+    Memory,
+    Reply,
+}
+
+impl StopReason {
+    pub(crate) const ALL: [StopReason; 3] =
+        [StopReason::Time, StopReason::Memory, StopReason::Reply];
+
+    pub(crate) fn name(self) -> &'static str {
+        ["time", "memory", "reply"][self as usize]
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct StoppedScript {
+    pub(crate) reason: StopReason,
+    /// In hexadecimal.
+    pub(crate) digest: String,
+    /// Escaped.
+    pub(crate) user: String,
+}
+
+/// It is not part of the state, so all values compare and hash as equal.
 #[derive(Clone, Debug, Default)]
-pub(in crate::kv) struct ScriptLog(Vec<(u8, String)>);
+pub(crate) struct ScriptLog {
+    /// Escaped, each with its level from 0 for debug to 3 for warning.
+    pub(crate) messages: Vec<(u8, String)>,
+    /// The first stopped scripts, and the number of all for each [`StopReason`].
+    pub(crate) stopped: Vec<StoppedScript>,
+    pub(crate) stop_counts: [u64; StopReason::ALL.len()],
+}
 
 impl ScriptLog {
     /// Escapes a message and adds it, unless there are too many.
     pub(super) fn push(&mut self, level: u8, message: &[u8]) {
-        if self.0.len() < SCRIPT_LOG_LINES_MAX {
+        if self.messages.len() < SCRIPT_LOG_LINES_MAX {
             let message = &message[..message.len().min(SCRIPT_LOG_LINE_BYTES_MAX)];
-            self.0.push((level, message.escape_ascii().to_string()));
+            self.messages.push((level, message.escape_ascii().to_string()));
         }
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    pub(super) fn truncate(&mut self, len: usize) {
-        self.0.truncate(len);
-    }
-
-    pub(in crate::kv) fn take(&mut self) -> Vec<(u8, String)> {
-        mem::take(&mut self.0)
+    /// Records that a script of the user with this revision was undone.
+    pub(super) fn note_stop(
+        &mut self,
+        exceeded: Exceeded,
+        digest: &ScriptDigest,
+        users: &Users,
+        revision: u64,
+    ) {
+        let reason = match exceeded {
+            Exceeded::Work | Exceeded::ScriptSteps => StopReason::Time,
+            Exceeded::ReplyBytes => StopReason::Reply,
+            // The script has run to its end, and a full store has an alert of its own.
+            Exceeded::Space => return,
+            _ => StopReason::Memory,
+        };
+        self.stop_counts[reason as usize] += 1;
+        if self.stopped.len() < SCRIPT_LOG_LINES_MAX {
+            let user = users.name_of_author(revision).escape_ascii().to_string();
+            self.stopped.push(StoppedScript { reason, digest: digest_to_hex(digest), user });
+        }
     }
 }
 

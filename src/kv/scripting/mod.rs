@@ -11,14 +11,17 @@
 //! |---|---|
 //! | `mod.rs` | EVAL and SCRIPT |
 //! | `host.rs` | the commands of a running script |
-//! | `cost.rs` | what a script pays for commands that are slow to repeat |
+//! | `commands.rs` | the kinds, keys and errors of those commands |
+//! | `cost.rs`, `footprint.rs` | what a script pays for their time, and for their memory |
 //! | `convert.rs` | replies as a script sees them, and its result as a reply |
 //! | `flags.rs` | the line `#!lua flags=…` |
-//! | `log.rs` | the messages of `redis.log` |
+//! | `log.rs` | the messages of `redis.log`, and the scripts that were stopped |
 
+mod commands;
 mod convert;
 mod cost;
 mod flags;
+mod footprint;
 mod host;
 mod log;
 pub(super) mod parse;
@@ -27,7 +30,7 @@ mod tests;
 
 use std::cell::OnceCell;
 
-pub(super) use self::log::ScriptLog;
+pub(crate) use self::log::{ScriptLog, StopReason};
 use super::bytes::Bytes;
 use super::cluster::ClusterVersion;
 use super::database::Database;
@@ -43,8 +46,9 @@ use super::users::Users;
 use crate::limits::{
     SCRIPT_STEPS_MAX, SCRIPT_TEXT_BYTES_MAX, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX,
 };
-use crate::lua;
+use crate::lua::{self, Host};
 use flags::Flags;
+use footprint::Footprint;
 use host::ScriptHost;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
@@ -59,7 +63,10 @@ pub(super) struct Scripting<'a> {
     /// Evaluated for the first script. The inner `None` allows everything.
     permissions: OnceCell<Option<Permissions>>,
     log: &'a mut ScriptLog,
+    /// From cluster version 7 on, each script gets what remains of the entry's work.
     steps_left: u64,
+    footprint: Footprint,
+    version: ClusterVersion,
     conversions: lua::Conversions,
 }
 
@@ -75,7 +82,16 @@ impl<'a> Scripting<'a> {
             true => lua::Conversions::Portable,
             false => lua::Conversions::Libc,
         };
-        Scripting { users, revision, permissions, log, steps_left, conversions }
+        Scripting {
+            users,
+            revision,
+            permissions,
+            log,
+            steps_left,
+            footprint: Footprint::default(),
+            version,
+            conversions,
+        }
     }
 
     /// Like [`Execution::run`], but also for a statement on scripts.
@@ -89,6 +105,25 @@ impl<'a> Scripting<'a> {
         let Action::Script(action) = statement.action else {
             return execution.run(databases, entry, statement);
         };
+        let digest = match &action {
+            ScriptAction::Run(call) => Some(call.digest),
+            _ => None,
+        };
+        let outcome = self.run_action(execution, databases, entry, statement.database, action);
+        if let (Some(digest), Err(exceeded)) = (digest, &outcome) {
+            self.log.note_stop(*exceeded, &digest, self.users, self.revision);
+        }
+        outcome
+    }
+
+    fn run_action(
+        &mut self,
+        execution: &mut Execution,
+        databases: &mut Databases,
+        entry: &mut EntryContext<'_>,
+        database: Database,
+        action: ScriptAction,
+    ) -> Result<Reply, Exceeded> {
         let now_ms = databases.first().clock_ms();
         let may_add = match &action {
             ScriptAction::Run(call) if entry.version >= ClusterVersion::V7 => {
@@ -98,13 +133,13 @@ impl<'a> Scripting<'a> {
         };
         let scripts = &mut databases.scripts;
         match action {
-            ScriptAction::Run(call) => match self.find_or_add(scripts, &call, may_add, now_ms)? {
-                Ok(text) => {
-                    self.call(execution, databases, entry, statement.database, &call, &text)
-                }
+            ScriptAction::Run(call) => match self.find_or_add(execution, scripts, &call, may_add, now_ms)? {
+                Ok(text) => self.call(execution, databases, entry, database, &call, &text),
                 Err(error) => Ok(error),
             },
-            ScriptAction::Load { digest, text } => self.load(scripts, digest, text, now_ms),
+            ScriptAction::Load { digest, text } => {
+                self.load(execution, scripts, digest, text, now_ms)
+            }
             ScriptAction::Exists { names } => {
                 let exists =
                     |name: &Bytes| digest_from_hex(name).is_some_and(|it| scripts.contains(&it));
@@ -119,17 +154,18 @@ impl<'a> Scripting<'a> {
 
     fn load(
         &mut self,
+        execution: &Execution,
         scripts: &mut ScriptTable,
         digest: ScriptDigest,
         text: Bytes,
         now_ms: u64,
     ) -> Result<Reply, Exceeded> {
         if !scripts.contains(&digest)
-            && let Some(error) = self.compile(&digest, &text)?
+            && let Some(error) = self.compile(execution, &digest, &text)?
         {
             return Ok(error);
         }
-        Ok(match scripts.add_loaded(digest, text, now_ms) {
+        Ok(match scripts.add_loaded(digest, text, now_ms, self.version) {
             true => Reply::Value(digest_to_hex(&digest).into()),
             false => Reply::error(&format!(
                 "TOOBIG SCRIPT LOAD keeps at most {STORED_SCRIPTS_MAX} scripts or \
@@ -141,18 +177,19 @@ impl<'a> Scripting<'a> {
     /// The text of a called script, or the error that the call gets instead.
     fn find_or_add(
         &mut self,
+        execution: &Execution,
         scripts: &mut ScriptTable,
         call: &ScriptCall,
         may_add: bool,
         now_ms: u64,
     ) -> Result<Result<Bytes, Reply>, Exceeded> {
-        if let Some(text) = scripts.use_script(&call.digest, now_ms) {
+        if let Some(text) = scripts.use_script(&call.digest, now_ms, self.version) {
             return Ok(Ok(text));
         }
         let ScriptSource::Text(text) = &call.source else {
             return Ok(Err(Reply::error(NO_SCRIPT)));
         };
-        if let Some(error) = self.compile(&call.digest, text)? {
+        if let Some(error) = self.compile(execution, &call.digest, text)? {
             return Ok(Err(error));
         }
         if may_add {
@@ -162,7 +199,12 @@ impl<'a> Scripting<'a> {
     }
 
     /// Checks a new script. Returns the error that keeps it out of the table, if any.
-    fn compile(&mut self, digest: &ScriptDigest, text: &[u8]) -> Result<Option<Reply>, Exceeded> {
+    fn compile(
+        &mut self,
+        execution: &Execution,
+        digest: &ScriptDigest,
+        text: &[u8],
+    ) -> Result<Option<Reply>, Exceeded> {
         if text.len() > SCRIPT_TEXT_BYTES_MAX {
             let bytes = text.len();
             let error = format!(
@@ -170,13 +212,21 @@ impl<'a> Scripting<'a> {
             );
             return Ok(Some(Reply::error(&error)));
         }
-        self.charge(lua::compile_steps(text))?;
+        execution.budget().check_memory(lua::compile_bytes(text.len(), 0))?;
+        let steps = lua::compile_steps(text);
+        execution.budget().check_memory(lua::compile_bytes(text.len(), steps))?;
+        self.charge(execution, steps)?;
         let checked =
             Flags::split(text).and_then(|(_, body)| lua::check(digest, body, self.conversions));
         Ok(checked.err().map(convert::error))
     }
 
-    fn charge(&mut self, steps: u64) -> Result<(), Exceeded> {
+    /// Charges for reading a script's text.
+    fn charge(&mut self, execution: &Execution, steps: u64) -> Result<(), Exceeded> {
+        if execution.budget().has_prices() {
+            let visits = lua::light_steps(steps) / cost::STEPS_PER_VISIT;
+            return execution.charge_work(usize::try_from(visits).unwrap_or(usize::MAX), 0);
+        }
         self.steps_left = self.steps_left.checked_sub(steps).ok_or(Exceeded::ScriptSteps)?;
         Ok(())
     }
@@ -195,7 +245,13 @@ impl<'a> Scripting<'a> {
             Ok(checked) => checked,
             Err(error) => return Ok(convert::error(error)),
         };
-        self.charge((text.len() - body.len()) as u64)?;
+        self.charge(execution, (text.len() - body.len()) as u64)?;
+        // The interpreter may have to compile the script again.
+        execution.budget().check_memory(lua::compile_bytes(text.len(), 0))?;
+        let shares_budget = execution.budget().has_prices();
+        if shares_budget {
+            self.steps_left = cost::steps_left(execution.budget());
+        }
         let [keys, arguments] = [&call.keys, &call.arguments]
             .map(|words| words.iter().map(|word| &**word).collect::<Vec<_>>());
         let (digest, seed) = (&call.digest, execution.next_seed());
@@ -206,6 +262,7 @@ impl<'a> Scripting<'a> {
             arguments: &arguments,
             seed,
             conversions: self.conversions,
+            entry_bytes: shares_budget.then_some(entry.budget.memory_bytes as usize),
         };
 
         let user = self.users.author_of(self.revision);
@@ -217,9 +274,11 @@ impl<'a> Scripting<'a> {
             flags,
             limits: call.limits,
         };
-        let mut host = ScriptHost::new(execution, databases, entry, self.log, caller);
+        let mut host =
+            ScriptHost::new(execution, databases, entry, (self.log, &mut self.footprint), caller);
         let result = lua::run(&invocation, &mut self.steps_left, &mut host);
-        host.finish(result)
+        let settled = host.settle(self.steps_left, 0);
+        host.finish(result.and_then(|reply| settled.map(|()| reply)))
     }
 }
 

@@ -28,8 +28,14 @@ fn with_host(script: &mut dyn FnMut(&mut dyn Host)) -> (Databases, Vec<Event>, u
         flags: Flags::default(),
         limits: ScriptCall::of_digest([0; 20], Vec::new(), Vec::new()).limits,
     };
-    script(&mut ScriptHost::new(&mut execution, &mut databases, &mut entry, &mut log, caller));
-    (databases, events, log.len(), execution.next_seed())
+    script(&mut ScriptHost::new(
+        &mut execution,
+        &mut databases,
+        &mut entry,
+        (&mut log, &mut Footprint::default()),
+        caller,
+    ));
+    (databases, events, log.messages.len(), execution.next_seed())
 }
 
 fn call(host: &mut dyn Host, line: &str) -> Result<RespValue, Limit> {

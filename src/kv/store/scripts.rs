@@ -1,15 +1,18 @@
 //! The table of scripts. It is replicated, so that an entry can name a script by its digest.
 //!
-//! A script from SCRIPT LOAD stays until SCRIPT FLUSH. One that only EVAL has brought is evicted
-//! when there are too many, the least recently used first.
+//! Scripts from SCRIPT LOAD and those that only EVAL has brought are separate groups, so that
+//! generated texts do not displace loaded scripts. A full group evicts its least recently used
+//! script. Below cluster version 7, a loaded script stays until SCRIPT FLUSH.
 //!
-//! Either is then *removed*: absent for clients, but kept for a minute. A server that had not yet
-//! applied the removal may have left the text out of an EVAL, which must still run.
+//! An evicted or flushed script is *removed*: absent for clients, but kept for a minute. A server
+//! that had not yet applied the removal may have left the text out of an EVAL, which must still
+//! run.
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
 use crate::limits::{REMOVED_SCRIPT_KEPT_MS, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX};
@@ -39,7 +42,7 @@ pub(crate) struct ScriptTable {
 pub(in crate::kv) struct StoredScript {
     pub(in crate::kv) text: Bytes,
     pub(in crate::kv) status: ScriptStatus,
-    /// The log time at which it got its status or, if `Evaluated`, at which it was last used.
+    /// The log time at which it got its status or, if it can be evicted, at which it was last used.
     pub(in crate::kv) since_ms: u64,
 }
 
@@ -90,9 +93,15 @@ impl ScriptTable {
     }
 
     /// Records a call of a script, and returns its text.
-    pub(in crate::kv) fn use_script(&mut self, digest: &Sha1, now_ms: u64) -> Option<Bytes> {
+    pub(in crate::kv) fn use_script(
+        &mut self,
+        digest: &Sha1,
+        now_ms: u64,
+        version: ClusterVersion,
+    ) -> Option<Bytes> {
         let StoredScript { text, status, since_ms } = self.get(digest)?.clone();
-        if status == ScriptStatus::Evaluated && now_ms - since_ms >= SCRIPT_USE_PRECISION_MS {
+        let can_be_evicted = status == ScriptStatus::Evaluated || version >= ClusterVersion::V7;
+        if can_be_evicted && now_ms - since_ms >= SCRIPT_USE_PRECISION_MS {
             self.put(*digest, StoredScript { text: text.clone(), status, since_ms: now_ms });
         }
         Some(text)
@@ -101,22 +110,29 @@ impl ScriptTable {
     /// Adds the script of an EVAL, which must not be in the table.
     pub(in crate::kv) fn add_evaluated(&mut self, digest: Sha1, text: Bytes, now_ms: u64) {
         let status = ScriptStatus::Evaluated;
-        while !self.has_space(status, text.len())
-            && let Some((_, oldest)) = self.oldest(status)
-        {
-            self.remove(oldest, now_ms);
-        }
+        self.evict(status, text.len(), now_ms);
         self.put(digest, StoredScript { text, status, since_ms: now_ms });
     }
 
-    /// Keeps a script until the next flush. Returns false if there are too many such scripts.
-    pub(in crate::kv) fn add_loaded(&mut self, digest: Sha1, text: Bytes, now_ms: u64) -> bool {
+    /// Adds the script of a SCRIPT LOAD. Returns false if there is no space for it.
+    pub(in crate::kv) fn add_loaded(
+        &mut self,
+        digest: Sha1,
+        text: Bytes,
+        now_ms: u64,
+        version: ClusterVersion,
+    ) -> bool {
         let status = ScriptStatus::Loaded;
         let text = match self.get(&digest) {
-            Some(script) if script.status == status => return true,
+            Some(script) if script.status == status => {
+                return self.use_script(&digest, now_ms, version).is_some();
+            }
             Some(script) => script.text.clone(),
             None => text,
         };
+        if version >= ClusterVersion::V7 {
+            self.evict(status, text.len(), now_ms);
+        }
         let has_space = self.has_space(status, text.len());
         if has_space {
             self.put(digest, StoredScript { text, status, since_ms: now_ms });
@@ -168,6 +184,15 @@ impl ScriptTable {
         let groups = if status == ScriptStatus::Removed { 2 } else { 1 };
         count < groups * STORED_SCRIPTS_MAX
             && bytes + text_bytes <= groups * STORED_SCRIPT_BYTES_MAX
+    }
+
+    /// Makes space for one more script.
+    fn evict(&mut self, status: ScriptStatus, text_bytes: usize, now_ms: u64) {
+        while !self.has_space(status, text_bytes)
+            && let Some((_, oldest)) = self.oldest(status)
+        {
+            self.remove(oldest, now_ms);
+        }
     }
 
     fn oldest(&self, status: ScriptStatus) -> Option<(u64, Sha1)> {

@@ -59,5 +59,5 @@ pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{
     Arguments, Keys, ParseLimits, Positions, Row, Run, Section, Spec, Subcommand, commands, is,
 };
-pub(super) use support::{Budget, Failure, Random, Step};
+pub(super) use support::{BLOCK_BYTES, Budget, Failure, Random, Step, VISITS_PER_MS};
 pub(crate) use table::{TABLE, find, form, parse};

@@ -80,6 +80,12 @@ impl Users {
         self.0.by_revision.get(&revision).unwrap_or_else(|| self.default_user())
     }
 
+    /// The name of that user.
+    pub(in crate::kv) fn name_of_author(&self, revision: u64) -> &[u8] {
+        let id = self.author_of(revision).id;
+        self.iter().find(|(_, user)| user.id == id).map_or(DEFAULT_USER, |(name, _)| name)
+    }
+
     /// Whether a write in an entry with this timestamp is executed.
     ///
     /// Servers enforce their password file before the first password is stored, and below cluster

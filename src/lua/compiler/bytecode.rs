@@ -115,6 +115,24 @@ pub(super) struct Prototype<'a> {
     upvalue_names: Vec<&'a [u8]>,
 }
 
+impl Prototype<'_> {
+    /// The length of the longest name by which it, or a function within it, can call a function.
+    pub(super) fn name_len_max(&self) -> usize {
+        let fields = self.code.iter().filter_map(|it| match it.op() {
+            op::GETGLOBAL => Some(it.bx()),
+            op::GETTABLE | op::SELF => it.c().checked_sub(FIRST_CONSTANT),
+            _ => None,
+        });
+        let fields = fields.filter_map(|index| match self.constants.get(index as usize) {
+            Some(Constant::String(name)) => Some(name.len()),
+            _ => None,
+        });
+        let locals = self.locals.iter().map(|local| local.name.len());
+        let inner = self.functions.iter().map(Prototype::name_len_max);
+        fields.chain(locals).chain(inner).max().unwrap_or(0)
+    }
+}
+
 /// Returns the header and the main function.
 pub(super) fn read(chunk: &[u8]) -> Option<(&[u8], Prototype<'_>)> {
     let (header, rest) = chunk.split_at_checked(HEADER_BYTES)?;

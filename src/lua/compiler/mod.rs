@@ -17,7 +17,7 @@ use super::Conversions;
 use super::meter::{self, Constants};
 use bytecode::Prototype;
 pub(super) use guard::Guard;
-pub(super) use source::{OPERAND_MARKER, compile_steps};
+pub(super) use source::{OPERAND_MARKER, compile_bytes, compile_steps};
 
 /// What the meter needs to know of a script before each run.
 #[derive(Clone, Copy)]
@@ -25,12 +25,14 @@ pub(super) struct Profile {
     constants: Constants,
     /// The number of instructions in the longest function.
     code_len_max: usize,
+    name_len_max: usize,
 }
 
 impl Profile {
     /// Adds the script to the account of the current run.
     pub(super) fn count(self, lua: &Lua) -> mlua::Result<()> {
         meter::count_constants(lua, self.constants)?;
+        meter::count_name(lua, self.name_len_max)?;
         let longest = &mut meter::meter(lua).code_len_max;
         *longest = self.code_len_max.max(*longest);
         Ok(())
@@ -55,9 +57,9 @@ pub(super) fn compile(
     };
     let plain = plain?.dump(false);
     let (header, mut main) = bytecode::read(&plain).ok_or("unreadable bytecode")?;
-    let mut strings = Vec::new();
+    let (mut strings, name_len_max) = (Vec::new(), main.name_len_max());
     let code_len_max = instrument_all(&mut main, conversions, &mut strings)?;
-    let profile = Profile { constants: Constants::of(strings), code_len_max };
+    let profile = Profile { constants: Constants::of(strings), code_len_max, name_len_max };
 
     let chunk = lua.load(bytecode::write(header, &main)).set_name(name);
     let chunk = chunk.set_mode(ChunkMode::Binary).set_environment(environment.clone());

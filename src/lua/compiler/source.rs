@@ -47,6 +47,11 @@ pub(in crate::lua) fn compile_steps(text: &[u8]) -> u64 {
     steps
 }
 
+/// At most the memory that compiling takes. Counting the `steps` takes some too, so ask with 0 first.
+pub(in crate::lua) fn compile_bytes(text_len: usize, steps: u64) -> usize {
+    (24 * text_len).max(usize::try_from(2 * steps).unwrap_or(usize::MAX))
+}
+
 /// The compiler would compute `2 ^ 0.5` and `5.5 % 0.1` itself, in C, where the last bit of the
 /// result differs between systems. A string among the operands keeps it from that.
 pub(super) fn without_folding(text: &[u8]) -> Vec<u8> {

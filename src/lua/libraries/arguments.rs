@@ -147,7 +147,7 @@ pub(in crate::lua) fn as_number(value: &Value) -> Option<f64> {
 
 pub(super) fn to_number(lua: &Lua, value: &Value) -> Result<Option<f64>> {
     let Value::String(text) = value else { return Ok(as_number(value)) };
-    meter::charge(lua, cost::FRACTION + cost::scan(text.as_bytes().len()))?;
+    meter::charge_light(lua, cost::FRACTION + cost::scan(text.as_bytes().len()))?;
     conversions::to_number(lua, text)
 }
 
@@ -162,6 +162,6 @@ pub(super) fn to_string(lua: &Lua, value: &Value) -> Result<Option<BorrowedBytes
 
 /// The bytes before the first zero, where Lua or Redis treats a string as one of C.
 pub(in crate::lua) fn until_zero<'a>(lua: &Lua, bytes: &'a [u8]) -> Result<&'a [u8]> {
-    meter::charge(lua, cost::copy(bytes.len()))?;
+    meter::charge_light(lua, cost::copy(bytes.len()))?;
     Ok(&bytes[..memchr::memchr(0, bytes).unwrap_or(bytes.len())])
 }

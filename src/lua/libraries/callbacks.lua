@@ -30,7 +30,7 @@ function table.foreachi(...)
 end
 
 local function ascending(a, b)
-  if type(a) == "string" and #a > 64 then charge_comparison(#a) end
+  if type(a) == "string" and #a > 64 then charge_comparison(a) end
   return a < b
 end
 

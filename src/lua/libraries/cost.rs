@@ -87,7 +87,7 @@ impl<'a> Buffer<'a> {
         if needed > self.granted {
             let granted = needed.saturating_add(Self::GRANT_BYTES);
             meter::check_buffer(self.lua, granted)?;
-            meter::charge(self.lua, copy(granted - self.granted))?;
+            meter::charge_light(self.lua, copy(granted - self.granted))?;
             self.granted = granted;
         }
         Ok(())

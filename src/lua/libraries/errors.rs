@@ -66,7 +66,7 @@ pub(super) fn reply_table(lua: &Lua, text: &[u8]) -> Result<Table> {
 pub(in crate::lua) fn error_value(lua: &Lua, caught: Value) -> Result<Value> {
     match &caught {
         Value::Error(error) => {
-            meter::charge(lua, cost::ERROR)?;
+            meter::charge_light(lua, cost::ERROR)?;
             match error.downcast_ref() {
                 Some(Raised::Text(text)) => message(lua, text),
                 Some(Raised::RespValue(text)) => reply_table(lua, text).map(Value::Table),

@@ -67,9 +67,8 @@ fn check_sort(call: &Arguments<'_>) -> Result<Value> {
     Ok(Value::Nil)
 }
 
-/// Lua compares strings with `strcoll`, one call for each zero byte.
 fn charge_comparison(call: &Arguments<'_>) -> Result<Value> {
-    meter::charge(call.lua, call.integer(1)? as u64).map(|()| Value::Nil)
+    meter::count_comparison(call.lua, &call.string(1)?).map(|()| Value::Nil)
 }
 
 fn concat(call: &Arguments<'_>) -> Result<Value> {

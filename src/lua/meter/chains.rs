@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, HashSet};
 /// Up to this many keys, no chain is long enough to matter.
 const KEYS_UNCOUNTED: usize = 16;
 
+/// The memory of a key here, while the set of keys is being doubled.
+pub(super) const KEY_BYTES: usize = 88;
+
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Key {
     /// Lua stores each string once, so equal strings have equal addresses until one is freed. The
@@ -22,14 +25,20 @@ pub(super) enum Key {
     },
 }
 
+/// Lua's hash of a string.
+pub(super) fn hash(bytes: &[u8]) -> u32 {
+    let (mut hash, mut end) = (bytes.len() as u32, bytes.len());
+    let step = (bytes.len() >> 5) + 1;
+    while end >= step {
+        hash ^= (hash << 5).wrapping_add(hash >> 2).wrapping_add(bytes[end - 1].into());
+        end -= step;
+    }
+    hash
+}
+
 impl Key {
     pub(super) fn string(bytes: &[u8], epoch: u32, address: usize) -> Key {
-        let mut hash = bytes.len() as u32;
-        let step = (bytes.len() >> 5) + 1;
-        for &byte in bytes[(step - 1).min(bytes.len())..].iter().rev().step_by(step) {
-            hash ^= (hash << 5).wrapping_add(hash >> 2).wrapping_add(byte.into());
-        }
-        Key::String { hash, epoch, address }
+        Key::String { hash: hash(bytes), epoch, address }
     }
 
     fn bucket(self, size: usize) -> usize {

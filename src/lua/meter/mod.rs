@@ -4,52 +4,63 @@
 //! else calls [`charge`]. Each charge is computed from the script's own values, never from a clock
 //! or the allocator, so the count is the same on every server.
 //!
-//! Lua's collector would start when the heap has grown, which depends on earlier scripts. That
-//! would be visible: a collection changes where a table puts a key that was removed and added
-//! again, and so the order of `next`. The collector is therefore off, and [`allocate`] runs it when
-//! an *estimate* of the script's allocations has grown by a fixed amount.
+//! | file | content |
+//! |---|---|
+//! | `tariff.rs` | the charges that differ between cluster versions |
+//! | `memory.rs`, `heap.rs` | allocations, the collector, and the limit on memory |
+//! | `strings.rs`, `similar.rs` | the cost of making a string |
+//! | `tables.rs`, `chains.rs`, `removals.rs` | the cost of using a table |
+//! | `position.rs` | the line of an error |
 
 mod chains;
+mod heap;
+mod memory;
 mod position;
+mod removals;
+mod similar;
 mod strings;
 mod tables;
+mod tariff;
 
 use std::collections::BTreeMap;
 
 use mlua::{AppDataRefMut, Error, Function, HookTriggers, Lua, MultiValue, Result, Table, Value};
 
-use super::host::Limit;
-use crate::limits::{
-    SCRIPT_BUFFER_BYTES_MAX, SCRIPT_CALL_VALUES_MAX, SCRIPT_COLLECTION_BYTES,
-    SCRIPT_MEMORY_BYTES_MAX,
-};
+use super::host::{Host, Limit};
+use crate::limits::SCRIPT_CALL_VALUES_MAX;
 pub(super) use chains::Chains;
+pub(super) use heap::Heap;
+pub(super) use memory::{
+    allocate, check_buffer, check_memory, check_result, collect, count_name, hold,
+};
 pub(super) use position::{LINE_OF_TAIL_CALL, fail, position};
-pub(super) use strings::{Constants, count_constants, count_string, string};
+pub(super) use strings::{Constants, count_comparison, count_constants, count_string, string};
 pub(super) use tables::{
     FEW_SLOTS, assign, check_writable, count_length, count_lookup, count_next, count_slots,
     metamethod, set_metatable, store, table, traverse,
 };
+use tariff::Tariff;
+pub(crate) use tariff::{STEPS_PER_MS, light_steps};
 
 /// The hook runs once in this many instructions.
-pub(super) const TICK_STEPS: u32 = 1000;
+const TICK_INSTRUCTIONS: u32 = 1000;
 
-/// The cost of calling a Rust function from Lua, without and with its arguments.
-const CALL_STEPS: u64 = 10;
+/// The cost of passing a value to a Rust function.
 const VALUE_STEPS: u64 = 2;
 
-/// The least cost of a collection, which also visits the libraries and the compiled scripts.
-const COLLECTION_STEPS: u64 = 200_000;
+/// After this many steps a script moves to a new interpreter, from cluster version 7 on. If it
+/// moved only once it needs much memory, it might do nearly all of its work twice.
+const LONG_RUN_STEPS: u64 = 2_000_000;
 
-/// How much a coroutine's stack can grow in one tick. The main stack is bounded by Lua's limit on
-/// nested calls, but a script can have any number of coroutines.
-pub(super) const COROUTINE_BYTES_PER_TICK: usize = 1 << 20;
+/// The cost of a new interpreter.
+const NEW_INTERPRETER_STEPS: u64 = 40_000;
 
 /// A longer list of kept values would be slow to clear after each later script.
 const KEPT_LEN_REUSED: usize = 1 << 16;
 
-/// The cost of numbering an object for `tostring`.
+/// The cost of numbering an object for `tostring`, and the memory of its number.
 const NAME_STEPS: u64 = 200;
+const NAME_BYTES: usize = 40;
 
 /// Why a script cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,9 +108,15 @@ pub(super) struct Tables {
 #[derive(Default)]
 pub(super) struct Meter {
     pub(super) steps_left: u64,
+    start_steps: u64,
+    pub(super) tariff: Tariff,
+    /// `None` below cluster version 7.
+    pub(super) heap: Option<Heap>,
     pub(super) halt: Option<Halt>,
     /// No other script has run in this interpreter.
     is_new: bool,
+    /// The run has paid for moving to a new interpreter.
+    has_moved: bool,
     /// The run may have changed the interpreter in a way that the next script would notice.
     pub(super) is_tainted: bool,
     switches: [bool; 3],
@@ -107,6 +124,8 @@ pub(super) struct Meter {
     /// All bytes allocated, other than the contents of strings, which the collector does not read.
     object_bytes: usize,
     collections: u32,
+    /// The part of the last collection's cost that was due to live objects.
+    marking_steps: u64,
     kept_len: usize,
     /// The length of the last long list of arguments or results.
     pub(super) list_len: usize,
@@ -135,6 +154,30 @@ impl Meter {
                 Err(self.stop(Halt::Limit(Limit::Steps)))
             }
         }
+    }
+
+    /// Starts again in a new interpreter, unless this is one. Either way the script pays for
+    /// repeating its work so far, because whether it does differs between servers.
+    fn move_to_new_interpreter(&mut self) -> Result<()> {
+        if !std::mem::replace(&mut self.has_moved, true) {
+            self.spend(NEW_INTERPRETER_STEPS + (self.start_steps - self.steps_left))?;
+        }
+        if self.is_new { Ok(()) } else { Err(self.stop(Halt::Retry)) }
+    }
+
+    /// Pays for the next instructions, and checks the memory that the last ones have allocated.
+    fn tick(&mut self, lua: &Lua, is_coroutine: bool) -> Result<()> {
+        self.spend(self.tariff.tick)?;
+        if is_coroutine {
+            // The hook may have no stack space for a collection. The next `resume` has.
+            self.object_bytes += self.tariff.coroutine_bytes_per_tick;
+            self.bytes_since_collection += self.tariff.coroutine_bytes_per_tick;
+        }
+        if self.heap.is_some() && self.start_steps - self.steps_left >= LONG_RUN_STEPS {
+            self.move_to_new_interpreter()?;
+        }
+        self.measure(lua, 0);
+        self.claim(0).map(drop)
     }
 
     fn stop(&mut self, halt: Halt) -> Error {
@@ -184,29 +227,25 @@ pub(super) fn install(lua: &Lua) -> Result<Tables> {
     Ok(tables)
 }
 
-/// Opens the account of a run.
-pub(super) fn start(lua: &Lua, steps_left: u64, is_new: bool) -> Result<()> {
-    *meter(lua) = Meter { steps_left, is_new, ..Meter::default() };
+/// Opens the account of a run. It has a `heap` from cluster version 7 on.
+pub(super) fn start(lua: &Lua, steps_left: u64, heap: Option<Heap>, is_new: bool) -> Result<()> {
+    let tariff = if heap.is_some() { Tariff::VERSION_7 } else { Tariff::VERSION_6 };
+    *meter(lua) =
+        Meter { steps_left, start_steps: steps_left, tariff, heap, is_new, ..Meter::default() };
     shared(lua).environment.raw_set(LINE_OF_TAIL_CALL, 0)?;
     // Setting the hook resets its countdown. Each tick is paid in advance.
     let main_thread = lua.state();
-    let triggers = HookTriggers::new().every_nth_instruction(TICK_STEPS);
+    let triggers = HookTriggers::new().every_nth_instruction(TICK_INSTRUCTIONS);
     lua.set_global_hook(triggers, move |lua, _| {
-        charge(lua, TICK_STEPS.into())?;
-        if lua.state() != main_thread {
-            // The hook may have no stack space for a collection. The next `resume` has.
-            let mut meter = meter(lua);
-            meter.object_bytes += COROUTINE_BYTES_PER_TICK;
-            meter.bytes_since_collection += COROUTINE_BYTES_PER_TICK;
-        }
-        Ok(mlua::VmState::Continue)
+        meter(lua).tick(lua, lua.state() != main_thread).map(|()| mlua::VmState::Continue)
     })?;
-    charge(lua, TICK_STEPS.into())
+    charge(lua, tariff.tick)
 }
 
 /// Closes the account, and undoes what the run has changed in the meter's tables.
 pub(super) fn finish(lua: &Lua) -> Meter {
     let mut account = std::mem::take(&mut *meter(lua));
+    account.measure(lua, 0);
     let tables = shared(lua);
     let mut result = Ok(());
     for switch in Switch::ALL.into_iter().filter(|&switch| account.switches[switch as usize]) {
@@ -222,9 +261,32 @@ pub(super) fn finish(lua: &Lua) -> Meter {
     account
 }
 
-/// Charges the running script for work that is about to be done. A step is about 10 ns.
+/// Charges the running script for work that is about to be done.
 pub(super) fn charge(lua: &Lua, steps: u64) -> Result<()> {
     meter(lua).spend(steps)
+}
+
+/// Charges for work whose units take only a few nanoseconds, such as copying 16 bytes.
+pub(super) fn charge_light(lua: &Lua, units: u64) -> Result<()> {
+    let mut meter = meter(lua);
+    let steps = units / meter.tariff.light_units_per_step;
+    meter.spend(steps)
+}
+
+/// Lets the host work with the steps and the memory that the script has left.
+pub(super) fn lend<T>(
+    lua: &Lua,
+    host: &mut dyn Host,
+    work: impl FnOnce(&mut dyn Host) -> std::result::Result<T, Limit>,
+) -> Result<T> {
+    let meter = &mut *meter(lua);
+    meter.measure(lua, 0);
+    let used_bytes = meter.claim(0)?;
+    let result = host.settle(meter.steps_left, used_bytes).and_then(|()| work(host));
+    if let Some((heap, left)) = meter.heap.as_mut().zip(host.take_back()) {
+        (meter.steps_left, heap.allowed_bytes) = (left.steps, left.memory_bytes);
+    }
+    result.map_err(|limit| meter.stop(Halt::Limit(limit)))
 }
 
 /// Stops the running script. Every later charge fails too, and `pcall` does not return.
@@ -238,67 +300,6 @@ pub(super) fn retry_if_reused(lua: &Lua) {
     if !meter.is_new {
         meter.stop(Halt::Retry);
     }
-}
-
-/// Stops the running script if it may not have a buffer of this many bytes.
-pub(super) fn check_buffer(lua: &Lua, bytes: usize) -> Result<()> {
-    if bytes > SCRIPT_BUFFER_BYTES_MAX { Err(stop(lua, Limit::Memory)) } else { Ok(()) }
-}
-
-/// Counts memory for tables, closures or stacks. It may collect garbage.
-pub(super) fn allocate(lua: &Lua, bytes: usize) -> Result<()> {
-    check_buffer(lua, bytes)?;
-    meter(lua).object_bytes += bytes;
-    count_bytes(lua, bytes)
-}
-
-fn count_bytes(lua: &Lua, bytes: usize) -> Result<()> {
-    let mut meter = meter(lua);
-    meter.spend(bytes as u64 / 16)?;
-    meter.bytes_since_collection += bytes;
-    if meter.bytes_since_collection < SCRIPT_COLLECTION_BYTES {
-        return Ok(());
-    }
-    let visited_bytes = meter.object_bytes.min(SCRIPT_MEMORY_BYTES_MAX);
-    meter.spend(COLLECTION_STEPS + visited_bytes as u64 / 16)?;
-    meter.bytes_since_collection = 0;
-    meter.collections += 1;
-    // The addresses of freed tables will be used again.
-    meter.tables.retain(|_, record| record.is_kept);
-    // A reused interpreter holds less than a quarter of the limit for other scripts.
-    let bytes_max = SCRIPT_MEMORY_BYTES_MAX / 4 * if meter.is_new { 4 } else { 3 };
-    drop(meter);
-    if collect_without_weak_tables(lua).is_err() || lua.used_memory() > bytes_max {
-        retry_if_reused(lua);
-        return Err(stop(lua, Limit::Memory));
-    }
-    Ok(())
-}
-
-/// A weak table would show which values the collector has freed. All metatables are kept, so their
-/// `__mode` can be switched off for the time of the collection.
-fn collect_without_weak_tables(lua: &Lua) -> Result<()> {
-    let (kept, kept_len) = (shared(lua).kept.clone(), meter(lua).kept_len);
-    charge(lua, 10 * kept_len as u64)?;
-    let modes = lua.create_table()?;
-    for index in 1..=kept_len {
-        if let Value::Table(table) = kept.raw_get(index)?
-            && let Value::String(mode) = table.raw_get("__mode")?
-        {
-            modes.raw_set(index, mode)?;
-            table.raw_set("__mode", false)?;
-        }
-    }
-    collect(lua)?;
-    modes
-        .for_each(|index: usize, mode: Value| kept.raw_get::<Table>(index)?.raw_set("__mode", mode))
-}
-
-/// Collects all garbage, and leaves the collector off.
-pub(super) fn collect(lua: &Lua) -> Result<()> {
-    let result = lua.gc_collect();
-    lua.gc_stop();
-    result
 }
 
 /// Keeps a value until the end of the run, so that no other value gets its address.
@@ -318,6 +319,7 @@ pub(super) fn name(lua: &Lua, object: &Value) -> Result<usize> {
     charge(lua, NAME_STEPS)?;
     let name = meter(lua).names.len() + 1;
     meter(lua).names.insert(address, name);
+    meter(lua).count_record(NAME_BYTES);
     keep(lua, object)?;
     Ok(name)
 }
@@ -335,7 +337,7 @@ pub(super) fn count_list(lua: &Lua, len: usize) -> Result<()> {
         return Ok(());
     }
     meter(lua).list_len = len;
-    allocate(lua, 32 * len)
+    memory::allocate_list(lua, 32 * len)
 }
 
 type Body = dyn Fn(&Lua, MultiValue) -> Result<MultiValue>;
@@ -354,7 +356,10 @@ fn boxed_function(lua: &Lua, body: Box<Body>) -> Result<Function> {
         if count > SCRIPT_CALL_VALUES_MAX {
             return Err(Error::StackError);
         }
-        charge(lua, CALL_STEPS + VALUE_STEPS * count as u64)?;
+        let mut meter = meter(lua);
+        let steps = meter.tariff.call + VALUE_STEPS * count as u64;
+        meter.spend(steps)?;
+        drop(meter);
         let results = body(lua, arguments)?;
         if count + results.len() > SCRIPT_CALL_VALUES_MAX {
             return Err(Error::StackError);

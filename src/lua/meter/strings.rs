@@ -2,23 +2,28 @@
 
 use mlua::{Lua, LuaString, Result};
 
-use super::chains::{Chains, Key};
-use super::{Switch, check_buffer, count_bytes, meter, switch_on};
+use super::chains::{Chains, KEY_BYTES, Key, hash};
+use super::memory::count_string_bytes;
+use super::similar::Similar;
+use super::{Switch, charge, charge_light, check_buffer, meter, switch_on};
 use crate::lua::{Conversions, conversions};
 
-/// The cost and the size of a string, besides its contents.
-const STRING_STEPS: u64 = 20;
+/// The size of a string, besides its contents.
 const STRING_BYTES: usize = 48;
 
 /// Up to these lengths, comparing strings and reading one as a number take a few steps.
 const SHORT_STRING_BYTES: usize = 64;
 const SHORT_NUMERAL_BYTES: usize = 12;
 
+/// Colliding strings are collected after the script, in an interpreter that may hold many scripts.
+const CLEANUP_STEPS: u64 = 20_000;
+
 /// The strings of one run.
 #[derive(Default)]
 pub(super) struct Strings {
     /// Lua looks up each new string in a hash table of all strings.
     chains: Chains,
+    pub(super) similar: Similar,
     /// What the script's constants can add to any chain.
     constants_chain: u32,
     pub(super) numeral_len_max: usize,
@@ -27,6 +32,32 @@ pub(super) struct Strings {
 impl Strings {
     pub(super) fn are_colliding(&self) -> bool {
         self.chains.longest > 32
+    }
+
+    /// Drops the records of strings, after a collection that has left `live_bytes`.
+    pub(super) fn forget_garbage(&mut self, live_bytes: usize) {
+        self.chains = Chains::default();
+        self.similar.forget_garbage(live_bytes);
+    }
+
+    fn record_bytes(&self) -> usize {
+        self.chains.len() * KEY_BYTES + self.similar.bytes()
+    }
+
+    /// Adds a string, and returns the cost of finding its place among the others.
+    fn insert(&mut self, bytes: &[u8], epoch: u32, address: usize, is_version_6: bool) -> u64 {
+        let (hash, known, were_colliding) = (hash(bytes), self.chains.len(), self.are_colliding());
+        let chain = self.chains.insert(Key::String { hash, epoch, address });
+        let constants = self.constants_chain / 4;
+        let steps_per_link = 1 + bytes.len() as u64 / 256;
+        if is_version_6 {
+            return u64::from(chain + constants) * steps_per_link;
+        }
+        let is_new = self.chains.len() > known;
+        let needs_cleanup = epoch == 0 && !were_colliding && self.are_colliding();
+        self.similar.steps(bytes, hash, chain, is_new)
+            + u64::from(constants) * steps_per_link
+            + if needs_cleanup { CLEANUP_STEPS } else { 0 }
     }
 }
 
@@ -97,16 +128,28 @@ pub(in crate::lua) fn count_string(lua: &Lua, string: &LuaString) -> Result<()> 
 fn count(lua: &Lua, string: &LuaString, bytes: &[u8]) -> Result<()> {
     let address = string.to_pointer().addr();
     let mut meter = meter(lua);
-    let key = Key::string(bytes, meter.collections, address);
-    let chain = meter.strings.chains.insert(key) + meter.strings.constants_chain / 4;
-    meter.spend(STRING_STEPS + u64::from(chain) * (1 + bytes.len() as u64 / 256))?;
+    let (epoch, is_version_6) = (meter.collections, meter.heap.is_none());
+    let record_bytes = meter.strings.record_bytes();
+    let steps = meter.tariff.string + meter.strings.insert(bytes, epoch, address, is_version_6);
+    let record_bytes = meter.strings.record_bytes() - record_bytes;
+    meter.count_record(record_bytes);
+    meter.spend(steps)?;
     meter.object_bytes += STRING_BYTES;
     drop(meter);
     if is_short_unusual_numeral(bytes) {
         note_unusual_numeral(lua)?;
     }
     note_lengths(lua, bytes.len(), numeral_len(bytes))?;
-    count_bytes(lua, STRING_BYTES + bytes.len())
+    count_string_bytes(lua, STRING_BYTES + bytes.len())
+}
+
+/// Charges for `<` on `text` and a string that is at least as long.
+pub(in crate::lua) fn count_comparison(lua: &Lua, text: &[u8]) -> Result<()> {
+    if meter(lua).heap.is_none() {
+        return charge(lua, text.len() as u64);
+    }
+    // Lua calls `strcoll` and `strlen` again after each zero byte.
+    charge_light(lua, text.len() as u64 / 8 + 4 * memchr::memchr_iter(0, text).count() as u64)
 }
 
 pub(in crate::lua) fn count_constants(lua: &Lua, constants: Constants) -> Result<()> {

@@ -9,13 +9,17 @@
 
 use mlua::{Lua, Result, Table, Value};
 
-use super::chains::{Chains, Key};
+use super::chains::{Chains, KEY_BYTES, Key};
+use super::removals::{Pattern, Size};
 use super::{Switch, allocate, charge, fail, keep, meter, shared, stop, switch_on};
 use crate::lua::host::Limit;
 
 const TABLE_BYTES: usize = 64;
 const ARRAY_SLOT_BYTES: usize = 16;
 const HASH_SLOT_BYTES: usize = 40;
+
+/// The memory of a [`Record`] without its keys.
+const RECORD_BYTES: usize = 400;
 
 /// The cost of the check of a write, and of the work for one entry in Rust.
 const WRITE_STEPS: u64 = 15;
@@ -47,18 +51,16 @@ pub(super) struct Record {
     /// Removals since the last insertion that paid for a rebuild, and the last key removed.
     removals: usize,
     removed: Option<Key>,
+    pattern: Pattern,
     /// Counted when it is first needed, and kept up to date from then on.
     size: Option<Size>,
 }
 
-#[derive(Clone, Copy, Default)]
-struct Size {
-    entries: usize,
-    /// Some entries may be in the table's array part.
-    has_indexes: bool,
-}
-
 impl Record {
+    pub(super) fn bytes(&self) -> usize {
+        RECORD_BYTES + self.chains.len() * KEY_BYTES
+    }
+
     fn has_slow_lookups(&self) -> bool {
         self.chains.longest > SHORT_CHAIN || self.has_huge_index
     }
@@ -84,13 +86,17 @@ fn recorded<T: Default>(lua: &Lua, table: &Table, read: fn(&Record) -> T) -> T {
 /// Changes a table's record, and turns on the guards that the table then needs.
 fn update(lua: &Lua, table: &Table, change: &mut dyn FnMut(&mut Record)) -> Result<()> {
     let mut meter = meter(lua);
+    let tables = meter.tables.len();
     let record = meter.tables.entry(address(table)).or_default();
-    let was_slow = record.is_slow();
+    let (was_slow, keys) = (record.is_slow(), record.chains.len());
     change(record);
+    let new_keys = record.chains.len() - keys;
     let must_watch = !was_slow && record.is_slow();
     let has_slow_lookups = record.has_slow_lookups();
     let must_keep = !record.is_kept && (must_watch || record.chains.len() > FEW_SLOTS);
     record.is_kept |= must_keep;
+    let new_records = meter.tables.len() - tables;
+    meter.count_record(new_records * RECORD_BYTES + new_keys * KEY_BYTES);
     drop(meter);
     if must_keep {
         keep(lua, &Value::Table(table.clone()))?;
@@ -130,6 +136,8 @@ pub(in crate::lua) fn count_slots(
     array: usize,
     hash: usize,
 ) -> Result<()> {
+    let steps = meter(lua).tariff.constructor;
+    charge(lua, steps)?;
     count_empty_slots(lua, table, array + hash)?;
     allocate(lua, TABLE_BYTES + array * ARRAY_SLOT_BYTES + 2 * hash * HASH_SLOT_BYTES)
 }
@@ -211,7 +219,10 @@ fn count_write(
         if key.is_string() {
             keep(lua, key)?;
         }
+        let index = index_of(key);
+        let is_last = index.map_or(Ok(false), |index| is_last(table, index))?;
         update(lua, table, &mut |record| {
+            record.pattern.remove(index, is_last);
             record.empty_slots += 1;
             record.removals += 1;
             record.removed = Some(hashed);
@@ -221,6 +232,10 @@ fn count_write(
         })?;
     }
     Ok(())
+}
+
+fn is_last(table: &Table, index: i64) -> Result<bool> {
+    Ok(!is_present(table, &Value::Integer(index + 1))?)
 }
 
 fn index_of(key: &Value) -> Option<i64> {
@@ -239,6 +254,7 @@ fn count_insertion(lua: &Lua, table: &Table, key: &Value, hashed: Key) -> Result
         update(lua, table, &mut |record| {
             if !is_append {
                 record.chains.insert(hashed);
+                record.pattern.add_key(record.chains.len());
             }
             record.has_huge_index |= index >= Some(1 << 30);
             if let Some(size) = &mut record.size {
@@ -255,20 +271,17 @@ fn count_insertion(lua: &Lua, table: &Table, key: &Value, hashed: Key) -> Result
         })?;
     }
     if can_rebuild {
-        charge(lua, rebuild_steps(size(lua, table)?))?;
+        let is_version_6 = meter(lua).heap.is_none();
+        let pattern = recorded(lua, table, |record| record.pattern);
+        let pattern = if is_version_6 { Pattern::Irregular } else { pattern };
+        charge(lua, pattern.rebuild_steps(size(lua, table)?))?;
+    }
+    if !is_append {
+        let steps = meter(lua).tariff.hashed_key;
+        charge(lua, steps)?;
     }
     // Lua doubles a table, and a key also takes space in the record.
     allocate(lua, if is_append { 2 * ARRAY_SLOT_BYTES } else { 4 * HASH_SLOT_BYTES })
-}
-
-/// An insertion's share of the cost of rebuilding a table that keeps its size.
-fn rebuild_steps(size: Size) -> u64 {
-    if size.has_indexes {
-        // How the entries are divided between the array part and the hash part is unknown.
-        return size.entries as u64 / 2;
-    }
-    let free_slots = size.entries.next_power_of_two() - size.entries;
-    (8 * size.entries / (free_slots + 1)) as u64
 }
 
 fn size(lua: &Lua, table: &Table) -> Result<Size> {

@@ -6,10 +6,14 @@ mod conversions;
 mod determinism;
 mod language;
 mod limits;
+mod ordinary;
 pub(crate) mod random;
 
 use super::{Conversions, Host, INTERPRETER, Invocation, Limit, Resp, RespValue};
 use crate::limits::SCRIPT_STEPS_MAX;
+
+/// The memory of an entry, unless a test sets another.
+pub(super) const ENTRY_BYTES: usize = 384 << 20;
 
 /// Answers `FAIL` with an error, and any other command with the number of commands so far.
 #[derive(Default)]
@@ -17,6 +21,7 @@ struct Counter {
     calls: i64,
     restarts: u32,
     is_version_6: bool,
+    entry_bytes: Option<usize>,
 }
 
 impl Host for Counter {
@@ -45,8 +50,16 @@ impl Counter {
     fn run(&mut self, steps: u64, seed: u64, text: &str) -> (String, u64) {
         let (digest, text, mut steps_left) = (&[0xab; 20], text.as_bytes(), steps);
         let conversions = if self.is_version_6 { Conversions::Libc } else { Conversions::Portable };
-        let invocation =
-            Invocation { digest, text, keys: &[b"key"], arguments: &[b"7"], seed, conversions };
+        let entry_bytes = (!self.is_version_6).then_some(self.entry_bytes.unwrap_or(ENTRY_BYTES));
+        let invocation = Invocation {
+            digest,
+            text,
+            keys: &[b"key"],
+            arguments: &[b"7"],
+            seed,
+            conversions,
+            entry_bytes,
+        };
         let result = super::run(&invocation, &mut steps_left, self);
         (result.map_or_else(|limit| format!("{limit:?}"), |it| render(&it)), steps - steps_left)
     }

@@ -11,9 +11,9 @@ use log::Level;
 use parking_lot::RwLock;
 
 use crate::gateway::Gateway;
-use crate::kv::StateMachine;
 use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 use crate::kv::store::ScriptTable;
+use crate::kv::{StateMachine, StopReason};
 use crate::node::shared::log_sampler::LogSampler;
 
 /// The writes that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.
@@ -34,15 +34,36 @@ pub struct AppliedScripts {
     store_bytes_max: AtomicU64,
     is_disk_full: AtomicBool,
     messages: LogSampler,
+    stops: LogSampler,
+    stop_counts: [AtomicU64; StopReason::ALL.len()],
 }
 
 impl AppliedScripts {
-    /// Call after a batch that may have changed the scripts. It also logs what `redis.log` wrote.
+    /// Call after a batch that may have changed the scripts. It also logs what `redis.log` wrote,
+    /// and which scripts were stopped.
     pub fn follow(&self, machine: &mut StateMachine) {
         if self.table.read().state_hash() != machine.scripts().state_hash() {
             *self.table.write() = machine.scripts().clone();
         }
-        for (level, message) in machine.take_script_log() {
+        let script_log = machine.take_script_log();
+        for (total, count) in self.stop_counts.iter().zip(script_log.stop_counts) {
+            if count > 0 {
+                total.fetch_add(count, Relaxed);
+            }
+        }
+        for script in script_log.stopped {
+            let limit = match script.reason {
+                StopReason::Time => "limits.entry_time_ms",
+                StopReason::Memory => "limits.entry_memory_bytes",
+                StopReason::Reply => "the limit on the size of a reply",
+            };
+            let (digest, user) = (script.digest, script.user);
+            let line = format!("script {digest} of user \"{user}\" has reached {limit}");
+            if let Some(times) = self.stops.count(&line, Instant::now()) {
+                log::warn!("{line} and was undone (occurrence {times})");
+            }
+        }
+        for (level, message) in script_log.messages {
             let level = match level {
                 0 | 1 => Level::Debug,
                 2 => Level::Info,
@@ -58,6 +79,11 @@ impl AppliedScripts {
     pub fn follow_limits(&self, gateway: &Gateway) {
         self.store_bytes_max.store(gateway.options().store_bytes_max, Relaxed);
         self.is_disk_full.store(gateway.full_server().is_some(), Relaxed);
+    }
+
+    /// How many scripts have been stopped at a limit.
+    pub(crate) fn stopped(&self, reason: StopReason) -> u64 {
+        self.stop_counts[reason as usize].load(Relaxed)
     }
 
     /// The number of scripts, and their memory.

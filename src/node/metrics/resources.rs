@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::scrape::{Scrape, Value};
 use crate::gateway::Level;
+use crate::kv::StopReason;
 use crate::node::client::{CommandTotals, RequestOutcome};
 use crate::node::context::Node;
 
@@ -14,6 +15,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     requests(node, out);
     connections(node, out);
     pubsub(node, out);
+    scripts(node, out);
     let (store, store_max, pending, pending_bytes, level) = node.server.read(|server| {
         let (gateway, level) = (server.gateway(), server.space().level);
         let store_max = gateway.options().store_bytes_max;
@@ -37,6 +39,14 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("disk_limit_bytes", help, limit.load(Relaxed));
     let help = "Whether the disk has no space for writes that grow the store.";
     out.gauge("disk_full", help, (level < Level::Ample).into());
+}
+
+fn scripts(node: &Node, out: &mut Scrape) {
+    let stopped = out.family("scripts_stopped", "Scripts that were undone at a limit.");
+    for reason in StopReason::ALL {
+        let count = node.clients.settings.scripts.stopped(reason);
+        stopped.add(&[("reason", reason.name())], Value::Counter(count));
+    }
 }
 
 fn requests(node: &Node, out: &mut Scrape) {

@@ -23,6 +23,7 @@ mod hostile;
 mod list;
 mod notifications;
 mod once;
+mod script_budget;
 mod script_replicas;
 mod scripts;
 mod set;

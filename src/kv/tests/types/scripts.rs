@@ -1,16 +1,17 @@
 //! Scripts in the state machine: what is undone, what is stored, and what a full store allows.
 
 use super::{Client, render};
-use crate::kv::cluster::Control;
+use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::*;
 use crate::kv::request::{ScriptLimits, ScriptSource};
 use crate::kv::store::ScriptTable;
 use crate::kv::tests::Server;
 use crate::kv::tests::snapshot::round_trip;
 use crate::limits::{
-    REMOVED_SCRIPT_KEPT_MS, SCRIPT_RESULT_DEPTH_MAX, SCRIPT_STEPS_MAX, SCRIPT_TEXT_BYTES_MAX,
+    ENTRY_TIME_MS, REMOVED_SCRIPT_KEPT_MS, SCRIPT_RESULT_DEPTH_MAX, SCRIPT_TEXT_BYTES_MAX,
     STORED_SCRIPTS_MAX,
 };
+use crate::lua;
 
 /// Runs each argument as a command line, and returns the last reply. `STOP` reaches a limit.
 const RUN_LINES: &str = "
@@ -23,7 +24,7 @@ const RUN_LINES: &str = "
     end
     return reply";
 
-const OVER_MEMORY: &str = "bytes of memory in Lua";
+const OVER_MEMORY: &str = "limits.entry_memory_bytes";
 
 fn eval(text: &str) -> ScriptCall {
     ScriptCall::of_text(text.into(), Vec::new(), Vec::new())
@@ -121,10 +122,11 @@ fn an_error_keeps_earlier_writes_and_a_limit_undoes_the_whole_transaction() {
 
     // The statements of a transaction share its steps.
     let text = Bytes::from(format!("#!\n{}", " ".repeat(SCRIPT_TEXT_BYTES_MAX - 3)));
-    let fitting = (SCRIPT_STEPS_MAX / crate::lua::compile_steps(&text)) as usize;
+    let steps = lua::light_steps(lua::compile_steps(&text));
+    let fitting = (u64::from(ENTRY_TIME_MS) * lua::STEPS_PER_MS / steps) as usize;
     let load = statement(ScriptAction::Load { digest: [0; 20], text });
     assert!(client.exec_all(vec![load.clone(); fitting]).starts_with("[-ERR Unexpected engine"));
-    assert!(client.exec_all(vec![load; fitting + 1]).contains("steps of Lua"));
+    assert!(client.exec_all(vec![load; fitting + 1]).contains("limits.entry_time_ms"));
 }
 
 #[test]
@@ -202,19 +204,34 @@ fn an_eval_without_its_text_outlives_a_flush_and_is_then_refused_whole() {
 }
 
 #[test]
-fn only_scripts_from_eval_are_evicted_and_the_least_recently_used_first() {
+fn at_version_6_only_scripts_from_eval_are_evicted_and_the_least_recently_used_first() {
     let mut table = ScriptTable::default();
     let digest = |number: usize| std::array::from_fn(|at| (number >> (8 * at.min(7))) as u8);
-    assert!(table.add_loaded(digest(0), "loaded".into(), 0));
+    assert!(table.add_loaded(digest(0), "loaded".into(), 0, ClusterVersion::V6));
     for number in 1..=STORED_SCRIPTS_MAX {
         table.add_evaluated(digest(number), "text".into(), number as u64);
     }
-    table.use_script(&digest(1), 20_000);
+    table.use_script(&digest(1), 20_000, ClusterVersion::V6);
     table.add_evaluated(digest(STORED_SCRIPTS_MAX + 1), "text".into(), 20_000);
     assert_eq!([0, 1, 2, 3].map(|it| table.contains(&digest(it))), [true, true, false, true]);
     assert!(table.kept_text(&digest(2)).is_some());
     let too_long = vec![0; crate::limits::STORED_SCRIPT_BYTES_MAX].into();
-    assert!(!table.add_loaded(digest(2), too_long, 20_000));
+    assert!(!table.add_loaded(digest(2), too_long, 20_000, ClusterVersion::V6));
+}
+
+#[test]
+fn from_version_7_a_loaded_script_displaces_the_least_recently_used() {
+    let (mut table, version) = (ScriptTable::default(), ClusterVersion::V7);
+    let digest = |number: usize| std::array::from_fn(|at| (number >> (8 * at.min(7))) as u8);
+    let load = |table: &mut ScriptTable, number, now_ms| {
+        assert!(table.add_loaded(digest(number), "text".into(), now_ms, version));
+    };
+    (0..STORED_SCRIPTS_MAX).for_each(|number| load(&mut table, number, number as u64));
+    table.use_script(&digest(0), 20_000, version);
+    load(&mut table, 1, 20_000);
+    load(&mut table, STORED_SCRIPTS_MAX, 20_000);
+    assert_eq!([0, 1, 2, 3].map(|it| table.contains(&digest(it))), [true, true, false, true]);
+    assert_eq!(table.len(), STORED_SCRIPTS_MAX);
 }
 
 #[test]

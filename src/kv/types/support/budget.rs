@@ -165,6 +165,16 @@ impl Budget {
         self.allocate(bytes, |it| &it.temporary_bytes)
     }
 
+    /// Charges for memory that stays until the entry ends.
+    pub(in crate::kv) fn keep(&self, bytes: usize) -> Result<(), Failure> {
+        self.allocate(bytes, |it| &it.kept_bytes)
+    }
+
+    /// Checks for memory that is needed only for a moment, between two commands.
+    pub(in crate::kv) fn check_memory(&self, bytes: usize) -> Result<(), Failure> {
+        self.hold(bytes).map(|()| self.end_command())
+    }
+
     fn allocate(&self, bytes: usize, part: fn(&Memory) -> &Cell<usize>) -> Result<(), Failure> {
         let Some(memory) = &self.memory else { return Ok(()) };
         if bytes > memory.left() {

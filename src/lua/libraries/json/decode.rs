@@ -20,7 +20,7 @@ pub(super) fn decode(call: &Arguments<'_>, settings: Settings) -> Result<Value> 
     if let [0, _, ..] | [_, 0, ..] = *text {
         return Err(call.fail("JSON parser does not support UTF-16 or UTF-32"));
     }
-    meter::charge(call.lua, cost::scan(text.len()))?;
+    meter::charge_light(call.lua, cost::scan(text.len()))?;
     let tokens = Tokens::new(call.lua, &text, settings.decode_invalid_numbers == Switch::On);
     let depth_max = LUA_DOCUMENT_DEPTH_MAX.min(settings.decode_depth_max as usize);
     Decoder { call, tokens, depth_max, stack: Vec::new() }.document()

@@ -154,7 +154,7 @@ impl<'a> Encoder<'a> {
     fn string(&mut self, mut text: &[u8]) -> Result<()> {
         const HEX: &[u8; 16] = b"0123456789abcdef";
         let needs_escape = |byte: &u8| matches!(byte, ..0x20 | b'"' | b'\\' | b'/' | 0x7f);
-        meter::charge(self.call.lua, cost::scan(text.len()))?;
+        meter::charge_light(self.call.lua, cost::scan(text.len()))?;
         self.output.push(b"\"")?;
         while let Some(index) = text.iter().position(needs_escape) {
             meter::charge(self.call.lua, 2)?;

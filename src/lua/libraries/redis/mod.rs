@@ -121,17 +121,18 @@ impl Link<'_> {
         let reply = match refusal {
             Some(text) => RespValue::Error(text.into()),
             None if function.abs() == ACL_CHECK_CMD => {
-                let verdict = self.host.is_permitted(&self.words.slices());
+                let words = self.words.slices();
+                let verdict = meter::lend(lua, self.host, |host| Ok(host.is_permitted(&words)))?;
                 verdict.map_or_else(RespValue::Error, RespValue::Boolean)
             }
             None => {
-                let reply = self.host.call(&self.words.slices(), self.resp.get());
-                reply.map_err(|limit| meter::stop(lua, limit))?
+                let (words, resp) = (self.words.slices(), self.resp.get());
+                meter::lend(lua, self.host, |host| host.call(&words, resp))?
             }
         };
         match reply {
             RespValue::Error(text) if function.abs() != PCALL => Err(errors::reply(text)),
-            reply => from_reply::convert(lua, &reply, self.resp.get()),
+            reply => from_reply::convert(lua, reply, self.resp.get()),
         }
     }
 
@@ -153,7 +154,7 @@ impl Link<'_> {
                 message.push(&text)?;
             }
         }
-        meter::charge(call.lua, LOG_STEPS + cost::scan(message.len()))?;
+        meter::charge_light(call.lua, LOG_STEPS + cost::scan(message.len()))?;
         self.host.log(level as u8, message.bytes());
         Ok(())
     }
@@ -199,7 +200,7 @@ impl Words {
         // A short word is paid for as an argument, and their number is bounded.
         if word.len() > 64 {
             meter::check_buffer(lua, range.end)?;
-            meter::charge(lua, cost::copy(word.len()))?;
+            meter::charge_light(lua, cost::copy(word.len()))?;
         }
         self.bytes.extend_from_slice(word);
         self.ranges.push(range);
@@ -239,7 +240,7 @@ fn sha1hex(call: &Arguments<'_>) -> Result<Value> {
     let text = arguments::to_string(call.lua, value)?;
     let bytes = text.as_deref().unwrap_or_default();
     // The padding adds a block, and the digest has to be printed.
-    meter::charge(call.lua, cost::scan(bytes.len() + 256))?;
+    meter::charge_light(call.lua, cost::scan(bytes.len() + 256))?;
     cost::string(call.lua, sha1_smol::Sha1::from(bytes).digest().to_string().as_bytes())
 }
 

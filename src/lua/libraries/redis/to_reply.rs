@@ -13,11 +13,14 @@ use crate::lua::{Resp, RespValue, meter};
 /// The memory of one element of a reply, without its text.
 const ELEMENT_BYTES: usize = 32;
 
+/// What it takes beyond that: in a vector that doubles, and again in the host's own reply.
+const ELEMENT_OVERHEAD_BYTES: usize = 96;
+
 /// How many fields can give a table a special meaning.
 const TAGS: u64 = 7;
 
 pub(super) fn convert(lua: &Lua, result: &Value, resp: Resp) -> Result<RespValue> {
-    Converter { lua, resp, bytes: 0 }.value(result, 0)
+    Converter { lua, resp, bytes: 0, elements: 0 }.value(result, 0)
 }
 
 struct Converter<'a> {
@@ -25,10 +28,12 @@ struct Converter<'a> {
     resp: Resp,
     /// The size of the reply so far.
     bytes: usize,
+    elements: usize,
 }
 
 impl Converter<'_> {
     fn value(&mut self, value: &Value, depth: usize) -> Result<RespValue> {
+        self.elements += 1;
         self.grow(ELEMENT_BYTES)?;
         Ok(match value {
             Value::String(text) => RespValue::Bulk(self.copy(&text.as_bytes())?),
@@ -105,8 +110,9 @@ impl Converter<'_> {
 
     fn grow(&mut self, bytes: usize) -> Result<()> {
         self.bytes += bytes;
-        meter::check_buffer(self.lua, self.bytes)?;
-        meter::charge(self.lua, cost::VALUE + cost::copy(bytes))
+        meter::check_result(self.lua, self.bytes, self.elements * ELEMENT_OVERHEAD_BYTES)?;
+        meter::charge(self.lua, cost::VALUE)?;
+        meter::charge_light(self.lua, cost::copy(bytes))
     }
 
     fn copy(&mut self, bytes: &[u8]) -> Result<Vec<u8>> {

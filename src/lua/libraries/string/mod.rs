@@ -91,6 +91,6 @@ fn repeat(call: &Arguments<'_>) -> Result<Value> {
     let count = call.int(2)?.max(0) as usize;
     let length = text.len().saturating_mul(count);
     meter::check_buffer(call.lua, length)?;
-    meter::charge(call.lua, cost::copy(length))?;
+    meter::charge_light(call.lua, cost::copy(length))?;
     cost::string(call.lua, &text.repeat(if length == 0 { 0 } else { count }))
 }

@@ -49,7 +49,7 @@ pub(super) fn find(call: &Arguments<'_>) -> Result<Vec<Value>> {
     if call.is_true(4) || !pattern.iter().any(is_special) {
         // This search takes linear time, so it can be paid for afterwards.
         let found = memchr::memmem::find(&subject[from..], &text);
-        meter::charge(call.lua, 2 * cost::copy(found.unwrap_or(subject.len() - from)))?;
+        meter::charge_light(call.lua, 2 * cost::copy(found.unwrap_or(subject.len() - from)))?;
         return Ok(match found {
             Some(offset) => vec![number(from + offset + 1), number(from + offset + text.len())],
             None => vec![Value::Nil],

@@ -4,6 +4,7 @@ mod commands;
 mod compatibility;
 mod limits;
 
+use crate::lua::tests::ENTRY_BYTES;
 use crate::lua::{self, Conversions, Host, Invocation, Limit, Resp, RespValue};
 
 /// Records what a script asks for, and answers every command with `reply`.
@@ -21,8 +22,15 @@ impl Recorder {
     fn run_within(&mut self, mut steps: u64, text: &str) -> Result<RespValue, Limit> {
         let digest = &sha1_smol::Sha1::from(text).digest().bytes();
         let (text, conversions) = (text.as_bytes(), Conversions::Portable);
-        let invocation =
-            Invocation { digest, text, keys: &[], arguments: &[], seed: 0, conversions };
+        let invocation = Invocation {
+            digest,
+            text,
+            keys: &[],
+            arguments: &[],
+            seed: 0,
+            conversions,
+            entry_bytes: Some(ENTRY_BYTES),
+        };
         lua::run(&invocation, &mut steps, self)
     }
 

@@ -1,0 +1,185 @@
+//! The memory that the writes of scripts take until their entry ends, from cluster version 7 on.
+//!
+//! A write takes more than what it stores. It has an event, and because it may be undone, it copies
+//! the parts of the key table and of the collection that it changes. Each part is copied once, so
+//! a loop over one key costs little, and no script pays more for copies than the originals take.
+//!
+//! The real parts differ between servers, so these are estimates from the sizes of the values. They
+//! are part of the log format.
+
+use std::collections::BTreeMap;
+
+use crate::kv::database::Database;
+use crate::kv::digest::{Digest, Kind};
+use crate::kv::store::{Store, Value};
+use crate::kv::types::Budget;
+
+/// A key's event, its row or tombstone, and its record here, without the copies of its name.
+const KEY_BYTES: usize = 360;
+const KEY_COPIES: usize = 3;
+
+/// A key's two notifications, without its name.
+const NOTIFICATION_BYTES: usize = 400;
+
+/// The key table copies this many rows together. A row holds a limited part of its key and value.
+const LEAF_ROWS: usize = 16;
+const ROW_BYTES: usize = 40;
+const ROW_CONTENT_BYTES_MAX: usize = 600;
+
+/// The nodes of the table's indexes that a write copies, and what each key takes in all of them.
+const INDEX_PATH_BYTES: usize = 768;
+const INDEX_BYTES_PER_KEY: usize = 32;
+
+/// A leaf of a collection. It holds a longer element only as a reference, which a copy shares.
+const NODE_BYTES: usize = 2048;
+const INLINE_BYTES_MAX: usize = 256;
+
+/// What the scripts of one entry have been charged for.
+#[derive(Default)]
+pub(super) struct Footprint {
+    /// By a hash of the database and the key.
+    keys: BTreeMap<u64, Written>,
+    /// What has not been copied yet of each database's table.
+    tables: BTreeMap<Database, Uncopied>,
+    /// The number of the running script, and what it has replaced here, in case it starts again.
+    script: usize,
+    replaced_keys: Vec<(u64, Written)>,
+    replaced_tables: BTreeMap<Database, Uncopied>,
+}
+
+#[derive(Clone, Copy)]
+struct Uncopied {
+    leaf_bytes: usize,
+    row_bytes: usize,
+    index_bytes: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Written {
+    /// The last script that has written the key.
+    script: usize,
+    /// The elements before the current write.
+    len: usize,
+    /// The nodes of the original collection that have not been copied yet.
+    uncopied_bytes: usize,
+    /// The size of all arguments so far, and the part of it that has been charged.
+    argument_bytes: usize,
+    charged_bytes: usize,
+}
+
+/// What one command does to each of its keys.
+#[derive(Clone, Copy)]
+pub(super) struct Write {
+    /// The size of the arguments that it may store.
+    pub(super) argument_bytes: usize,
+    /// How many elements it names.
+    pub(super) elements: usize,
+    /// It works at an end of a list or a stream, in the nodes that the last such write has copied.
+    pub(super) is_at_end: bool,
+}
+
+fn id(database: Database, key: &[u8]) -> u64 {
+    Digest::of(Kind::Pair).number(database.number().into()).bytes(key).value()
+}
+
+fn len(value: Option<Value<'_>>) -> usize {
+    if let Some(Value::Collection(it)) = value { it.len() } else { 0 }
+}
+
+/// Lowers `left` by up to `bytes`, and returns by how much.
+fn take(left: &mut usize, bytes: usize) -> usize {
+    let taken = bytes.min(*left);
+    *left -= taken;
+    taken
+}
+
+impl Footprint {
+    /// The memory of announcing a write to a key.
+    pub(super) fn notification_bytes(key: &[u8]) -> usize {
+        NOTIFICATION_BYTES + 2 * key.len()
+    }
+
+    /// Starts the next script.
+    pub(super) fn mark(&mut self) {
+        self.script += 1;
+        self.replaced_keys.clear();
+        self.replaced_tables.clone_from(&self.tables);
+    }
+
+    /// Forgets the writes since `mark`.
+    pub(super) fn roll_back(&mut self) {
+        self.keys.retain(|_, written| written.script != self.script);
+        self.keys.extend(self.replaced_keys.drain(..));
+        self.tables.clone_from(&self.replaced_tables);
+    }
+
+    /// Notes that a key is about to be written. If that is the first time, returns its cost.
+    pub(super) fn before(
+        &mut self,
+        store: &Store,
+        database: Database,
+        key: &[u8],
+    ) -> Option<usize> {
+        let (id, value) = (id(database, key), store.find(key).map(|found| found.value));
+        if let Some(written) = self.keys.get_mut(&id) {
+            if written.script != self.script {
+                self.replaced_keys.push((id, *written));
+            }
+            (written.script, written.len) = (self.script, len(value));
+            return None;
+        }
+        let mut uncopied_bytes = match value {
+            Some(Value::Collection(it)) => {
+                Budget::size_of_elements(it.len(), it.bytes().min(it.len() * INLINE_BYTES_MAX))
+            }
+            _ => 0,
+        };
+        let table = self.tables.entry(database).or_insert_with(|| Uncopied::of(store));
+        let leaf_bytes = if value.is_some() { table.leaf_bytes } else { 0 };
+        let copied_bytes = take(&mut table.row_bytes, leaf_bytes)
+            + take(&mut table.index_bytes, INDEX_PATH_BYTES)
+            + take(&mut uncopied_bytes, 2 * NODE_BYTES);
+        let written = Written {
+            script: self.script,
+            len: len(value),
+            uncopied_bytes,
+            argument_bytes: 0,
+            charged_bytes: 0,
+        };
+        self.keys.insert(id, written);
+        Some(KEY_BYTES + KEY_COPIES * key.len() + copied_bytes)
+    }
+
+    /// The memory that a write has taken in the value of a key.
+    pub(super) fn after(
+        &mut self,
+        store: &Store,
+        database: Database,
+        key: &[u8],
+        write: Write,
+    ) -> usize {
+        let Some(written) = self.keys.get_mut(&id(database, key)) else { return 0 };
+        let Some(found) = store.find(key) else { return 0 };
+        let changed = write.elements.max(written.len.abs_diff(len(Some(found.value))));
+        let nodes = if write.is_at_end { 0 } else { changed };
+        // What was replaced or removed again has been freed.
+        written.argument_bytes += write.argument_bytes;
+        let stored_bytes = written.argument_bytes.min(Budget::size_of(found.value));
+        let added_bytes = stored_bytes.saturating_sub(written.charged_bytes);
+        written.charged_bytes += added_bytes;
+        added_bytes + take(&mut written.uncopied_bytes, nodes.saturating_mul(NODE_BYTES))
+    }
+}
+
+impl Uncopied {
+    fn of(store: &Store) -> Uncopied {
+        let keys = store.len_with_expired();
+        let content_bytes = (store.bytes() / keys.max(1) as u64).min(ROW_CONTENT_BYTES_MAX as u64);
+        let row_bytes = ROW_BYTES + content_bytes as usize;
+        Uncopied {
+            leaf_bytes: LEAF_ROWS * row_bytes,
+            row_bytes: keys.saturating_mul(row_bytes),
+            index_bytes: keys.saturating_mul(INDEX_BYTES_PER_KEY),
+        }
+    }
+}

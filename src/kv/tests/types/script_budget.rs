@@ -1,0 +1,84 @@
+//! Scripts and their commands draw on the one budget of their entry.
+
+use super::{Client, render};
+use crate::kv::StopReason;
+use crate::kv::budget::{EntryBudget, MemberBudget};
+use crate::kv::cluster::Control;
+use crate::kv::command::*;
+
+const OVER_TIME: &str = "raise limits.entry_time_ms";
+const OVER_MEMORY: &str = "raise limits.entry_memory_bytes";
+
+fn client(time_ms: u32, memory_bytes: u64) -> Client {
+    let mut client = Client::new();
+    let budget = EntryBudget { time_ms, memory_bytes };
+    let budgets = [(1, MemberBudget { incarnation: 1, budget })].into_iter().collect();
+    client.server.machine.apply_control(2, 0, &Control::RecordBudgets(budgets), &mut Vec::new());
+    client
+}
+
+/// Runs the scripts in one transaction.
+fn run(client: &mut Client, texts: &[&str]) -> String {
+    let statement = |text: &&str| {
+        let call = ScriptCall::of_text((*text).into(), Vec::new(), Vec::new());
+        let action = Action::Script(ScriptAction::Run(Box::new(call)));
+        Statement { database: Database::FIRST, action }
+    };
+    let statements = texts.iter().map(statement).collect();
+    render(&client.propose(Proposal::Transaction { watches: Vec::new(), statements }))
+}
+
+#[test]
+fn lua_and_commands_share_the_time_of_their_entry() {
+    let mut client = client(10, 16 << 20);
+    let members: String = (0..20_000).map(|member| format!(" m{member}")).collect();
+    client.check(&format!("SADD s{members}"));
+    // Each takes between half of the budget and all of it.
+    let computing = "for i = 1, 6e5 do end";
+    let visiting = "for i = 1, 6 do redis.call('SINTERCARD', 1, 's') end";
+    for text in [computing, visiting] {
+        assert_eq!(run(&mut client, &[text]), "[_]");
+    }
+    let both = [format!("{computing} {visiting}"), format!("{visiting} {computing}")];
+    for texts in [&[&*both[0]][..], &[&both[1]], &[computing, visiting], &[computing, computing]] {
+        let reply = run(&mut client, texts);
+        assert!(reply.contains("10 ms") && reply.contains(OVER_TIME), "{texts:?}: {reply}");
+    }
+    assert_eq!(run(&mut self::client(20, 16 << 20), &[computing, computing]), "[_ _]");
+}
+
+#[test]
+fn lua_and_writes_share_the_memory_of_their_entry() {
+    let holding = "local t = {} for i = 1, 90 do t[i] = ('x'):rep(1e5 + i) end";
+    let writing = "for i = 1, 90 do redis.call('SET', i, ('x'):rep(1e5)) end";
+    let run = |texts: &[&str]| run(&mut client(1000, 16 << 20), texts);
+    assert_eq!([run(&[holding, holding]), run(&[writing])], ["[_ _]", "[_]"]);
+    for texts in [&[&*format!("{holding} {writing}")][..], &[writing, holding]] {
+        assert!(run(texts).contains(OVER_MEMORY), "{texts:?}");
+    }
+    // Overwriting frees the earlier value.
+    assert_eq!(run(&["for i = 1, 900 do redis.call('SET', 'k', ('x'):rep(1e5)) end"]), "[_]");
+}
+
+/// A quarter of 100,000 calls, with a quarter of the budget of a server that has 256 MiB.
+#[test]
+fn a_long_loop_of_commands_fits() {
+    for words in ["'SET', 'key:' .. i, i", "'ZADD', 'z', i, 'm' .. i", "'XADD', 'x', '*', 'a', i"] {
+        let text = format!("for i = 1, 25000 do redis.call({words}) end");
+        assert_eq!(run(&mut client(250 + 50, 16 << 20), &[&text]), "[_]", "{words}");
+    }
+}
+
+#[test]
+fn a_stopped_script_is_reported_with_its_digest_and_user() {
+    let mut client = client(10, 16 << 20);
+    for text in ["while true do end", "string.rep('x', 1e8)", "error('x')", "while true do end"] {
+        run(&mut client, &["return 1", text]);
+    }
+    let log = client.server.machine.take_script_log();
+    assert_eq!(log.stop_counts, [2, 1, 0]);
+    let script = &log.stopped[1];
+    let digest = sha1_smol::Sha1::from("string.rep('x', 1e8)").digest().to_string();
+    assert_eq!((script.reason, &script.digest), (StopReason::Memory, &digest));
+    assert_eq!(script.user, "default");
+}
