@@ -11,28 +11,39 @@ use crate::kv::collections::Form;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::request::Action;
 use crate::kv::store::{Store, Value};
-use crate::kv::types::{BLOCK_BYTES, Budget, Step, VISITS_PER_MS};
+use crate::kv::types::{BLOCK_BYTES, Budget, Step, VISITS_PER_MS, is as is_word};
 use crate::lua::STEPS_PER_MS;
 
 /// From cluster version 7 on, steps of Lua and visits are drawn from the same budget.
 pub(super) const STEPS_PER_VISIT: u64 = STEPS_PER_MS / VISITS_PER_MS as u64;
 
-/// The visits of any write at version 7, of each key that it names, and of a key's first write.
+/// The visits of any write at version 7, of each key that it names, and of a key that it creates
+/// or that the entry has not written before.
 const WRITE_WORK: usize = 10;
-pub(super) const KEY_WORK: usize = 10;
-pub(super) const FIRST_WRITE_WORK: usize = 30;
+pub(super) const KEY_WORK: usize = 8;
+pub(super) const FIRST_WRITE_WORK: usize = 20;
 
 /// A write to a stream encodes an entry or copies a block.
-const STREAM_WORK: usize = 40;
+const STREAM_WORK: usize = 30;
+
+/// Trimming a stream rewrites its first block.
+const TRIM_WORK: usize = 50;
 
 /// A packed collection is searched linearly. This many of its elements count as one visit.
 const PACKED_ELEMENTS_PER_VISIT: usize = 32;
+
+/// The same from version 7 on, and for a sorted set, whose scores are decoded too.
+const PRICED_ELEMENTS_PER_VISIT: usize = 12;
+const PRICED_SCORES_PER_VISIT: usize = 4;
 
 /// XDEL decodes a block for each id, and may rewrite it.
 const DELETED_ID_WORK: usize = 16;
 
 /// Parsing a float with a large exponent in software. It may be the stored one.
 const FLOAT_WORK: usize = 512;
+
+/// From version 7 on, the command charges for a large exponent, and this is for any other float.
+const SHORT_FLOAT_WORK: usize = 90;
 
 /// This many bytes of a glob count as one visit when it is compiled.
 const PATTERN_BYTES_PER_VISIT: usize = 4;
@@ -59,11 +70,12 @@ pub(super) fn charge(
         }
         _ => (None, 0),
     };
-    // With prices, the commands charge for floats, globs and new streams themselves.
+    // With prices, the commands charge for globs and new streams themselves.
     let has_prices = execution.budget().has_prices();
     let work = match (parsed.spec.name, value) {
         ("XDEL", _) => other_arguments * DELETED_ID_WORK,
-        ("INCRBYFLOAT" | "HINCRBYFLOAT", _) if !has_prices => FLOAT_WORK,
+        ("INCRBYFLOAT" | "HINCRBYFLOAT", _) if has_prices => SHORT_FLOAT_WORK,
+        ("INCRBYFLOAT" | "HINCRBYFLOAT", _) => FLOAT_WORK,
         ("KEYS" | "SCAN" | "HSCAN" | "SSCAN" | "ZSCAN", _) if !has_prices => {
             bytes / PATTERN_BYTES_PER_VISIT
         }
@@ -71,22 +83,27 @@ pub(super) fn charge(
             return execution.charge_created(0, NEW_STREAM_BYTES);
         }
         (_, Some(Value::Collection(it))) if is_packed(it.form()) => {
-            other_arguments * (it.len() / PACKED_ELEMENTS_PER_VISIT)
+            let elements_per_visit = match it.form() {
+                _ if !has_prices => PACKED_ELEMENTS_PER_VISIT,
+                Form::PackedSortedSet => PRICED_SCORES_PER_VISIT,
+                _ => PRICED_ELEMENTS_PER_VISIT,
+            };
+            other_arguments * (it.len() / elements_per_visit)
         }
         _ => 0,
     };
     execution.charge_work(work, 0)
 }
 
-/// Charges for the elements that a write names, at version 7. It has `words` of `bytes` in total.
+/// Charges for the elements that a write names, at version 7. Its words have `bytes` in total.
 pub(super) fn charge_write(
     budget: &Budget,
     parsed: &ScriptCommand,
-    words: usize,
+    words: &[&[u8]],
     bytes: usize,
 ) -> Result<Write, Exceeded> {
     let is = |category| parsed.spec.categories.contains(&category);
-    let (stores, arguments) = (parsed.action.needs_space(), words.saturating_sub(2));
+    let (stores, arguments) = (parsed.action.needs_space(), words.len().saturating_sub(2));
     let are_pairs = stores && (is(AclCategory::Hash) || is(AclCategory::SortedSet));
     let elements = if are_pairs { arguments / 2 } else { arguments }.max(1);
     let work = if is(AclCategory::SortedSet) {
@@ -94,7 +111,9 @@ pub(super) fn charge_write(
     } else if is(AclCategory::Hash) || is(AclCategory::Set) {
         elements * budget.visits_of(Step::AddToSet)
     } else if is(AclCategory::Stream) {
-        STREAM_WORK + elements * budget.visits_of(Step::PushToList)
+        let trims = |word: &&[u8]| ["MAXLEN", "MINID"].iter().any(|it| is_word(word, it));
+        let trim_work = if words.iter().take(4).any(trims) { TRIM_WORK } else { 0 };
+        STREAM_WORK + trim_work + elements * budget.visits_of(Step::PushToList)
     } else {
         elements * budget.visits_of(Step::PushToList)
     };

@@ -196,7 +196,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if parsed.spec.writes {
             self.admit_write(&parsed)?;
             if self.budget().has_prices() {
-                written = Some(self.charge_before_write(database, &parsed, words.len(), bytes)?);
+                written = Some(self.charge_before_write(database, &parsed, words, bytes)?);
             } else if parsed.action.needs_space() {
                 self.execution.charge_created(words.len(), bytes)?;
             }
@@ -221,7 +221,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         &mut self,
         database: Database,
         parsed: &ScriptCommand,
-        words: usize,
+        words: &[&[u8]],
         bytes: usize,
     ) -> Result<(Write, Vec<Bytes>), Exceeded> {
         let (budget, store) = (self.execution.budget(), self.databases.get(database));
@@ -233,6 +233,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             if let Some(bytes) = self.footprint.before(store, database, key) {
                 budget.visit(cost::FIRST_WRITE_WORK)?;
                 budget.keep(bytes)?;
+            } else if store.find(key).is_none() {
+                budget.visit(cost::FIRST_WRITE_WORK)?;
             }
             if self.entry.is_notifying() {
                 budget.visit(cost::KEY_WORK)?;

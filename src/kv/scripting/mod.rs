@@ -133,10 +133,12 @@ impl<'a> Scripting<'a> {
         };
         let scripts = &mut databases.scripts;
         match action {
-            ScriptAction::Run(call) => match self.find_or_add(execution, scripts, &call, may_add, now_ms)? {
-                Ok(text) => self.call(execution, databases, entry, database, &call, &text),
-                Err(error) => Ok(error),
-            },
+            ScriptAction::Run(call) => {
+                match self.find_or_add(execution, scripts, &call, may_add, now_ms)? {
+                    Ok(text) => self.call(execution, databases, entry, database, &call, &text),
+                    Err(error) => Ok(error),
+                }
+            }
             ScriptAction::Load { digest, text } => {
                 self.load(execution, scripts, digest, text, now_ms)
             }

@@ -129,11 +129,12 @@ fn count(lua: &Lua, string: &LuaString, bytes: &[u8]) -> Result<()> {
     let address = string.to_pointer().addr();
     let mut meter = meter(lua);
     let (epoch, is_version_6) = (meter.collections, meter.heap.is_none());
-    let record_bytes = meter.strings.record_bytes();
+    let (known, record_bytes) = (meter.strings.chains.len(), meter.strings.record_bytes());
     let steps = meter.tariff.string + meter.strings.insert(bytes, epoch, address, is_version_6);
     let record_bytes = meter.strings.record_bytes() - record_bytes;
     meter.count_record(record_bytes);
-    meter.spend(steps)?;
+    let new_steps = if meter.strings.chains.len() > known { meter.tariff.new_string } else { 0 };
+    meter.spend(steps + new_steps)?;
     meter.object_bytes += STRING_BYTES;
     drop(meter);
     if is_short_unusual_numeral(bytes) {

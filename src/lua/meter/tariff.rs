@@ -16,6 +16,8 @@ pub(in crate::lua) struct Tariff {
     pub(super) call: u64,
     /// Making a string, besides its contents.
     pub(super) string: u64,
+    /// What it costs more if no equal string exists: allocating, recording and freeing it.
+    pub(super) new_string: u64,
     /// Adding a key other than the next index to a table, besides the write.
     pub(super) hashed_key: u64,
     /// Making a table with a constructor, and freeing it.
@@ -33,6 +35,7 @@ impl Tariff {
         tick: 1_000,
         call: 10,
         string: 20,
+        new_string: 0,
         hashed_key: 0,
         constructor: 0,
         light_units_per_step: 1,
@@ -44,9 +47,10 @@ impl Tariff {
     pub(super) const VERSION_7: Tariff = Tariff {
         tick: 400,
         call: 14,
-        string: 28,
+        string: 23,
+        new_string: 20,
         hashed_key: 25,
-        constructor: 6,
+        constructor: 10,
         light_units_per_step: 4,
         coroutine_bytes: 2048,
         coroutine_bytes_per_tick: 0,

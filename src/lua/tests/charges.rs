@@ -1,6 +1,6 @@
 //! The steps of a script decide whether its entry is undone, so they are part of the log format.
 
-use super::measure_at_version_6;
+use super::{measure, measure_at_version_6};
 use crate::lua::compile_steps;
 
 /// Each statement with the steps of running it 1,000 times. Instructions are counted in thousands,
@@ -20,15 +20,26 @@ const STATEMENTS: [(&str, u64); 12] = [
     ("loadstring('return 1 + 1')", 585_093),
 ];
 
+const AT_VERSION_7: [u64; 12] = [0; 12];
+
+fn steps_of_statements(measure: fn(&str) -> (String, u64)) -> [u64; 12] {
+    STATEMENTS.map(|(statement, _)| {
+        let text = format!("local t = {{}} for i = 1, 1000 do {statement} end return 0");
+        let (result, steps) = measure(&text);
+        assert_eq!(result, "0", "{statement}");
+        steps
+    })
+}
+
+#[test]
+fn scripts_cost_the_steps_of_cluster_version_7() {
+    assert_eq!(steps_of_statements(measure), AT_VERSION_7);
+}
+
 /// If this fails, old entries may replay differently. The change needs a new cluster version.
 #[test]
 fn scripts_cost_the_steps_of_cluster_version_6() {
-    let measured = STATEMENTS.map(|(statement, _)| {
-        let text = format!("local t = {{}} for i = 1, 1000 do {statement} end return 0");
-        let (result, steps) = measure_at_version_6(&text);
-        assert_eq!(result, "0", "{statement}");
-        steps
-    });
+    let measured = steps_of_statements(measure_at_version_6);
     let compiled = compile_steps(STATEMENTS.map(|(statement, _)| statement).join(" ").as_bytes());
     assert_eq!((measured, compiled), (STATEMENTS.map(|(_, steps)| steps), 15_776));
 }

@@ -1,6 +1,7 @@
 //! Numbers are read as a correct C library reads them, in every place where Lua reads one.
 
-use super::{check, measure, measure_at_version_6, run};
+use super::{Counter, check, measure, measure_at_version_6, run};
+use crate::limits::SCRIPT_STEPS_MAX;
 use crate::lua::conversions::read;
 
 /// Each with the bits of the nearest double. glibc before 2.41 misreads the first two.
@@ -92,5 +93,6 @@ fn syntax_errors_and_metamethods_are_as_with_the_c_library() {
 #[test]
 fn numbers_in_the_text_and_integers_in_strings_cost_no_further_steps() {
     let script = "local x = 0 for i = 1, 1000 do x = x * -0.1 + 1e-320 + ARGV[1] end";
-    assert_eq!(measure(script), measure_at_version_6(script));
+    let mut host = Counter { has_old_charges: true, ..Counter::default() };
+    assert_eq!(host.run(SCRIPT_STEPS_MAX, 0, script), measure_at_version_6(script));
 }

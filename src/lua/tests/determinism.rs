@@ -108,9 +108,9 @@ fn collections_happen_at_the_same_points_and_clear_no_weak_table() {
 }
 
 #[test]
-fn a_script_near_the_memory_limit_is_decided_in_a_new_interpreter() {
+fn at_version_6_a_script_near_the_memory_limit_is_decided_in_a_new_interpreter() {
     let hold = |bytes: usize| {
-        let mut host = Counter::default();
+        let mut host = Counter { is_version_6: true, ..Counter::default() };
         let text = format!(
             "local block, t = ('x'):rep(2 ^ 22), {{}}
             for i = 1, {bytes} / 2 ^ 22 do t[i] = block:sub(i) end

@@ -1,6 +1,6 @@
 //! Whatever takes time or memory is charged, and nothing catches a limit.
 
-use super::{Counter, check, measure, run};
+use super::{Counter, check, measure, measure_at_version_6, run};
 use crate::lua::compile_steps;
 
 #[test]
@@ -74,7 +74,10 @@ fn an_instruction_is_charged_by_its_operands() {
         (similar, "x = t.x", 50),
         ("", "coroutine.wrap(function() end)", 1_000),
     ];
-    for (setup, statement, steps_min) in cases {
+    // From version 7 on, a step stands for up to four times as much of this work.
+    let versions: [(fn(&str) -> _, u64); 2] = [(measure_at_version_6, 1), (measure, 4)];
+    let cases = versions.iter().flat_map(|version| cases.map(|case| (version, case)));
+    for ((measure, divisor), (setup, statement, steps_min)) in cases {
         let steps = |times: u32| {
             let text = format!("local x {setup} for _ = 1, {times} do {statement} end return 0");
             let (result, steps) = measure(&text);
@@ -82,7 +85,7 @@ fn an_instruction_is_charged_by_its_operands() {
             steps
         };
         let steps = (steps(21) - steps(1)) / 20;
-        assert!(steps >= steps_min, "{statement} costs {steps} steps after {setup}");
+        assert!(steps >= steps_min / divisor, "{statement} costs {steps} steps after {setup}");
     }
 }
 

@@ -21,6 +21,8 @@ struct Counter {
     calls: i64,
     restarts: u32,
     is_version_6: bool,
+    /// Only the conversions are those of version 7.
+    has_old_charges: bool,
     entry_bytes: Option<usize>,
 }
 
@@ -50,7 +52,8 @@ impl Counter {
     fn run(&mut self, steps: u64, seed: u64, text: &str) -> (String, u64) {
         let (digest, text, mut steps_left) = (&[0xab; 20], text.as_bytes(), steps);
         let conversions = if self.is_version_6 { Conversions::Libc } else { Conversions::Portable };
-        let entry_bytes = (!self.is_version_6).then_some(self.entry_bytes.unwrap_or(ENTRY_BYTES));
+        let has_budget = !self.is_version_6 && !self.has_old_charges;
+        let entry_bytes = has_budget.then_some(self.entry_bytes.unwrap_or(ENTRY_BYTES));
         let invocation = Invocation {
             digest,
             text,

@@ -51,9 +51,10 @@ fn common_idioms_are_far_cheaper_than_at_version_6() {
         table.remove(stack) table.remove(stack) table.insert(stack, 1) table.insert(stack, 2) end",
         "local keys = {} for i = 1, 1000 do keys[i] = ('k'):rep(200 + i % 50) .. i * 7 % 1000 end
         table.sort(keys)",
-        "local sum = coroutine.wrap(function() for i = 1, 2e5 do end end) sum()",
+        "local sum = coroutine.wrap(function() for i = 1, 2e5 do end end) sum() pcall(sum)",
         "for i = 1, 1000 do pcall(redis.call, 'FAIL') end",
-        "local job = { text = ('x'):rep(2000) } for i = 1, 500 do cjson.decode(cjson.encode(job)) end",
+        "local job = { text = ('x'):rep(4000) }
+        for i = 1, 500 do cjson.decode(cjson.encode(job)) end",
     ] {
         let (old, new) = (measure_at_version_6(text).1, steps(text));
         assert!(new < old / 3, "{old} and {new} steps: {text}");
@@ -64,9 +65,11 @@ fn common_idioms_are_far_cheaper_than_at_version_6() {
 #[test]
 fn the_limit_on_memory_does_not_depend_on_earlier_scripts() {
     let deep = "local function f(n) if n > 0 then f(n - 1) end return 0 end return f(9000)";
-    let strings = "local t = {} for i = 1, 3000 do t[i] = ('x'):rep(200) .. i end return 0";
+    let strings =
+        "local t = {} for i = 1, 3000 do t[i] = ('x'):rep(200 + i % 500) .. i end return 0";
     for text in [
-        "local t = {} for i = 1, 1e9 do t[i] = ('x'):rep(200) .. i redis.call('INCR') end",
+        "local t = {}
+        for i = 1, 1e9 do t[i] = ('x'):rep(200 + i % 500) .. i redis.call('INCR') end",
         "local function f(...) redis.call('INCR') f(...) end f(unpack({}, 1, 500))",
     ] {
         let outcome = || {

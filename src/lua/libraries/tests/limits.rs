@@ -42,7 +42,7 @@ fn work_within_a_library_function_is_charged() {
         "often(function() redis.log(0, long) end)",
         "often(function() struct.size(long) end)",
         "long = ('1'):rep(5000) often(function() bit.tobit(long) end)",
-        "long = (' '):rep(5000) .. 1 often(function() cjson.decode(long) end)",
+        "long = (' '):rep(20000) .. 1 often(function() cjson.decode(long) end)",
         "cjson.encode_sparse_array(false, 0) cjson.encode({[100000] = 1})",
         "cjson.encode(shared)",
         "cmsgpack.pack(shared)",
