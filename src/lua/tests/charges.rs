@@ -20,7 +20,10 @@ const STATEMENTS: [(&str, u64); 12] = [
     ("loadstring('return 1 + 1')", 585_093),
 ];
 
-const AT_VERSION_7: [u64; 12] = [0; 12];
+const AT_VERSION_7: [u64; 12] = [
+    29_727, 517_017, 234_785, 611_489, 120_928, 577_861, 531_813, 250_650, 151_130, 921_350,
+    717_731, 586_126,
+];
 
 fn steps_of_statements(measure: fn(&str) -> (String, u64)) -> [u64; 12] {
     STATEMENTS.map(|(statement, _)| {

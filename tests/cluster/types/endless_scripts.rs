@@ -16,6 +16,32 @@ const ENDLESS: [&str; 5] = [
 ];
 
 #[test]
+fn a_stopped_script_names_its_limit_and_is_logged_and_counted() {
+    let cluster = Cluster::prepare(1);
+    cluster.limit("entry_time_ms = 20");
+    cluster.start_all();
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    wait_for("the budget is in force", REPLY_TIMEOUT, || {
+        let reply = client.call("EVAL \"for i = 1, 3e6 do end\" 0");
+        reply.contains("more than 20 ms").then_some(())
+    });
+    assert_eq!(client.call("ACL SETUSER worker on nopass ~* +@all"), "+OK");
+    assert_eq!(client.call("AUTH worker any"), "+OK");
+    for (script, setting) in
+        [("while true do end", "entry_time_ms"), ("string.rep('x', 2 ^ 30)", "entry_memory_bytes")]
+    {
+        let reply = client.call(&format!("EVAL \"{script}\" 0"));
+        assert!(reply.starts_with("-TOOBIG") && reply.contains(setting), "{reply}");
+        let digest = sha1_smol::Sha1::from(script).digest();
+        let line = format!("script {digest} of user \"worker\" has reached limits.{setting}");
+        cluster.wait_for_log(1, &line);
+    }
+    let metrics = cluster.metrics(1);
+    let stopped = |reason| metrics.get(&format!("scripts_stopped_total{{reason=\"{reason}\"}}"));
+    assert_eq!(["time", "memory", "reply"].map(stopped), [2.0, 1.0, 0.0]);
+}
+
+#[test]
 #[ignore = "keeps three servers busy for many seconds"]
 fn endless_scripts_are_undone_and_cost_no_election() {
     let cluster = Cluster::start(3);
