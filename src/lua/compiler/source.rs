@@ -47,7 +47,7 @@ pub(in crate::lua) fn compile_steps(text: &[u8]) -> u64 {
     steps
 }
 
-/// At most the memory that compiling takes. Counting the `steps` takes some too, so ask with 0 first.
+/// At most the memory that compiling takes. Counting `steps` takes some too, so ask with 0 first.
 pub(in crate::lua) fn compile_bytes(text_len: usize, steps: u64) -> usize {
     (24 * text_len).max(usize::try_from(2 * steps).unwrap_or(usize::MAX))
 }

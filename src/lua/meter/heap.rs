@@ -81,7 +81,7 @@ impl Heap {
         self.entry_bytes / GARBAGE_DIVISOR
     }
 
-    /// Records the size of the heap. A new string of `string_bytes` will not grow, so it is no jump.
+    /// Records the size of the heap. A new string of `string_bytes` cannot grow, so it is no jump.
     pub(super) fn measure(&mut self, bytes: usize, string_bytes: usize) {
         let jump_bytes = bytes.saturating_sub(self.measured_bytes + string_bytes);
         self.jump_bytes_max = self.jump_bytes_max.max(jump_bytes);
