@@ -19,6 +19,7 @@ const ENDLESS: [&str; 5] = [
 fn a_stopped_script_names_its_limit_and_is_logged_and_counted() {
     let cluster = Cluster::prepare(1);
     cluster.limit("entry_time_ms = 20");
+    cluster.enable_http();
     cluster.start_all();
     let mut client = Connection::open(&cluster.address(cluster.leader()));
     wait_for("the budget is in force", REPLY_TIMEOUT, || {
