@@ -212,6 +212,17 @@ fn a_directory_of_cluster_version_6_is_served_with_every_type_and_database() {
 }
 
 #[test]
+fn an_entry_of_cluster_version_6_can_be_skipped() {
+    let cluster = with_fixture("cluster-6-types");
+    let mut skip = Command::new(BINARY);
+    let output = skip.arg("skip-entry").arg(cluster.data(1)).args(["20@T1", "--force"]).output();
+    let output = output.expect("start the binary");
+    assert!(output.status.success() && text(&output).contains("DEL gone"), "{}", text(&output));
+    cluster.serve(1);
+    assert_eq!(cluster.client(cluster.leader()).retry("GET gone"), "+soon");
+}
+
+#[test]
 fn a_directory_of_cluster_version_6_is_served_with_its_streams_and_scripts() {
     let cluster = with_fixture("cluster-6");
     cluster.serve(1);
