@@ -28,6 +28,9 @@ const CLIENT_MEMORY_SHARE: u64 = 8;
 /// a log entry, in the journal's buffer and in the store.
 const REQUEST_MEMORY_SHARE: u64 = 5;
 
+/// A resource limit also counts the threads' stacks in full, although little of them is ever used.
+const STACK_RESERVE_BYTES: u64 = 64 << 20;
+
 /// Lowers the default limits on requests where a single one could exhaust the memory.
 pub fn fit_to_memory(mut config: ServerConfig) -> ServerConfig {
     let bytes_max = default_request_bytes_max(memory_bytes(&config));
@@ -191,7 +194,8 @@ fn memory_bytes(config: &ServerConfig) -> u64 {
     let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
     let share = limits.min().map_or(u64::MAX, |bytes| bytes / servers);
     let own_limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
-    own_limits.into_iter().flatten().fold(share, u64::min)
+    let usable = |bytes: u64| bytes.saturating_sub(STACK_RESERVE_BYTES).max(bytes / 4);
+    own_limits.into_iter().flatten().map(usable).fold(share, u64::min)
 }
 
 #[cfg(test)]
