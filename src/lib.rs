@@ -42,6 +42,7 @@
 //! | [`transport`] | connections between servers | `tls`; messages of `raft`, `gateway` |
 //! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
 //! | [`naming`] | the ids of replaced servers and restored clusters (pure) | |
+//! | `coverage` | the rare branches that the simulator must reach | |
 //! | `dashboard` | the picture of a cluster, and its pages | `raft` |
 //! | [`node`] | the threads of the real server | all of the above |
 //! | [`sim`], [`lab`] | the deterministic simulator; its mutants, exercises | `server`, `storage` |
@@ -112,6 +113,7 @@ pub use raft::{Raft, Recovered};
 pub use server::Server;
 
 pub mod config;
+mod coverage;
 pub mod docs;
 pub mod lab;
 pub mod limits;

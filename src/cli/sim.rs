@@ -12,7 +12,7 @@ use super::replay::ReplayArguments;
 #[derive(Args)]
 #[command(after_help = "\
 Exit codes: 0 no property was violated, 1 a violation was found (its seed and replay command are
-printed), 2 usage error.")]
+printed) or --coverage found a branch that was never reached, 2 usage error.")]
 pub struct SimArguments {
     /// Servers per cluster, 1 to 7 [default: chosen by the seed]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=7))]
@@ -38,6 +38,10 @@ pub struct SimArguments {
     /// from 2 × 10^15 on, and --seed counts from there
     #[arg(long, conflicts_with = "bootstrap")]
     leases: bool,
+    /// Count how often each rare branch and each kind of event is reached, and fail if one never
+    /// is. That takes about 2,000 seeds
+    #[arg(long)]
+    coverage: bool,
     /// Print every event; best with --seed
     #[arg(long)]
     trace: bool,
@@ -77,7 +81,7 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     arguments.replay.check()?;
     let start = Instant::now();
     let mut last_progress = start;
-    let report = sim::run_with_progress(&options, |so_far| {
+    let (report, coverage) = sim::run_with_coverage(&options, |so_far| {
         if last_progress.elapsed().as_secs() >= 1 {
             last_progress = Instant::now();
             print_progress(so_far, options.seeds);
@@ -85,13 +89,17 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     });
     let seconds = start.elapsed().as_secs_f64();
     let rate = report.stats.steps as f64 / seconds;
-    let printed =
-        output::print_lines(&[report.to_string(), format!("{seconds:.1} s, {rate:.0} steps/s")]);
+    let mut lines = vec![report.to_string(), format!("{seconds:.1} s, {rate:.0} steps/s")];
+    if arguments.coverage {
+        lines.insert(0, coverage.to_string());
+    }
+    let printed = output::print_lines(&lines);
+    let has_gap = arguments.coverage && !coverage.is_complete();
     let failed_seed = report.failure.as_ref().map(|failure| failure.seed);
     let record = |seed, from_step| sim::record_minimized(&options, seed, from_step).recording;
     arguments.replay.write(failed_seed, options.first_seed, &record)?;
     // A closed pipe counts as success, so it must not hide a violation.
-    if report.failure.is_some() || !report.is_conclusive() {
+    if report.failure.is_some() || !report.is_conclusive() || has_gap {
         return Ok(FAILED);
     }
     printed?;

@@ -9,6 +9,7 @@ use super::ext::throttle::Window;
 use super::request::{Footprint, RequestKind};
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
 use super::{ClientId, Gateway, Refusal, Slot, is_large};
+use crate::coverage::{self, Branch};
 use crate::kv::read_context::ReadClock;
 use crate::kv::request::{Statement, WorkKind};
 
@@ -228,6 +229,7 @@ impl Gateway {
         if kind != WorkKind::NONE
             && !self.throttle.try_start((client, slot), kind, &mut connection.window, self.now)
         {
+            coverage::reached(Branch::WriteThrottled);
             connection.is_throttled = true;
             connection.queue.push_front((slot, request));
             return self.throttle.turns.push_back(client);

@@ -6,6 +6,7 @@
 
 use super::Gateway;
 use super::message::PeerMessage;
+use crate::coverage::{self, Branch};
 use crate::kv::request::RequestId;
 use crate::raft::types::ServerId;
 
@@ -42,6 +43,10 @@ impl Gateway {
         let accepted = is_current && part == inbox.next_part && !inbox.refused;
         if accepted {
             inbox.next_part = part + 1;
+        } else if incarnation < inbox.incarnation {
+            coverage::reached(Branch::ForwardOfOldIncarnation);
+        } else {
+            coverage::reached(Branch::ForwardOutOfOrder);
         }
         accepted
     }

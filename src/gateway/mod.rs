@@ -79,6 +79,7 @@ use self::request::Footprint;
 pub(crate) use self::request::is_large;
 pub use self::request::{ClientId, Slot};
 use self::writes::Writes;
+use crate::coverage::{self, Branch};
 use crate::kv::request::Growth;
 use crate::raft::types::{Index, ServerId, Term};
 
@@ -268,9 +269,11 @@ impl Gateway {
         // Tracked separately: progress of reads must not hide a lost write, or the reverse.
         let resend_ticks = self.options.resend_ticks + self.writes.extension_ticks() / 2;
         if self.writes.are_stalled(self.now, resend_ticks) {
+            coverage::reached(Branch::WritesStalled);
             self.writes.start_attempt(self.now);
         }
         if self.reads.are_stalled(self.now, self.options.resend_ticks) {
+            coverage::reached(Branch::ReadsStalled);
             self.reads.hedge(self.now);
         }
     }

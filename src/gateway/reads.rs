@@ -19,6 +19,7 @@ use super::connection::{Connection, Stage};
 use super::message::{PeerMessage, ReadRequestId};
 use super::request::PendingRead;
 use super::{ClientId, Gateway, Slot};
+use crate::coverage::{self, Branch};
 use crate::kv::read_context::ReadClock;
 use crate::kv::reply::ReadResult;
 use crate::kv::request::{Action, Query, Statement};
@@ -110,6 +111,7 @@ impl Reads {
                 self.confirmed.insert(index, waiting);
             }
             if !expired.is_empty() {
+                coverage::reached(Branch::WaitExpired);
                 self.confirmed.entry(Index::ZERO).or_default().extend(expired);
             }
         }
@@ -230,6 +232,7 @@ impl Gateway {
             self.send(requester, PeerMessage::ReadRefused { question });
         }
         if let Some(reads) = self.reads.in_flight.remove(&number) {
+            coverage::reached(Branch::OwnReadFailed);
             self.reads.unsent.extend(reads);
         }
     }
@@ -254,6 +257,7 @@ impl Gateway {
             return;
         }
         if self.reads.in_flight.range(..=request.serial).next().is_some() {
+            coverage::reached(Branch::ReadRefused);
             self.reads.resend(self.now);
             self.reads.backoff_until = Some(self.now + self.options.backoff_ticks);
         }

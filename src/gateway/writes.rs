@@ -14,6 +14,7 @@ use super::message::PeerMessage;
 use super::request::PendingRead;
 use super::sequence_map::SequenceMap;
 use super::{ClientId, Gateway, Slot, is_large};
+use crate::coverage::{self, Branch};
 use crate::kv::reply::Reply;
 use crate::kv::request::{RequestId, Statement, encoding};
 use crate::raft::types::{Command, Entry, Payload, ServerId};
@@ -86,6 +87,8 @@ impl Writes {
         let reads = self.take_reads(sequence);
         if self.started.get(sequence).is_some_and(|write| !write.abandoned) {
             self.discard(sequence);
+        } else if self.started.first_key().is_some_and(|oldest| oldest < sequence) {
+            coverage::reached(Branch::AbandonedWriteKept);
         }
         while let Some(first) = self.started.first_key()
             && self.started.get(first).is_some_and(|write| write.abandoned)
@@ -150,6 +153,7 @@ impl Writes {
     /// an older write of another client is pending. Until then, the abandoned write is still resent
     /// in its place in the sequence.
     pub(super) fn abandon(&mut self, sequence: u64) {
+        coverage::reached(Branch::WriteAbandoned);
         self.last_abandoned = self.last_abandoned.max(sequence);
         if let Some(write) = self.started.get_mut(sequence) {
             write.abandoned = true;
@@ -196,6 +200,7 @@ impl Writes {
         if oldest > self.last_abandoned
             && encoding::low_water_mark(&command.0) <= self.last_abandoned
         {
+            coverage::reached(Branch::LowWaterMarkRaised);
             encoding::raise_low_water_mark(&mut command.0, oldest);
         }
         Some((sequence, command))
@@ -255,9 +260,12 @@ impl Gateway {
     pub fn handle_forward_refused(&mut self, from: ServerId, incarnation: u64, attempt: u64) {
         let is_current = (incarnation, attempt) == (self.incarnation, self.writes.attempt);
         if is_current && self.follows(from) {
+            coverage::reached(Branch::ForwardRefused);
             let extension_ticks = self.writes.extension_ticks() / LARGE_BACKOFF_DIVISOR;
             self.writes.backoff_until =
                 Some(self.now + self.options.backoff_ticks + extension_ticks);
+        } else {
+            coverage::reached(Branch::RefusalOutdated);
         }
     }
 
@@ -319,6 +327,9 @@ impl Gateway {
             .filter(|&(serial, _)| is_covered(RequestId { server, incarnation, serial }))
             .map(|(sequence, write)| (sequence, write.client, write.slot))
             .collect();
+        if !covered.is_empty() {
+            coverage::reached(Branch::WriteInSnapshot);
+        }
         for (sequence, client, slot) in covered {
             self.answer(client, slot, Answer::Unknown);
             self.writes.remove(sequence);

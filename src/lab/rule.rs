@@ -70,4 +70,5 @@ rules! {
     OneWakeUpPerElement WaitersKeepTheirOrder
     CandidateWaitsForLease LeaseAllowsForDrift DriftIsBounded LeaseIsCommitted EndedLeaseIsNotUsed
     RestartWaitsForLease
+    BudgetCountsAbsentMembers ThrottledWriteKeepsItsPlace AdmissionIsCommitted SentWriteStaysSent
 }

@@ -4,6 +4,7 @@
 //! refuses stays pending at its gateway, which offers it again.
 
 use super::Server;
+use crate::coverage::{self, Branch};
 use crate::gateway::is_large;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::encoding;
@@ -33,6 +34,7 @@ impl Server {
         let blocked = |refusal| Blocked { bytes, refusal: Some(refusal) };
         // ext::upgrade: an old member could not decode the entry.
         if self.cluster.version() < ClusterVersion::LATEST && !self.log_allows(&command) {
+            coverage::reached(Branch::WriteAheadOfVersion);
             return Err(Blocked { bytes, refusal: None });
         }
         // ext::time, ext::budget: entries that were put off go first, as the write depends on them.
@@ -85,6 +87,7 @@ impl Server {
         for command in &forward.commands {
             let request = encoding::request_id(&command.0).expect("check_shape has decoded it");
             if self.gateway.has_appended(from, request) {
+                coverage::reached(Branch::AlreadyAppended);
                 continue;
             }
             self.propose_write(command.clone())?;

@@ -18,7 +18,7 @@
 //! 1. **Plan.** The seed determines the cluster size, the servers' options, the workload and the
 //!    fault schedule.
 //! 2. **Faults.** The world takes events from one queue, ordered by virtual time, and gives each to
-//!    a server. Safety is checked after every step.
+//!    a server. Safety is checked after every step, and strikes react to what the server has done.
 //! 3. **Recovery.** The faults stop. Within a computed time, the cluster must elect a leader, serve
 //!    every client and converge, often while a minority is still down.
 //! 4. **History.** The clients' replies must be linearizable, and must match a reference model that
@@ -28,9 +28,9 @@
 //! several databases, scripts, channels, blocking pops and users, with an emphasis that differs
 //! between seeds. The other seeds start with old binaries, at version 1, and may be upgraded.
 //!
-//! With one seed in sixteen, and all [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks,
-//! found the cluster themselves, and lose their disks among the other faults. With one in eight,
-//! and all [`plan::LEASE_SEEDS`], they answer reads by leases.
+//! With one seed in eight, and all [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks,
+//! found the cluster themselves, and lose their disks among the other faults. With three in
+//! sixteen, and all [`plan::LEASE_SEEDS`], they answer reads by leases.
 //!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
 //! To test the checkers themselves, the lab runs the simulator against mutants of the server.
@@ -72,6 +72,7 @@ pub use base::{CheckResult, Random, Stats, Trace, Violation};
 #[doc(hidden)]
 pub use compat::*;
 pub use nemesis::{Fault, FaultKind, Kinds};
+pub(crate) use run::run_with_coverage;
 pub use run::{
     Failure, Options, Replay, Report, record, record_minimized, run, run_seed, run_with_progress,
 };

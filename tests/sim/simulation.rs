@@ -4,7 +4,7 @@
 //! thousands.
 
 use raft_server::sim::plan::{bootstrap_seed, lease_seed};
-use raft_server::sim::{Kinds, Options, run, run_seed};
+use raft_server::sim::{Kinds, Options, Stats, run, run_seed};
 
 fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)
@@ -44,6 +44,32 @@ fn nothing_breaks_with_lease_reads() {
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = lease_seed(env_number("SIM_FIRST", 0));
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
+}
+
+/// A request whose outcome is unknown fits almost any history, so it tests little.
+#[test]
+fn most_requests_complete_despite_the_faults() {
+    let report = run(&Options { seeds: 30, steps: 6_000, threads: 2, ..Options::default() });
+    let Stats { operations, done, refused, faults, crashes, .. } = report.stats;
+    assert!(report.failure.is_none() && faults > 600 && crashes > 100, "\n{report}");
+    assert!(done * 100 > operations * 70, "too few requests are executed:\n{report}");
+    let unknown = operations - done - refused;
+    assert!(unknown * 100 < operations * 20, "too many outcomes are unknown:\n{report}");
+}
+
+/// `.ci/soak` runs enough seeds to reach every branch.
+#[test]
+fn a_branch_that_is_never_reached_fails_the_coverage_check() {
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_raft-server"))
+        .args(["sim", "--coverage", "--seeds=2", "--steps=1000", "--servers=3", "--faults=none"])
+        .output()
+        .expect("the binary starts");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    let line = |text| printed.lines().find(|line| line.contains(text)).expect(text);
+    assert!(line("a log is truncated").contains("NEVER REACHED"), "{printed}");
+    assert!(!line("committed a write").contains("NEVER REACHED"), "{printed}");
+    assert!(printed.contains("no property was broken"), "{printed}");
 }
 
 /// Without faults, leaders rarely change and no log is truncated. Instability that the code causes

@@ -3,10 +3,11 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 24] = [
+const LAYERS: [(&str, &[&str]); 25] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
+    ("coverage", &[]),
     ("lab", &["dashboard::Recording"]),
     ("raft", &[]),
     ("numeral", &[]),
@@ -15,6 +16,7 @@ const LAYERS: [(&str, &[&str]); 24] = [
     (
         "gateway",
         &[
+            "coverage",
             "raft::message::Message",
             "raft::types",
             "kv::budget",
@@ -47,7 +49,7 @@ const LAYERS: [(&str, &[&str]); 24] = [
             "kv::users",
         ],
     ),
-    ("server", &["raft", "kv", "gateway"]),
+    ("server", &["raft", "kv", "gateway", "coverage"]),
     ("storage", &["raft::types", "raft::durability"]),
     ("transport", &["raft::message", "raft::types", "gateway::message", "tls"]),
     ("observe", &["raft::event", "raft::types"]),
@@ -57,7 +59,20 @@ const LAYERS: [(&str, &[&str]); 24] = [
     ("connector", &["tls", "config::Password"]),
     ("bench", &["connector"]),
     ("state_file", &["kv", "storage", "raft::types"]),
-    ("sim", &["raft", "kv", "gateway", "storage", "state_file", "server", "lab", "dashboard"]),
+    (
+        "sim",
+        &[
+            "raft",
+            "kv",
+            "gateway",
+            "storage",
+            "state_file",
+            "server",
+            "lab",
+            "dashboard",
+            "coverage",
+        ],
+    ),
     (
         "node",
         &[

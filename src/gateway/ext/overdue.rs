@@ -8,6 +8,7 @@
 //! The later reads of its connection may have been released already, and would see an older state
 //! than the retry. Their outcomes are discarded, and they execute again behind it.
 
+use crate::coverage::{self, Branch};
 use crate::gateway::answer::Answer;
 use crate::gateway::connection::Stage;
 use crate::gateway::request::PendingRead;
@@ -68,6 +69,7 @@ impl Gateway {
                 false => Answer::Refused(Refusal::NotInTime),
             });
         }
+        coverage::reached(Branch::ReadRetried);
         self.hold_back_from(client, slot);
         let read = PendingRead { client, slot, statement: too_old.statement };
         self.reads.wait_for(Index(too_old.applied_index).next(), read, until);
@@ -81,6 +83,7 @@ impl Gateway {
             connection.released_reads.pop_back_if(|it| it.0 >= slot)
         {
             if later != slot {
+                coverage::reached(Branch::ReadSuperseded);
                 connection.unreleased_reads.push_front((later, None));
                 let read = PendingRead { client, slot: later, statement };
                 self.reads.superseded.insert((client, later), read);

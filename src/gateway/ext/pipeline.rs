@@ -7,6 +7,7 @@
 //!
 //! Invariant: no request is refused for a retry once a later write of its connection has been sent.
 
+use crate::coverage::{self, Branch};
 use crate::gateway::answer::{Answer, Answered};
 use crate::gateway::connection::Stage;
 use crate::gateway::{ClientId, Gateway, Refusal, Slot};
@@ -38,6 +39,7 @@ impl Gateway {
         if self.is_followed_by_sent_write(client, first) {
             // Only a piggybacked read gets here. The write cannot be recalled, so the answer must
             // not invite the client to send the pipeline again.
+            coverage::reached(Branch::PipelineUnknown);
             return self.answer_alone(client, first, Answer::Unknown);
         }
         let connection = self.connections.get_mut(&client).expect("the request is pending");

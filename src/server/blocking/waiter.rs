@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::queues::{Queues, Source, Ticket};
 use super::{Order, WaiterRequest};
+use crate::coverage::{self, Branch};
 use crate::gateway::answer::Answer;
 use crate::gateway::{ClientId, Refusal};
 use crate::kv::database::Database;
@@ -127,6 +128,7 @@ impl Waiter {
             (InFlight::LocalRead, _) => {}
             (InFlight::LinearizableRead, _) => self.is_up_to_date = true,
             (InFlight::Attempt, Reply::Nothing | Reply::NullList) => {
+                coverage::reached(Branch::PopFoundNothing);
                 (self.is_up_to_date, self.has_seen_empty) = (true, true);
             }
             (InFlight::Attempt, outcome) => {

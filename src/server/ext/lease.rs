@@ -23,6 +23,7 @@
 //! | the leader is paused | the clock runs on, and is read after each request has arrived |
 //! | settings differ | every server waits, whether or not it would take a lease itself |
 
+use crate::coverage::{self, Branch};
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
@@ -162,6 +163,7 @@ impl Server {
             && self.gateway.all_have_space()
             && self.propose_control(&Control::EndLease).is_ok()
         {
+            coverage::reached(Branch::LeaseEnded);
             self.leases.newest = [None; 2];
             self.relay();
         }
@@ -184,6 +186,8 @@ impl Server {
                 self.leases.wait_covers = entry.id;
                 self.leases.wait_until_ms = self.clock.monotonic_ms() + wait_ms;
                 self.postpone_candidacy_during_lease();
+            } else {
+                coverage::reached(Branch::LeaseEntryOutdated);
             }
         }
     }
@@ -196,6 +200,7 @@ impl Server {
             && (is_in_log || self.cluster.has_had_lease)
             && has_other_voters(&self.raft)
         {
+            coverage::reached(Branch::LeaseRecovered);
             self.leases.wait_until_ms = now_ms + LEASE_WAIT_MS;
         }
         self.leases.may_postpone_candidacy = now_ms < self.leases.wait_until_ms;

@@ -36,6 +36,10 @@ impl Trace {
         step >= self.from
     }
 
+    pub(crate) fn is_ever_on(&self) -> bool {
+        self.from < u64::MAX
+    }
+
     /// Adds a line.
     pub fn record(&mut self, now: Micros, step: u64, line: String) {
         let line = format!("{:>12.6} {step:>7}  {line}", now as f64 / 1e6);

@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ClusterView, DurableState};
-use crate::kv::roster::State;
+use super::{ClusterView, DurableState, SafetyChecker};
+use crate::kv::cluster::Control;
+use crate::kv::request::encoding;
+use crate::kv::roster::{RosterChange, State};
 use crate::raft::quorum::Membership;
-use crate::raft::types::ServerId;
+use crate::raft::types::{Entry, Payload, ServerId};
 use crate::sim::base::{CheckResult, HostId, ensure};
 
 const VERDICT_IS_RIGHT: &str = "A majority is reported lost only if it is";
@@ -97,4 +99,24 @@ pub(crate) fn has_one_voter_per_place(view: &ClusterView) -> bool {
     let has_member = |host| view.server(host).is_some_and(|it| is_member(it.raft().id()));
     voters.servers().count() == view.plan.servers
         && (0..view.plan.servers as HostId).all(has_member)
+}
+
+/// Checks a leader's report that the directory with this token may start as `server`. If the entry
+/// could still be replaced, the next leader might give the same id to another directory.
+pub(crate) fn check_admitted(server: ServerId, token: u64, log: &SafetyChecker) -> CheckResult {
+    let admits = |change: &RosterChange| {
+        matches!(change, RosterChange::Admit { server: id, directory, .. }
+            if (*id, *directory) == (server.0, Some(token)))
+    };
+    let binds = |entry: &Entry| {
+        let Payload::Command(command) = &entry.payload else { return false };
+        match encoding::decode_control(&command.0) {
+            Some(Control::RecordDirectories(pairs)) => pairs.contains(&(server.0, token)),
+            Some(Control::Roster(changes)) => changes.iter().any(admits),
+            _ => false,
+        }
+    };
+    ensure(log.committed().any(binds), "An admission is committed before it is reported", || {
+        format!("no committed entry gives {server} to the data directory {token:016x}")
+    })
 }

@@ -44,7 +44,7 @@ pub use history::ReferenceModel;
 pub(super) use history::{HistoryChecker, Offender};
 pub(super) use membership::MembershipChecker;
 pub(super) use outcomes::OutcomeChecker;
-pub(super) use read_index::ReadIndexChecker;
+pub(super) use read_index::{ReadIndexChecker, check_read};
 pub use safety::SafetyChecker;
 pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};

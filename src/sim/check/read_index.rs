@@ -3,8 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use super::SafetyChecker;
 use crate::gateway::message::{PeerMessage, ReadRequestId};
+use crate::raft::types::Index;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
+use crate::sim::workload::{ClientRequest, HistoryEntry};
+
+const COVERS_COMMITS: &str = "A read index covers all earlier commits";
 
 /// Matches ReadIndex replies with their requests.
 #[derive(Debug, Default)]
@@ -29,7 +34,7 @@ impl ReadIndexChecker {
             PeerMessage::ReadAnswer { question, read_index } => {
                 let required = self.committed_at_request.remove(&(to, question)).unwrap_or(0);
                 let covers = read_index.0 >= required as u64;
-                ensure(covers, "A read index covers all earlier commits", || {
+                ensure(covers, COVERS_COMMITS, || {
                     let (from, to) = (id_of(from), id_of(to));
                     format!("{from} sends {to} read index {read_index}; {required} was committed")
                 })
@@ -37,4 +42,16 @@ impl ReadIndexChecker {
             _ => Ok(()),
         }
     }
+}
+
+/// Checks a client's read that executes on the state at index `applied`. The history shows a stale
+/// read only if its key has changed, while this shows every one.
+pub(crate) fn check_read(read: &HistoryEntry, applied: u64, log: &SafetyChecker) -> CheckResult {
+    let next = Index(applied + 1);
+    let is_stale = matches!(read.asked, ClientRequest::Read(_))
+        && next.0 <= log.committed_count() as u64
+        && log.committed_at(next) <= read.call;
+    ensure(!is_stale, COVERS_COMMITS, || {
+        format!("{read:?} executes at index {applied}, but {next} was committed before its call")
+    })
 }

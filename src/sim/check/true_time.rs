@@ -62,6 +62,8 @@ struct Record {
 struct Appended {
     at: Micros,
     timestamp_ms: i64,
+    /// When the first entry with this timestamp was appended. A follower counts from that entry.
+    first_at: Micros,
     /// How far later timestamps may be ahead of the fastest clock, if no key that was written up to
     /// this entry is to expire early.
     ahead_ms_max: i64,
@@ -114,6 +116,11 @@ impl TrueTimeChecker {
             record.has_stepped_forward |= error_ms > record.error_ms;
             record.has_stepped_back |= error_ms < record.error_ms;
         }
+    }
+
+    /// The shortest and the longest tick interval that this checker allows for.
+    pub(crate) fn tick_percents(&self) -> (u64, u64) {
+        self.tick_percents
     }
 
     pub(crate) fn on_wipe(&mut self, host: HostId) {
@@ -192,6 +199,9 @@ impl TrueTimeChecker {
                 control => is_write = control.is_none(),
             }
         }
+        let first_at =
+            previous.filter(|it| it.timestamp_ms == timestamp_ms).map_or(now, |it| it.first_at);
+        let ahead_ms = timestamp_ms - ms_at(first_at, self.tick_percents.0);
         if may_set_deadline(&entry.payload) {
             deadlines_ahead_ms_max = deadlines_ahead_ms_max.min(ahead_ms + ROUNDING_MS);
         }
@@ -205,8 +215,14 @@ impl TrueTimeChecker {
                 format!("at {id} it is {error_ms:+} ms from the wall clock of {}", id_of(host))
             })?;
         }
-        let appended =
-            Appended { at: now, timestamp_ms, ahead_ms_max, deadlines_ahead_ms_max, offset_ms };
+        let appended = Appended {
+            at: now,
+            timestamp_ms,
+            first_at,
+            ahead_ms_max,
+            deadlines_ahead_ms_max,
+            offset_ms,
+        };
         self.appended.insert(id, appended);
         if self.newest.is_none_or(|(term, _)| term <= id.term) {
             self.newest = Some((id.term, appended));

@@ -135,11 +135,7 @@ impl fmt::Display for FaultKind {
             }
             FaultKind::Partition(blocked) => {
                 write!(out, "partition drops messages")?;
-                for (from, to) in (0..).zip(blocked).filter(|(_, to)| *to != 0) {
-                    write!(out, "; {} to", id_of(from))?;
-                    write_hosts(out, to)?;
-                }
-                Ok(())
+                write_links(out, blocked)
             }
             FaultKind::Break(a, b) => {
                 write!(out, "the connections between {} and {} break", id_of(a), id_of(b))
@@ -160,6 +156,17 @@ impl fmt::Display for FaultKind {
             }
         }
     }
+}
+
+pub(super) fn write_links(
+    out: &mut fmt::Formatter<'_>,
+    links: [HostSet; HOSTS_MAX],
+) -> fmt::Result {
+    for (from, to) in (0..).zip(links).filter(|(_, to)| *to != 0) {
+        write!(out, "; {} to", id_of(from))?;
+        write_hosts(out, to)?;
+    }
+    Ok(())
 }
 
 pub(super) fn write_hosts(out: &mut fmt::Formatter<'_>, hosts: HostSet) -> fmt::Result {

@@ -5,33 +5,44 @@
 //! only decides; `world` applies the effects.
 //!
 //! A crash at a random time rarely hits a leader between two steps of its work, yet the hard cases
-//! of the paper (Figure 8) consist of exactly such crashes. So some faults wait for a [`Trigger`]:
-//! a leader has just been elected, has synced, has sent entries, or has committed. Others
-//! are drawn when a leader appends a membership change (`interruption`).
+//! of the paper (Figure 8) consist of exactly such crashes. So the world reports what each server
+//! has just done (`moment`). Some scheduled faults wait for a leader to reach a [`Trigger`], and
+//! every kind of event has strikes that wait for it (`strike`, `effect`). Further faults are drawn
+//! when a leader appends a membership change (`interruption`). Most faults hold back while a
+//! cluster that has stopped committing recovers (`respite`).
 //!
 //! Invariant: no fault loses synced data, unless it loses the whole disk (`wipes`). No protocol is
 //! safe on a disk that lies about `fsync`.
 
 mod duplicates;
+mod effect;
 mod fault;
 mod interruption;
 mod kinds;
+mod moment;
 mod operator;
 mod outage;
+mod respite;
 mod schedule;
+mod strike;
 mod wipes;
 
 pub(super) use duplicates::{DelayedDuplicates, Duplicate};
+pub(super) use effect::{Effect, Links, Scene};
 pub use fault::{CrashKind, Fault, FaultKind, LeaderFault, Trigger};
 pub(super) use interruption::{Interruption, PendingChange};
 pub use kinds::Kinds;
+pub(super) use moment::{Act, Moment, Stage, Subject};
 pub(super) use operator::{AdminRequest, MembershipPlan};
 pub use outage::Outage;
+use respite::Respite;
 pub(super) use schedule::draw_schedule;
+use strike::Strikes;
+pub(super) use strike::{Strike, draw_strikes};
 pub(super) use wipes::Wipes;
 
 /// The fault injector's state during a run.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Nemesis {
     /// The fault phase is over: no further fault starts.
     pub(super) stopped: bool,
@@ -41,9 +52,28 @@ pub(super) struct Nemesis {
     pub(super) interruption: Option<Interruption>,
     /// Faults that wait for their trigger, by position in the schedule, oldest first.
     armed: Vec<(Trigger, u16)>,
+    strikes: Strikes,
+    pub(super) respite: Respite,
 }
 
 impl Nemesis {
+    pub(super) fn new(seed: u64, strikes: &[Strike]) -> Nemesis {
+        let (strikes, respite) = (Strikes::new(strikes), Respite::draw(seed));
+        Nemesis {
+            stopped: false,
+            outage: None,
+            interruption: None,
+            armed: Vec::new(),
+            strikes,
+            respite,
+        }
+    }
+
+    /// The strike, if any, that an event of this kind sets off.
+    pub(super) fn fire_strike(&mut self, moment: Moment, step: u64) -> Option<Strike> {
+        if self.stopped { None } else { self.strikes.fire(moment, step, self.respite.is_granted()) }
+    }
+
     /// Holds back a fault until some leader reaches `trigger`.
     pub(super) fn arm(&mut self, trigger: Trigger, fault: u16) {
         self.armed.push((trigger, fault));
@@ -51,7 +81,7 @@ impl Nemesis {
 
     /// Removes and returns the oldest fault that waits for `trigger`.
     pub(super) fn fire(&mut self, trigger: Trigger) -> Option<u16> {
-        if self.stopped {
+        if self.stopped || self.respite.is_granted() {
             return None;
         }
         let position = self.armed.iter().position(|(armed, _)| *armed == trigger)?;

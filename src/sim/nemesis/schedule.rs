@@ -6,10 +6,13 @@ use crate::sim::base::{HOSTS_MAX, HostId, HostSet, Random, all_hosts};
 /// The length of a schedule. A run ends after a number of steps, so it may not use every fault.
 const FAULTS_MAX: usize = 400;
 
+/// Limits how many faults overlap, so that a respite can begin soon.
+const GAPS_PER_FAULT_MAX: u64 = 10;
+
 /// Draws the faults of a run, ordered by start time.
 pub(crate) fn draw_schedule(random: &mut Random, servers: usize, kinds: Kinds) -> Vec<Fault> {
-    let gap_max = random.pick(&[30_000, 200_000, 1_000_000]);
-    let duration_max = random.pick(&[10_000, 300_000, 2_000_000]);
+    let gap_max = random.pick(&[50_000, 300_000, 1_000_000]);
+    let duration_max = random.pick(&[10_000, 300_000, 2_000_000]).min(GAPS_PER_FAULT_MAX * gap_max);
     let enabled = [
         (kinds.crashes, FaultGroup::Crash),
         (kinds.partitions, FaultGroup::Partition),

@@ -25,11 +25,11 @@ pub(crate) struct Wipes {
 impl Wipes {
     pub(crate) fn draw(random: &mut Random) -> Wipes {
         Wipes {
-            left: random.pick(&[1, 3, 10, 10]),
+            left: random.pick(&[3, 10, 10, 30]),
             spares_majority: random.chance(7_500),
             aimed: random.pick(&[0, 1_000, 3_000]),
             delay_max: random.pick(&[1_000, 30_000, 300_000]),
-            interval_max: random.pick(&[500_000, 2_000_000, 5_000_000]),
+            interval_max: random.pick(&[500_000, 1_000_000, 3_000_000]),
             downtime_max: random.pick(&[1_000, 50_000, 1_000_000]),
         }
     }

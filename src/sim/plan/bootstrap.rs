@@ -36,8 +36,8 @@ impl BootstrapPlan {
     pub(crate) fn draw(seed: u64, servers: usize) -> Option<BootstrapPlan> {
         let mut random = Random::stream(seed, stream::BOOTSTRAP_PLAN);
         (Mode::of(seed) == Mode::Bootstrap).then(|| BootstrapPlan {
-            founders: if random.chance(2_500) { 1 + random.position(servers) } else { servers },
-            only_joins: random.pick(&[0, 0, 5_000]),
+            founders: if random.chance(5_000) { 1 + random.position(servers) } else { servers },
+            only_joins: random.pick(&[0, 2_000, 7_000]),
             clock_speed: random.pick(&[10, 100]),
             round_timeout: random.pick(&[40_000, 100_000, 400_000]),
             late: random.pick(&[0, 300, 2_000]),

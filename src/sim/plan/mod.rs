@@ -23,7 +23,7 @@ pub use leases::{LEASE_SEEDS, lease_seed};
 pub use profiles::{DiskProfile, NetworkProfile};
 
 use super::base::{HOSTS_MAX, Micros, PerTenThousand, Random, TICK, stream};
-use super::nemesis::{Fault, Kinds, MembershipPlan, Outage, draw_schedule};
+use super::nemesis::{Fault, Kinds, MembershipPlan, Outage, Strike, draw_schedule, draw_strikes};
 pub use super::workload::ClientProfile;
 use crate::{gateway, raft};
 use profiles::{draw_gateway_options, draw_raft_options, draw_reservation};
@@ -65,9 +65,15 @@ pub struct Plan {
     pub absence: Option<Outage>,
 }
 
-impl Plan {
-    /// Draws the plan of a seed. With `servers` of `None`, the cluster size is drawn too.
-    pub fn draw(seed: u64, servers: Option<usize>, allowed: Kinds) -> Plan {
+/// A plan, and the faults that wait for events instead of a time.
+#[derive(Clone, Debug)]
+pub(super) struct Scenario {
+    pub(super) plan: Plan,
+    pub(super) strikes: Vec<Strike>,
+}
+
+impl Scenario {
+    pub(super) fn draw(seed: u64, servers: Option<usize>, allowed: Kinds) -> Scenario {
         let mut random = Random::stream(seed, stream::PLAN);
         // Small odd sizes are the common case, but every size must work.
         let servers = servers.unwrap_or_else(|| random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]));
@@ -117,7 +123,14 @@ impl Plan {
         if plan.has_leases() {
             plan.limit_drift_for_leases();
         }
-        plan
+        Scenario { plan, strikes: draw_strikes(seed, kinds) }
+    }
+}
+
+impl Plan {
+    /// Draws the plan of a seed. With `servers` of `None`, the cluster size is drawn too.
+    pub fn draw(seed: u64, servers: Option<usize>, allowed: Kinds) -> Plan {
+        Scenario::draw(seed, servers, allowed).plan
     }
 
     /// Removes the faults and bounds the delays, so that liveness can be required.

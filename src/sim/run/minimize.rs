@@ -1,55 +1,66 @@
 //! Turns a failing seed into a readable report: few faults, and the trace of the last steps.
 
-use super::{Failure, Options, run_plan};
+use super::{Failure, Options, run_scenario};
 use crate::sim::base::{Trace, Violation};
-use crate::sim::nemesis::Fault;
-use crate::sim::plan::Plan;
+use crate::sim::plan::{Plan, Scenario};
 use crate::sim::world::Progress;
 
 /// How many steps before a failure the trace starts.
 const TRACED_STEPS: u64 = 150;
 
+/// How many runs are spent on removing scheduled faults, and on removing strikes.
+const FAULT_RUNS_MAX: u32 = 140;
+const STRIKE_RUNS_MAX: u32 = 60;
+
 /// Runs a failing seed again: first to minimize its faults, then with the trace on.
 pub(crate) fn explain(options: &Options, seed: u64, violation: Violation) -> Failure {
-    let mut plan = Plan::draw(seed, options.servers, options.faults);
-    plan.faults = shrink(options, &plan, &violation);
-    let (progress, _) = run_plan(options, plan.clone(), Trace::off());
+    let mut scenario = Scenario::draw(seed, options.servers, options.faults);
+    shrink(options, &mut scenario, &violation);
+    let (progress, _) = run_scenario(options, scenario.clone(), Trace::off());
     let from = progress.stats.steps.saturating_sub(TRACED_STEPS);
     let (Progress { stats, faults, transcript, .. }, result) =
-        run_plan(options, plan, Trace::from(from));
+        run_scenario(options, scenario, Trace::from(from));
     let violation = result.err().unwrap_or(violation);
     let command = options.command(seed);
     Failure { seed, violation, step: stats.steps, faults, transcript, command }
 }
 
-/// Removes ever smaller ranges of the schedule, as long as the same property still fails (delta
-/// debugging, Zeller 2002).
-pub(super) fn shrink(options: &Options, plan: &Plan, violation: &Violation) -> Vec<Fault> {
-    let fails = |faults: &[Fault]| {
-        let plan = Plan { faults: faults.to_vec(), ..plan.clone() };
-        let (_, result) = run_plan(options, plan, Trace::off());
+/// Removes faults and strikes, as long as the same property still fails.
+pub(super) fn shrink(options: &Options, scenario: &mut Scenario, violation: &Violation) {
+    let fails = |scenario: Scenario| {
+        let (_, result) = run_scenario(options, scenario, Trace::off());
         result.is_err_and(|found| found.property == violation.property)
     };
-    let mut faults = plan.faults.clone();
-    let without = |at: usize, size: usize, faults: &[Fault]| {
-        let mut fewer = faults.to_vec();
-        fewer.drain(at..(at + size).min(faults.len()));
-        fewer
-    };
-    let mut size = faults.len().div_ceil(2);
-    let mut runs_left = 200;
+    scenario.plan.faults = fewest(&scenario.plan.faults, FAULT_RUNS_MAX, |faults| {
+        let plan = Plan { faults, ..scenario.plan.clone() };
+        fails(Scenario { plan, strikes: scenario.strikes.clone() })
+    });
+    // Most strikes never fire, and those have no effect on the run.
+    let (progress, _) = run_scenario(options, scenario.clone(), Trace::off());
+    scenario.strikes.retain(|strike| progress.strikes.contains(strike));
+    scenario.strikes = fewest(&scenario.strikes, STRIKE_RUNS_MAX, |strikes| {
+        fails(Scenario { plan: scenario.plan.clone(), strikes })
+    });
+}
+
+/// Removes ever smaller ranges of `items`, as long as the rest `fails` (delta debugging, Zeller
+/// 2002).
+fn fewest<T: Copy>(items: &[T], mut runs_left: u32, fails: impl Fn(Vec<T>) -> bool) -> Vec<T> {
+    let mut items = items.to_vec();
+    let mut size = items.len().div_ceil(2);
     while size > 0 && runs_left > 0 {
         let mut at = 0;
-        while at < faults.len() && runs_left > 0 {
+        while at < items.len() && runs_left > 0 {
             runs_left -= 1;
-            let fewer = without(at, size, &faults);
-            if fails(&fewer) {
-                faults = fewer;
+            let mut fewer = items.clone();
+            fewer.drain(at..(at + size).min(items.len()));
+            if fails(fewer.clone()) {
+                items = fewer;
             } else {
                 at += size;
             }
         }
         size /= 2;
     }
-    faults
+    items
 }

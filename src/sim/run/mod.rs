@@ -18,8 +18,8 @@ pub use report::{Failure, Report};
 
 use super::base::{CheckResult, Stats, Trace};
 use super::nemesis::Kinds;
-use super::plan::Plan;
-use super::world::{Window, World};
+use super::plan::Scenario;
+use super::world::{Coverage, Window, World};
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -76,7 +76,16 @@ pub fn run(options: &Options) -> Report {
 }
 
 /// Like [`run()`], and calls `progress` after each seed.
-pub fn run_with_progress(options: &Options, mut progress: impl FnMut(&Report)) -> Report {
+pub fn run_with_progress(options: &Options, progress: impl FnMut(&Report)) -> Report {
+    run_with_coverage(options, progress).0
+}
+
+/// Like [`run_with_progress`], and also counts the events and the rare branches of all runs.
+pub(crate) fn run_with_coverage(
+    options: &Options,
+    mut progress: impl FnMut(&Report),
+) -> (Report, Coverage) {
+    let mut coverage = Coverage::default();
     let mut report = Report { seeds: 0, stats: Stats::default(), failure: None };
     let end = options.first_seed + options.seeds;
     let next = AtomicU64::new(options.first_seed);
@@ -88,7 +97,7 @@ pub fn run_with_progress(options: &Options, mut progress: impl FnMut(&Report)) -
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= end || sender.send((seed, run_seed(options, seed))).is_err() {
+                    if seed >= end || sender.send((seed, run_drawn(options, seed))).is_err() {
                         break;
                     }
                 }
@@ -98,12 +107,13 @@ pub fn run_with_progress(options: &Options, mut progress: impl FnMut(&Report)) -
         let mut out_of_order = BTreeMap::new();
         for (seed, outcome) in receiver {
             out_of_order.insert(seed, outcome);
-            while let Some((stats, result)) =
+            while let Some((run, result)) =
                 out_of_order.remove(&(options.first_seed + report.seeds))
             {
                 let seed = options.first_seed + report.seeds;
                 report.seeds += 1;
-                report.stats.add(&stats);
+                report.stats.add(&run.stats);
+                coverage.add(&run.coverage);
                 if let Err(violation) = result {
                     stop.store(true, Ordering::Relaxed);
                     report.failure = Some(explain(options, seed, violation));
@@ -113,27 +123,36 @@ pub fn run_with_progress(options: &Options, mut progress: impl FnMut(&Report)) -
             }
         }
     });
-    report
+    (report, coverage)
 }
 
 /// Runs one seed.
 pub fn run_seed(options: &Options, seed: u64) -> (Stats, CheckResult) {
-    let plan = Plan::draw(seed, options.servers, options.faults);
-    let trace = if options.trace { Trace::printed(0) } else { Trace::off() };
-    let (progress, result) = run_plan(options, plan, trace);
+    let (progress, result) = run_drawn(options, seed);
     (progress.stats, result)
 }
 
-fn run_plan(options: &Options, plan: Plan, trace: Trace) -> panics::Ending {
-    let options = options.clone();
-    panics::catch(move || simulate(&options, plan, trace, None))
+fn run_drawn(options: &Options, seed: u64) -> panics::Ending {
+    let trace = if options.trace { Trace::printed(0) } else { Trace::off() };
+    run_scenario(options, Scenario::draw(seed, options.servers, options.faults), trace)
 }
 
-fn simulate(options: &Options, plan: Plan, trace: Trace, window: Option<Window>) -> CheckResult {
-    let mut world = World::new(plan, trace);
+fn run_scenario(options: &Options, scenario: Scenario, trace: Trace) -> panics::Ending {
+    let options = options.clone();
+    panics::catch(move || simulate(&options, scenario, trace, None))
+}
+
+fn simulate(
+    options: &Options,
+    scenario: Scenario,
+    trace: Trace,
+    window: Option<Window>,
+) -> CheckResult {
+    let mut world = World::of(scenario, trace);
     world.record(window);
     let result = run_to_end(&mut world, options);
     world.copy_stats();
+    world.copy_coverage();
     world.record_end();
     result
 }

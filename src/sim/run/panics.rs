@@ -95,16 +95,16 @@ mod tests {
     use super::*;
     use crate::sim::base::Trace;
     use crate::sim::nemesis::Kinds;
-    use crate::sim::plan::Plan;
+    use crate::sim::plan::Scenario;
     use crate::sim::world::Window;
 
     #[test]
     fn a_panic_is_reported_alike_with_and_without_unwinding() {
         let options = Options { break_at: Some(900), ..Options::default() };
         let run = || {
-            let (options, plan) = (options.clone(), Plan::draw(7, Some(3), Kinds::ALL));
+            let (options, scenario) = (options.clone(), Scenario::draw(7, Some(3), Kinds::ALL));
             let window = Window { steps: 800..901, last_reply: None };
-            move || simulate(&options, plan, Trace::from(800), Some(window))
+            move || simulate(&options, scenario, Trace::from(800), Some(window))
         };
         let (unwound, blocked) = (catch_by_unwinding(run()), catch_on_own_thread(run()));
         assert_eq!(format!("{unwound:?}"), format!("{blocked:?}"));

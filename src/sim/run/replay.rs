@@ -6,7 +6,7 @@
 use super::{Options, minimize, panics, simulate};
 use crate::dashboard::{Narration, RecordedViolation, Recording};
 use crate::sim::base::{ASSERTION, CheckResult, Stats, Trace, Violation};
-use crate::sim::plan::Plan;
+use crate::sim::plan::{Plan, Scenario};
 use crate::sim::world::{Capture, Progress, Window};
 
 /// The simulator's steps that one replay shows. Most runs of the default length have fewer. A step
@@ -48,21 +48,22 @@ const PROPERTIES: [(&str, &str, &str); 6] = [
 
 /// Records `seed` with all of its faults. `from_step` chooses where the recording starts.
 pub fn record(options: &Options, seed: u64, from_step: Option<u64>) -> Replay {
-    record_plan(options, Plan::draw(seed, options.servers, options.faults), from_step)
+    record_scenario(options, Scenario::draw(seed, options.servers, options.faults), from_step)
 }
 
 /// Like [`record`], but a failing seed keeps only the faults that its [`Failure`](super::Failure)
 /// lists.
 pub fn record_minimized(options: &Options, seed: u64, from_step: Option<u64>) -> Replay {
-    let mut plan = Plan::draw(seed, options.servers, options.faults);
-    if let (_, Err(violation)) = super::run_plan(options, plan.clone(), Trace::off()) {
-        plan.faults = minimize::shrink(options, &plan, &violation);
+    let mut scenario = Scenario::draw(seed, options.servers, options.faults);
+    if let (_, Err(violation)) = super::run_scenario(options, scenario.clone(), Trace::off()) {
+        minimize::shrink(options, &mut scenario, &violation);
     }
-    record_plan(options, plan, from_step)
+    record_scenario(options, scenario, from_step)
 }
 
-fn record_plan(options: &Options, plan: Plan, from_step: Option<u64>) -> Replay {
-    let (first, result) = run_with(options, &plan, Window::default());
+fn record_scenario(options: &Options, scenario: Scenario, from_step: Option<u64>) -> Replay {
+    let plan = &scenario.plan;
+    let (first, result) = run_with(options, &scenario, Window::default());
     let steps = first.stats.steps;
     let from_step = from_step.map(|step| step.min(steps.saturating_sub(STEPS_MIN)));
     let offender = first.offender.filter(|it| from_step.is_none_or(|from| from <= it.step));
@@ -72,7 +73,7 @@ fn record_plan(options: &Options, plan: Plan, from_step: Option<u64>) -> Replay 
     let end = if to == steps { u64::MAX } else { to + 1 };
     let window = Window { steps: from..end, last_reply: offender.map(|it| it.op_id) };
 
-    let (second, _) = run_with(options, &plan, window);
+    let (second, _) = run_with(options, &scenario, window);
     let Capture { mut recorder, now, faults, .. } = *second.capture.unwrap_or_default();
     let violation = result.as_ref().err().filter(|_| to == last);
     let violation = violation.map(|it| explain(it, recorder.position(), first.panicked_at));
@@ -83,7 +84,7 @@ fn record_plan(options: &Options, plan: Plan, from_step: Option<u64>) -> Replay 
 
     let mut recording = recorder.finish();
     recording.title = format!("Simulation of seed {}", plan.seed);
-    recording.summary = summary(&plan, &result, offender.is_some());
+    recording.summary = summary(plan, &result, offender.is_some());
     recording.command = Some(options.command(plan.seed));
     recording.omitted = (from > 0 || to < steps).then(|| {
         format!(
@@ -105,9 +106,9 @@ fn shown_steps(last: u64, has_failed: bool, from_step: Option<u64>) -> (u64, u64
     (from, last.min(from + REPLAY_STEPS_MAX - 1))
 }
 
-fn run_with(options: &Options, plan: &Plan, window: Window) -> (Progress, CheckResult) {
-    let (options, plan) = (options.clone(), plan.clone());
-    panics::catch(move || simulate(&options, plan, Trace::off(), Some(window)))
+fn run_with(options: &Options, scenario: &Scenario, window: Window) -> (Progress, CheckResult) {
+    let (options, scenario) = (options.clone(), scenario.clone());
+    panics::catch(move || simulate(&options, scenario, Trace::off(), Some(window)))
 }
 
 /// Adds what is known of the rule. An assertion names its property in its message.

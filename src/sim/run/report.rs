@@ -27,7 +27,7 @@ pub struct Failure {
     pub step: u64,
     /// A minimized list of faults that reproduces it.
     pub faults: Vec<Fault>,
-    /// The last lines of the trace.
+    /// The trace: the strikes that are needed, and the last lines.
     pub transcript: Vec<String>,
     /// The command line that replays the seed, with its full fault schedule.
     pub command: String,
@@ -55,7 +55,7 @@ impl fmt::Display for Failure {
         writeln!(out, "\nthe faults needed to reproduce it (seconds):")?;
         self.faults.iter().try_for_each(|fault| writeln!(out, "  {fault}"))?;
         if self.faults.is_empty() {
-            writeln!(out, "  none")?;
+            writeln!(out, "  none, except for any that the events above show")?;
         }
         let Violation { property, detail } = &self.violation;
         writeln!(out, "\nBROKEN after {} steps: {property}\n  {detail}", self.step)?;

@@ -21,8 +21,11 @@ const GRACE_TICKS: u64 = 4;
 /// During recovery, a client stops after this many successful requests.
 const SERVED_MAX: u64 = 20;
 
-/// How long a client waits after a refusal.
+/// How long a client waits after a request that was refused or whose outcome is unknown.
 const BACKOFF: Micros = 100_000;
+
+/// A client that is going to disconnect does so at most this long after it has sent its requests.
+const HANG_UP_DELAY_MAX: Micros = 30_000;
 
 /// The probability that more of a pipeline arrives after all its earlier requests were answered.
 const LATE_SEGMENT: PerTenThousand = 3_000;
@@ -57,6 +60,9 @@ pub(crate) struct Clients {
 struct Client {
     connection: Option<Connection>,
     backoff_until: Micros,
+    /// Its last request has failed, so it sends one at a time until one is executed. Otherwise most
+    /// of a history would be requests to a cluster that cannot answer, which constrain nothing.
+    is_probing: bool,
     /// Requests executed since the last `expect_service`.
     served: u64,
     /// Whether those included a write, and a read.
@@ -71,6 +77,7 @@ struct Connection {
     host: HostId,
     incarnation: u32,
     next_position: u64,
+    hangs_up_at: Option<Micros>,
     /// Requests without a reply, oldest first.
     in_flight: VecDeque<InFlight>,
     pipeline: CurrentPipeline,
@@ -105,6 +112,7 @@ impl Clients {
         let client = |number| Client {
             connection: None,
             backoff_until: 0,
+            is_probing: false,
             served: 0,
             wrote: false,
             read: false,
@@ -149,10 +157,12 @@ impl Clients {
             }
             let timed_out = connection.has_timed_out(now, profile);
             let switches = connection.in_flight.is_empty() && self.random.chance(profile.hop);
-            if server.is_none() || timed_out || switches || self.random.chance(profile.hang_up) {
+            let hangs_up = connection.hangs_up_at.is_some_and(|at| at <= now && !self.limited);
+            if server.is_none() || timed_out || switches || hangs_up {
                 let close =
                     ClientAction::HangUp(connection.host, connection.incarnation, connection.id);
                 self.counts.unknown += connection.in_flight.len() as u64;
+                client.is_probing |= !connection.in_flight.is_empty();
                 client.connection = None;
                 client.state.on_disconnect();
                 return Ok(if server.is_some() { close } else { ClientAction::Wait });
@@ -171,6 +181,7 @@ impl Clients {
                 host: host as HostId,
                 incarnation,
                 next_position: 0,
+                hangs_up_at: None,
                 in_flight: VecDeque::new(),
                 pipeline: CurrentPipeline::default(),
                 has_ended_pipeline: false,
@@ -189,9 +200,13 @@ impl Clients {
     ) -> ClientAction {
         let client = &mut self.clients[usize::from(client_index)];
         let connection = client.connection.as_mut().expect("the client is connected");
-        let capacity = profile.pipeline_max.saturating_sub(connection.in_flight.len());
+        let pipeline_max = if client.is_probing { 1 } else { profile.pipeline_max };
+        let capacity = pipeline_max.saturating_sub(connection.in_flight.len());
         if capacity == 0 {
             return ClientAction::Wait;
+        }
+        if self.random.chance(profile.hang_up) {
+            connection.hangs_up_at = Some(now + self.random.between(0, HANG_UP_DELAY_MAX));
         }
         let has_read_refusal = connection.pipeline.is_refused && connection.in_flight.is_empty();
         if has_read_refusal && (self.limited || !self.random.chance(LATE_SEGMENT)) {
@@ -265,11 +280,11 @@ impl Clients {
         (!connection.has_timed_out(now, profile)).then_some(connection.host)
     }
 
-    /// The operation id of the request that a reply answers, unless its client has disconnected.
-    pub(crate) fn op_id_of(&self, host: HostId, reply: &Answered) -> Option<usize> {
+    /// The operation id of a request in flight, unless its client has disconnected.
+    pub(crate) fn op_id_of(&self, host: HostId, client: ClientId, slot: Slot) -> Option<usize> {
         let mut connections = self.clients.iter().filter_map(|client| client.connection.as_ref());
-        let connection = connections.find(|it| it.id == reply.client && it.host == host)?;
-        connection.in_flight.iter().find(|it| it.position == reply.slot).map(|it| it.op_id)
+        let connection = connections.find(|it| it.id == client && it.host == host)?;
+        connection.in_flight.iter().find(|it| it.position == slot).map(|it| it.op_id)
     }
 
     /// Delivers a reply from `host` and records it in the history.
@@ -300,6 +315,7 @@ impl Clients {
         self.pipelines.on_reply(&mut connection.pipeline, op_id, &reply.answer);
         let entry = &mut self.history[op_id];
         client.state.on_reply(op_id, &entry.asked, &reply.answer);
+        client.is_probing = !is_done;
         let outcome = match reply.answer {
             Answer::Done(outcome) => outcome,
             Answer::Deferred(query) => query.run(),
@@ -310,6 +326,7 @@ impl Clients {
                 return Ok(());
             }
             Answer::Unknown => {
+                client.backoff_until = now + BACKOFF;
                 self.counts.unknown += 1;
                 return Ok(());
             }

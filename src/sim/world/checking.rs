@@ -5,7 +5,6 @@ use crate::raft::event::Event;
 use crate::sim::base::{CheckResult, HostId, host_of, id_of};
 use crate::sim::check::budget::check_budgets;
 use crate::sim::check::{ClusterView, HistoryChecker, ServerView, bounds, check_no_divergence};
-use crate::sim::nemesis::Trigger;
 
 impl World {
     /// Checks the clients' history against the committed log. Call at the end of a run.
@@ -26,14 +25,29 @@ impl World {
             checker.check_refused_pipelines(&self.clients.pipelines)?;
             let is_decided = checker.check_linearizable()?;
             self.stats.undecided += u64::from(!is_decided);
-            checker.check_replay(&self.true_time, &self.users, &self.outcomes, &self.waits, &states)
+            checker.check_replay(
+                &self.true_time,
+                &self.users,
+                &self.outcomes,
+                &self.waits,
+                &states,
+            )?;
+            checker.check_sent_writes(&self.sent_writes)
         };
         let result = check();
         if let (Err(violation), Some(_)) = (&result, &self.window) {
             let offender = checker.offender(violation);
             progress::update(|copy| copy.offender = offender);
         }
-        result.and(self.broken_lease.take().map_or(Ok(()), Err))
+        result.and(self.latent.take().map_or(Ok(()), Err))
+    }
+
+    /// Lets the run continue after a violation, so that the history can show its consequences.
+    pub(super) fn report_at_end(&mut self, result: CheckResult) {
+        if let Err(mut violation) = result {
+            violation.detail = format!("at step {}, {}", self.stats.steps, violation.detail);
+            self.latent.get_or_insert(violation);
+        }
     }
 
     pub(super) fn view(&self) -> ClusterView<'_> {
@@ -71,6 +85,9 @@ impl World {
                 self.observe(host, &event)?;
             }
         }
+        self.notice_log(host);
+        self.notice_branches(host);
+        self.check_lease_wait(host);
         self.check_true_time(host)?;
         let machine = &self.hosts[usize::from(host)];
         let Some(process) = &machine.process else { return Ok(()) };
@@ -106,13 +123,7 @@ impl World {
         let raft = process.server.raft();
         match event {
             Event::BecameCandidate { .. } => self.stats.elections += 1,
-            Event::BecameLeader { .. } => {
-                self.stats.leaders += 1;
-                self.trigger = Some((host, Trigger::Elected));
-            }
-            Event::Committed { .. } if raft.is_leader() => {
-                self.trigger = Some((host, Trigger::Committed));
-            }
+            Event::BecameLeader { .. } => self.stats.leaders += 1,
             Event::Truncated { .. } => self.stats.truncations += 1,
             Event::MembersAre { .. } => self.stats.memberships += 1,
             _ => {}
@@ -122,6 +133,7 @@ impl World {
             self.aim_wipe_at_change(host);
         }
         self.check_leases(host, event);
+        self.notice_event(host, event);
         self.trace(|| format!("        {} {event}", id_of(host)));
         Ok(())
     }

@@ -4,10 +4,17 @@ use std::cmp::Reverse;
 
 use super::World;
 use super::queue::Event;
+use crate::raft::types::ServerId;
 use crate::sim::base::{CheckResult, HostId};
-use crate::sim::nemesis::{AdminRequest, FaultKind, Trigger};
+use crate::sim::nemesis::{AdminRequest, Fault, FaultKind, Trigger};
 
 impl World {
+    /// A respite skips planned faults, but not the later parts of a strike or an interruption.
+    pub(super) fn may_start(&self, number: u16) -> bool {
+        let is_planned = usize::from(number) < self.planned_faults;
+        !(self.nemesis.stopped || is_planned && self.nemesis.respite.is_granted())
+    }
+
     /// The start time of a fault has come: injects it, or arms it if it has a trigger.
     pub(super) fn start_fault(&mut self, number: u16) {
         match self.plan.faults[usize::from(number)].kind {
@@ -18,6 +25,17 @@ impl World {
             }
             FaultKind::Leader(trigger, _) => self.nemesis.arm(trigger, number),
             _ => self.inject(number),
+        }
+    }
+
+    /// Adds a fault that was drawn during the run.
+    pub(super) fn add_to_schedule(&mut self, fault: Fault) {
+        let number = self.plan.faults.len() as u16;
+        self.plan.faults.push(fault);
+        if fault.at == self.now {
+            self.start_fault(number);
+        } else {
+            self.queue.push(fault.at, Event::Fault(number));
         }
     }
 
@@ -137,16 +155,29 @@ impl World {
         else {
             return;
         };
-        let process = self.hosts[usize::from(host)].running();
-        let server = &mut process.server;
-        if request.step_down && server.request_step_down().is_ok() {
-            process.checker.step_down.on_admin_request();
-        } else if server.raft().is_leader() {
-            let has_started = server.transfer_leadership(request.transfer_to).is_ok();
-            self.stats.handovers += u64::from(has_started);
-        } else {
-            server.request_snapshot();
+        if request.step_down && self.step_down(host) {
+            return;
         }
+        if self.server(host).raft().is_leader() {
+            self.transfer(host, request.transfer_to);
+        } else {
+            self.server(host).request_snapshot();
+        }
+    }
+
+    /// Asks `host` to step down. Returns whether it has.
+    pub(super) fn step_down(&mut self, host: HostId) -> bool {
+        let process = self.process(host);
+        let is_accepted = process.server.request_step_down().is_ok();
+        if is_accepted {
+            process.checker.step_down.on_admin_request();
+        }
+        is_accepted
+    }
+
+    pub(super) fn transfer(&mut self, host: HostId, to: Option<ServerId>) {
+        let has_started = self.server(host).transfer_leadership(to).is_ok();
+        self.stats.handovers += u64::from(has_started);
     }
 
     /// The leader with the highest term, or the first host if there is no leader.

@@ -2,6 +2,7 @@
 
 use super::World;
 use super::disk::{Disk, Startup};
+use super::moments::Noticed;
 use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
@@ -14,7 +15,7 @@ use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, 
 use crate::sim::check::budget::own_budget;
 use crate::sim::check::identity::directory_of;
 use crate::sim::check::{ServerChecker, check_recovered_users};
-use crate::sim::nemesis::CrashKind;
+use crate::sim::nemesis::{Act, CrashKind, Moment};
 use crate::sim::plan::Plan;
 
 /// A simulated machine. It survives the crashes of its process.
@@ -46,6 +47,7 @@ pub(super) struct Process {
     pub(super) handoff: LocalHandoff,
     pub(super) snapshotter: Snapshotter,
     pub(super) checker: ServerChecker,
+    pub(super) noticed: Noticed,
     /// The batch that the applier is executing.
     pub(super) tasks: Vec<Task>,
     /// The workers that have a wake-up scheduled, one bit each.
@@ -130,6 +132,7 @@ impl World {
         self.true_time.on_start(host, self.now, server.raft());
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),
+            noticed: Noticed::at_start(server.raft()),
             server,
             state,
             waiters: Waiters::default(),
@@ -148,6 +151,7 @@ impl World {
         self.trace(|| format!("{} starts, incarnation {incarnation}", id_of(host)));
         if incarnation > 1 {
             self.narrate(host, "fault", "restarts from its disk");
+            self.notice(host, None, Moment::Act(Act::Started));
         }
         let first_tick = self.now + self.random.between(1, TICK);
         self.queue.push(first_tick, Event::Tick(host, self.host(host).incarnation));

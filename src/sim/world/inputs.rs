@@ -1,14 +1,16 @@
 //! The steps that a real server's ticker, peer receivers and applier would perform.
 
+use super::moments::notice_incoming;
 use super::queue::Event;
 use super::{World, describe};
+use crate::coverage::{self, Branch};
 use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Payload};
 use crate::server::ApplyLimits;
 use crate::server::apply::{Task, run_tasks};
 use crate::server::executed::Finished;
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
-use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
+use crate::sim::check::{check_forwarded, check_read, check_well_formed, forwarded_requests};
 
 /// State machines are compared at indexes that are multiples of this, and after recovery. Hashing a
 /// state takes longer than most steps.
@@ -55,6 +57,7 @@ impl World {
         let process = self.hosts[usize::from(to)].running();
         let expected =
             process.checker.before_receive(process.server.raft(), sender, &batch, &self.plan.raft);
+        notice_incoming(&process.server, &batch);
         process.server.receive(sender, batch);
         expected.check(process.server.raft())?;
         self.finish_step(to)?;
@@ -68,8 +71,9 @@ impl World {
     /// Executes the batch that the applier took earlier, and reports the results to the server.
     pub(super) fn execute_tasks(&mut self, host: HostId) -> CheckResult {
         self.advance_clock(host);
+        let tasks = std::mem::take(&mut self.process(host).tasks);
+        self.check_reads(host, &tasks);
         let process = self.hosts[usize::from(host)].running();
-        let tasks = std::mem::take(&mut process.tasks);
         let mut indexes = tasks.iter().filter_map(command_index).collect::<Vec<_>>().into_iter();
         let applied_before = process.state.applied_index();
         let clock = process.server.read_clock();
@@ -87,6 +91,8 @@ impl World {
                 if let Some(outcome) = reply {
                     self.users.on_outcome(index, outcome);
                     self.outcomes.on_outcome(host, index, outcome)?;
+                } else {
+                    coverage::reached(Branch::DuplicateApplied);
                 }
                 self.outcomes.on_events(host, index, &events)?;
             }
@@ -103,6 +109,25 @@ impl World {
         self.report_scripts(host);
         self.follow_orders(host)?;
         self.finish_step(host)
+    }
+
+    /// Checks the state on which each read among `tasks` is about to execute.
+    fn check_reads(&mut self, host: HostId, tasks: &[Task]) {
+        let mut applied = self.process(host).state.applied_index();
+        for task in tasks {
+            match task {
+                Task::Restore(snapshot) => applied = snapshot.last.index.0,
+                Task::Apply(it) => applied = it.entry.id.index.0,
+                Task::Freeze(_) => {}
+                Task::Query(read) => {
+                    let Some(op_id) = self.clients.op_id_of(host, read.client, read.slot) else {
+                        continue;
+                    };
+                    let result = check_read(&self.clients.history[op_id], applied, &self.safety);
+                    self.report_at_end(result);
+                }
+            }
+        }
     }
 }
 

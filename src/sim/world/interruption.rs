@@ -1,7 +1,6 @@
 //! Applies the fault injector's interruptions of membership changes.
 
 use super::World;
-use super::queue::Event;
 use crate::raft::Raft;
 use crate::sim::base::{HostId, TICK};
 use crate::sim::nemesis::{Interruption, PendingChange};
@@ -33,15 +32,7 @@ impl World {
         let Some(interruption) = Interruption::draw(&mut self.random, &change, kinds) else {
             return;
         };
-        for &fault in &interruption.faults {
-            let number = self.plan.faults.len() as u16;
-            self.plan.faults.push(fault);
-            if fault.at == self.now {
-                self.start_fault(number);
-            } else {
-                self.queue.push(fault.at, Event::Fault(number));
-            }
-        }
+        interruption.faults.iter().for_each(|fault| self.add_to_schedule(*fault));
         self.nemesis.interruption = Some(interruption);
     }
 }

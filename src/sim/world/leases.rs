@@ -1,5 +1,5 @@
-//! The check of leases: while a leader could still use one, nobody who has its entry campaigns, and
-//! nobody is elected.
+//! The check of leases: while a leader could still use one, nobody who has its entry campaigns or
+//! is free to, and nobody is elected.
 //!
 //! That can go unnoticed by clients, so it is reported only at the end of the run. If a client has
 //! read a stale value, the check of the history shows that instead.
@@ -8,6 +8,8 @@ use super::World;
 use crate::raft::event::Event;
 use crate::raft::types::EntryId;
 use crate::sim::base::{HostId, Violation, id_of};
+
+const ELECTIONS_WAIT: &str = "Elections wait for a lease";
 
 impl World {
     /// Call with each event of the core of `host`.
@@ -24,11 +26,27 @@ impl World {
             lease.term < term && (is_elected || process.server.raft().log().contains(*lease))
         };
         if let Some(lease) = self.host_ids().filter_map(|it| self.lease_of(it)).find(forbids) {
-            let (id, step) = (id_of(host), self.stats.steps);
-            self.broken_lease.get_or_insert(Violation {
-                property: "Elections wait for a lease",
-                detail: format!("at step {step}, the lease {lease} holds, and {id} {event}"),
-            });
+            let detail = format!("the lease {lease} holds, and {} {event}", id_of(host));
+            self.report_at_end(Err(Violation { property: ELECTIONS_WAIT, detail }));
+        }
+    }
+
+    /// Call after each step of `host`. A timeout rarely falls into a lease, so this does not wait
+    /// for one.
+    pub(super) fn check_lease_wait(&mut self, host: HostId) {
+        // A server learns the time with its first tick, and cannot campaign before.
+        let Some(process) = self.host(host).process.as_ref().filter(|it| it.ticks > 0) else {
+            return;
+        };
+        let raft = process.server.raft();
+        if raft.is_leader() || raft.is_candidacy_postponed() {
+            return;
+        }
+        let binds =
+            |lease: &EntryId| raft.log().contains(*lease) && raft.membership().contains(raft.id());
+        if let Some(lease) = self.host_ids().filter_map(|it| self.lease_of(it)).find(binds) {
+            let detail = format!("the lease {lease} holds, and {} may campaign", id_of(host));
+            self.report_at_end(Err(Violation { property: ELECTIONS_WAIT, detail }));
         }
     }
 

@@ -6,7 +6,7 @@ use super::{World, describe};
 use crate::gateway::{Level, Space};
 use crate::sim::base::{CheckResult, HostId, TICK, Violation, ensure, id_of};
 use crate::sim::check::bounds;
-use crate::sim::nemesis::{CrashKind, Trigger};
+use crate::sim::nemesis::{Act, CrashKind, Moment};
 use crate::storage::journal::JournalError;
 use crate::storage::journal::reserve;
 
@@ -33,7 +33,7 @@ impl World {
         self.record_clock_offset(host);
         let raft = self.server(host).raft();
         if raft.is_leader() && raft.commit_index() < raft.log().last_index() {
-            self.trigger = Some((host, Trigger::Synced));
+            self.notice(host, None, Moment::Act(Act::Synced));
         }
         self.finish_step(host)
     }

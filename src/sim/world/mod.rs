@@ -16,6 +16,7 @@ mod bootstrap;
 mod checking;
 mod clients;
 mod connections;
+mod counts;
 mod describe;
 mod disk;
 mod faults;
@@ -25,6 +26,7 @@ mod inputs;
 mod interruption;
 mod leases;
 mod log_writer;
+mod moments;
 mod network;
 mod notices;
 mod progress;
@@ -34,6 +36,7 @@ mod replay;
 mod rollout;
 mod snapshotter;
 mod stale_bytes;
+mod strikes;
 #[cfg(test)]
 mod tests;
 mod time_trials;
@@ -49,6 +52,7 @@ pub use {
     queue::{Event, Queue, Worker},
 };
 
+pub(crate) use counts::Coverage;
 pub(super) use progress::Progress;
 pub(super) use replay::{Capture, Window};
 
@@ -57,15 +61,17 @@ use super::check::{
     MembershipChecker, OutcomeChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker,
     UsersChecker, WaitChecker,
 };
-use super::nemesis::{Nemesis, Trigger};
-use super::plan::Plan;
+use super::nemesis::Nemesis;
+use super::plan::{Plan, Scenario};
 use super::workload::{Clients, UserRequests};
+use crate::coverage;
 use crate::gateway::answer::Answered;
-use crate::raft::types::ServerId;
+use crate::raft::types::{Command, ServerId};
 use crate::server::Server;
 use blocking::Consumers;
 use bootstrap::BootstrapRun;
 use host::{Host, Process};
+use moments::Occurrence;
 use rollout::Rollout;
 
 /// The id of every simulated cluster.
@@ -84,12 +90,17 @@ pub struct World {
     user_requests: UserRequests,
     consumers: Consumers,
     nemesis: Nemesis,
+    /// The faults from this position on were added to the plan during the run.
+    planned_faults: usize,
     rollout: Rollout,
     bootstrap: Option<BootstrapRun>,
     /// The server that has opened each connection, in the order of their numbers.
     diallers: Vec<ServerId>,
-    /// The trigger that a leader has reached in the current step.
-    trigger: Option<(HostId, Trigger)>,
+    /// What the servers have done in the current step.
+    occurrences: Vec<Occurrence>,
+    coverage: Coverage,
+    /// Every write that has left its gateway.
+    sent_writes: Vec<Command>,
     safety: SafetyChecker,
     memberships: MembershipChecker,
     read_indexes: ReadIndexChecker,
@@ -97,7 +108,9 @@ pub struct World {
     users: UsersChecker,
     outcomes: OutcomeChecker,
     waits: WaitChecker,
-    broken_lease: Option<Violation>,
+    /// A violation that clients may not notice. It is reported at the end of the run, unless the
+    /// history then shows one of its consequences.
+    latent: Option<Violation>,
     /// The last reply to the client of `time_trials`.
     trial_reply: Option<Answered>,
     stats: Stats,
@@ -108,8 +121,13 @@ pub struct World {
 }
 
 impl World {
-    /// A cluster at time 0, with the start of every server, client and fault scheduled.
+    /// A cluster at time 0, with the start of every server, client and fault scheduled. It has
+    /// only the plan's faults, while [`run_seed`](super::run_seed) also strikes at events.
     pub fn new(plan: Plan, trace: Trace) -> World {
+        World::of(Scenario { plan, strikes: Vec::new() }, trace)
+    }
+
+    pub(super) fn of(Scenario { plan, strikes }: Scenario, trace: Trace) -> World {
         let servers = plan.servers;
         let mut queue = Queue::default();
         for host in 0..servers as HostId {
@@ -136,12 +154,15 @@ impl World {
             network: Network::new(servers, plan.seed),
             consumers: Consumers::new(plan.seed, clients.typed.emphasis),
             clients,
-            nemesis: Nemesis::default(),
+            nemesis: Nemesis::new(plan.seed, &strikes),
+            planned_faults: plan.faults.len(),
             rollout,
             bootstrap,
             diallers: Vec::new(),
             user_requests,
-            trigger: None,
+            occurrences: Vec::new(),
+            coverage: Coverage::default(),
+            sent_writes: Vec::new(),
             safety: SafetyChecker::new(servers),
             memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),
@@ -149,7 +170,7 @@ impl World {
             users: UsersChecker::default(),
             outcomes: OutcomeChecker::default(),
             waits: WaitChecker::default(),
-            broken_lease: None,
+            latent: None,
             trial_reply: None,
             stats: Stats::default(),
             trace,
@@ -165,16 +186,15 @@ impl World {
     pub fn step(&mut self) -> CheckResult {
         let (at, event) = self.queue.pop();
         self.now = at;
-        if let Some(until) = self.target_of(event).and_then(|host| self.frozen_until(host)) {
+        if let Some(until) = self.postponed_until(event) {
             self.queue.push(until, event);
             return Ok(());
         }
         self.stats.mix(at);
         self.begin_recorded_step();
+        _ = coverage::take_reached(); // other code may have run on this thread
         self.dispatch(event)?;
-        if let Some((leader, trigger)) = self.trigger.take() {
-            self.on_trigger(leader, trigger);
-        }
+        self.react()?;
         self.record_cluster();
         Ok(())
     }
@@ -200,7 +220,7 @@ impl World {
                 self.wake(host, worker)
             }
             Event::Client(client) => self.run_client(client),
-            Event::Fault(number) if !self.nemesis.stopped => {
+            Event::Fault(number) if self.may_start(number) => {
                 self.start_fault(number);
                 Ok(())
             }
@@ -218,6 +238,16 @@ impl World {
             Event::Poll => self.fire_timer(),
             _ => Ok(()), // the event's process or connection is gone, or the faults have stopped
         }
+    }
+
+    /// When `event` can be handled, if its process is frozen or its message is delayed.
+    fn postponed_until(&self, event: Event) -> Option<Micros> {
+        let held_until = match event {
+            Event::Deliver(number) => Some(self.network.held_until(number)),
+            _ => None,
+        };
+        let frozen_until = self.target_of(event).and_then(|host| self.frozen_until(host));
+        held_until.filter(|until| *until > self.now).or(frozen_until)
     }
 
     /// The host whose process handles `event`, for events that wait while that process is frozen.

@@ -6,6 +6,8 @@
 //! or reordered. Real servers use the first kind. Raft is safe on the second, which finds more
 //! bugs.
 
+use std::collections::BTreeMap;
+
 use crate::gateway::message::MessageBatch;
 use crate::raft::message::Message;
 use crate::sim::base::{HOSTS_MAX, HostId, HostSet, Micros, Random, stream};
@@ -26,6 +28,10 @@ pub struct Network {
     /// The active partitions, which may overlap: an id, and the hosts that each host cannot reach.
     partitions: Vec<(u16, [HostSet; HOSTS_MAX])>,
     duplicates: DelayedDuplicates,
+    /// The packets that a strike has delayed, and until when.
+    delayed: BTreeMap<u32, Micros>,
+    /// When the last stall of any link ends.
+    stalled_until: Micros,
 }
 
 /// One direction between two servers. A server sends on the connection that it dialled.
@@ -35,6 +41,8 @@ struct Link {
     connection: Option<u32>,
     /// When the last message arrives. On an ordered network, the next one arrives later.
     busy_until: Micros,
+    /// No message arrives before this time.
+    stalled_until: Micros,
     /// A `Dial` event is scheduled.
     dial_pending: bool,
 }
@@ -64,6 +72,8 @@ impl Network {
             connections: 0,
             partitions: Vec::new(),
             duplicates: DelayedDuplicates::default(),
+            delayed: BTreeMap::new(),
+            stalled_until: 0,
         }
     }
 
@@ -80,8 +90,7 @@ impl Network {
     pub fn connect(&mut self, from: HostId, to: HostId) -> u32 {
         self.connections += 1;
         let connection = self.connections;
-        *self.link(from, to) =
-            Link { connection: Some(connection), busy_until: 0, dial_pending: false };
+        *self.link(from, to) = Link { connection: Some(connection), ..Link::default() };
         connection
     }
 
@@ -198,6 +207,39 @@ impl Network {
         }
     }
 
+    /// Empties the packets in flight on a link.
+    pub(super) fn lose_in_flight(&mut self, link: (HostId, HostId)) {
+        for packet in self.packets.iter_mut().flatten().filter(|it| (it.from, it.to) == link) {
+            packet.content = MessageBatch::default();
+        }
+    }
+
+    /// Delays the packets in flight on a link, but not those that follow.
+    pub(super) fn delay_in_flight(&mut self, link: (HostId, HostId), until: Micros) {
+        let on_link = self.in_flight().filter(|(_, it)| (it.from, it.to) == link);
+        let delayed: Vec<_> = on_link.map(|(number, _)| (number, until)).collect();
+        self.delayed.extend(delayed);
+    }
+
+    /// Holds back everything on a connection, in order.
+    pub(super) fn stall(&mut self, (from, to): (HostId, HostId), until: Micros) {
+        self.stalled_until = self.stalled_until.max(until);
+        let link = self.link(from, to);
+        link.stalled_until = link.stalled_until.max(until);
+    }
+
+    /// The time before which a packet in flight does not arrive.
+    pub(super) fn held_until(&self, number: u32) -> Micros {
+        let Packet { from, to, .. } = *self.peek(number);
+        let link = &self.links[from as usize * self.servers + to as usize];
+        self.delayed.get(&number).map_or(link.stalled_until, |it| link.stalled_until.max(*it))
+    }
+
+    /// When the last message that a strike has delayed or stalled arrives.
+    pub(super) fn last_hold_end(&self) -> Micros {
+        self.delayed.values().copied().fold(self.stalled_until, Micros::max)
+    }
+
     /// Releases every delayed duplicate addressed to `to`, calling `deliver` with its number.
     pub fn release_duplicates(&mut self, to: HostId, mut deliver: impl FnMut(u32)) {
         for old in self.duplicates.take_to(to) {
@@ -208,6 +250,7 @@ impl Network {
     /// Removes a packet for delivery.
     pub fn take(&mut self, number: u32) -> Packet {
         self.free.push(number);
+        self.delayed.remove(&number);
         self.packets[number as usize].take().expect("a message arrives once")
     }
 

@@ -4,6 +4,7 @@
 //! again.
 
 use super::World;
+use crate::coverage::{self, Branch};
 use crate::sim::base::{CheckResult, HostId};
 use crate::sim::check::identity::check_removal;
 
@@ -32,7 +33,11 @@ impl World {
             if server.is_removed() && !was_removed {
                 check_removal(server, self.plan.members.initial(), &self.safety)?;
                 self.trace(|| format!("{from} tells {to} that it is no member"));
+                coverage::reached(Branch::RemovalBelieved);
+            } else if !server.is_removed() {
+                coverage::reached(Branch::RemovalDoubted);
             }
+            self.notice_branches(peer);
         }
         Ok(())
     }

@@ -6,10 +6,10 @@
 use std::cell::RefCell;
 use std::panic::Location;
 
-use super::{Capture, World};
+use super::{Capture, Coverage, World};
 use crate::sim::base::Stats;
 use crate::sim::check::Offender;
-use crate::sim::nemesis::Fault;
+use crate::sim::nemesis::{Fault, Strike};
 
 /// How far a run has come.
 #[derive(Debug, Default)]
@@ -17,6 +17,10 @@ pub(in crate::sim) struct Progress {
     pub(in crate::sim) stats: Stats,
     /// The faults that were injected. One that was aimed at a leader names its victim.
     pub(in crate::sim) faults: Vec<Fault>,
+    /// The strikes that have fired.
+    pub(in crate::sim) strikes: Vec<Strike>,
+    /// Known only once the run has ended without a panic.
+    pub(in crate::sim) coverage: Coverage,
     /// The lines that the trace has kept.
     pub(in crate::sim) transcript: Vec<String>,
     /// What has been recorded for a replay.
@@ -54,6 +58,14 @@ impl World {
 
     pub(super) fn copy_fault(&self, fault: Fault) {
         update(|copy| copy.faults.push(fault));
+    }
+
+    pub(super) fn copy_strike(&self, strike: Strike) {
+        update(|copy| copy.strikes.push(strike));
+    }
+
+    pub(in crate::sim) fn copy_coverage(&self) {
+        update(|copy| copy.coverage = self.coverage.clone());
     }
 
     pub(super) fn copy_last_trace_line(&self) {

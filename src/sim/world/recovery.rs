@@ -38,11 +38,12 @@ impl World {
     pub(in crate::sim) fn run_until_keys_expire(&mut self) -> CheckResult {
         // A server can count as recovered while its disk still hangs, but it then receives no more
         // entries than its leader sends without an acknowledgement. So can one whose current write
-        // began while its disk was slow.
+        // began while its disk was slow, or one whose messages are still held back.
         while self.hosts.iter().any(|host| {
             let is_slow = host.disk.busy_until > self.now + self.plan.entry_latency_max();
             is_slow || host.disk.hangs_until > self.now
-        }) {
+        }) || self.network.last_hold_end() > self.now
+        {
             self.step()?;
         }
         let Some(checker) = ExpiryChecker::start(&self.view()) else { return Ok(()) };
@@ -113,7 +114,8 @@ impl World {
             .hosts
             .iter()
             .flat_map(|host| [host.frozen_until, host.disk.hangs_until, host.disk.busy_until]);
-        ends.fold(self.now + self.plan.network.late_max, Micros::max)
+        let late_end = self.now + self.plan.network.late_max;
+        ends.fold(late_end.max(self.network.last_hold_end()), Micros::max)
     }
 
     fn check_states(&mut self) -> CheckResult {

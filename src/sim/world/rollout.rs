@@ -13,6 +13,7 @@
 use super::World;
 use super::host::Process;
 use super::queue::Event;
+use crate::coverage::{self, Branch};
 use crate::gateway::message::MessageBatch;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
@@ -112,6 +113,10 @@ impl World {
             let version = binary.version;
             let id = self.id(peer);
             self.server(host).report_version(id, version);
+            if self.server(host).is_too_old(id) {
+                coverage::reached(Branch::PeerTooOld);
+            }
+            self.notice_branches(host);
         }
     }
 

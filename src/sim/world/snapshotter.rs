@@ -188,7 +188,16 @@ impl World {
         let process = self.process(host);
         process.handoff.restored.push((id, state));
         let members = Membership::new(file.header().membership.iter().copied());
+        let log = process.server.raft().log();
+        let matches = log.term_at(id.last.index) == Some(id.last.term);
+        let expected_last = if matches { log.last() } else { id.last };
         if process.server.snapshot_installed(transfer, id, members, bytes) {
+            let last = process.server.raft().log().last();
+            ensure(
+                last == expected_last,
+                "A snapshot keeps exactly a log that matches it",
+                || format!("after snapshot {id}, the log of {} ends at {last}", id_of(host)),
+            )?;
             self.memberships.on_restore(host);
         } else {
             process.handoff.discard_unused(id);

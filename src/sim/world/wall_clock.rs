@@ -37,6 +37,13 @@ impl WallClock {
         self.last_reading_ms
     }
 
+    /// Brings the next step forward. A clock that is always right has none.
+    pub(super) fn step_at_next_reading(&mut self) {
+        if self.next_step_at != Micros::MAX {
+            self.next_step_at = 0;
+        }
+    }
+
     pub(super) fn step(&mut self, by_ms: i64) {
         self.error_ms += by_ms;
     }

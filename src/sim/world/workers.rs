@@ -9,16 +9,17 @@
 
 use super::World;
 use super::blocking::wait_of;
+use super::moments::notice_answer;
 use super::network::Sent;
 use super::queue::{Event, Worker};
 use super::time_trials::TRIAL_CLIENT;
 use super::users::USERS_CLIENT;
+use crate::coverage::{self, Branch};
 use crate::gateway::message::MessageBatch;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::raft::message::Message;
 use crate::sim::base::{CheckResult, HostId, Violation, ensure, host_of, id_of};
 use crate::sim::check::bounds;
-use crate::sim::nemesis::Trigger;
 
 /// Passes over the workers that one step may cause: far more than there is work to take.
 const PASSES_MAX: u32 = 10_000;
@@ -155,10 +156,14 @@ impl World {
         for reply in replies {
             self.trace(|| format!("{} replies {reply:?}", id_of(host)));
             self.record_reply(host, &reply);
+            notice_answer(&reply.answer);
             if reply.client == TRIAL_CLIENT {
                 self.trial_reply = Some(reply);
             } else if let Some(number) = wait_of(reply.client) {
                 self.waits.on_answer(number);
+                if !reply.answer.is_done() {
+                    coverage::reached(Branch::PopFailed);
+                }
                 self.process(host).waiters.answered(reply.client, reply.answer);
             } else if reply.client != USERS_CLIENT {
                 self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
@@ -178,6 +183,7 @@ impl World {
         }
         process.snapshotter.read_chunks(&mut batch);
         self.check_outgoing(host, to, &batch)?;
+        self.notice_outgoing(host, to, &batch);
         let summaries = self.summarize(&batch);
         let mut arrival = self.now;
         let deliver = |at, packet| {
@@ -194,7 +200,7 @@ impl World {
         Ok(true)
     }
 
-    /// Shows a batch to the checkers, and to the fault injector, just before it is sent.
+    /// Shows a batch to the checkers just before it is sent.
     fn check_outgoing(&mut self, host: HostId, to: HostId, batch: &MessageBatch) -> CheckResult {
         let peer = self.id(to);
         let machine = &mut self.hosts[usize::from(host)];
@@ -203,7 +209,6 @@ impl World {
         let has_entries =
             |it: &Message| matches!(it, Message::AppendEntries(it) if !it.entries.is_empty());
         if batch.raft.iter().any(has_entries) {
-            self.trigger = Some((host, Trigger::Sent));
             bounds::check_window(raft, peer, self.plan.raft.window_bytes_max)?;
         }
         for message in &batch.raft {

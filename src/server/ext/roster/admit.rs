@@ -1,6 +1,7 @@
 //! Gives a place to a new server: removes the former one, and hands out an unused id.
 
 use super::{Admission, AdmissionError, AdmissionStep, Contact};
+use crate::coverage::{self, Branch};
 use crate::kv::cluster::{ClusterVersion, Control, IdUse};
 use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::naming;
@@ -45,6 +46,7 @@ impl Server {
                 return Err(AdmissionError::Occupied(former));
             }
             if self.contact(former) == Some(Contact::Responding) {
+                coverage::reached(Branch::FormerResponds);
                 return Err(AdmissionError::Responding(former));
             }
         }
@@ -56,7 +58,9 @@ impl Server {
             Ok(Some(unknown)) => return Ok(AdmissionStep::Listening(unknown)),
             // The one exception. Two servers with empty disks would wait for each other, and an
             // empty disk in this place shows that its former server will not return anyway.
-            Err(AdmissionError::Down(_)) if request.directory.is_some() && occupant.is_some() => {}
+            Err(AdmissionError::Down(_)) if request.directory.is_some() && occupant.is_some() => {
+                coverage::reached(Branch::AdmissionDespiteDown);
+            }
             Err(error) => return Err(error),
         }
         self.check_space()?;
@@ -87,7 +91,10 @@ impl Server {
             // Of several claims, the first in the log wins.
             Some(directory) if is_unclaimed => match self.new_addresses(request) {
                 Some(addresses) => self.pin(request.place, addresses)?,
-                None => self.commit(Control::RecordDirectories(vec![(occupant.0, directory)]))?,
+                None => {
+                    coverage::reached(Branch::AdmissionClaimed);
+                    self.commit(Control::RecordDirectories(vec![(occupant.0, directory)]))?
+                }
             },
             Some(_) => return Ok(None),
             None if request.replaces >= Some(occupant) && !is_unclaimed => return Ok(None),
@@ -194,6 +201,7 @@ impl Server {
         }
         self.check_removal(former)?;
         self.remove_member(former)?;
+        coverage::reached(Branch::FormerRemoved);
         Ok(AdmissionStep::Removing(former))
     }
 
@@ -204,6 +212,7 @@ impl Server {
         if due.is_empty() || !self.has_roster() || !self.is_roster_current() {
             return None;
         }
+        coverage::reached(Branch::FoundersBound);
         let step = self.commit(Control::RecordDirectories(due));
         self.relay();
         Some(step)

@@ -3,6 +3,7 @@
 
 use super::contact::Joiner;
 use super::{Contact, Leadership};
+use crate::coverage::{self, Branch};
 use crate::kv::cluster::{Control, IdUse};
 use crate::kv::roster::{RosterChange, State};
 use crate::limits::{LEARNER_RETRY_ELECTION_TIMEOUTS, SILENT_ELECTION_TIMEOUTS};
@@ -100,6 +101,7 @@ impl Server {
         if !is_stuck {
             return;
         }
+        coverage::reached(Branch::LearnerDropped);
         self.raft.remove_server(learner).expect("a leader can always drop its learner");
         let backoff_ticks = self.election_timeouts(LEARNER_RETRY_ELECTION_TIMEOUTS);
         let Leadership { joiners, elapsed_ticks, .. } = &mut self.places.leadership;

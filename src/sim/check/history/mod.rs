@@ -27,7 +27,7 @@ pub(crate) use offender::Offender;
 
 use super::SafetyChecker;
 use crate::kv::request::encoding::{self, EntryBody};
-use crate::raft::types::{Index, Payload};
+use crate::raft::types::{Command, Index, Payload};
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::workload::{HistoryEntry, op_id_of};
 
@@ -55,6 +55,25 @@ impl<'a> HistoryChecker<'a> {
             }
         }
         HistoryChecker { log, history, executed }
+    }
+
+    /// Checks that no write was refused that had left its gateway. Whether such a write commits
+    /// after all is a matter of luck.
+    pub(crate) fn check_sent_writes(&self, sent: &[Command]) -> CheckResult {
+        if !self.history.iter().any(|entry| entry.refused) {
+            return Ok(());
+        }
+        for command in sent {
+            let Ok(EntryBody::Proposal(_, write)) = encoding::decode(&command.0) else { continue };
+            let Some(entry) = op_id_of(&write).and_then(|it| self.history.get(it)) else {
+                continue;
+            };
+            let is_refused = entry.refused && entry.asked.proposal().and_then(op_id_of).is_some();
+            ensure(!is_refused, "A write that was sent is never refused", || {
+                format!("{entry:?} had been forwarded or appended")
+            })?;
+        }
+        Ok(())
     }
 
     /// Checks what "refused" and "done" guarantee, and that retries do not reorder a pipeline.

@@ -1,9 +1,12 @@
 //! An empty server's rounds of inquiries. Each inquiry and each answer may be lost or late.
 
 use super::{Step, Timer, addresses_of};
+use crate::coverage::{self, Branch};
 use crate::raft::types::ServerId;
-use crate::server::bootstrap::{Answer, Decision, Inquiry, Profile, Target};
+use crate::server::bootstrap::{AdmissionReply, Answer, Decision, Inquiry, Profile, Target, Wait};
 use crate::sim::base::{CheckResult, HostId, Micros, Violation, host_of, id_of};
+use crate::sim::check::bootstrap::check_admitted;
+use crate::sim::nemesis::{Act, Moment};
 use crate::sim::world::queue::Event;
 use crate::sim::world::{CLUSTER, World};
 
@@ -91,6 +94,13 @@ impl World {
         };
         self.advance_clock(host);
         let answer = self.server(host).answer_inquiry(inquiry, &profile);
+        if let Answer::Initialized(it) = &answer
+            && let Some(AdmissionReply::Admitted { server, .. }) = it.admission
+            && let Some(request) = &inquiry.admission
+        {
+            self.report_at_end(check_admitted(server, request.token, &self.safety));
+            self.notice(host, Some(host_of(server)), Moment::Act(Act::ReportedAdmission));
+        }
         self.finish_step(host)?;
         Ok(Some(answer))
     }
@@ -113,6 +123,8 @@ impl World {
         if server.last_decision.replace(decision.clone()).as_ref() != Some(&decision) {
             self.trace(|| format!("{} is empty, and decides {decision:?}", id_of(host)));
         }
+        branch_of(&decision).into_iter().for_each(coverage::reached);
+        self.notice_branches(host);
         let create = match decision {
             Decision::Found(record) => Step::Create(id_of(host), Some(record)),
             Decision::Join { server, .. } => Step::Create(server, None),
@@ -145,5 +157,14 @@ impl World {
         let (committed, run) = (self.safety.committed_count(), self.run());
         run.places[usize::from(host)].has_reported_loss = true;
         run.checker.on_verdict(committed, !run.wipes.spares_majority)
+    }
+}
+
+fn branch_of(decision: &Decision) -> Option<Branch> {
+    match decision {
+        Decision::Wait(Wait::MajorityInDoubt { .. }) => Some(Branch::MajorityInDoubt),
+        Decision::Wait(Wait::Dialled(_)) => Some(Branch::FoundingPrevented),
+        Decision::MajorityLost { .. } => Some(Branch::MajorityLost),
+        _ => None,
     }
 }

@@ -4,11 +4,15 @@ use super::{Place, Timer, draw_mode};
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::quorum::Membership;
 use crate::server::bootstrap::Mode;
-use crate::sim::base::{HostId, HostSet, host_of, hosts_in, id_of};
+use crate::sim::base::{HostId, HostSet, PerTenThousand, host_of, hosts_in, id_of};
 use crate::sim::nemesis::{CrashKind, Wipes};
 use crate::sim::world::World;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::queue::Event;
+
+/// The probability that a wipe which is not aimed is skipped while a disk is still empty. Otherwise
+/// most wipes would hit empty disks, and few servers would get as far as an admission.
+const AWAITS_REPLACEMENT: PerTenThousand = 8_000;
 
 impl World {
     /// Schedules the next wipe that is not aimed.
@@ -35,12 +39,16 @@ impl World {
         promoted.map(host_of).into_iter().chain([leader]).for_each(|host| self.aim_wipe(host));
     }
 
-    pub(super) fn wipe_all(&mut self, victims: Option<HostSet>) {
+    pub(in crate::sim::world) fn wipe_all(&mut self, victims: Option<HostSet>) {
         if self.nemesis.stopped {
             return;
         }
         let victims = victims.unwrap_or_else(|| {
             self.schedule_wipe();
+            let is_replacing = self.host_ids().any(|host| self.is_empty(host));
+            if is_replacing && self.run().random.chance(AWAITS_REPLACEMENT) {
+                return 0;
+            }
             let (servers, leader) = (self.plan.servers, self.newest_leader());
             Wipes::victims(&mut self.run().random, servers, leader)
         });

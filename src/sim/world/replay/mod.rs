@@ -213,7 +213,7 @@ impl World {
     /// Call before the client receives the reply.
     pub(super) fn record_reply(&mut self, host: HostId, reply: &Answered) {
         let Some(window) = self.window.as_mut().filter(|_| self.is_recording) else { return };
-        let Some(op_id) = self.clients.op_id_of(host, reply) else { return };
+        let Some(op_id) = self.clients.op_id_of(host, reply.client, reply.slot) else { return };
         if window.last_reply == Some(op_id) {
             window.steps.end = 0;
         }

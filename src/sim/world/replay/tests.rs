@@ -86,8 +86,12 @@ fn the_steps_add_up_to_the_last_state_of_the_run() {
 #[test]
 fn the_messages_that_arrive_are_those_of_the_trace() {
     let (mut lost, mut duplicates) = (0, 0);
-    // An unordered network, and an ordered one.
-    for seed in [7, 10] {
+    let seed_with = |ordered| {
+        let fits =
+            |it: &Plan| it.servers > 2 && it.network.ordered == ordered && it.network.twice > 500;
+        (0..).map(|seed| Plan::draw(seed, None, Kinds::ALL)).find(fits).expect("a seed").seed
+    };
+    for seed in [false, true].map(seed_with) {
         let world = run(seed, 0..1_200);
         let recording = take_recording();
         let messages = items(&recording["messages"]).iter();
