@@ -15,10 +15,11 @@ use crate::kv::types::{Budget, Random, Spec, TABLE};
 const CALLS_PER_ROW: u64 = 300;
 
 /// A word that is too long for a packed collection.
-const LONG: &str = "0123456789012345678901234567890123456789012345678901234567890123456789";
+pub(super) const LONG: &str =
+    "0123456789012345678901234567890123456789012345678901234567890123456789";
 
 /// Keys of every type: small, with one element and a deadline, and not packed.
-const SETUP: &str = "
+pub(super) const SETUP: &str = "
     SET string 12
     SET string1 LONG PX 9000
     HSET hash 0 1 1 2 2 a
@@ -45,7 +46,7 @@ const SETUP: &str = "
     PEXPIRE set1 9000
     PEXPIRE zset1 9000";
 
-const KEYS: &str =
+pub(super) const KEYS: &str =
     "none string string1 hash hash1 hash2 list list1 list2 set set1 set2 zset zset1 zset2";
 
 /// The commands of streams need a matching group and id too, so they mostly get a stream.
@@ -57,7 +58,7 @@ const HOSTILE: &str = r#""" \x00 \xff LONG * # ( [ - + 0.5 -0 inf -inf nan 1e308
     #9223372036854775807 *->1 BY GET STORE LIMIT COUNT MATCH WITHSCORES NX
     $ > ~ 1-* (1 18446744073709551615-18446744073709551615 STREAMS"#;
 
-fn pick(random: &Random, words: &str) -> Bytes {
+pub(super) fn pick(random: &Random, words: &str) -> Bytes {
     let words: Vec<_> = words.split_whitespace().collect();
     match words[random.below(words.len())] {
         "LONG" => LONG.into(),
@@ -66,7 +67,7 @@ fn pick(random: &Random, words: &str) -> Bytes {
 }
 
 /// Arguments that follow the usage, but for a few.
-fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
+pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
     let (mut words, mut is_skipped, mut depth) = (Vec::new(), false, 0);
     for token in spec.usage.split_whitespace() {
         if depth == 0 {

@@ -12,6 +12,7 @@
 
 mod bits;
 mod blocking;
+mod capped;
 mod channels;
 mod databases;
 mod entries;

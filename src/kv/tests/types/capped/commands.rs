@@ -1,0 +1,121 @@
+//! A store with large values, and commands from the table that aim at them.
+
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Action, Call};
+use crate::kv::scripting::parse::parse;
+use crate::kv::tests::types::Client;
+use crate::kv::tests::types::hostile::{self, KEYS, LONG, SETUP, pick};
+use crate::kv::types::{ParseLimits, Random, Section, Spec};
+use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+
+/// Counts, offsets, ranges and patterns that ask for much work or memory.
+const EXTREME: &str = "
+    0 -1 -1 1000 -1000 100000 -100000 4000000 -4000000 16777215 134217727 2147483647 -2147483647
+    9223372036854775807 nan inf -inf 1e4000 1e-4000 * *a*a*a*a*a*b key:*";
+
+/// The length of each element of a `-wide` collection, and their number.
+const WIDE_BYTES: usize = 128 << 10;
+const WIDE_LEN: usize = 16;
+
+/// Besides the small keys of [`SETUP`], each type gets a key `-long` with `len` elements and a key
+/// `-wide` with a few large ones.
+pub(super) fn populate(client: &mut Client, len: usize) {
+    client.value_bytes_max = VALUE_BYTES_MAX as u64;
+    client.check(&SETUP.replace("LONG", LONG));
+    let mut run = |start: &str, rest: &[Bytes]| {
+        let words = start.split(' ').map(Bytes::from).chain(rest.iter().cloned());
+        let outcome = super::super::render(&client.execute(words.collect()));
+        assert!(!outcome.starts_with('-'), "{start}: {outcome}");
+    };
+    for (size, len, bytes) in [("long", len, 1), ("wide", WIDE_LEN, WIDE_BYTES)] {
+        let element = |at: usize| Bytes::from("0".repeat(bytes - 1) + &at.to_string());
+        let elements: Vec<Bytes> = (0..len).map(element).collect();
+        let pairs = elements.iter().enumerate();
+        let pairs: Vec<Bytes> =
+            pairs.flat_map(|(at, it)| [at.to_string().into(), it.clone()]).collect();
+        run(&format!("RPUSH list-{size}"), &elements);
+        run(&format!("SADD set-{size}"), &elements);
+        run(&format!("HSET hash-{size}"), &pairs);
+        run(&format!("ZADD zset-{size}"), &pairs);
+        for (at, pair) in pairs.chunks(2).enumerate().take(len.div_ceil(4).max(WIDE_LEN)) {
+            run(&format!("XADD stream-{size} {}", at + 1), pair);
+            run(&format!("SET key:{at}"), &pair[..1]);
+        }
+        run(&format!("XGROUP CREATE stream-{size} 1 0"), &[]);
+        run(&format!("XREADGROUP GROUP 1 1 COUNT {} STREAMS stream-{size} >", len / 8), &[]);
+    }
+    run("SET string-long", &["1".repeat(2000).into()]);
+    run("SET string-wide", &["a".repeat(WIDE_LEN * WIDE_BYTES).into()]);
+}
+
+/// A command with its name.
+pub(super) struct Line {
+    pub(super) words: Vec<Bytes>,
+    pub(super) action: Action,
+}
+
+/// `None` if the parser refuses all of many tries.
+pub(super) fn generate(spec: &Spec, random: &Random) -> Option<Line> {
+    let limits = ParseLimits {
+        key_bytes: KEY_BYTES_MAX,
+        value_bytes: VALUE_BYTES_MAX,
+        cluster_version: crate::kv::cluster::ClusterVersion::LATEST,
+    };
+    (0..200).find_map(|_| {
+        let arguments = arguments(spec, random);
+        let words = [vec![Bytes::from(spec.name)], arguments.clone()].concat();
+        let action = match spec.section {
+            Section::Log => {
+                Action::Call(Call::new(spec.name.as_bytes(), arguments, VALUE_BYTES_MAX as u64)?)
+            }
+            _ => parse(&words, limits).ok()?.action,
+        };
+        Some(Line { words, action })
+    })
+}
+
+fn is_key(word: &Bytes) -> bool {
+    let mut keys = KEYS.split(' ').chain(["stream", "stream1"]);
+    keys.any(|key| **word == *key.as_bytes())
+}
+
+/// Mostly of the type that the command works on, and large.
+fn key(spec: &Spec, random: &Random) -> Bytes {
+    let types = match spec.section {
+        Section::Hash => "hash",
+        Section::List => "list",
+        Section::Set => "set",
+        Section::SortedSet => "zset zset zset set",
+        Section::Stream => "stream",
+        Section::Bitmap => "string",
+        _ => "string string string hash list set zset stream",
+    };
+    let size = ["", "-long", "-long", "-wide"][random.below(4)];
+    [&pick(random, types), size.as_bytes()].concat().into()
+}
+
+fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
+    let mut words = hostile::arguments(spec, random);
+    let count_at = spec.usage.split(' ').position(|token| token == "numkeys");
+    if spec.usage.contains("...") && random.below(3) == 0 {
+        // Repeats the last key, or else the last two words.
+        let last_key = words.iter().rposition(is_key).filter(|_| spec.usage.contains("[key ..."));
+        let part = last_key.map_or(words.len().saturating_sub(2)..words.len(), |at| at..at + 1);
+        let len = part.len() * [1, 30, 500][random.below(3)];
+        let copies: Vec<Bytes> = words[part.clone()].iter().cycle().take(len).cloned().collect();
+        words.splice(part.end..part.end, copies);
+    }
+    if let Some(at) = count_at.filter(|at| *at < words.len() && random.below(8) > 0) {
+        words[at] = words[at + 1..].iter().take_while(|it| is_key(it)).count().to_string().into();
+    }
+    // A long command would hardly ever be valid if each of its words could be replaced.
+    let odds = words.len().max(4);
+    for (at, word) in words.iter_mut().enumerate() {
+        if is_key(word) && random.below(2 * odds) > 0 {
+            *word = key(spec, random);
+        } else if word.len() <= 2 && Some(at) != count_at && random.below(odds) == 0 {
+            *word = pick(random, EXTREME);
+        }
+    }
+    words
+}

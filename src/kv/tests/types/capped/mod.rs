@@ -1,0 +1,160 @@
+//! Random commands, transactions and scripts stay within the budget of an entry, never panic, and
+//! give the same results in separately started processes.
+//!
+//! The commands come from the table, so a new one is covered without a change here. The test runs
+//! itself twice for each seed. Each of these replicas has the kernel's limits on memory and
+//! processor time, and also measures every entry. One of them starts from a snapshot.
+//!
+//! `RAFT_TEST_SEED=n` starts at seed n, and `RAFT_TEST_WIDE=1` runs 100 seeds instead of one.
+
+mod commands;
+mod programs;
+mod replica;
+
+use std::env;
+use std::process::{Command, Output, Stdio};
+
+use crate::kv::budget::EntryBudget;
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Action, Proposal, ScriptAction, ScriptCall, Statement};
+use crate::kv::types::{Random, Spec, TABLE};
+use replica::Replica;
+
+/// Set in a replica, to how it gets its first state.
+const START: &str = "RAFT_TEST_REPLICA_START";
+
+/// The smallest budget that the settings allow, and one with the time to use up its memory.
+const BRIEF: EntryBudget = EntryBudget { time_ms: 10, memory_bytes: 16 << 20 };
+const LONGER: EntryBudget = EntryBudget { time_ms: 80, ..BRIEF };
+
+fn number(variable: &str) -> Option<u64> {
+    env::var(variable).ok().map(|text| text.parse().expect("a number"))
+}
+
+fn shown(words: &[Bytes]) -> String {
+    let first: Vec<_> = words.iter().take(12).map(|it| it.escape_ascii().to_string()).collect();
+    format!("{} ({} words)", first.join(" "), words.len())
+}
+
+fn eval(text: &str, arguments: Vec<Bytes>) -> Statement {
+    let call = ScriptCall::of_text(text.into(), Vec::new(), arguments);
+    Statement::in_first(Action::Script(ScriptAction::Run(Box::new(call))))
+}
+
+fn transaction(statements: Vec<Statement>) -> Proposal {
+    Proposal::Transaction { watches: Vec::new(), statements }
+}
+
+/// Applies a command a few times. One that is cheap for a client but not charged for shows only
+/// when an entry repeats it, so a transaction or a script sometimes does.
+fn try_command(replica: &mut Replica, spec: &Spec, random: &Random) {
+    for _ in 0..2 {
+        let line = commands::generate(spec, random);
+        let line = line.unwrap_or_else(|| panic!("the arguments never fit {}", spec.name));
+        let (text, statement) = (shown(&line.words), Statement::in_first(line.action));
+        let (text, proposal) = match random.below(24) {
+            0 | 1 => {
+                let count = 10_000 / line.words.len();
+                (format!("{count} times {text}"), transaction(vec![statement; count]))
+            }
+            2 | 3 => {
+                let (script, arguments) = programs::calling(random, &line.words);
+                (format!("{script} with {text}"), Proposal::Single(eval(&script, arguments)))
+            }
+            4 => {
+                let client = replica.next_index().to_string().into();
+                (format!("ONCE {text}"), Proposal::Once { client, sequence: 1, statement })
+            }
+            _ => (text, Proposal::Single(statement)),
+        };
+        replica.apply(&text, &proposal);
+    }
+}
+
+/// A transaction of different commands, and perhaps a script, share one budget.
+fn try_mixture(replica: &mut Replica, random: &Random) {
+    let lines = (0..8).filter_map(|_| {
+        let line = commands::generate(&TABLE[random.below(TABLE.len())].spec, random)?;
+        Some((shown(&line.words), Statement::in_first(line.action)))
+    });
+    let (mut texts, mut statements): (Vec<_>, Vec<_>) = lines.unzip();
+    if random.below(2) == 0 {
+        let script = programs::growing(random);
+        statements.push(eval(&script, Vec::new()));
+        texts.push(script);
+    }
+    replica.apply(&texts.join("; "), &transaction(statements));
+}
+
+fn be_replica(seed: u64, starts_from_snapshot: bool) {
+    let random = Random::new(seed);
+    let len = if seed.is_multiple_of(4) { 100_000 } else { 10_000 };
+    let mut replica = Replica::new(len, starts_from_snapshot);
+    let budget = |odds| if random.below(odds) == 0 { LONGER } else { BRIEF };
+    for row in TABLE {
+        replica.reset(budget(8));
+        try_command(&mut replica, &row.spec, &random);
+    }
+    for round in 0..24 {
+        replica.reset(budget(3));
+        let script = match round % 8 {
+            0 | 1 => {
+                try_mixture(&mut replica, &random);
+                continue;
+            }
+            2 => programs::arbitrary(&random),
+            _ => programs::growing(&random),
+        };
+        replica.apply(&script.replace('\n', " "), &Proposal::Single(eval(&script, Vec::new())));
+    }
+}
+
+/// The lines that a replica has printed with this prefix.
+fn lines<'a>(output: &'a Output, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    let text = str::from_utf8(&output.stdout).expect("text");
+    text.lines().filter_map(move |line| line.strip_prefix(prefix))
+}
+
+/// Runs the replicas of one seed, and returns what is wrong.
+fn check(seed: u64) -> Vec<String> {
+    let path = module_path!().split_once("::").expect("a module of the crate").1;
+    let replicas = ["log", "snapshot"].map(|start| {
+        let mut command = Command::new(env::current_exe().expect("this program"));
+        command.args([path, "--nocapture"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.env(START, start).env("RAFT_TEST_SEED", seed.to_string());
+        command.spawn().expect("a replica")
+    });
+    let outputs = replicas.map(|replica| replica.wait_with_output().expect("its output"));
+    let mut failures = Vec::new();
+    for output in &outputs {
+        failures.extend(lines(output, "over budget: ").map(String::from));
+        if !output.status.success() {
+            let entry = lines(output, "entry: ").last().unwrap_or("the setup");
+            let message = String::from_utf8_lossy(&output.stderr);
+            failures.push(format!("{} in {entry}\n{message}", output.status));
+        }
+    }
+    let [first, second] = outputs.each_ref().map(|it| Vec::from_iter(lines(it, "result: ")));
+    let results = lines(&outputs[0], "entry: ").zip(first.iter().zip(&second));
+    for (entry, (first, second)) in results.filter(|(_, (first, second))| first != second) {
+        failures.push(format!("the replicas disagree on {entry}\n{first}\n{second}"));
+    }
+    let count = |kind: &str| first.iter().filter(|result| result.starts_with(kind)).count();
+    let (done, stopped) = (count("done"), count("stopped"));
+    println!("RAFT_TEST_SEED={seed}: {} entries, {done} done, {stopped} stopped", first.len());
+    if failures.is_empty() && (done < TABLE.len() || stopped < 10) {
+        failures.push("too few entries succeed or reach their budget".to_owned());
+    }
+    failures.into_iter().map(|failure| format!("RAFT_TEST_SEED={seed}: {failure}")).collect()
+}
+
+#[test]
+fn random_entries_stay_within_their_budget_and_replicas_agree() {
+    let first = number("RAFT_TEST_SEED").unwrap_or(1);
+    if let Ok(start) = env::var(START) {
+        return be_replica(first, start == "snapshot");
+    }
+    let count = if number("RAFT_TEST_WIDE") == Some(1) { 100 } else { 1 };
+    let failures: Vec<String> = (first..first + count).flat_map(check).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
