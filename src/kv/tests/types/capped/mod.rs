@@ -8,6 +8,7 @@
 //! `RAFT_TEST_SEED=n` starts at seed n, and `RAFT_TEST_WIDE=1` runs 100 seeds instead of one.
 
 mod commands;
+mod greedy;
 mod programs;
 mod replica;
 

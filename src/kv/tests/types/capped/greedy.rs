@@ -1,0 +1,68 @@
+//! The scripts that allocate the most for their charges stay within the memory of their entry.
+
+use std::env;
+use std::process::Command;
+
+use super::{Replica, START, eval, lines};
+use crate::kv::budget::EntryBudget;
+use crate::kv::request::Proposal;
+
+const BUDGET: EntryBudget = EntryBudget { time_ms: 1000, memory_bytes: 16 << 20 };
+
+/// Each is repeated with a growing `i`. At first `s` has 100 kB, and `t` is empty.
+const STATEMENTS: &str = r"
+    s = s .. s
+    s = s .. s:sub(1, #s / 8) pcall(error, s) pcall(assert, false, s)
+    s = s .. s:sub(1, #s / 8) cjson.decode(cjson.encode(s))
+    s = s .. s:sub(1, #s / 8) redis.call('ECHO', s)
+    s = s .. s:sub(1, #s / 8) redis.call('PUBLISH', 'c', s)
+    t[i] = s .. i
+    t[i] = 'k' .. i
+    t[i] = { x = i }
+    t[i] = function() return i end
+    t[i + 0.5] = i
+    t[1e6 + i] = i
+    t[i] = { unpack(t, 1, 4097) }
+    t[i] = coroutine.create(function() end)
+    t[i] = coroutine.wrap(function(...) coroutine.yield() end) t[i](unpack(t, 1, 7000))
+    local function f(...) f(...) end f(unpack(t, 1, 7000))
+    local function f() local LOCALS f() end f()
+    local function f() local LOCALS f() end coroutine.wrap(f)()
+    t[i] = loadstring(('a.b = {} '):rep(1000))
+    loadstring(('a = 1 '):rep(1.7e5))
+    loadstring(('local function F(n) F(n > 0 and n - 1 or math.abs()) end F(30)'):gsub('F', s))()
+    t = { t, t } if i == 30 then return t end
+    t[i] = s if i == 1000 then return t end
+    t[i] = redis.call('LRANGE', 'list-long', 0, -1)
+    redis.call('SET', 'k' .. i, i)
+    redis.call('SET', s .. i, i)
+    redis.call('HSET', 'k' .. i, 'f', i)
+    redis.call('XADD', 'k' .. i, '*', 'f', i)
+    redis.call('RPUSH', 'k', s)
+    redis.call('SADD', 'k', i .. s:sub(1, 250))
+    redis.call('ZADD', 'k', i, i .. s:sub(1, 58))";
+
+fn be_replica() {
+    let mut replica = Replica::new(10_000, false);
+    let locals = Vec::from_iter((0..190).map(|number| format!("v{number}"))).join(", ");
+    for statement in STATEMENTS.trim().lines().map(str::trim) {
+        let body = statement.replace("LOCALS", &locals);
+        let text = format!("local s, t = ('x'):rep(1e5), {{}} for i = 1, 1e9 do {body} end");
+        replica.reset(BUDGET);
+        replica.apply(statement, &Proposal::Single(eval(&text, Vec::new())));
+    }
+}
+
+#[test]
+fn greedy_scripts_are_stopped_within_their_memory() {
+    if env::var(START).is_ok() {
+        return be_replica();
+    }
+    let path = module_path!().split_once("::").expect("a module of the crate").1;
+    let mut command = Command::new(env::current_exe().expect("this program"));
+    let output = command.args([path, "--nocapture"]).env(START, "log").output().expect("it runs");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && lines(&output, "over budget: ").count() == 0, "{printed}");
+    let stopped = lines(&output, "result: stopped").count();
+    assert_eq!(stopped, STATEMENTS.trim().lines().count(), "{printed}");
+}
