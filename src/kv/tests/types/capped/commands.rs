@@ -1,10 +1,11 @@
 //! A store with large values, and commands from the table that aim at them.
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::{Action, Call};
 use crate::kv::scripting::parse::parse;
-use crate::kv::tests::types::Client;
 use crate::kv::tests::types::hostile::{self, KEYS, LONG, SETUP, pick};
+use crate::kv::tests::types::{Client, render};
 use crate::kv::types::{ParseLimits, Random, Section, Spec};
 use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
@@ -24,7 +25,7 @@ pub(super) fn populate(client: &mut Client, len: usize) {
     client.check(&SETUP.replace("LONG", LONG));
     let mut run = |start: &str, rest: &[Bytes]| {
         let words = start.split(' ').map(Bytes::from).chain(rest.iter().cloned());
-        let outcome = super::super::render(&client.execute(words.collect()));
+        let outcome = render(&client.execute(words.collect()));
         assert!(!outcome.starts_with('-'), "{start}: {outcome}");
     };
     for (size, len, bytes) in [("long", len, 1), ("wide", WIDE_LEN, WIDE_BYTES)] {
@@ -59,7 +60,7 @@ pub(super) fn generate(spec: &Spec, random: &Random) -> Option<Line> {
     let limits = ParseLimits {
         key_bytes: KEY_BYTES_MAX,
         value_bytes: VALUE_BYTES_MAX,
-        cluster_version: crate::kv::cluster::ClusterVersion::LATEST,
+        cluster_version: ClusterVersion::LATEST,
     };
     (0..200).find_map(|_| {
         let arguments = arguments(spec, random);
@@ -96,6 +97,12 @@ fn key(spec: &Spec, random: &Random) -> Bytes {
 
 fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
     let mut words = hostile::arguments(spec, random);
+    // A usage does not show which arguments belong to which subcommand.
+    if !spec.subcommands.is_empty() && random.below(2) == 0 {
+        let name = spec.subcommands[random.below(spec.subcommands.len())].name;
+        words = vec![name.into(), "none".into()];
+        words.extend((0..random.below(3)).map(|_| pick(random, "0 1 1 FULL")));
+    }
     let count_at = spec.usage.split(' ').position(|token| token == "numkeys");
     if spec.usage.contains("...") && random.below(3) == 0 {
         // Repeats the last key, or else the last two words.

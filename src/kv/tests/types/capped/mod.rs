@@ -19,7 +19,7 @@ use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Proposal, ScriptAction, ScriptCall, Statement};
 use crate::kv::types::{Random, Spec, TABLE};
-use replica::Replica;
+use replica::{Outcome, Replica};
 
 /// Set in a replica, to how it gets its first state.
 const START: &str = "RAFT_TEST_REPLICA_START";
@@ -27,6 +27,9 @@ const START: &str = "RAFT_TEST_REPLICA_START";
 /// The smallest budget that the settings allow, and one with the time to use up its memory.
 const BRIEF: EntryBudget = EntryBudget { time_ms: 10, memory_bytes: 16 << 20 };
 const LONGER: EntryBudget = EntryBudget { time_ms: 80, ..BRIEF };
+
+/// Most random arguments are refused at once, which costs little.
+const TRIES_MAX: usize = 40;
 
 fn number(variable: &str) -> Option<u64> {
     env::var(variable).ok().map(|text| text.parse().expect("a number"))
@@ -46,29 +49,39 @@ fn transaction(statements: Vec<Statement>) -> Proposal {
     Proposal::Transaction { watches: Vec::new(), statements }
 }
 
-/// Applies a command a few times. One that is cheap for a client but not charged for shows only
-/// when an entry repeats it, so a transaction or a script sometimes does.
+/// Applies a command until it has succeeded twice. Work that is not charged for shows best when an
+/// entry repeats it, so a transaction or a script sometimes does.
 fn try_command(replica: &mut Replica, spec: &Spec, random: &Random) {
-    for _ in 0..2 {
+    let mut successes = 0;
+    for _ in 0..TRIES_MAX {
         let line = commands::generate(spec, random);
         let line = line.unwrap_or_else(|| panic!("the arguments never fit {}", spec.name));
         let (text, statement) = (shown(&line.words), Statement::in_first(line.action));
-        let (text, proposal) = match random.below(24) {
+        if replica.apply(&text, &Proposal::Single(statement.clone())) == Outcome::Failed {
+            continue;
+        }
+        let repeated = match random.below(24) {
             0 | 1 => {
                 let count = 10_000 / line.words.len();
-                (format!("{count} times {text}"), transaction(vec![statement; count]))
+                Some((format!("{count} times {text}"), transaction(vec![statement; count])))
             }
             2 | 3 => {
-                let (script, arguments) = programs::calling(random, &line.words);
-                (format!("{script} with {text}"), Proposal::Single(eval(&script, arguments)))
+                let script = programs::calling(random);
+                Some((format!("{script} with {text}"), Proposal::Single(eval(&script, line.words))))
             }
-            4 => {
+            4 | 5 => {
                 let client = replica.next_index().to_string().into();
-                (format!("ONCE {text}"), Proposal::Once { client, sequence: 1, statement })
+                Some((format!("ONCE {text}"), Proposal::Once { client, sequence: 1, statement }))
             }
-            _ => (text, Proposal::Single(statement)),
+            _ => None,
         };
-        replica.apply(&text, &proposal);
+        if let Some((text, proposal)) = repeated {
+            replica.apply(&text, &proposal);
+        }
+        successes += 1;
+        if successes == 2 {
+            return;
+        }
     }
 }
 
@@ -118,10 +131,10 @@ fn lines<'a>(output: &'a Output, prefix: &'a str) -> impl Iterator<Item = &'a st
 
 /// Runs the replicas of one seed, and returns what is wrong.
 fn check(seed: u64) -> Vec<String> {
-    let path = module_path!().split_once("::").expect("a module of the crate").1;
     let replicas = ["log", "snapshot"].map(|start| {
         let mut command = Command::new(env::current_exe().expect("this program"));
-        command.args([path, "--nocapture"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.args(["random_entries_stay_within", "--nocapture"]);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command.env(START, start).env("RAFT_TEST_SEED", seed.to_string());
         command.spawn().expect("a replica")
     });
@@ -136,14 +149,14 @@ fn check(seed: u64) -> Vec<String> {
         }
     }
     let [first, second] = outputs.each_ref().map(|it| Vec::from_iter(lines(it, "result: ")));
-    let results = lines(&outputs[0], "entry: ").zip(first.iter().zip(&second));
-    for (entry, (first, second)) in results.filter(|(_, (first, second))| first != second) {
+    let mut results = lines(&outputs[0], "entry: ").zip(first.iter().zip(&second));
+    if let Some((entry, (first, second))) = results.find(|(_, (first, second))| first != second) {
         failures.push(format!("the replicas disagree on {entry}\n{first}\n{second}"));
     }
     let count = |kind: &str| first.iter().filter(|result| result.starts_with(kind)).count();
     let (done, stopped) = (count("done"), count("stopped"));
     println!("RAFT_TEST_SEED={seed}: {} entries, {done} done, {stopped} stopped", first.len());
-    if failures.is_empty() && (done < TABLE.len() || stopped < 10) {
+    if failures.is_empty() && (done < 3 * TABLE.len() / 2 || stopped < 10) {
         failures.push("too few entries succeed or reach their budget".to_owned());
     }
     failures.into_iter().map(|failure| format!("RAFT_TEST_SEED={seed}: {failure}")).collect()

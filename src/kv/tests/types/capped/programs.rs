@@ -1,6 +1,5 @@
 //! Lua programs that never end: they loop, grow strings and tables, and call commands.
 
-use crate::kv::bytes::Bytes;
 use crate::kv::types::Random;
 
 /// `@` stands for the statements that are repeated.
@@ -54,10 +53,10 @@ pub(super) fn arbitrary(random: &Random) -> String {
     repeating(random, &format!("t[i] = (function() {script} end)();"))
 }
 
-/// Repeats a command, and returns the script with its arguments. The script may keep every reply,
-/// and may write to a new key each time.
-pub(super) fn calling(random: &Random, words: &[Bytes]) -> (String, Vec<Bytes>) {
+/// Repeats the command in `ARGV`. It may keep every reply, and may vary the first or the last
+/// argument.
+pub(super) fn calling(random: &Random) -> String {
     let before = choose(random, "| | | ARGV[2] = 'k' .. i | ARGV[#ARGV] = i");
     let target = choose(random, "local _ | t[i]");
-    (repeating(random, &format!("{before} {target} = redis.pcall(unpack(ARGV));")), words.to_vec())
+    repeating(random, &format!("{before} {target} = redis.pcall(unpack(ARGV));"))
 }

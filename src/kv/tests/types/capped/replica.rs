@@ -78,7 +78,7 @@ impl Replica {
     }
 
     /// Applies an entry, and prints its result and whether it has exceeded the budget.
-    pub(super) fn apply(&mut self, text: &str, proposal: &Proposal) {
+    pub(super) fn apply(&mut self, text: &str, proposal: &Proposal) -> Outcome {
         let (index, now_ms) = (self.next_index(), self.machine.clock_ms() + 1);
         let mut bytes = encoding::encode(proposal, 0);
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
@@ -97,22 +97,34 @@ impl Replica {
         drop(self.machine.take_garbage());
 
         let reply = applied.and_then(|it| it.reply).expect("each request is new");
-        let (kind, state_hash) = (kind(&reply), self.machine.state_hash());
+        let (outcome, state_hash) = (Outcome::of(&reply), self.machine.state_hash());
+        let kind = format!("{outcome:?}").to_lowercase();
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&reply);
         println!("result: {kind}, reply {hash:x}, {} events, state {state_hash:x}", events.len());
         println!("used: {} of {} ms, {peak_bytes} bytes", time.as_millis(), budget.time_ms);
         if time > time_max || peak_bytes > budget.memory_bytes {
             println!("over budget: {time:?} and {peak_bytes} bytes with {budget:?}: {text}");
         }
+        outcome
     }
 }
 
-fn kind(reply: &Reply) -> &'static str {
-    let text = reply.as_coded_error().map_or(&[][..], |text| text);
-    assert!(!text.starts_with(b"ERR Error compiling"), "{}", text.escape_ascii());
-    match reply.as_error() {
-        None => "done",
-        Some(_) if text.starts_with(b"TOOBIG") => "stopped",
-        Some(_) => "failed",
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Done,
+    /// It has reached a limit.
+    Stopped,
+    Failed,
+}
+
+impl Outcome {
+    fn of(reply: &Reply) -> Outcome {
+        let text = reply.as_coded_error().map_or(&[][..], |text| text);
+        assert!(!text.starts_with(b"ERR Error compiling"), "{}", text.escape_ascii());
+        match reply.as_error() {
+            None => Outcome::Done,
+            Some(_) if text.starts_with(b"TOOBIG") => Outcome::Stopped,
+            Some(_) => Outcome::Failed,
+        }
     }
 }
