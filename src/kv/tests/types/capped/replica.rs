@@ -51,6 +51,9 @@ impl Replica {
         commands::populate(&mut client, len);
         let mut machine = std::mem::take(&mut client.server.machine);
         drop(client);
+        let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
+        let time_of_day = Control::SetTimeOffset(1 << 40);
+        machine.apply_leader_entry(index, now_ms, Some(&time_of_day), &mut Vec::new());
         if starts_from_snapshot {
             machine = restore(&items(&machine)).expect("a valid snapshot");
         }
