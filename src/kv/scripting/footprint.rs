@@ -167,7 +167,9 @@ impl Footprint {
         let stored_bytes = written.argument_bytes.min(Budget::size_of(found.value));
         let added_bytes = stored_bytes.saturating_sub(written.charged_bytes);
         written.charged_bytes += added_bytes;
-        added_bytes + take(&mut written.uncopied_bytes, nodes.saturating_mul(NODE_BYTES))
+        // The event of a string may hold a copy of its own.
+        let copies = if let Value::String(_) = found.value { 2 } else { 1 };
+        copies * added_bytes + take(&mut written.uncopied_bytes, nodes.saturating_mul(NODE_BYTES))
     }
 }
 

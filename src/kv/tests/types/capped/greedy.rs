@@ -35,7 +35,9 @@ const STATEMENTS: &str = r"
     t[i] = s if i == 1000 then return t end
     t[i] = redis.call('LRANGE', 'list-long', 0, -1)
     redis.call('SET', 'k' .. i, i)
-    redis.call('SET', s .. i, i)
+    redis.call('SET', i .. s:sub(1, 500 + i % 400), i)
+    redis.call('SET', 'k' .. i, s)
+    redis.call('MSET', 'k' .. i, s:sub(1, 400), 'j' .. i, s:sub(1, 2000))
     redis.call('HSET', 'k' .. i, 'f', i)
     redis.call('XADD', 'k' .. i, '*', 'f', i)
     redis.call('RPUSH', 'k', s)
