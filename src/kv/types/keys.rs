@@ -11,7 +11,10 @@ use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
 use crate::kv::store::{EntryContext, Found, Store, Value};
-use crate::limits::{FLUSHED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
+use crate::limits::{FLUSHED_KEYS_MAX, LISTED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
+
+/// The memory of the event for a flushed key, besides its name. Part of the log format.
+const LISTED_KEY_BYTES: usize = 320;
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Data;
@@ -341,7 +344,15 @@ fn flush(writer: &mut Writer<'_, '_>, only: Option<Database>) -> Executed {
     let used = writer.databases.iter().map(|(database, _)| database);
     let flushed: Vec<_> = used.filter(|it| only.is_none_or(|only| only == *it)).collect();
     for database in flushed {
+        let budget = writer.budget;
         let (store, entry) = writer.select(database);
+        if budget.has_prices() && store.len_with_expired() <= LISTED_KEYS_MAX {
+            // A flush is never refused. If its events would take too much, FEED gets a gap instead.
+            let bytes = store.contents().map(|(key, _)| LISTED_KEY_BYTES + key.len()).sum();
+            if bytes > budget.memory_left() / 2 || budget.keep(bytes).is_err() {
+                entry.limit_listed_keys(0);
+            }
+        }
         store.clear(entry);
     }
     Ok(Reply::Ok)

@@ -1,6 +1,8 @@
 //! What entries report for FEED, in all types and databases.
 
 use super::Client;
+use crate::kv::budget::{EntryBudget, MemberBudget};
+use crate::kv::cluster::Control;
 use crate::kv::command::*;
 use crate::kv::store::EntryContext;
 use crate::kv::tests::bytes;
@@ -72,4 +74,22 @@ fn a_flush_of_too_many_keys_visits_none() {
     let mut entry = EntryContext::new(7, crate::kv::cluster::ClusterVersion::V6, &mut events);
     entry.record_flush(LISTED_KEYS_MAX + 1, std::iter::from_fn(|| panic!("a key was visited")));
     assert!(matches!(events[..], [Event { index: 7, effect: Effect::Gap, .. }]));
+}
+
+#[test]
+fn a_flush_lists_its_keys_only_if_that_fits_in_the_memory_of_the_entry() {
+    let mut client = Client::new();
+    let budget = EntryBudget { memory_bytes: 16 << 20, ..EntryBudget::default() };
+    let control = Control::RecordBudgets(
+        [(1, MemberBudget { incarnation: 1, budget })].into_iter().collect(),
+    );
+    client.server.machine.apply_leader_entry(2, 0, Some(&control), &mut Vec::new());
+    for (keys, events, effect) in [(100, 100, Effect::Deleted), (200, 1, Effect::Gap)] {
+        for number in 0..keys {
+            let key = number.to_string() + &"k".repeat(60_000);
+            client.execute(vec!["SET".into(), key.into(), "v".into()]);
+        }
+        assert!(client.writes("FLUSHALL"));
+        assert_eq!((client.events.len(), &client.events[0].effect), (events, &effect));
+    }
 }
