@@ -105,10 +105,9 @@ mod with_glibc {
             let is_of_compiler = ["_GLOBAL_OFFSET", "__stack_chk", "__assert"]
                 .iter()
                 .any(|start| symbol.starts_with(start));
-            line.contains(" U ")
-                && !UNOPENED.iter().any(|file| line.contains(&format!("{file}.o:")))
-                && !(symbol.starts_with("lua") || is_of_compiler)
-                && !listed.contains(&name_in_c(symbol))
+            let is_unopened = UNOPENED.iter().any(|file| line.contains(&format!("{file}.o:")));
+            let is_known = symbol.starts_with("lua") || listed.contains(&name_in_c(symbol));
+            line.contains(" U ") && !(is_unopened || is_of_compiler || is_known)
         };
         assert_eq!(symbols.lines().filter(is_unlisted).collect::<Vec<_>>(), [""; 0]);
     }
