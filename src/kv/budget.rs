@@ -19,17 +19,16 @@ use crate::limits::{
 
 /// The limits of one entry, from cluster version 7 on. Earlier versions have fixed limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct EntryBudget {
+pub(crate) struct EntryBudget {
     /// Nominal time in a release build. Fixed factors convert it to counted work.
-    pub time_ms: u32,
+    pub(crate) time_ms: u32,
     /// All that the entry may allocate, whether it stores it or not, including its reply.
-    pub memory_bytes: u64,
+    pub(crate) memory_bytes: u64,
 }
 
 impl EntryBudget {
     /// The nearest budget that the settings allow.
-    pub fn new(time_ms: u32, memory_bytes: u64) -> EntryBudget {
+    pub(crate) fn new(time_ms: u32, memory_bytes: u64) -> EntryBudget {
         EntryBudget {
             time_ms: time_ms.clamp(ENTRY_TIME_MS_MIN, ENTRY_TIME_MS_CEILING),
             memory_bytes: memory_bytes.clamp(ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_BYTES_CEILING),

@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use super::budget::{EntryBudget, MemberBudgets};
+use super::budget::EntryBudget;
+pub use super::budget::MemberBudgets;
 use super::digest::{Digest, Kind};
 use super::roster::{Roster, RosterChange};
 use super::validate::{Validation, ensure};
@@ -158,7 +159,7 @@ impl ClusterState {
     }
 
     /// The limits of the next entry.
-    pub fn entry_budget(&self) -> EntryBudget {
+    pub(crate) fn entry_budget(&self) -> EntryBudget {
         self.entry_budget
     }
 

@@ -45,7 +45,7 @@ impl Server {
 
     pub fn take_messages(&mut self, to: ServerId) -> Messages {
         let MessageBatch { raft, gateway } = self.take_outgoing(to);
-        Messages { raft, gateway: gateway.into_iter().map(Into::into).collect() }
+        Messages { raft, gateway: gateway.into_iter().filter_map(GatewayMessage::of).collect() }
     }
 
     #[deprecated(note = "use `init_log_time`")]

@@ -9,7 +9,7 @@ use self::frame_names::Frame;
 use super::frame::{FrameError, FrameReader};
 use super::link::{LinkGuard, Sent};
 use super::listener::{Inbound, ReceiveError};
-use crate::gateway::message::MessageBatch;
+use crate::gateway::message::{GatewayMessage, MessageBatch};
 
 pub mod hello {
     pub use crate::transport::handshake::{
@@ -74,7 +74,7 @@ impl Frame {
     }
 
     fn of(MessageBatch { raft, gateway }: MessageBatch) -> Frame {
-        Frame { raft, gateway: gateway.into_iter().map(Into::into).collect() }
+        Frame { raft, gateway: gateway.into_iter().filter_map(GatewayMessage::of).collect() }
     }
 }
 

@@ -1,14 +1,14 @@
 //! The form that a [`PeerMessage`] has on the wire.
 //!
 //! Released servers close the connection at a variant that they do not know. So the messages about
-//! time and budgets are written as replies to ReadIndex requests that nobody has made, which every
-//! release ignores.
+//! time are written as replies to ReadIndex requests that nobody has made, which every release
+//! ignores. A newer variant is sent only to a peer that supports its cluster version.
 
 use serde::{Deserialize, Serialize};
 
 use super::{PeerMessage, ReadRequestId};
 use crate::gateway::Space;
-use crate::kv::budget::{EntryBudget, MemberBudget};
+use crate::kv::budget::MemberBudget;
 use crate::raft::types::{Command, Index, Term, Timestamp};
 
 /// Incarnations count from 1, so no server makes a request with this one.
@@ -16,15 +16,10 @@ const LOG_TIME_INCARNATION: u64 = 0;
 
 /// No server is started this often.
 const CORRECTION_INCARNATION: u64 = u64::MAX;
-const BUDGET_INCARNATION: u64 = u64::MAX - 1;
 
-/// A budget's time takes this many low bits of the sequence number, and its memory the others.
-const BUDGET_TIME_BITS: u32 = 24;
-
-/// A message between gateways, as it is encoded. Its variants and fields never change.
+/// A message between gateways, as it is encoded. Add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)]
-pub enum GatewayMessage {
+pub(in crate::gateway) enum WireMessage {
     Forward { incarnation: u64, attempt: u64, part: u64, commands: Vec<Command> },
     ForwardRefused { incarnation: u64, attempt: u64 },
     ReadQuestion { question: ReadRequestId },
@@ -32,10 +27,11 @@ pub enum GatewayMessage {
     ReadRefused { question: ReadRequestId },
     StateHash { index: Index, hash: u64 },
     Space(Space),
+    Budget(MemberBudget),
 }
 
-impl From<PeerMessage> for GatewayMessage {
-    fn from(message: PeerMessage) -> GatewayMessage {
+impl From<PeerMessage> for WireMessage {
+    fn from(message: PeerMessage) -> WireMessage {
         match message {
             PeerMessage::Forward { incarnation, attempt, part, commands } => {
                 Self::Forward { incarnation, attempt, part, commands }
@@ -59,42 +55,34 @@ impl From<PeerMessage> for GatewayMessage {
                     ReadRequestId { incarnation: CORRECTION_INCARNATION, serial: term.0 };
                 Self::ReadAnswer { question, read_index: index }
             }
-            PeerMessage::Budget(MemberBudget { incarnation, budget }) => {
-                let serial = budget.memory_bytes << BUDGET_TIME_BITS | u64::from(budget.time_ms);
-                let question = ReadRequestId { incarnation: BUDGET_INCARNATION, serial };
-                Self::ReadAnswer { question, read_index: Index(incarnation) }
-            }
+            PeerMessage::Budget(report) => Self::Budget(report),
         }
     }
 }
 
-impl From<GatewayMessage> for PeerMessage {
-    fn from(message: GatewayMessage) -> PeerMessage {
+impl From<WireMessage> for PeerMessage {
+    fn from(message: WireMessage) -> PeerMessage {
         match message {
-            GatewayMessage::Forward { incarnation, attempt, part, commands } => {
+            WireMessage::Forward { incarnation, attempt, part, commands } => {
                 Self::Forward { incarnation, attempt, part, commands }
             }
-            GatewayMessage::ForwardRefused { incarnation, attempt } => {
+            WireMessage::ForwardRefused { incarnation, attempt } => {
                 Self::ForwardRefused { incarnation, attempt }
             }
-            GatewayMessage::ReadQuestion { question } => Self::ReadQuestion { question },
-            GatewayMessage::ReadAnswer { question, read_index } => match question.incarnation {
+            WireMessage::ReadQuestion { question } => Self::ReadQuestion { question },
+            WireMessage::ReadAnswer { question, read_index } => match question.incarnation {
                 LOG_TIME_INCARNATION => {
                     Self::LogTime { term: Term(read_index.0), time: Timestamp(question.serial) }
                 }
                 CORRECTION_INCARNATION => {
                     Self::TimeCorrection { term: Term(question.serial), index: read_index }
                 }
-                BUDGET_INCARNATION => {
-                    let time_ms = (question.serial % (1 << BUDGET_TIME_BITS)) as u32;
-                    let budget = EntryBudget::new(time_ms, question.serial >> BUDGET_TIME_BITS);
-                    Self::Budget(MemberBudget { incarnation: read_index.0, budget })
-                }
                 _ => Self::ReadAnswer { question, read_index },
             },
-            GatewayMessage::ReadRefused { question } => Self::ReadRefused { question },
-            GatewayMessage::StateHash { index, hash } => Self::StateHash { index, hash },
-            GatewayMessage::Space(space) => Self::Space(space),
+            WireMessage::ReadRefused { question } => Self::ReadRefused { question },
+            WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
+            WireMessage::Space(space) => Self::Space(space),
+            WireMessage::Budget(report) => Self::Budget(report),
         }
     }
 }
@@ -115,10 +103,15 @@ mod tests {
     }
 
     #[test]
-    fn the_smallest_and_the_largest_budget_survive_the_wire() {
-        for budget in [EntryBudget::new(0, 0), EntryBudget::new(u32::MAX, u64::MAX)] {
-            let message = PeerMessage::Budget(MemberBudget { incarnation: 7, budget });
-            let bytes = postcard::to_stdvec(&message).expect("memory");
+    fn every_variant_keeps_its_pinned_bytes() {
+        let golden = include_str!("../../../tests/golden/messages.txt");
+        let pins: Vec<_> = golden.lines().filter(|it| it.starts_with("GatewayMessage::")).collect();
+        assert!(pins.len() >= 8, "{pins:?}");
+        for pin in pins {
+            let words: Vec<_> = pin.splitn(3, ' ').collect();
+            let message: PeerMessage = serde_json::from_str(words[2]).expect(pin);
+            let bytes = postcard::to_stdvec(&message).expect("writing to memory cannot fail");
+            assert_eq!(bytes.iter().map(|it| format!("{it:02x}")).collect::<String>(), words[1]);
             assert_eq!(postcard::from_bytes(&bytes), Ok(message));
         }
     }

@@ -40,7 +40,7 @@ impl MessageBatch {
 
 /// A message to another server that is not for its Raft core.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "legacy::GatewayMessage", into = "legacy::GatewayMessage")]
+#[serde(from = "legacy::WireMessage", into = "legacy::WireMessage")]
 pub(crate) enum PeerMessage {
     /// Writes for the leader to append. The leader accepts part `n` of an attempt only after part
     /// `n - 1`, and no part after one that it has refused. So one gateway's writes enter the log in

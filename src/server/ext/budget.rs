@@ -45,7 +45,7 @@ pub(in crate::server) struct Budgets {
 impl Server {
     /// Declares the most that one entry may take on this server. Either all servers of a cluster
     /// call this when they start, or none does and entries get the default budget.
-    pub fn set_own_budget(&mut self, budget: EntryBudget) {
+    pub(crate) fn set_own_budget(&mut self, budget: EntryBudget) {
         self.budgets.own = Some(MemberBudget { incarnation: self.gateway.incarnation(), budget });
         self.is_upkeep_due = true;
         self.compare_own_budget();
@@ -143,3 +143,8 @@ impl Server {
             || self.raft.log().membership_index() > self.raft.commit_index()
     }
 }
+
+#[cfg(test)]
+mod cluster;
+#[cfg(test)]
+mod tests;

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_server::gateway::{Level, Space};
 use raft_server::kv::StateMachine;
-use raft_server::kv::cluster::{ClusterVersion, EntryBudget};
+use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::roster::{Addresses, Record, State};
 use raft_server::naming::place;
 use raft_server::raft::quorum::Membership;
-use raft_server::raft::types::{HardState, Index, ServerId};
+use raft_server::raft::types::{Index, ServerId};
 use raft_server::raft::{ConnectionId, Recovered};
 use raft_server::server::{
     self, Admission, AdmissionError, AdmissionStep, LocalHandoff, Messages, Server,
@@ -97,23 +97,6 @@ impl Cluster {
         let server =
             Server::new(ServerId(id), membership, raft, options(), recovered, 1, directory);
         self.insert(server, directory, ClusterVersion::V6);
-    }
-
-    /// Restarts a server from its log, with another budget. The current tick is its incarnation.
-    pub fn restart(&mut self, id: u32, budget: EntryBudget) {
-        self.stop(id);
-        let Host { server: old, directory, version, .. } = self.hosts[&id].clone();
-        let raft = old.raft();
-        let recovered = Recovered {
-            hard_state: HardState { current_term: raft.current_term(), voted_for: raft.leader() },
-            entries: raft.log().slice(Index(1), usize::MAX),
-            ..Recovered::default()
-        };
-        let (members, settings) = (raft.log().membership_at(Index::ZERO), raft.options().clone());
-        let (id, next) = (ServerId(id), self.ticks);
-        let mut server = Server::new(id, members.clone(), settings, options(), recovered, next, 1);
-        server.set_own_budget(budget);
-        self.insert(server, directory, version);
     }
 
     fn insert(&mut self, mut server: Server, directory: u64, version: ClusterVersion) {

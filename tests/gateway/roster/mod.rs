@@ -1,6 +1,5 @@
 //! Adding, replacing and removing servers through the roster.
 
-mod budgets;
 mod cluster;
 mod operator;
 mod replacement;

@@ -17,6 +17,7 @@ const AREAS: [(&str, &[&str]); 10] = [
             "snapshot_v6_roster.txt",
             "snapshot_v6_types.txt",
             "snapshot_v6.txt",
+            "snapshot_v7.txt",
             "snapshot_replies.txt",
         ],
     ),
@@ -53,7 +54,7 @@ fn variants(source: &str) -> Vec<(String, u8)> {
         // A variant that serde skips must be the last, or it would shift the positions.
         let body = lines.by_ref().take_while(|it| *it != "}" && !it.contains("#[serde(skip)]"));
         let names = body.filter_map(|line| line.strip_prefix("    ")).map(name);
-        let pinned_name = name(rest).replace("ReplyRecord", "Reply");
+        let pinned_name = name(rest).replace("ReplyRecord", "Reply").replace("Wire", "Gateway");
         let labels = names.filter(|it| !it.is_empty()).map(|it| format!("{pinned_name}::{it}"));
         found.extend(labels.zip(0..));
     }

@@ -93,6 +93,8 @@ fn values_keep_their_bytes() {
             "Payload" => check::<Payload>,
             "Message" => check::<Message>,
             "Level" => check::<Level>,
+            // Private, so `gateway::message` checks it.
+            _ if pin.label == "GatewayMessage::Budget" => continue,
             "GatewayMessage" => check::<GatewayMessage>,
             "LogState" => check::<LogState>,
             "Standing" => check::<Standing>,

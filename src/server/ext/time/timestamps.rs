@@ -20,8 +20,8 @@ impl Server {
     /// peer rejoins, subject to a minimum interval, and in any case after a maximum interval.
     ///
     /// A read of an expired key waits for the entry. The leader does not know which keys are being
-    /// read, so after any recent read the minimum interval is a single tick, once the last entry has
-    /// committed.
+    /// read, so after any recent read the minimum interval is a single tick, once the last entry
+    /// has committed.
     pub(in crate::server) fn ms_until_timestamp(&self) -> u64 {
         let idle_ms = self.clock.idle_ms();
         let until_due = match self.store.next_deadline {

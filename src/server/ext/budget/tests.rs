@@ -1,9 +1,9 @@
 //! The budget of an entry follows the smallest member.
 
-use raft_server::kv::cluster::{ClusterVersion, EntryBudget};
-use raft_server::raft::types::ServerId;
-
-use super::cluster::{Cluster, SILENCE_TICKS, add};
+use super::cluster::Cluster;
+use crate::kv::budget::EntryBudget;
+use crate::kv::cluster::ClusterVersion;
+use crate::raft::types::ServerId;
 
 fn budget(time_ms: u32, memory_mib: u64) -> EntryBudget {
     EntryBudget::new(time_ms, memory_mib << 20)
@@ -11,7 +11,7 @@ fn budget(time_ms: u32, memory_mib: u64) -> EntryBudget {
 
 /// A cluster at version 6 whose servers have all been upgraded just now. Server 1 leads.
 fn upgrading() -> Cluster {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::at_version(3, ClusterVersion::V6);
     for (id, own) in (1..).zip([budget(1000, 256), budget(500, 128), budget(2000, 64)]) {
         cluster.upgrade(id, ClusterVersion::V7);
         cluster.server(id).set_own_budget(own);
@@ -58,7 +58,7 @@ fn once_the_budgets_are_recorded_nothing_is_sent_or_appended() {
     while !leader.has_messages(ServerId(2)) {
         leader.tick(2500);
     }
-    let heartbeat = leader.take_messages(ServerId(2));
+    let heartbeat = leader.take_outgoing(ServerId(2));
     assert!(!heartbeat.raft.is_empty() && heartbeat.gateway.is_empty(), "{heartbeat:?}");
 }
 
@@ -66,8 +66,9 @@ fn once_the_budgets_are_recorded_nothing_is_sent_or_appended() {
 fn a_member_that_is_down_still_counts_for_a_new_leader() {
     let mut cluster = settled();
     cluster.stop(3);
-    cluster.transfer(2);
-    assert_stays(&mut cluster, budget(500, 64), 2 * SILENCE_TICKS);
+    cluster.leader().transfer_leadership(Some(ServerId(2))).expect("it is ready");
+    cluster.run_until("it leads", |it| it.leader_id() == Some(2));
+    assert_stays(&mut cluster, budget(500, 64), 500);
 }
 
 #[test]
@@ -86,11 +87,11 @@ fn a_restart_changes_the_budget_in_either_direction_and_a_removal_raises_it() {
 #[test]
 fn a_smaller_server_lowers_the_budget_before_it_votes() {
     let mut cluster = settled();
-    assert_eq!(cluster.admit(&add(4, "host4")), Ok(4));
-    cluster.start(4, 40);
+    cluster.start(4, Default::default(), Default::default());
     cluster.upgrade(4, ClusterVersion::V7);
     cluster.server(4).set_own_budget(budget(1000, 20));
-    cluster.run_until("it votes", |it| it.voters().contains(&4));
+    cluster.leader().add_server(ServerId(4)).expect("no change is under way");
+    cluster.run_until("it votes", |it| it.leader().raft().membership().contains(ServerId(4)));
     let promoted_at = cluster.leader().raft().log().membership_index().0;
     cluster.run_until("that is applied", |it| it.machine(1).applied_index() >= promoted_at);
     assert_eq!(in_force(&mut cluster), budget(500, 20));
