@@ -67,6 +67,9 @@ fn every_serialized_variant_is_pinned() {
     for source in sources(&root().join("src")) {
         let area = AREAS.iter().find(|(area, _)| source.starts_with(root().join(area)));
         let Some((_, files)) = area else { continue };
+        if source.ends_with("directory/fatal_entry.rs") {
+            continue; // its enum is written as JSON, which goes by names
+        }
         let pins: Vec<_> = files.iter().flat_map(|file| pins(file)).collect();
         for (label, position) in variants(&fs::read_to_string(&source).expect("a source file")) {
             count += 1;

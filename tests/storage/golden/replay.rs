@@ -11,7 +11,7 @@ use raft_server::kv::users::UsersError;
 use raft_server::kv::{StateMachine, encoding};
 use raft_server::limits::FLUSHED_KEYS_MAX;
 
-use super::{Differences, lines, pins};
+use super::{Differences, lines, pinned, pins};
 
 /// Applies the entries of a golden log, whose format `log_v1.txt` describes.
 pub fn replay(name: &str, differences: &mut Differences) -> StateMachine {
@@ -52,6 +52,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                     encoding::encode_proposal(serde_json::from_str(json).expect(json), revision)
                 }
                 Some(("call", words)) => encoding::encode_proposal(call(words), revision),
+                Some(("draining", words)) => draining(words),
                 Some(("eval", json)) => encoding::encode_proposal(eval(json), revision),
                 _ => encoding::encode_as(&serde_json::from_str(json).expect(json), revision),
             };
@@ -87,6 +88,16 @@ fn call(line: &str) -> Proposal {
     }
 }
 
+/// Encodes `STORE_BYTES RESERVE_BYTES CALL`. The encoder is private, so this pins the bytes too.
+fn draining(line: &str) -> byteview::ByteView {
+    let words: Vec<&str> = line.splitn(3, ' ').collect();
+    let [limit, reserve] = [words[0], words[1]].map(|it| it.parse::<u64>().expect("a size"));
+    let prefix = postcard::to_stdvec(&(0x7b_u8, limit, reserve)).expect("memory");
+    let plain = encoding::encode_proposal(call(words[2]), 0);
+    let (header, proposal) = plain.split_at(pinned("commands.txt", "request-header").len());
+    [header, &prefix, proposal].concat().into()
+}
+
 fn eval(json: &str) -> Proposal {
     let (text, keys, arguments) = serde_json::from_str(json).expect(json);
     let call = ScriptAction::Run(Box::new(ScriptCall::of_text(text, keys, arguments)));
@@ -116,7 +127,7 @@ fn records(file: &str) -> Vec<u8> {
 #[test]
 fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
     let mut differences = Differences::default();
-    let names = ["v1", "v6", "v6_time", "v6_users", "v6_roster", "v6_types"];
+    let names = ["v1", "v6", "v6_time", "v6_users", "v6_roster", "v6_types", "v7"];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {
         let machine = replay(name, &mut differences);
