@@ -241,3 +241,18 @@ fn a_directory_of_cluster_version_6_is_served_with_its_streams_and_scripts() {
         assert_eq!(client.request(command).join(" "), reply, "{command}");
     }
 }
+
+/// This server allows more time than the one that wrote the directory.
+#[test]
+fn a_directory_of_cluster_version_7_is_replayed_with_its_budget_and_without_its_skipped_entry() {
+    let cluster = with_fixture("cluster-7");
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    for (command, reply) in [
+        ("MGET before after undone", "*3 +snapshot +log _"),
+        ("LRANGE jobs 0 -1", "*1 +b"),
+        ("LRANGE active 0 -1", "*1 +a"),
+    ] {
+        assert_eq!(client.request(command).join(" "), reply, "{command}");
+    }
+}

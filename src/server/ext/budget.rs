@@ -145,6 +145,4 @@ impl Server {
 }
 
 #[cfg(test)]
-mod cluster;
-#[cfg(test)]
 mod tests;

@@ -1,6 +1,8 @@
 //! The budget of an entry follows the smallest member.
 
-use super::cluster::Cluster;
+mod cluster;
+
+use self::cluster::Cluster;
 use crate::kv::budget::EntryBudget;
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
