@@ -75,7 +75,8 @@ fn an_instruction_is_charged_by_its_operands() {
         ("", "coroutine.wrap(function() end)", 1_000),
     ];
     // From version 7 on, a step stands for up to four times as much of this work.
-    let versions: [(fn(&str) -> _, u64); 2] = [(measure_at_version_6, 1), (measure, 4)];
+    type Measure = fn(&str) -> (String, u64);
+    let versions: [(Measure, u64); 2] = [(measure_at_version_6, 1), (measure, 4)];
     let cases = versions.iter().flat_map(|version| cases.map(|case| (version, case)));
     for ((measure, divisor), (setup, statement, steps_min)) in cases {
         let steps = |times: u32| {
