@@ -22,11 +22,11 @@ pub struct SkipEntryArguments {
     /// The entry's index and term as the server logs them, such as 1234@T7
     #[arg(value_parser = parse_entry)]
     entry: EntryId,
-    /// Skip the entry although this server has not died while applying it
+    /// Skip the entry although this server has not died while applying it, or confirm --undo
     #[arg(long)]
     force: bool,
-    /// Execute the entry again from the next start on
-    #[arg(long, conflicts_with = "force")]
+    /// Execute the entry again from the next start on, if only this server has skipped it
+    #[arg(long)]
     undo: bool,
 }
 
@@ -45,6 +45,14 @@ pub fn run(arguments: &SkipEntryArguments) -> Result<i32, Failure> {
     }
     let request = find_request(directory, &owner, entry)?;
     let done = if undo {
+        if !force {
+            return Err(refusal(format!(
+                "if the cluster has served clients without entry {entry}, executing it now changes \
+                 the results of later writes, and the servers can diverge. Send the request again \
+                 instead. If {server} alone has skipped it and the others have executed it, add \
+                 --force"
+            )));
+        }
         skipped.remove(&entry);
         format!("{server} will execute entry {entry} again: {request}")
     } else {

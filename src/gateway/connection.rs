@@ -48,7 +48,7 @@ pub(super) struct Connection {
     /// Up to this tick, the time that passes does not count toward the deadline of a request.
     extended_until: u64,
     /// The client has hung up, so answers are discarded.
-    closed: bool,
+    pub(super) closed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub(super) struct PendingRequest {
     pub(super) accepted_at: u64,
     /// Later than `accepted_at` if it has waited for capacity.
     pub(super) admitted_at: u64,
-    /// How much later than usual its deadline is: see [`large`].
+    /// How much later than usual its deadline is: see [`large`] and `ext::throttle`.
     pub(super) extension_ticks: u64,
     /// It counts toward the gateway's totals once it is admitted.
     pub(super) footprint: Footprint,
@@ -191,13 +191,19 @@ impl Gateway {
     /// discarded. Its other requests are dropped at once, so that short-lived clients cannot use up
     /// `Options::pending_bytes_max`.
     pub fn hang_up(&mut self, client: ClientId) {
-        let Some(connection) = self.connections.get_mut(&client) else { return };
+        let first_dropped = match self.connections.get(&client) {
+            None => return,
+            Some(it) if it.is_throttled => self.first_dropped_slot(client), // ext::throttle
+            Some(_) => Slot(0),
+        };
+        let connection = self.connections.get_mut(&client).expect("it was just found");
         connection.closed = true;
-        connection.discard_from(Slot(0));
+        connection.discard_from(first_dropped);
         let mut dropped = Vec::new();
         for (slot, request) in connection.pending.iter() {
             match request.stage {
                 Stage::Write(sequence) => drop(self.writes.take_reads(sequence)),
+                Stage::Queued if slot < first_dropped => {}
                 stage => dropped.push((slot, stage)),
             }
         }

@@ -128,7 +128,8 @@ fn mistakes_are_refused_or_stop_the_server_that_disagrees() {
     assert_skip(&cluster, 3, &[&entry, "--force"], 0, "SET k v");
     (1..=3).for_each(|id| cluster.serve(id));
     assert_eq!(cluster.wait_exit(3, TIMEOUT).code(), Some(5), "{}", cluster.log_text(3));
-    assert_skip(&cluster, 3, &[&entry, "--undo"], 0, "will execute");
+    assert_skip(&cluster, 3, &[&entry, "--undo"], 12, "results of later writes");
+    assert_skip(&cluster, 3, &[&entry, "--undo", "--force"], 0, "will execute");
     cluster.serve(3);
     assert_value(&cluster, &[1, 2, 3], "+v");
 

@@ -57,7 +57,7 @@ impl Server {
     /// Whether this server leads, and must append the offset before any write.
     ///
     /// The servers of one restore run the same release, so a server that is still down does not
-    /// hold back the cluster version. One that is connected and too old does.
+    /// hold back the cluster version. One that was too old when it last connected does.
     pub(super) fn is_index_offset_due(&self) -> bool {
         let (Some(restored), log) = (&self.restored, self.raft.log()) else { return false };
         let is_write_or_offset = |index| match log.payload_at(Index(index)) {
@@ -69,8 +69,7 @@ impl Server {
             }
             _ => false,
         };
-        let is_new =
-            |server| self.supported_version(server).is_none_or(|it| it >= ClusterVersion::V7);
+        let is_new = |server| !self.was_older_than(server, ClusterVersion::V7);
         self.raft.is_leader()
             && log.base().index == restored.index
             && self.raft.membership().servers().all(is_new)

@@ -129,6 +129,11 @@ impl Server {
         self.versions.peers.get(&peer).is_some_and(|it| *it < self.versions.required)
     }
 
+    /// Whether `peer` lacked `version` at its last handshake. It need not be connected now.
+    pub(super) fn was_older_than(&self, peer: ServerId, version: ClusterVersion) -> bool {
+        self.versions.peers.get(&peer).is_some_and(|it| *it < version)
+    }
+
     /// Whether large commands may be sent to `peer` in fragments. If not, the cluster is at
     /// version 1, and every command fits in a frame.
     pub(crate) fn accepts_fragments(&self, peer: ServerId) -> bool {

@@ -21,8 +21,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::gateway::answer::Answer;
+use crate::gateway::request::RequestKind;
 use crate::gateway::{ClientId, Gateway, Refusal, Slot};
-use crate::kv::request::WorkKind;
+use crate::kv::request::encoding::decode_untagged;
+use crate::kv::request::{Action, Statement, WorkKind};
 use crate::limits::TICK_MS;
 
 /// The writes in flight of one kind should take about this long in total.
@@ -109,11 +111,11 @@ impl Lane {
 impl Throttle {
     /// The lane that a write of this kind would take now, and its estimated time.
     fn lane_of(&self, kind: WorkKind) -> (LaneId, u64) {
-        let (id, lane) = match self.kinds.get(&kind) {
-            Some(lane) => (LaneId::Own(kind), lane),
-            None => (LaneId::Untried, &self.untried),
-        };
-        (if lane.estimate_us >= SLOW_US { LaneId::Slow } else { id }, lane.estimate_us)
+        match self.kinds.get(&kind) {
+            Some(lane) if lane.estimate_us >= SLOW_US => (LaneId::Slow, lane.estimate_us),
+            Some(lane) => (LaneId::Own(kind), lane.estimate_us),
+            None => (LaneId::Untried, self.untried.estimate_us),
+        }
     }
 
     fn lane(&mut self, id: LaneId) -> &mut Lane {
@@ -188,11 +190,24 @@ impl Gateway {
         let connection = self.connections.get_mut(&client).expect("it has a pending write");
         connection.window.observe(elapsed_us, self.now);
         // A pipeline that makes progress is not refused merely for being long.
-        if elapsed_us >= NOTICEABLE_US && connection.is_throttled {
+        if elapsed_us >= NOTICEABLE_US && connection.is_throttled && !connection.closed {
             for later in connection.pending.values_mut() {
                 later.extension_ticks = later.extension_ticks.max(self.now - later.accepted_at);
             }
         }
+    }
+
+    /// The first request that is dropped when the client hangs up. A client may send writes and
+    /// close at once, so those that only the throttle has kept from starting still take their
+    /// turns. A blocking command does not, because it would take an element for nobody.
+    pub(in crate::gateway) fn first_dropped_slot(&self, client: ClientId) -> Slot {
+        let may_block = |it: &Statement| matches!(&it.action, Action::Call(it) if it.may_block());
+        let continues = |(_, request): &&(Slot, RequestKind)| {
+            let RequestKind::Write(command) = request else { return false };
+            decode_untagged(&command.0).is_none_or(|it| !it.statements().iter().any(may_block))
+        };
+        let last = self.connections[&client].queue.iter().take_while(continues).last();
+        last.map_or(Slot(0), |(slot, _)| Slot(slot.0 + 1))
     }
 
     /// Gives each waiting connection a turn. One that starts a write goes to the end of the line.
@@ -216,9 +231,7 @@ impl Gateway {
         let connection = &self.connections[&client];
         let Some(&(slot, _)) = connection.queue.front() else { return };
         let request = connection.pending.get(slot).expect("a queued request is pending");
-        let (LaneId::Slow, estimate_us) = self.throttle.lane_of(request.footprint.kind) else {
-            return;
-        };
+        let (_, estimate_us) = self.throttle.lane_of(request.footprint.kind);
         let deadline_ticks = self.options.deadline_ticks;
         let needed_ticks = (ticks(estimate_us) * 3 / 2).min(deadline_ticks / 2);
         let deadline = request.accepted_at + deadline_ticks + request.extension_ticks;

@@ -4,7 +4,7 @@ use crate::gateway::request::Request;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{
-    Action, Command, Proposal, RequestId, ScriptAction, ScriptCall, Statement, encoding,
+    Action, Call, Command, Proposal, RequestId, ScriptAction, ScriptCall, Statement, encoding,
 };
 use crate::raft::types::{ServerId, Term};
 
@@ -144,6 +144,29 @@ fn different_slow_scripts_do_not_pile_up_either() {
 }
 
 #[test]
+fn a_new_kind_does_not_wait_for_slow_ones() {
+    let mut leader = Leader::new();
+    (1..=10).for_each(|client| leader.scripts(client, 1, 1));
+    leader.apply(SECOND);
+    leader.wait(SECOND / PAUSE_DIVISOR);
+    leader.scripts(11, 2, 1);
+    assert_eq!(leader.apply(FAST), [2, 11]);
+}
+
+#[test]
+fn the_writes_of_a_client_that_has_hung_up_continue_until_a_blocking_one() {
+    let mut leader = Leader::new();
+    leader.scripts(1, 1, 10);
+    leader.cheap(1);
+    let pop = Call::new(b"BLPOP", vec!["jobs".into(), "0".into()], 100).expect("it is valid");
+    leader.submit(1, Action::Call(pop));
+    leader.cheap(1);
+    leader.gateway.hang_up(ClientId(1));
+    assert_eq!(leader.finish(FAST).concat().len(), 11);
+    assert!(leader.answers().is_empty() && leader.gateway.connections.is_empty());
+}
+
+#[test]
 fn the_window_of_a_fast_script_doubles_and_is_forgotten() {
     let mut leader = Leader::new();
     leader.scripts(1, 1, 127);
@@ -168,10 +191,9 @@ fn the_writes_in_flight_of_one_kind_take_a_bounded_time() {
 }
 
 #[test]
-fn a_write_that_ends_as_unknown_or_loses_its_client_frees_its_lane() {
+fn a_write_that_ends_as_unknown_frees_its_lane() {
     let mut leader = Leader::new();
     leader.scripts(1, 1, 3);
-    leader.gateway.hang_up(ClientId(1));
     leader.wait(6 * SECOND);
     assert!(leader.gateway.is_idle() && leader.gateway.throttle.started.is_empty());
     leader.log.clear();
