@@ -68,7 +68,7 @@ pub(super) struct Memory {
     /// Bytes received and sent since `stalled_since`.
     pub(super) transferred_bytes: usize,
     /// Bytes received since [`Connection::is_still_sending`] last found enough of them.
-    received_bytes: usize,
+    pub(super) received_bytes: usize,
     /// When the connection was first seen waiting for its client, since it last made progress.
     stalled_since: Option<Instant>,
 }
@@ -249,11 +249,6 @@ impl Connection {
     /// Queues for space or the overdraft. A connection that is queued already keeps its place.
     pub(super) fn reserve_to_read_ahead(&mut self, bytes: usize) -> bool {
         !self.memory.is_waiting() && self.reserve(bytes)
-    }
-
-    pub(super) fn count_received(&mut self, bytes: usize) {
-        self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
-        self.memory.received_bytes = self.memory.received_bytes.saturating_add(bytes);
     }
 
     /// Whether a client that does not read has a good reason: it has not finished sending.

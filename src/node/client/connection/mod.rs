@@ -264,6 +264,11 @@ impl Connection {
         action
     }
 
+    fn count_received(&mut self, bytes: usize) {
+        self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
+        self.memory.received_bytes = self.memory.received_bytes.saturating_add(bytes);
+    }
+
     /// Whether a read or write can go straight to the gateway: the connection's user is settled,
     /// and it has no feed, no refused pipeline and no request that holds up the next one.
     fn is_ordinary(&self) -> bool {

@@ -43,12 +43,6 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
-    /// More input is about to be parsed, so the pipeline has not paused.
-    pub(super) fn observe_input(&mut self, now: Instant) {
-        self.last_input = Some(now);
-        self.is_withholding = self.refusal.is_some();
-    }
-
     /// Refuses the rest of the pipeline if this reply invites a retry.
     pub(super) fn observe_reply(&mut self, reply: &Reply) {
         let Some(refused) = reply.as_refused() else { return };

@@ -169,7 +169,7 @@ impl Connection {
         if read_ahead.chunks.is_empty() {
             read_ahead.clear();
         }
-        self.pipeline.observe_input(now);
+        self.observe_input(now);
         self.session.push(&chunk);
         DriverAction::Continue
     }

@@ -55,7 +55,7 @@ impl Connection {
     ) -> DriverAction {
         let mut turn = Turn { requests, last: None, reply_bytes: 0 };
         if !received.is_empty() {
-            self.pipeline.observe_input(now);
+            self.observe_input(now);
         }
         (self.subscriber.is_publishing, self.pipeline.is_timing_pause) = (false, false);
         self.session.lend_buffer(received);
@@ -73,6 +73,12 @@ impl Connection {
             return self.await_pause(action, now); // ext::pipeline
         }
         action
+    }
+
+    /// More input is about to be parsed, so the pipeline has not paused.
+    pub(super) fn observe_input(&mut self, now: Instant) {
+        self.pipeline.last_input = Some(now);
+        self.pipeline.is_withholding = self.pipeline.refusal.is_some();
     }
 
     /// Handles one request. If there is none, returns what the driver must do.
