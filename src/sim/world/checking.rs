@@ -72,7 +72,8 @@ impl World {
         self.copy_stats();
         self.check_version_rise(host)?;
         self.run_workers(host)?;
-        self.check_server(host)
+        self.check_server(host)?;
+        self.check_version_in_log(host)
     }
 
     pub(super) fn check_server(&mut self, host: HostId) -> CheckResult {

@@ -18,7 +18,7 @@ use crate::gateway::message::MessageBatch;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::raft::message::Message;
-use crate::raft::types::{Entry, Payload};
+use crate::raft::types::{Entry, Index, Payload};
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
 };
@@ -139,6 +139,27 @@ impl World {
             ensure(was_ever_new && !is_known_old, "The version rises only with all members", || {
                 format!("{} raises the cluster version, but {member} is not upgraded", id_of(host))
             })
+        })
+    }
+
+    /// Checks a server that would append entries of a version which it has not applied yet.
+    pub(super) fn check_version_in_log(&self, host: HostId) -> CheckResult {
+        let Some(Process { server, .. }) = &self.host(host).process else { return Ok(()) };
+        let (version, log) = (server.required_version(), server.raft().log());
+        if server.cluster().version() >= version || !server.log_has_version(version) {
+            return Ok(());
+        }
+        let raises = |payload: &Payload| {
+            let Payload::Command(command) = payload else { return false };
+            let control = encoding::decode_control(&command.0);
+            matches!(control, Some(Control::RaiseVersion(to)) if to >= version)
+        };
+        let base = log.base().index;
+        let mut compacted = self.safety.committed().take_while(|entry| entry.id.index <= base);
+        let is_raised = compacted.any(|entry| raises(&entry.payload))
+            || (base.0 + 1..=log.last_index().0).any(|index| raises(log.payload_at(Index(index))));
+        ensure(is_raised, "A server relies only on a version that its log has", || {
+            format!("{} counts on cluster version {version}, which no entry raises", id_of(host))
         })
     }
 
