@@ -39,8 +39,8 @@ pub(super) struct Similar {
     counts: BTreeMap<Prefix, u32>,
     /// The strings that have joined a long chain of other hashes since the last collection, and
     /// before it. Their chains are unknown after a collection, so every string pays for them.
-    recent_strangers: u32,
-    old_strangers: u32,
+    recent_in_long_chains: u32,
+    old_in_long_chains: u32,
     /// What collisions have cost since the last collection.
     pub(super) recent_steps: u64,
 }
@@ -56,10 +56,10 @@ impl Similar {
         let empty = Prefix { hash, string_len: bytes.len(), len: 0, checksum: 0 };
         let is_long = chain > LONG_CHAIN || bytes.len() >= LONG_STRING_BYTES;
         if !is_long && !self.counts.contains_key(&empty) {
-            return u64::from(chain + self.old_strangers) / LINKS_PER_STEP;
+            return u64::from(chain + self.old_in_long_chains) / LINKS_PER_STEP;
         }
         let colliding = self.count(empty, is_new);
-        self.recent_strangers += u32::from(is_new && colliding == 0 && chain > LONG_CHAIN);
+        self.recent_in_long_chains += u32::from(is_new && colliding == 0 && chain > LONG_CHAIN);
         let (mut prefix, mut others) = (empty, colliding);
         let (mut steps, mut compared_bytes) = (PREFIX_STEPS, 0);
         let mut checksum = crc32fast::Hasher::new();
@@ -76,7 +76,7 @@ impl Similar {
         let is_cached = (colliding as usize).saturating_mul(bytes.len()) <= CACHE_BYTES;
         let bytes_per_step =
             if is_cached { CACHED_BYTES_PER_STEP } else { UNCACHED_BYTES_PER_STEP };
-        let links = u64::from(chain.max(colliding) + self.old_strangers);
+        let links = u64::from(chain.max(colliding) + self.old_in_long_chains);
         let collision_steps = links / LINKS_PER_STEP + compared_bytes / bytes_per_step;
         self.recent_steps += collision_steps;
         steps + collision_steps
@@ -98,7 +98,7 @@ impl Similar {
             *count = (*count as usize).min(live_bytes / prefix.string_len.max(1)) as u32;
             *count > 1
         });
-        self.old_strangers += std::mem::take(&mut self.recent_strangers);
+        self.old_in_long_chains += std::mem::take(&mut self.recent_in_long_chains);
         self.recent_steps = 0;
     }
 }

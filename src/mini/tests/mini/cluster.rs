@@ -88,7 +88,7 @@ impl Cluster {
         self.directory.join(format!("{id}.log"))
     }
 
-    /// The command that restarts a server.
+    /// The command for restarting a server.
     pub fn command(&self, id: usize) -> Command {
         let list = |ports: [u16; 3]| ports.map(|port| format!("127.0.0.1:{port}")).join(",");
         let mut command = Command::new(&*BINARY);

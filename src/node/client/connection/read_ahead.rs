@@ -27,7 +27,7 @@ const FULL_SOCKET_DELAY: Duration = Duration::from_millis(100);
 const LIMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a blocked client looks for free memory. It takes no turn among the connections that
-/// wait for memory, because it could keep the overdraft for ever.
+/// wait for memory, because it could keep the overdraft indefinitely.
 const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A closing connection discards up to this much, so that its client can finish sending and then
