@@ -72,7 +72,7 @@ pub enum Control {
     EndLease,
     /// Replaces the budgets of all members. Later entries get the smallest.
     RecordBudgets(MemberBudgets),
-    /// Raises the [index offset](ClusterState::index_offset) to this.
+    /// Raises the offset between log indexes and the indexes that clients see to this.
     SetIndexOffset(u64),
 }
 
