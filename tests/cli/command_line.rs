@@ -37,7 +37,7 @@ fn help_lists_the_exit_codes() {
 #[test]
 fn the_manual_names_only_options_that_exist() {
     /// Options of other programs.
-    const OTHERS: [&str; 30] = [
+    const OTHERS: &[&str] = &[
         "against",
         "always",
         "dirty",
@@ -68,6 +68,7 @@ fn the_manual_names_only_options_that_exist() {
         "system",
         "target",
         "test",
+        "user-group",
     ];
     let simulator = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/sim/main.rs");
     // The completions name every option of every subcommand.
