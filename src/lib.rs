@@ -33,7 +33,8 @@
 //! | [`raft`] | the consensus core (pure) | |
 //! | `numeral` | reads floating-point numbers alike on every host (pure) | |
 //! | `lua` | a deterministic sandbox for scripts | `numeral` |
-//! | [`kv`] | the state machine (pure) | `lua`, `numeral` |
+//! | `rdb` | Redis' format for files and for `DUMP` (pure) | |
+//! | [`kv`] | the state machine (pure) | `lua`, `numeral`, `rdb` |
 //! | [`gateway`] | clients' pending requests (pure) | types of `raft`, `kv` |
 //! | [`server`] | one server without I/O (pure) | `raft`, `gateway`, `kv` |
 //! | [`protocol`] | the line protocol and RESP (pure) | types of `kv` |
@@ -122,6 +123,8 @@ pub mod naming;
 pub mod node;
 mod numeral;
 pub mod protocol;
+#[allow(dead_code)]
+mod rdb;
 pub mod sim;
 pub mod tls;
 pub mod transport;

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
 //! | `preview` | the first few keys and values, for the dashboard |
+//! | `records` | every key as plain data, for an export |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
 //! | `state_hash` | the hash by which servers compare their states |
 //! | `compound` | scripts, transactions and ONCE, as the proposal of an entry |
@@ -58,6 +59,7 @@ mod overdue;
 pub(crate) mod preview;
 pub(crate) mod read_context;
 mod reads;
+mod records;
 pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod restore_index;

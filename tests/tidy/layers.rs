@@ -3,7 +3,7 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 25] = [
+const LAYERS: [(&str, &[&str]); 26] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
@@ -12,7 +12,8 @@ const LAYERS: [(&str, &[&str]); 25] = [
     ("raft", &[]),
     ("numeral", &[]),
     ("lua", &["numeral"]),
-    ("kv", &["lua", "numeral"]),
+    ("rdb", &[]),
+    ("kv", &["lua", "numeral", "rdb"]),
     (
         "gateway",
         &[

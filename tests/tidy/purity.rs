@@ -3,7 +3,7 @@
 use crate::source::{assert_none, code, contains_word, files, module, paths_after, shipped_code};
 
 /// The modules whose results depend only on their inputs.
-const PURE: [&str; 7] = ["raft", "numeral", "lua", "kv", "gateway", "protocol", "server"];
+const PURE: [&str; 8] = ["raft", "numeral", "lua", "rdb", "kv", "gateway", "protocol", "server"];
 
 /// The parts of `std` that pure modules must not use.
 const IMPURE_STD: [&str; 6] = ["time", "net", "fs", "thread", "env", "process"];

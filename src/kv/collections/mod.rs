@@ -15,6 +15,7 @@
 //! | [`SortedSet`] | score | score, and a second tree by hash of the member |
 
 mod builder;
+mod convert;
 mod form;
 mod list;
 mod sequence;

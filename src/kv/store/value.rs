@@ -3,6 +3,7 @@
 use super::table::{collection_digest, finish_hash, pair_digest};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
+use crate::rdb;
 
 /// A value with its version and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -47,6 +48,14 @@ impl Value<'_> {
         match self {
             Value::String(_) => "string",
             Value::Collection(collection) => collection.type_name(),
+        }
+    }
+
+    /// A copy in the form that DUMP and an export encode.
+    pub(in crate::kv) fn to_rdb(self) -> rdb::Value {
+        match self {
+            Value::String(string) => rdb::Value::String(string.to_vec()),
+            Value::Collection(collection) => collection.to_rdb(),
         }
     }
 }

@@ -1,0 +1,65 @@
+//! Copies a collection into the plain form that [`rdb`] encodes.
+//!
+//! A script can store the result of DUMP, so the order of the elements is part of the log format.
+//! It is the order of the collection, which is the same on every server.
+
+use super::{Collection, Consumer, Group, Stream, StreamEntry, StreamId};
+use crate::rdb;
+
+impl Collection {
+    pub(in crate::kv) fn to_rdb(&self) -> rdb::Value {
+        match self {
+            Collection::Hash(hash) => {
+                rdb::Value::Hash(hash.iter().map(|(f, v)| (f.to_vec(), v.to_vec())).collect())
+            }
+            Collection::List(list) => {
+                rdb::Value::List(list.range(0..list.len()).map(|it| it.to_vec()).collect())
+            }
+            Collection::Set(set) => rdb::Value::Set(set.iter().map(|it| it.to_vec()).collect()),
+            Collection::SortedSet(set) => rdb::Value::SortedSet(
+                set.range(0..set.len()).map(|(member, score)| (member.to_vec(), score)).collect(),
+            ),
+            Collection::Stream(it) => rdb::Value::Stream(stream(it)),
+        }
+    }
+}
+
+fn stream(stream: &Stream) -> rdb::Stream {
+    let entry = |entry: StreamEntry<'_>| rdb::StreamEntry {
+        id: id(entry.id),
+        fields: entry.fields().map(|(name, value)| (name.to_vec(), value.to_vec())).collect(),
+    };
+    let counters = stream.counters();
+    rdb::Stream {
+        entries: stream.range(StreamId::ALL).map(entry).collect(),
+        last_id: id(counters.last_id),
+        entries_added: counters.entries_added,
+        max_deleted_id: id(counters.max_deleted_id),
+        groups: stream.groups().map(|(name, it)| group(name, it)).collect(),
+    }
+}
+
+fn group(name: &[u8], group: &Group) -> rdb::Group {
+    let consumer = |it: &Consumer| rdb::Consumer {
+        name: it.name.to_vec(),
+        seen_ms: it.seen_ms,
+        active_ms: None,
+    };
+    let pending = group.pending_in(StreamId::ALL, None).map(|(at, it)| rdb::Pending {
+        id: id(at),
+        consumer: it.consumer.to_vec(),
+        delivered_ms: it.delivery.at_ms,
+        deliveries: it.delivery.count,
+    });
+    rdb::Group {
+        name: name.to_vec(),
+        last_id: id(group.cursor.last_id),
+        entries_read: group.cursor.entries_read,
+        consumers: group.consumers().map(consumer).collect(),
+        pending: pending.collect(),
+    }
+}
+
+fn id(StreamId { ms, sequence }: StreamId) -> rdb::StreamId {
+    rdb::StreamId { ms, sequence }
+}

@@ -1,0 +1,67 @@
+//! Encodes one value. Equal values give equal bytes.
+//!
+//! Collections are written element by element and strings are not compressed. Every version of
+//! Redis loads that, and chooses its own representation in memory.
+
+mod stream;
+
+use super::Value;
+use super::format::{VERSION_9, VERSION_10, kind};
+
+/// The type byte of a value, and the oldest version that is written for it.
+pub(super) fn kind_and_version(value: &Value) -> (u8, u16) {
+    let kind = match value {
+        Value::String(_) => kind::STRING,
+        Value::List(_) => kind::LIST,
+        Value::Set(_) => kind::SET,
+        Value::SortedSet(_) => kind::SORTED_SET,
+        Value::Hash(_) => kind::HASH,
+        Value::Stream(it) if stream::needs_counters(it) => return (kind::STREAM_2, VERSION_10),
+        Value::Stream(_) => kind::STREAM,
+    };
+    (kind, VERSION_9)
+}
+
+/// Appends what follows the type byte.
+pub(super) fn value(out: &mut Vec<u8>, value: &Value) {
+    match value {
+        Value::String(bytes) => string(out, bytes),
+        Value::List(elements) | Value::Set(elements) => {
+            sequence(out, elements, |out, element| string(out, element));
+        }
+        Value::SortedSet(members) => sequence(out, members, |out, (member, score)| {
+            string(out, member);
+            out.extend(score.to_le_bytes());
+        }),
+        Value::Hash(fields) => sequence(out, fields, |out, (field, value)| {
+            string(out, field);
+            string(out, value);
+        }),
+        Value::Stream(it) => stream::write(out, it),
+    }
+}
+
+pub(super) fn length(out: &mut Vec<u8>, length: u64) {
+    match length {
+        0..0x40 => out.push(length as u8),
+        0x40..0x4000 => out.extend((0x4000 | length as u16).to_be_bytes()),
+        0x4000..=0xffff_ffff => {
+            out.push(0x80);
+            out.extend((length as u32).to_be_bytes());
+        }
+        _ => {
+            out.push(0x81);
+            out.extend(length.to_be_bytes());
+        }
+    }
+}
+
+pub(super) fn string(out: &mut Vec<u8>, bytes: &[u8]) {
+    length(out, bytes.len() as u64);
+    out.extend_from_slice(bytes);
+}
+
+fn sequence<T>(out: &mut Vec<u8>, items: &[T], mut item: impl FnMut(&mut Vec<u8>, &T)) {
+    length(out, items.len() as u64);
+    items.iter().for_each(|it| item(out, it));
+}

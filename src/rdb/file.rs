@@ -1,0 +1,254 @@
+//! An RDB file, read and written with one key in memory at a time.
+//!
+//! ```text
+//! file     "REDIS" and four digits, or "VALKEY" and three; items; END; a CRC-64
+//! item     an opcode and its operands, or a type, a key and a value
+//! ```
+//!
+//! Some opcodes apply to the next key, such as its expiry time.
+
+use std::io::{self, Read, Seek, SeekFrom, Write};
+
+use super::decode::{self, Allowance, Input};
+use super::format::{CRC, Checksum, Dialect, VERSION_9, VERSION_10, opcode};
+use super::{Error, Record, encode};
+
+/// How much of a file [`is_rdb`] needs.
+pub(crate) const MAGIC_BYTES: usize = 6;
+
+const HEADER_BYTES: usize = 9;
+
+/// Earlier files end without a checksum.
+const FIRST_VERSION_WITH_CHECKSUM: u32 = 5;
+
+pub(crate) fn is_rdb(start: &[u8]) -> bool {
+    start.starts_with(b"REDIS0") || start.starts_with(b"VALKEY")
+}
+
+/// What a file holds.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Item {
+    /// A key, which may have expired.
+    Record(Record),
+    /// A fact about the file or its writer, such as `redis-ver`.
+    Aux { name: Vec<u8>, value: Vec<u8> },
+    /// Something that a [`Record`] cannot hold. `what` names it for the user.
+    Unsupported { database: u64, key: Option<Vec<u8>>, what: String },
+}
+
+pub(crate) struct Reader<R> {
+    input: Input<R>,
+    version: u32,
+    dialect: Dialect,
+    value_memory_bytes_max: usize,
+    database: u64,
+    key: Option<Vec<u8>>,
+    has_ended: bool,
+}
+
+/// What opcodes have said about the next key.
+#[derive(Default)]
+struct Attributes {
+    expires_at_ms: Option<i64>,
+    has_metadata: bool,
+}
+
+impl<R: Read> Reader<R> {
+    /// Reads the header. `source` should be buffered.
+    pub(crate) fn new(source: R, value_memory_bytes_max: usize) -> Result<Reader<R>, Error> {
+        let mut input = Input::of_file(source);
+        let header: [u8; HEADER_BYTES] = input.array().map_err(|error| match error {
+            Error::Truncated => Error::NotRdb,
+            error => error,
+        })?;
+        let digits = header.strip_prefix(b"REDIS").or_else(|| header.strip_prefix(b"VALKEY"));
+        let version = digits.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
+        let version = version.ok_or(Error::NotRdb)?;
+        let dialect = Dialect::of_version(version).ok_or(Error::Version(version))?;
+        let (database, key, has_ended) = (0, None, false);
+        Ok(Reader { input, version, dialect, value_memory_bytes_max, database, key, has_ended })
+    }
+
+    /// The number of bytes consumed.
+    pub(crate) fn offset(&self) -> u64 {
+        self.input.offset()
+    }
+
+    /// After an error, the key whose value was being read.
+    pub(crate) fn current_key(&self) -> Option<&[u8]> {
+        self.key.as_deref()
+    }
+
+    /// After the last item, whether more follows, as in an append-only file with an RDB preamble.
+    pub(crate) fn has_trailing_bytes(&mut self) -> Result<bool, Error> {
+        match self.input.byte() {
+            Err(Error::Truncated) => Ok(false),
+            byte => byte.map(|_| true),
+        }
+    }
+
+    /// Returns `None` at the end. Only then has the checksum been verified.
+    pub(crate) fn next_item(&mut self) -> Result<Option<Item>, Error> {
+        let mut attributes = Attributes::default();
+        while !self.has_ended {
+            self.input.allowance = Allowance::new(self.value_memory_bytes_max);
+            if let Some(item) = self.step(&mut attributes)? {
+                return Ok(Some(item));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads one opcode or key.
+    fn step(&mut self, next: &mut Attributes) -> Result<Option<Item>, Error> {
+        let (input, database) = (&mut self.input, self.database);
+        let unsupported = |what| Ok(Some(Item::Unsupported { database, key: None, what }));
+        match input.byte()? {
+            opcode::END => self.end()?,
+            opcode::SELECT_DATABASE => self.database = input.length()?,
+            opcode::EXPIRE_MS => next.expires_at_ms = Some(i64::from_le_bytes(input.array()?)),
+            opcode::EXPIRE_SECONDS => {
+                next.expires_at_ms = Some(i64::from(i32::from_le_bytes(input.array()?)) * 1000);
+            }
+            // Hints for sizing hash tables and for eviction, which are not data.
+            opcode::RESIZE_DATABASE => input.skip_lengths(2)?,
+            opcode::SLOT_INFO => input.skip_lengths(3)?,
+            opcode::IDLE => input.skip_lengths(1)?,
+            opcode::FREQUENCY => input.skip(1)?,
+            opcode::AUX => {
+                return Ok(Some(Item::Aux { name: input.string()?, value: input.string()? }));
+            }
+            opcode::FUNCTION => return unsupported(decode::skip_function(input)?),
+            opcode::MODULE_AUX => {
+                let name = decode::skip_module(input)?;
+                return unsupported(format!("the global data of module type {name}"));
+            }
+            opcode::VALKEY_SLOT_IMPORT if self.dialect == Dialect::Valkey => {
+                return unsupported(decode::skip_slot_import(input)?);
+            }
+            opcode::KEY_METADATA => {
+                decode::skip_key_metadata(input)?;
+                next.has_metadata = true;
+            }
+            kind => return self.key_and_value(kind, std::mem::take(next)),
+        }
+        Ok(None)
+    }
+
+    fn key_and_value(&mut self, kind: u8, attributes: Attributes) -> Result<Option<Item>, Error> {
+        let Attributes { expires_at_ms, has_metadata } = attributes;
+        let database = self.database;
+        self.key = Some(self.input.string()?);
+        let what = match decode::value(&mut self.input, kind, self.dialect) {
+            Ok(_) if has_metadata => decode::KEY_WITH_METADATA.to_owned(),
+            // Bugs in old versions left empty collections, which Redis skips too.
+            Ok(value) if value.is_void() => {
+                self.key = None;
+                return Ok(None);
+            }
+            Ok(value) => {
+                value.validate().map_err(Error::Malformed)?;
+                let key = self.key.take().unwrap_or_default();
+                return Ok(Some(Item::Record(Record { database, key, expires_at_ms, value })));
+            }
+            Err(Error::Unsupported(what)) => what,
+            Err(error) => return Err(error),
+        };
+        Ok(Some(Item::Unsupported { database, key: self.key.take(), what }))
+    }
+
+    fn end(&mut self) -> Result<(), Error> {
+        if self.version >= FIRST_VERSION_WITH_CHECKSUM {
+            let computed = self.input.checksum();
+            // With `rdbchecksum no`, Redis writes 0.
+            let stored = u64::from_le_bytes(self.input.array()?);
+            if stored != 0 && Some(stored) != computed {
+                return Err(Error::Checksum);
+            }
+        }
+        self.has_ended = true;
+        Ok(())
+    }
+}
+
+/// Writes a file of version 10. If no value needs that, [`finish`](Writer::finish) lowers it to 9.
+pub(crate) struct Writer<W> {
+    output: W,
+    database: Option<u64>,
+    bytes: u64,
+    checksum: Checksum,
+    /// The checksum with a header of version 9, while that version holds every value.
+    older_checksum: Option<Checksum>,
+}
+
+fn header(version: u16) -> Vec<u8> {
+    format!("REDIS{version:04}").into_bytes()
+}
+
+impl<W: Write> Writer<W> {
+    /// For an output that cannot seek.
+    pub(crate) fn streaming(output: W) -> io::Result<Writer<W>> {
+        let checksum = CRC.digest();
+        let mut it = Writer { output, database: None, bytes: 0, checksum, older_checksum: None };
+        it.put(&header(VERSION_10))?;
+        Ok(it)
+    }
+
+    /// The value must be valid, and no key may be written twice to one database.
+    pub(crate) fn write(&mut self, record: &Record) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        if self.database.replace(record.database) != Some(record.database) {
+            bytes.push(opcode::SELECT_DATABASE);
+            encode::length(&mut bytes, record.database);
+        }
+        if let Some(expires_at_ms) = record.expires_at_ms {
+            bytes.push(opcode::EXPIRE_MS);
+            bytes.extend(expires_at_ms.to_le_bytes());
+        }
+        let (kind, version) = encode::kind_and_version(&record.value);
+        if version > VERSION_9 {
+            self.older_checksum = None;
+        }
+        bytes.push(kind);
+        encode::string(&mut bytes, &record.key);
+        encode::value(&mut bytes, &record.value);
+        self.put(&bytes)
+    }
+
+    /// Ends the file and flushes it, but does not sync it.
+    pub(crate) fn finish_streaming(mut self) -> io::Result<W> {
+        self.put(&[opcode::END])?;
+        self.output.write_all(&self.checksum.finalize().to_le_bytes())?;
+        self.output.flush()?;
+        Ok(self.output)
+    }
+
+    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.bytes += bytes.len() as u64;
+        self.checksum.update(bytes);
+        if let Some(checksum) = &mut self.older_checksum {
+            checksum.update(bytes);
+        }
+        self.output.write_all(bytes)
+    }
+}
+
+impl<W: Write + Seek> Writer<W> {
+    pub(crate) fn new(output: W) -> io::Result<Writer<W>> {
+        let mut checksum = CRC.digest();
+        checksum.update(&header(VERSION_9));
+        Ok(Writer { older_checksum: Some(checksum), ..Writer::streaming(output)? })
+    }
+
+    /// Like `finish_streaming`, with the oldest version that holds the values.
+    pub(crate) fn finish(mut self) -> io::Result<W> {
+        if let Some(checksum) = self.older_checksum.take() {
+            let end = self.output.stream_position()?;
+            self.output.seek(SeekFrom::Start(end.saturating_sub(self.bytes)))?;
+            self.output.write_all(&header(VERSION_9))?;
+            self.output.seek(SeekFrom::Start(end))?;
+            self.checksum = checksum;
+        }
+        self.finish_streaming()
+    }
+}

@@ -1,0 +1,66 @@
+//! Redis' serialization format, RDB: the files of `SAVE` and the payloads of `DUMP`.
+//!
+//! A value is a type byte followed by lengths and strings. Redis stores a small collection as one
+//! string that holds its packed form, and may compress any string. A payload is one value, the
+//! version of the format and a CRC-64. A file is a header, keys and opcodes, and a CRC-64.
+//!
+//! The decoders read the formats of Redis 2.6 to 8.8 and Valkey 9.1 into a plain [`Value`]. The
+//! encoders write the oldest format that holds a value, so that older servers can load it too.
+//!
+//! The `rdb` crate does not fit: it cannot write, reads neither Valkey 9 nor the newest files of
+//! Redis 8, and has no limit on the memory of a value.
+//!
+//! **Input is untrusted.** No input causes a panic, all allocation is charged to an [`Allowance`]
+//! first, and a decoded value has passed [`Value::validate`]. Every server decodes the payload of
+//! `RESTORE`, and a script can store the result of `DUMP`. **What a payload may hold, what it is
+//! charged and how a value is encoded are therefore part of the log format.**
+//!
+//! | file | content |
+//! |---|---|
+//! | `dump`, `file` | the two containers |
+//! | `decode`, `encode` | one value |
+//! | `value` | the decoded form, and its invariants |
+//! | `format` | the numbers of types, opcodes and versions |
+
+mod decode;
+mod dump;
+mod encode;
+mod file;
+mod format;
+mod value;
+
+#[allow(unused_imports)]
+pub(crate) use decode::Allowance;
+#[allow(unused_imports)]
+pub(crate) use dump::{decode_dump, encode_dump};
+#[allow(unused_imports)]
+pub(crate) use file::{Item, MAGIC_BYTES, Reader, Writer, is_rdb};
+pub(crate) use value::{Consumer, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
+
+/// Why a file or a payload was not decoded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Io(std::io::Error),
+    #[error("it does not start like an RDB file")]
+    NotRdb,
+    #[error("it has RDB version {0}, which this release cannot read")]
+    Version(u32),
+    #[error("its checksum is wrong, so it is damaged")]
+    Checksum,
+    #[error("it ends too early")]
+    Truncated,
+    #[error("it is damaged: {0}")]
+    Malformed(&'static str),
+    #[error("it has a value of type {0}, which is damaged or unknown to this release")]
+    UnknownType(u8),
+    #[error("a value would take more than {memory_bytes_max} bytes of memory")]
+    TooLarge { memory_bytes_max: usize },
+    /// The value is well-formed, and all of it has been consumed.
+    #[error("it holds {0}, which this server cannot store")]
+    Unsupported(String),
+}
+
+fn ensure(holds: bool, problem: &'static str) -> Result<(), Error> {
+    if holds { Ok(()) } else { Err(Error::Malformed(problem)) }
+}
