@@ -26,7 +26,7 @@ use super::{output, serve, values};
 const PASSWORD_VARIABLES: [&str; 2] = ["RAFT_PASSWORD", REDIS_VARIABLE];
 
 /// It may be set for some other server, so it is used only if this one needs a password.
-const REDIS_VARIABLE: &str = "REDISCLI_AUTH";
+pub const REDIS_VARIABLE: &str = "REDISCLI_AUTH";
 
 /// Where Debian and Alpine, Red Hat, SUSE, and macOS keep the public CAs.
 const SYSTEM_CA_FILES: [&str; 4] = [
@@ -68,7 +68,7 @@ pub struct ConnectionArguments {
     password_file: Option<PathBuf>,
 }
 
-fn server_name(text: &str) -> Result<ServerName<'static>, &'static str> {
+pub fn server_name(text: &str) -> Result<ServerName<'static>, &'static str> {
     ServerName::try_from(text.to_owned()).map_err(|_| "not a host name or an IP address")
 }
 
@@ -102,6 +102,11 @@ impl ConnectionArguments {
         self.target_in(Some(&path), given)
     }
 
+    /// Whether an option reads standard input.
+    pub fn reads_stdin(&self) -> bool {
+        [&self.config, &self.password_file].into_iter().flatten().any(|it| is_standard_stream(it))
+    }
+
     /// The file given with `--config`.
     pub fn named_file(&self) -> Option<Result<ClusterConfig, ConfigError>> {
         self.config.as_deref().map(ClusterConfig::load)
@@ -133,6 +138,7 @@ impl ConnectionArguments {
             server_name: self.sni.clone(),
             login: self.login(file.as_ref())?.map(Arc::new),
             on_exposed_password: Some(warn_of_exposed_password),
+            ..Connector::default()
         };
         Ok(Target { addresses, connector, file: file.filter(|_| given.is_empty()) })
     }

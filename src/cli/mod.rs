@@ -15,11 +15,11 @@ mod exit;
 mod files;
 mod generate;
 mod host;
-mod import;
 mod journal;
 mod lab;
 mod log_format;
 mod member;
+mod migrate;
 mod output;
 mod replay;
 mod reset_password;
@@ -41,6 +41,7 @@ use crate::transport::handshake::PEER_PROTOCOL_VERSION;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use exit::Failure;
+use migrate::{export, import};
 use serve::ServerArguments;
 
 const COMMIT: &str = match option_env!("RAFT_BUILD_COMMIT") {
@@ -103,13 +104,20 @@ enum Command {
     /// copy of it, instead of a file. That server must be stopped. Its whole log is applied,
     /// committed or not.
     Restore(restore::RestoreArguments),
-    /// Copy the keys of a running Redis into a cluster, and verify them
+    /// Copy the keys of a running Redis or of a file into a cluster, and verify them
     ///
-    /// Strings, hashes, lists, sets and sorted sets keep their databases and deadlines. Everything
-    /// else is listed. Redis is only read. Each key is copied as it is at that moment, so stop the
-    /// writers for an exact copy. Keys that only the cluster has are left alone, and running the
-    /// command again writes only what is missing.
+    /// Strings, hashes, lists, sets, sorted sets and streams keep their databases and deadlines.
+    /// The command succeeds only if the cluster then holds what the source holds. Otherwise it
+    /// lists what differs, what cannot be copied, and what could not be checked. Redis is only
+    /// read. Each key is copied as it is at that moment, so stop the writers for an exact copy.
+    /// Running the command again writes only what is missing.
     Import(import::ImportArguments),
+    /// Copy the keys of a cluster or of a backup to a Redis, an RDB file or JSON lines
+    ///
+    /// All keys are from one moment, because a cluster is exported from a backup that the command
+    /// takes first. It needs the same rights as `backup`. What it has written is read back and
+    /// compared. Users, scripts and the versions of keys are not exported.
+    Export(export::ExportArguments),
     /// Give the user `default` a new password and all rights, if the password is lost
     ///
     /// Run it on the host of any one server, with write access to its data directory. It leaves the
@@ -182,6 +190,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Backup(arguments)) => backup::run(&arguments),
         Some(Command::Restore(arguments)) => restore::run(arguments),
         Some(Command::Import(arguments)) => import::run(&arguments),
+        Some(Command::Export(arguments)) => export::run(&arguments),
         Some(Command::ResetPassword(arguments)) => reset_password::run(arguments),
         Some(Command::SkipEntry(arguments)) => skip_entry::run(&arguments),
         Some(Command::Status(arguments)) => status::run(&arguments),

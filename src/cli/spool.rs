@@ -6,7 +6,7 @@
 
 use std::cell::RefCell;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -48,8 +48,13 @@ impl Spool {
         Spool { store, name: name.into() }
     }
 
-    /// Opens a file, or copies a pipe. `-` is standard input.
+    /// Opens a backup, or copies a pipe. `-` is standard input.
     pub fn open(path: &Path) -> Result<Spool, Failure> {
+        Spool::open_as(path, |spool| spool.reader().is_ok())
+    }
+
+    /// Like `open`, for any format. Only the start of a pipe is copied if `is_known` rejects it.
+    pub fn open_as(path: &Path, is_known: fn(&Spool) -> bool) -> Result<Spool, Failure> {
         let (opened, name) = match is_standard_stream(path) {
             true => (duplicate(io::stdin()), "(standard input)".to_owned()),
             false => (File::open(path), path.display().to_string()),
@@ -67,11 +72,11 @@ impl Spool {
             return Ok(Spool::of(file, path.into()));
         }
         let spool = Spool::temporary(&name);
-        spool.fill(&file)?;
+        spool.fill(&file, is_known)?;
         Ok(spool)
     }
 
-    fn fill(&self, source: &File) -> Result<(), Failure> {
+    fn fill(&self, source: &File, is_known: fn(&Spool) -> bool) -> Result<(), Failure> {
         let (mut chunk, mut offset_bytes) = (Vec::new(), 0);
         loop {
             chunk.clear();
@@ -80,7 +85,7 @@ impl Spool {
             let written = self.write(offset_bytes, &chunk);
             written.map_err(|source| self.failed("writing to TMPDIR a copy of", source))?;
             // An endless stream that is no backup must not fill the disk.
-            if chunk.is_empty() || offset_bytes == 0 && self.reader().is_err() {
+            if chunk.is_empty() || offset_bytes == 0 && !is_known(self) {
                 return Ok(());
             }
             offset_bytes += chunk.len() as u64;
@@ -89,6 +94,15 @@ impl Spool {
 
     pub fn reader(&self) -> Result<Reader<&Spool>, SnapshotError> {
         Reader::open(self, &self.name)
+    }
+
+    /// Reads or writes from the start.
+    pub fn cursor(&self) -> Cursor<'_> {
+        Cursor { spool: self, offset_bytes: 0 }
+    }
+
+    pub fn name(&self) -> &Path {
+        &self.name
     }
 
     pub fn clear(&self) -> Result<(), Failure> {
@@ -107,7 +121,12 @@ impl Spool {
     fn write(&self, offset_bytes: u64, bytes: &[u8]) -> io::Result<()> {
         match &self.store {
             Store::File(file) => file.write_all_at(bytes, offset_bytes),
-            Store::Memory(held) => held.borrow_mut().write_all(bytes),
+            Store::Memory(held) => {
+                let mut held = held.borrow_mut();
+                let mut cursor = io::Cursor::new(&mut *held);
+                cursor.set_position(offset_bytes);
+                cursor.write_all(bytes)
+            }
         }
     }
 
@@ -131,7 +150,7 @@ impl Spool {
         copy().map_err(|source| failure(SnapshotError::Io { doing: "writing", file, source }))
     }
 
-    fn failed(&self, doing: &'static str, source: io::Error) -> Failure {
+    pub fn failed(&self, doing: &'static str, source: io::Error) -> Failure {
         failure(SnapshotError::Io { doing, file: self.name.clone(), source })
     }
 }
@@ -149,6 +168,48 @@ impl DiskReader for &Spool {
             Store::File(file) => file.read_exact_at(bytes, offset_bytes),
             Store::Memory(held) => read_from(&held.borrow(), offset_bytes, bytes),
         }
+    }
+}
+
+/// A position in a [`Spool`].
+pub struct Cursor<'a> {
+    spool: &'a Spool,
+    offset_bytes: u64,
+}
+
+impl Read for Cursor<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let left_bytes = self.spool.length_bytes()?.saturating_sub(self.offset_bytes);
+        let count = left_bytes.min(buffer.len() as u64);
+        if count > 0 {
+            self.spool.read_at(self.offset_bytes, &mut buffer[..count as usize])?;
+        }
+        self.offset_bytes += count;
+        Ok(count as usize)
+    }
+}
+
+impl Write for Cursor<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.spool.write(self.offset_bytes, bytes)?;
+        self.offset_bytes += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Seek for Cursor<'_> {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        let offset_bytes = match to {
+            SeekFrom::Start(offset_bytes) => Some(offset_bytes),
+            SeekFrom::Current(step) => self.offset_bytes.checked_add_signed(step),
+            SeekFrom::End(step) => self.spool.length_bytes()?.checked_add_signed(step),
+        };
+        self.offset_bytes = offset_bytes.ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(self.offset_bytes)
     }
 }
 

@@ -21,6 +21,7 @@ use self::stream::PendingAuth;
 use crate::config::Password;
 
 pub use rejection::Rejection;
+pub(crate) use rejection::Remote;
 pub use stream::Stream;
 
 /// How long a server may take to answer AUTH. Its hash is slow on purpose, and it delays a host
@@ -72,6 +73,8 @@ pub struct Connector {
     pub login: Option<Arc<Login>>,
     /// Called with the address before the password goes to another host without TLS.
     pub on_exposed_password: Option<fn(&str)>,
+    /// Whose options the advice in error messages names.
+    pub(crate) remote: Remote,
 }
 
 impl Connector {
@@ -83,14 +86,15 @@ impl Connector {
     /// Wraps a socket that is connected to `address`. [`Stream::establish`] must follow.
     pub fn start<S>(&self, socket: S, address: &str) -> io::Result<Stream<S>> {
         let handshake = self.tls.clone().map(|config| {
-            let name = self.server_name.clone().map_or_else(|| server_name(address), Ok)?;
+            let name =
+                self.server_name.clone().map_or_else(|| server_name(address, self.remote), Ok)?;
             ClientConnection::new(config, name).map_err(io::Error::other)
         });
         let is_exposed = self.tls.is_none() && !is_loopback(host(address));
         let warning = self.on_exposed_password.filter(|_| is_exposed);
         let warning = warning.map(|warn| (warn, address.to_owned()));
         let auth = self.login.clone().map(|login| PendingAuth::new(login, warning));
-        Ok(Stream::new(socket, handshake.transpose()?, auth))
+        Ok(Stream::new(socket, handshake.transpose()?, auth, self.remote))
     }
 
     /// Makes a blocking socket ready for requests. `timeout` applies to each read and write,
@@ -132,8 +136,9 @@ fn is_loopback(host: &str) -> bool {
         || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
-fn server_name(address: &str) -> io::Result<ServerName<'static>> {
+fn server_name(address: &str, remote: Remote) -> io::Result<ServerName<'static>> {
     ServerName::try_from(host(address).to_owned()).map_err(|_| {
-        Rejection::Denied("is not a name that a certificate can have: use --sni".to_owned()).into()
+        let option = remote.option("sni");
+        Rejection::Denied(format!("is not a name that a certificate can have: use {option}")).into()
     })
 }

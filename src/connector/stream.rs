@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustls::ClientConnection;
 
 use super::Login;
-use super::rejection::{Rejection, excerpt};
+use super::rejection::{Rejection, Remote, excerpt};
 use crate::tls::Encryption;
 
 /// A reply to AUTH is one short line.
@@ -22,6 +22,7 @@ pub struct Stream<S> {
     encryption: Option<Box<Encryption>>,
     auth: Option<PendingAuth>,
     has_received: bool,
+    remote: Remote,
 }
 
 /// A function to call before the password is sent, and its argument.
@@ -49,9 +50,10 @@ impl<S> Stream<S> {
         socket: S,
         handshake: Option<ClientConnection>,
         auth: Option<PendingAuth>,
+        remote: Remote,
     ) -> Stream<S> {
         let handshake = handshake.map(Box::new);
-        Stream { socket, handshake, encryption: None, auth, has_received: false }
+        Stream { socket, handshake, encryption: None, auth, has_received: false, remote }
     }
 
     /// The socket, for its options.
@@ -108,7 +110,7 @@ impl<S: Read + Write> Stream<S> {
             return Err(ErrorKind::UnexpectedEof.into());
         } else if let Err(error) = connection.process_new_packets() {
             let _best_effort = connection.write_tls(&mut self.socket); // the alert, for its log
-            return Err(Rejection::of_handshake(&error).into());
+            return Err(Rejection::of_handshake(&error, self.remote).into());
         }
         Ok(())
     }
@@ -167,10 +169,11 @@ impl<S: Read> Read for Stream<S> {
             _ if self.has_received => result,
             Ok(count) => {
                 self.has_received = true;
-                Rejection::in_first_bytes(&buffer[..count]).map_or(Ok(count), |it| Err(it.into()))
+                Rejection::in_first_bytes(&buffer[..count], self.remote)
+                    .map_or(Ok(count), |it| Err(it.into()))
             }
             Err(error) if error.kind() == ErrorKind::InvalidData => {
-                Err(Rejection::of_tls(&error.to_string()).into())
+                Err(Rejection::of_tls(&error.to_string(), "", self.remote).into())
             }
             Err(error) => Err(error),
         }

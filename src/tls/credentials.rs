@@ -175,7 +175,7 @@ fn check_as_peers_do(key: &CertifiedKey, verifier: &PeerVerifier, own: u32) -> R
     verifier.check_acceptor(certificate, intermediates, now)
 }
 
-fn certified_key(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
+pub(super) fn certified_key(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
     let (chain, key) = (pem::certificates(cert_file)?, pem::key(key_file)?);
     CertifiedKey::from_der(chain, key, &provider()).map_err(|error| match error {
         Error::InconsistentKeys(_) => {
@@ -212,12 +212,12 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+pub(super) fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     let builder = ClientConfig::builder_with_provider(provider());
     builder.with_safe_default_protocol_versions().expect("ring supports TLS 1.2 and 1.3")
 }
 
-fn finish_client(mut config: ClientConfig) -> Arc<ClientConfig> {
+pub(super) fn finish_client(mut config: ClientConfig) -> Arc<ClientConfig> {
     config.resumption = Resumption::disabled();
     Arc::new(config)
 }

@@ -11,6 +11,7 @@
 //! | `pem.rs` | reads certificates and keys from files |
 //! | `verify.rs` | whether a certificate may speak for a peer |
 //! | `credentials.rs` | a server's TLS configurations, which can be reloaded |
+//! | `foreign.rs` | a client's configuration for a Redis, whose certificates others have made |
 //! | `handshake.rs` | a blocking handshake with a deadline |
 //! | `encryption.rs` | an established connection, for a reading and a writing thread |
 //! | `explain.rs` | TLS errors in plain words |
@@ -22,6 +23,7 @@ mod certificate;
 mod credentials;
 mod encryption;
 mod explain;
+pub(crate) mod foreign;
 mod handshake;
 pub mod issue;
 pub mod pem;

@@ -32,6 +32,7 @@ mod many_clients;
 mod membership;
 #[cfg(target_os = "linux")]
 mod memory;
+mod migration;
 mod operations;
 #[cfg(target_os = "linux")]
 mod overload;

@@ -1,21 +1,81 @@
 #!/usr/bin/env python3
-"""Tests `raft-server import` against a real Redis."""
+"""Tests `raft-server import` and `export` against a real Redis."""
 
+import contextlib
 import json
 import socket
 import subprocess
+import tempfile
 import threading
+import time
 import unittest
+from pathlib import Path
 
 import servers
 
 DEADLINE_MS = 4_000_000_000_123
 
 
-def run_import(url, cluster, *options):
-    command = [cluster.binary, "import", url, "--config", cluster.config, "--json", *options]
+def run(cluster, *arguments):
+    command = [cluster.binary, *arguments, "--config", cluster.config, "--json"]
     result = subprocess.run(command, capture_output=True, text=True, timeout=120)
     return result.returncode, json.loads(result.stdout or "null"), result.stderr
+
+
+def run_import(source, cluster, *options):
+    return run(cluster, "import", source, *options)
+
+
+def url_of(port):
+    return f"redis://127.0.0.1:{port}"
+
+
+def keys_in(remarks):
+    return [it["key"] for it in remarks]
+
+
+def digest(port):
+    kind, text = servers.Client(port).call("DEBUG", "DIGEST")
+    assert kind == "+" and text.strip(b"0"), text
+    return text
+
+
+def wait_for(what, condition):
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting until {what}"
+        time.sleep(0.02)
+
+
+def answers(port, *command):
+    """The reply as text, or nothing while the server does not listen."""
+    with contextlib.suppress(OSError):
+        return str(servers.Client(port).call(*command))
+    return ""
+
+
+@contextlib.contextmanager
+def shard_server():
+    """Yields the client port and the bus port of a server that is in no Redis Cluster yet."""
+    port, bus = servers.free_ports(2)
+    with tempfile.TemporaryDirectory() as directory:
+        options = f"--port {port} --cluster-port {bus} --cluster-enabled yes --bind 127.0.0.1"
+        options += " --cluster-require-full-coverage no --repl-diskless-sync-delay 0"
+        with servers.running([servers.REDIS, *options.split(), "--dir", directory]):
+            wait_for("it starts", lambda: "PONG" in answers(port, "PING"))
+            yield port, bus
+
+
+def make_certificates(directory):
+    """ca.pem, and a certificate for cache.example that serves both sides."""
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
+    leaf = "-addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:cache.example"
+    for words in (
+        f"{new} -keyout ca.key -out ca.pem -subj /CN=ca",
+        f"{new} -keyout own.key -out own.pem -subj /CN=own -CA ca.pem -CAkey ca.key {leaf}",
+    ):
+        subprocess.run(words.split(), cwd=directory, check=True, capture_output=True)
+    return [str(directory / name) for name in ("ca.pem", "own.pem", "own.key")]
 
 
 def fill(client):
@@ -149,6 +209,136 @@ class Import(unittest.TestCase):
             code, report, _ = run_import(f"redis://:p%40ssword@127.0.0.1:{port}/1", cluster)
             self.assertEqual((code, report["keys"]), (0, 1))
             self.assertEqual(list(servers.contents(cluster.ports[0])), [(1, b"other")])
+
+    def test_a_second_import_lists_deleted_keys_and_removes_them_only_on_request(self):
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            source, ours = servers.Client(port), servers.Client(cluster.ports[0])
+            source.pipeline([("MSET", "stays", 1, "goes", 1), ("SELECT", 2), ("SET", "last", 1)])
+            self.assertEqual(run_import(url_of(port), cluster)[0], 0)
+            source.pipeline([("FLUSHDB",), ("SELECT", 0), ("DEL", "goes")])
+            code, report, _ = run_import(url_of(port), cluster, "--replace")
+            self.assertEqual((code, keys_in(report["extra"])), (12, ["goes", "last"]))
+            self.assertEqual(ours.call("DBSIZE"), (":", 2))
+            code, report, _ = run_import(url_of(port), cluster, "--delete")
+            self.assertEqual((code, report["deleted"]), (0, 2))
+            self.assertEqual(servers.contents(port), servers.contents(cluster.ports[0]))
+
+    def test_a_replica_is_trusted_only_while_it_is_in_sync(self):
+        options = ("--repl-diskless-sync-delay", "0")
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            with servers.redis(*options) as primary:
+                servers.Client(primary).call("SET", "theirs", 1)
+                servers.Client(port).call("REPLICAOF", "127.0.0.1", primary)
+                wait_for("it is in sync", lambda: "link_status:up" in answers(port, "INFO"))
+                self.assertEqual(run_import(url_of(port), cluster)[0], 0)
+            wait_for("it notices", lambda: "link_status:down" in answers(port, "INFO"))
+            ours = servers.Client(cluster.ports[0])
+            ours.call("SET", "newer", 1)
+            code, report, _ = run_import(url_of(port), cluster, "--delete")
+            self.assertEqual((code, ours.call("DBSIZE")), (12, (":", 2)))
+            self.assertIn("not in sync", report["not_checked"][0]["reason"])
+
+    def test_a_shard_and_its_replica_cover_only_their_own_slots(self):
+        with (
+            shard_server() as (port, bus),
+            shard_server() as (replica, _),
+            servers.Cluster(1) as cluster,
+        ):
+            primary, ours = servers.Client(port), servers.Client(cluster.ports[0])
+            primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 8000)
+            servers.Client(replica).call("CLUSTER", "MEET", "127.0.0.1", port, bus)
+            replicate = ("CLUSTER", "REPLICATE", primary.call("CLUSTER", "MYID")[1])
+            wait_for("they meet", lambda: "OK" in answers(replica, *replicate))
+            for it in (port, replica):
+                wait_for("it serves", lambda it=it: "state:ok" in answers(it, "CLUSTER", "INFO"))
+            # The slot of "b" is 3300, and that of "a" is 15495.
+            ours.pipeline([("MSET", "a", 1, "b", 1), ("RPUSH", "{b}long", *range(30_000))])
+            code, report, _ = run(cluster, "export", "--to", url_of(port), "--one-shard")
+            self.assertEqual((code, report["keys"]), (0, 2), report)
+            self.assertEqual(primary.pipeline([("DEL", "b"), ("SET", "{b}new", 1)])[0], (":", 1))
+            wait_for("it has caught up", lambda: "new" in answers(replica, "KEYS", "*"))
+            code, report, _ = run_import(url_of(replica), cluster)
+            self.assertIn("other shards", report["not_copied"][0]["reason"])
+            self.assertEqual((code, keys_in(report["extra"])), (12, ["b"]))
+            self.assertEqual(run_import(url_of(replica), cluster, "--one-shard", "--delete")[0], 0)
+            keys = sorted(key for _, key in servers.contents(cluster.ports[0]))
+            self.assertEqual(keys, [b"a", b"{b}long", b"{b}new"])
+
+    def test_tls_a_unix_socket_and_a_user_who_may_only_read(self):
+        with servers.Cluster(1) as cluster:
+            directory, [tls_port] = cluster.config.parent, servers.free_ports(1)
+            ca, cert, key = make_certificates(directory)
+            options = ["--tls-port", str(tls_port), "--tls-ca-cert-file", ca]
+            options += ["--tls-cert-file", cert, "--tls-key-file", key]
+            with servers.redis(*options, "--unixsocket", directory / "socket") as port:
+                user = ("reader", "on", ">secret", "+@read", "+@connection", "+info", "~*")
+                setup = [("SET", "a", 1), ("ACL", "SETUSER", *user)]
+                servers.Client(port).pipeline([*setup, ("ACL", "SETUSER", "default", "off")])
+                (directory / "password").write_text("secret\n")
+                command = [f"rediss://127.0.0.1:{tls_port}", cluster]
+                login = [
+                    "--source-user",
+                    "reader",
+                    "--source-password-file",
+                    directory / "password",
+                ]
+                # Each error names the options that lead to the next.
+                for more in (
+                    ["--source-cacert", ca],
+                    ["--source-sni", "cache.example"],
+                    ["--source-cert", cert, "--source-key", key],
+                    login[2:] + login[:2],
+                ):
+                    code, _, message = run_import(*command)
+                    self.assertTrue(code != 0 and more[0] in message, message)
+                    command += more
+                for complete in (command, [f"unix://{directory}/socket", cluster, *login]):
+                    code, report, message = run_import(*complete)
+                    self.assertEqual((code, report and report["keys"]), (0, 1), (report, message))
+
+
+class RoundTrip(unittest.TestCase):
+    """From a Redis into a cluster, and out again into another Redis."""
+
+    DEBUG = ("--enable-debug-command", "yes")
+
+    @classmethod
+    def setUpClass(cls):
+        cls.port = cls.enterClassContext(servers.redis(*cls.DEBUG))
+        cls.cluster = cls.enterClassContext(servers.Cluster(1))
+        cls.directory = cls.cluster.config.parent
+        source = servers.Client(cls.port)
+        fill(source)
+        source.call("SAVE")
+        saved = Path(source.call("CONFIG", "GET", "dir")[1][1][1].decode()) / "dump.rdb"
+        code, report, message = run_import(saved, cls.cluster)
+        assert code == 0, (report, message)
+
+    def export(self, target):
+        code, report, message = run(self.cluster, "export", "--to", target)
+        self.assertEqual((code, report and report["keys"]), (0, 1212), (report, message))
+
+    def assert_same_as_at_first(self, port):
+        self.assertEqual(digest(port), digest(self.port))
+        # The digest covers neither the deadlines nor the groups of a stream.
+        self.assertTrue(servers.contents(port) == servers.contents(self.port))
+
+    def test_to_a_running_redis(self):
+        with servers.redis(*self.DEBUG) as port:
+            self.export(url_of(port))
+            self.assert_same_as_at_first(port)
+
+    def test_through_an_rdb_file(self):
+        self.export(self.directory / "dump.rdb")
+        with servers.redis(*self.DEBUG, "--dir", self.directory) as port:
+            self.assert_same_as_at_first(port)
+
+    def test_through_json_lines(self):
+        self.export(self.directory / "keys.jsonl")
+        with servers.Cluster(1) as second, servers.redis(*self.DEBUG) as port:
+            self.assertEqual(run_import(self.directory / "keys.jsonl", second)[0], 0)
+            self.assertEqual(run(second, "export", "--to", url_of(port))[0], 0)
+            self.assert_same_as_at_first(port)
 
 
 if __name__ == "__main__":

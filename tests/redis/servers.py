@@ -11,6 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+REDIS = os.environ.get("REDIS_SERVER", "redis-server")
 
 
 class Client:
@@ -85,9 +86,8 @@ def redis(*options):
     """Yields the port. REDIS_SERVER names another program than redis-server."""
     [port] = free_ports(1)
     with tempfile.TemporaryDirectory() as directory:
-        program = os.environ.get("REDIS_SERVER", "redis-server")
         settings = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", directory]
-        with running([program, *settings, *options]):
+        with running([REDIS, *settings, *options]):
             wait_until_writable(port)
             yield port
 

@@ -23,7 +23,7 @@ use super::exit::{self, FAILED, Failure, REFUSED};
 use super::spool::Spool;
 use super::{output, status, values};
 use download::{DownloadError, download};
-use temp_file::TempFile;
+pub use temp_file::TempFile;
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -68,15 +68,10 @@ struct Report<'a> {
 /// Takes a backup from the first server that provides one.
 pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
     let BackupArguments { addresses, to, force, json, connection } = arguments;
-    let Target { mut addresses, connector, file } = connection.target(addresses, "an ADDRESS")?;
+    let target = connection.target(addresses, "an ADDRESS")?;
     let start = Instant::now();
     check_destination(to, *force)?;
-    if let Some(file) = file {
-        let mut members = status::members::probe(&file, &connector);
-        // A frozen server would hold up the others for the whole timeout of a download.
-        members.sort_by_key(|probe| probe.code != exit::OK);
-        addresses = members.into_iter().map(|probe| probe.address).collect();
-    }
+    let (addresses, connector) = (addresses_to_try(&target), target.connector);
     let (address, header, bytes) = if is_standard_stream(to) {
         let spool = Spool::temporary("(temporary file in TMPDIR)");
         let (address, header) = download_from_any(&addresses, &connector, &spool)?;
@@ -91,6 +86,21 @@ pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
     let (index, term) = (header.id.last.index.0, header.id.last.term.0);
     let Header { cluster_id: cluster, keys, .. } = header;
     print(&Report { file: to, address, cluster, index, term, keys, bytes, ms }, *json)
+}
+
+/// Downloads a verified backup to a temporary file.
+pub fn to_spool(target: &Target) -> Result<Spool, Failure> {
+    let spool = Spool::temporary("(temporary file in TMPDIR)");
+    download_from_any(&addresses_to_try(target), &target.connector, &spool)?;
+    Ok(spool)
+}
+
+fn addresses_to_try(target: &Target) -> Vec<String> {
+    let Some(file) = &target.file else { return target.addresses.clone() };
+    let mut members = status::members::probe(file, &target.connector);
+    // A frozen server would hold up the others for the whole timeout of a download.
+    members.sort_by_key(|probe| probe.code != exit::OK);
+    members.into_iter().map(|probe| probe.address).collect()
 }
 
 /// Returns the address of the server that provided the backup, and the backup's header.
@@ -140,7 +150,7 @@ fn print(report: &Report<'_>, json: bool) -> Result<i32, Failure> {
 
 /// Checks that `file` may be created or replaced. The rename would replace a device or a symlink
 /// instead of writing through it, so those are always refused.
-fn check_destination(file: &Path, force: bool) -> Result<(), Failure> {
+pub fn check_destination(file: &Path, force: bool) -> Result<(), Failure> {
     if is_standard_stream(file) {
         let text = "standard output is a terminal, but a backup is binary: use > FILE or a pipe";
         return if io::stdout().is_terminal() { Err(Failure::usage(text)) } else { Ok(()) };

@@ -1,4 +1,4 @@
-//! `FILE.new`: the temporary file that a backup is downloaded into.
+//! `FILE.new`: the temporary file that a backup or an export is written to.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -33,7 +33,7 @@ impl TempFile {
         options.read(true).write(true).create(true).truncate(false).mode(0o600);
         let file = options.open(&path).map_err(failed)?;
         let busy = || {
-            let text = format!("{} is being written by another backup", path.display());
+            let text = format!("{} is being written by another command", path.display());
             Failure::new(FAILED, text)
         };
         match file.try_lock() {

@@ -58,7 +58,7 @@ pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
 pub(crate) use settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
-pub(super) use topology::HASH_SLOTS;
+pub(crate) use topology::{HASH_SLOTS, hash_slot};
 
 pub(crate) use table::CommandId;
 

@@ -93,7 +93,7 @@ fn cluster(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// The CRC-16/XMODEM of the key, or of its hash tag: the first text in braces, unless it is empty.
-fn hash_slot(key: &[u8]) -> u16 {
+pub(crate) fn hash_slot(key: &[u8]) -> u16 {
     const POLYNOMIAL: u16 = 0x1021;
     let tag = key.iter().position(|byte| *byte == b'{').and_then(|open| {
         let rest = &key[open + 1..];

@@ -1,0 +1,143 @@
+//! `raft-server export`: writes the keys of a cluster or of a backup to a Redis or to a file.
+//!
+//! A cluster is exported from a backup that is taken first, so all keys are from one moment.
+
+use std::ffi::OsString;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use crate::config::{expand_home, is_standard_stream};
+use crate::kv::StateMachine;
+use clap::Args;
+
+use super::file::{self, FileSource, Format};
+use super::passes::{self, Policy};
+use super::report::Report;
+use super::scope::ScopeArguments;
+use super::server::{Target, TargetArguments, Url};
+use crate::cli::backup::{self, TempFile};
+use crate::cli::connection::ConnectionArguments;
+use crate::cli::exit::{self, Failure};
+use crate::cli::spool::Spool;
+use crate::cli::{output, values};
+
+#[derive(Args)]
+#[command(after_help = "\
+Exit codes: 0 the target holds what the cluster or the backup held, 1 a server failed or is full, or
+the file exists, 2 usage error, or the cluster has no password and no ADDRESS is on this host,
+3 unusable configuration, certificate or password file, 5 the backup is damaged, 7 disk error,
+8 disk full, 9 TLS or authentication failed, or the user lacks a right, 10 refused: try again,
+12 everything is copied to Redis but what is listed, which differs or could not be checked.")]
+pub struct ExportArguments {
+    /// Client addresses of servers, tried in order. If the cluster has no password, they must be
+    /// on this host [default: the current members of the cluster in --config, RAFT_SERVER_CONFIG
+    /// or ./cluster.toml]
+    #[arg(value_name = "ADDRESS")]
+    addresses: Vec<String>,
+    /// Export this backup instead of a running cluster; - is standard input
+    #[arg(long, value_name = "BACKUP", value_parser = values::path())]
+    #[arg(conflicts_with = "addresses")]
+    from: Option<PathBuf>,
+    /// A Redis: redis://[USER@]HOST[:PORT][/DATABASE], rediss:// for TLS, or unix:///PATH. Or a
+    /// file, named FILE.new until it is complete. With -, the keys go to standard output and the
+    /// report to standard error
+    #[arg(long, value_name = "TARGET")]
+    to: OsString,
+    /// The format of the file [default: rdb for .rdb; json for .jsonl, .ndjson, .json and -]
+    #[arg(long)]
+    format: Option<Format>,
+    /// Replace the file if it exists
+    #[arg(long)]
+    force: bool,
+    /// Print the report as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    scope: ScopeArguments,
+    #[command(flatten)]
+    policy: Policy,
+    #[command(flatten)]
+    redis: TargetArguments,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+pub fn run(arguments: &ExportArguments) -> Result<i32, Failure> {
+    let ExportArguments { from, to, redis, connection, .. } = arguments;
+    let from_stdin = from.as_deref().map_or(connection.reads_stdin(), is_standard_stream);
+    if from_stdin && redis.reads_stdin() {
+        return Err(Failure::usage("only one argument can be -, which is standard input"));
+    }
+    match Url::in_argument(to)? {
+        Some(url) => arguments.to_redis(url),
+        None => {
+            let path = expand_home(Path::new(to));
+            arguments.to_file(&path.map_err(|it| Failure::usage(it.to_string()))?)
+        }
+    }
+}
+
+impl ExportArguments {
+    fn to_redis(&self, url: Url) -> Result<i32, Failure> {
+        if self.force || self.format.is_some() {
+            let text = "--force and --format are for a file; to overwrite keys, use --replace";
+            return Err(Failure::usage(text));
+        }
+        let (mut scope, mut report) = (self.scope.scope(url.database)?, Report::default());
+        let endpoint = self.redis.endpoint(url)?;
+        // A wrong password shows before the download, during which Redis may close an idle link.
+        drop(endpoint.connect()?);
+        let mut source = FileSource::of_state(self.state()?);
+        let mut target = Target::redis(&endpoint, &mut scope, &mut report)?;
+        passes::run(&mut source, &mut target, &scope, self.policy, report)?.print(self.json)
+    }
+
+    fn to_file(&self, path: &Path) -> Result<i32, Failure> {
+        self.redis.check_unused()?;
+        if self.policy != Policy::default() {
+            return Err(Failure::usage(
+                "--replace, --delete, --merge and --dry-run are for a Redis; to replace a file, \
+                 use --force",
+            ));
+        }
+        let (scope, format) = (self.scope.scope(None)?, self.format_of(path)?);
+        if is_standard_stream(path) {
+            if format == Format::Rdb && io::stdout().is_terminal() {
+                let text = "standard output is a terminal, but RDB is binary: use > FILE or a pipe";
+                return Err(Failure::usage(text));
+            }
+            let spool = Spool::temporary("(temporary file in TMPDIR)");
+            let report = file::write(&self.state()?, &scope, format, &spool)?;
+            spool.copy_to_stdout()?;
+            report.lines(self.json).iter().for_each(|line| output::note(line));
+            return Ok(exit::OK);
+        }
+        backup::check_destination(path, self.force)?;
+        let mut temp_file = TempFile::create(path)?;
+        let report = file::write(&self.state()?, &scope, format, &temp_file.spool)?;
+        backup::check_destination(path, self.force)?;
+        temp_file.publish()?;
+        report.print(self.json)
+    }
+
+    fn format_of(&self, path: &Path) -> Result<Format, Failure> {
+        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+        match (self.format, extension.to_str()) {
+            (Some(format), _) => Ok(format),
+            (None, Some("rdb")) => Ok(Format::Rdb),
+            (None, Some("jsonl" | "ndjson" | "json")) => Ok(Format::Json),
+            _ if is_standard_stream(path) => Ok(Format::Json),
+            _ => Err(Failure::usage(
+                "--to must be a URL such as redis://HOST:PORT, or a file: end its name with .rdb \
+                 or .jsonl, or give --format",
+            )),
+        }
+    }
+
+    fn state(&self) -> Result<StateMachine, Failure> {
+        file::read_state(&match &self.from {
+            Some(path) => Spool::open(path)?,
+            None => backup::to_spool(&self.connection.target(&self.addresses, "an ADDRESS")?)?,
+        })
+    }
+}

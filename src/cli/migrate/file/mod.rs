@@ -1,0 +1,87 @@
+//! Keys that are stored instead of served: an RDB file, JSON lines, or a backup.
+//!
+//! | file | content |
+//! |---|---|
+//! | `source` | a file as the source of a migration |
+//! | `reader` | the keys of a file in either format |
+//! | `json` | the format of one JSON line |
+
+mod json;
+mod reader;
+mod source;
+
+use std::io::{self, BufWriter, Write};
+
+use crate::kv::StateMachine;
+use crate::rdb::{self, Item, Record};
+use crate::state_file;
+use clap::ValueEnum;
+
+use super::contents::Contents;
+use super::report::Report;
+use super::scope::Scope;
+use crate::cli::exit::{DAMAGED, Failure, failure};
+use crate::cli::spool::Spool;
+use reader::Reader;
+pub use source::FileSource;
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+pub enum Format {
+    /// What Redis loads as dump.rdb
+    Rdb,
+    /// One JSON object for each key, each on a line
+    #[value(alias = "jsonl")]
+    Json,
+}
+
+/// Loads and verifies a backup.
+pub fn read_state(backup: &Spool) -> Result<StateMachine, Failure> {
+    let reader = backup.reader().map_err(|it| failure(state_file::StateFileError::from(it)))?;
+    state_file::build(reader).map_err(failure)
+}
+
+/// Writes the keys within the scope, then reads them back and compares them.
+pub fn write(
+    state: &StateMachine,
+    scope: &Scope,
+    format: Format,
+    file: &Spool,
+) -> Result<Report, Failure> {
+    let records = || state.records().filter(|it| scope.contains(it.database, &it.key));
+    file.clear()?;
+    encode(records(), format, file).map_err(|error| file.failed("writing", error))?;
+    let (mut reader, mut report) = (Reader::new(file, format)?, Report::default());
+    let mut records = records();
+    loop {
+        let kind = match (records.next(), reader.next_item()?) {
+            (None, None) => return Ok(report),
+            (Some(written), Some(Item::Record(read))) => {
+                Some(written.value.type_name()).filter(|_| is_copy(written, read))
+            }
+            _ => None,
+        };
+        let text = || format!("{} does not hold what was written to it", file.name().display());
+        report.count(kind.ok_or_else(|| Failure::new(DAMAGED, text()))?);
+    }
+}
+
+fn encode(
+    mut records: impl Iterator<Item = Record>,
+    format: Format,
+    file: &Spool,
+) -> io::Result<()> {
+    let mut output = BufWriter::with_capacity(reader::BUFFER_BYTES, file.cursor());
+    if format == Format::Json {
+        records.try_for_each(|record| json::write(record, &mut output))?;
+        return output.flush();
+    }
+    let mut writer = rdb::Writer::new(output)?;
+    records.try_for_each(|record| writer.write(&record))?;
+    writer.finish().map(drop)
+}
+
+fn is_copy(one: Record, other: Record) -> bool {
+    let contents = |it: Record| Contents::new(it.value, it.expires_at_ms);
+    (one.database, &one.key) == (other.database, &other.key)
+        && contents(one).difference(&contents(other)).is_none()
+}

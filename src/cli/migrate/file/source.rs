@@ -1,0 +1,199 @@
+//! A file as a source. All of it is checked when it is opened, so a damaged file writes nothing.
+
+use std::collections::{BTreeMap, HashSet};
+use std::io::{self, IsTerminal};
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+
+use crate::config::is_standard_stream;
+use crate::kv::StateMachine;
+use crate::rdb::{Item, Record, Value};
+
+use super::reader::{Reader, unusable};
+use super::{Format, read_state};
+use crate::cli::exit::Failure;
+use crate::cli::migrate::contents::{Contents, Found, Key};
+use crate::cli::migrate::report::Remark;
+use crate::cli::migrate::scope::Scope;
+use crate::cli::migrate::source::{BATCH_KEYS, Batch, Caveats, Source, Visit, batches};
+use crate::cli::spool::Spool;
+
+/// A batch ends early once its values have about this size.
+const BATCH_VALUE_BYTES: usize = 16 << 20;
+
+const MORE_FOLLOWS: &str = "what follows the RDB data in the file: if it is an append-only file, \
+                            load it into Redis and import from there";
+
+pub struct FileSource {
+    stored: Stored,
+    keys_by_database: BTreeMap<u64, u64>,
+}
+
+enum Stored {
+    File(Spool, Format),
+    State(Box<StateMachine>),
+}
+
+impl FileSource {
+    /// The contents decide the format. `-` is standard input.
+    pub fn open(path: &Path) -> Result<FileSource, Failure> {
+        check_path(path)?;
+        let file = Spool::open_as(path, |it| Format::of(it).is_some() || it.reader().is_ok())?;
+        let Some(format) = Format::of(&file) else {
+            if file.reader().is_err() {
+                let why = "it does not start like an RDB file, JSON lines or a backup; if it is \
+                           compressed, decompress it into a pipe and import -";
+                return Err(unusable(&file, why));
+            }
+            return Ok(FileSource::of_state(read_state(&file)?));
+        };
+        let keys_by_database = check_contents(&file, format)?;
+        Ok(FileSource { stored: Stored::File(file, format), keys_by_database })
+    }
+
+    pub fn of_state(state: StateMachine) -> FileSource {
+        let mut keys_by_database = BTreeMap::new();
+        state.records().for_each(|it| *keys_by_database.entry(it.database).or_default() += 1);
+        FileSource { stored: Stored::State(Box::new(state)), keys_by_database }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.keys_by_database.is_empty()
+    }
+
+    /// Returns whether the file has more than these items.
+    fn for_each(
+        &self,
+        mut visit: impl FnMut(Item) -> Result<(), Failure>,
+    ) -> Result<bool, Failure> {
+        match &self.stored {
+            Stored::State(state) => {
+                state.records().map(Item::Record).try_for_each(visit).map(|()| false)
+            }
+            Stored::File(file, format) => {
+                let mut reader = Reader::new(file, *format)?;
+                while let Some(item) = reader.next_item()? {
+                    visit(item)?;
+                }
+                reader.has_more()
+            }
+        }
+    }
+
+    fn visit_all(&self, pending: Pending, visit: Visit<'_>) -> Result<(), Failure> {
+        for (database, (keys, found)) in pending.by_database {
+            let keys_expected = self.keys_by_database.get(&database).copied().unwrap_or(0);
+            let mut found = found.into_iter();
+            for keys in batches(&keys) {
+                let mut values = Vec::from_iter(found.by_ref().take(keys.len()));
+                let read = &mut || Ok(std::mem::take(&mut values));
+                visit(Batch { database, keys_expected, keys, is_stored: true, read })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The keys that have been read and not yet visited. A file may mix its databases.
+#[derive(Default)]
+struct Pending {
+    by_database: BTreeMap<u64, (Vec<Key>, Vec<Found>)>,
+    keys: usize,
+    value_bytes: usize,
+}
+
+impl Pending {
+    /// Returns whether it is full.
+    fn push(&mut self, database: u64, key: Key, found: Found) -> bool {
+        self.keys += 1;
+        if let Found::Key(contents) = &found {
+            self.value_bytes += value_bytes(&contents.value);
+        }
+        let (keys, all_found) = self.by_database.entry(database).or_default();
+        keys.push(key);
+        all_found.push(found);
+        self.keys == BATCH_KEYS || self.value_bytes >= BATCH_VALUE_BYTES
+    }
+}
+
+fn value_bytes(value: &Value) -> usize {
+    let of_string = |string: &Vec<u8>| size_of_val(string) + string.len();
+    let of_pair = |(name, value): &(Vec<u8>, Vec<u8>)| of_string(name) + of_string(value);
+    match value {
+        Value::String(string) => of_string(string),
+        Value::List(items) | Value::Set(items) => items.iter().map(of_string).sum(),
+        Value::SortedSet(members) => members.iter().map(|(member, _)| of_string(member)).sum(),
+        Value::Hash(fields) => fields.iter().map(of_pair).sum(),
+        Value::Stream(stream) => stream.entries.iter().flat_map(|it| &it.fields).map(of_pair).sum(),
+    }
+}
+
+impl Source for FileSource {
+    fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
+        let (mut caveats, mut pending) = (Caveats::default(), Pending::default());
+        let has_more = self.for_each(|item| {
+            let (database, key, found) = match item {
+                Item::Record(Record { database, key, expires_at_ms, value }) => {
+                    (database, key, Found::Key(Contents::new(value, expires_at_ms)))
+                }
+                Item::Unsupported { database, key: Some(key), what } => {
+                    (database, key, Found::Unreadable(format!("{what} is not supported")))
+                }
+                Item::Unsupported { what, .. } => {
+                    caveats.unread.push(Remark::new(&format!("{what} is not supported")));
+                    return Ok(());
+                }
+                Item::Aux { .. } => return Ok(()),
+            };
+            if scope.contains(database, &key) && pending.push(database, key, found) {
+                self.visit_all(std::mem::take(&mut pending), visit)?;
+            }
+            Ok(())
+        })?;
+        self.visit_all(pending, visit)?;
+        if has_more {
+            caveats.doubt(MORE_FOLLOWS);
+        }
+        Ok(caveats)
+    }
+
+    fn has_gained(&mut self, _database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
+        Ok(vec![false; keys.len()])
+    }
+}
+
+/// The user may have meant a Redis.
+fn check_path(path: &Path) -> Result<(), Failure> {
+    let is_stdin = is_standard_stream(path);
+    let problem = match path.metadata().map(|it| it.file_type()) {
+        _ if is_stdin && io::stdin().is_terminal() => "is a terminal: use < FILE or a pipe",
+        _ if is_stdin => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            "does not exist; a Redis is given as a URL, such as redis://HOST:PORT"
+        }
+        Ok(kind) if kind.is_socket() => "is a socket: give it as a URL, unix:///PATH",
+        Ok(kind) if kind.is_dir() => "is a directory: name a file in it, such as dump.rdb",
+        _ => return Ok(()),
+    };
+    // A URL without its scheme may contain a password.
+    let name = path.to_string_lossy();
+    let name = if name.contains('@') { String::new() } else { format!(" {name}") };
+    Err(Failure::usage(format!("the source{name} {problem}")))
+}
+
+/// Reads the whole file, and returns how many keys each database has.
+fn check_contents(file: &Spool, format: Format) -> Result<BTreeMap<u64, u64>, Failure> {
+    let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
+    while let Some(item) = reader.next_item()? {
+        if let Item::Record(Record { database, key, .. })
+        | Item::Unsupported { database, key: Some(key), .. } = item
+        {
+            let keys: &mut HashSet<Key> = databases.entry(database).or_default();
+            if let Some(key) = keys.replace(key) {
+                let key = key.escape_ascii();
+                return Err(unusable(file, &format!("database {database} has \"{key}\" twice")));
+            }
+        }
+    }
+    Ok(databases.into_iter().map(|(database, keys)| (database, keys.len() as u64)).collect())
+}

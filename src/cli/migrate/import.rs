@@ -1,0 +1,74 @@
+//! `raft-server import`: copies the keys of a running Redis or of a file into a cluster.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use crate::config::{expand_home, is_standard_stream};
+use clap::Args;
+
+use super::file::FileSource;
+use super::passes::{self, Policy};
+use super::report::Report;
+use super::scope::ScopeArguments;
+use super::server::{ServerSource, SourceArguments, Target, Url};
+use super::source::Source;
+use crate::cli::connection::ConnectionArguments;
+use crate::cli::exit::Failure;
+
+#[derive(Args)]
+#[command(after_help = "\
+Exit codes: 0 the cluster holds what the source holds, 1 a server failed or is full: run it again to
+continue, 2 usage error, 3 unusable configuration, certificate or password file, 5 the file is
+damaged, and nothing was written, 7 the file cannot be read, 9 TLS or authentication failed,
+12 everything is copied but what is listed, which differs or could not be checked.")]
+pub struct ImportArguments {
+    /// A Redis: redis://[USER@]HOST[:PORT][/DATABASE], rediss:// for TLS, or unix:///PATH. Or a
+    /// file: RDB, JSON lines, or a backup; - is standard input
+    #[arg(value_name = "SOURCE")]
+    source: OsString,
+    /// Client addresses of the cluster's servers [default: those in --config, RAFT_SERVER_CONFIG or
+    /// ./cluster.toml]
+    #[arg(value_name = "ADDRESS")]
+    addresses: Vec<String>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    scope: ScopeArguments,
+    #[command(flatten)]
+    policy: Policy,
+    #[command(flatten)]
+    redis: SourceArguments,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
+    let ImportArguments { source, addresses, json, scope, policy, redis, connection } = arguments;
+    let url = Url::in_argument(source)?;
+    let mut scope = scope.scope(url.as_ref().and_then(|url| url.database))?;
+    if url.is_none() {
+        redis.check_unused()?;
+    }
+    if (redis.reads_stdin() || is_standard_stream(Path::new(source))) && connection.reads_stdin() {
+        return Err(Failure::usage("only one argument can be -, which is standard input"));
+    }
+    let cluster = connection.target(addresses, "an ADDRESS")?;
+    let mut report = Report::default();
+    let mut source: Box<dyn Source> = match url {
+        Some(url) => Box::new(ServerSource::open(&redis.endpoint(url)?, &mut scope, &mut report)?),
+        None => {
+            let path = expand_home(Path::new(source));
+            let file = FileSource::open(&path.map_err(|it| Failure::usage(it.to_string()))?)?;
+            if policy.delete && file.is_empty() {
+                return Err(Failure::usage(
+                    "the file has no keys, as when the command that writes it has failed, so \
+                     --delete is refused; to delete all keys, use FLUSHALL",
+                ));
+            }
+            Box::new(file)
+        }
+    };
+    let mut target = Target::cluster(cluster.addresses, cluster.connector)?;
+    passes::run(&mut *source, &mut target, &scope, *policy, report)?.print(*json)
+}

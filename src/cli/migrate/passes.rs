@@ -1,0 +1,229 @@
+//! Makes a target equal to a source.
+//!
+//! A pass scans the source, reads each key from both sides, and writes those that differ. It then
+//! looks for keys that only the target has. So the first pass copies, the second verifies and
+//! catches up with what has changed meanwhile, and a run that was interrupted can simply be
+//! repeated. The report is that of a pass which has written nothing.
+
+use std::collections::{BTreeMap, HashMap};
+
+use clap::Args;
+
+use super::contents::{Contents, Found, Key, unix_ms};
+use super::report::{Progress, Remark, Report};
+use super::scope::Scope;
+use super::server::{Change, Target};
+use super::source::{Batch, Caveats, Source};
+use crate::cli::exit::Failure;
+
+const PASSES_MAX: u32 = 4;
+
+const HYPERLOGLOG: &str = "a HyperLogLog: its bytes are copied, but PFCOUNT is not supported";
+const FIELD_DEADLINES: &str = "the deadlines of hash fields; the fields are copied";
+const STILL_WRITTEN: &str = "the source was written to during the last comparison: stop the \
+                             writers, and run again with --replace --delete";
+
+/// What may be done to the keys that the target already has.
+#[derive(Args, Clone, Copy, Default, PartialEq)]
+#[command(next_help_heading = "Keys that the target already has")]
+pub struct Policy {
+    /// Overwrite a key that the target has with other contents, instead of listing it
+    #[arg(long)]
+    pub replace: bool,
+    /// Delete the keys that only the target has, instead of listing them
+    #[arg(long)]
+    pub delete: bool,
+    /// Accept the keys that only the target has: neither list nor delete them
+    #[arg(long, conflicts_with = "delete")]
+    pub merge: bool,
+    /// Change nothing; only compare, and list what differs
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// Why this run may overwrite a key of the target.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Claim {
+    /// The target did not have it before, so deleting it only undoes this run's own write.
+    Created,
+    /// It was equal to the source's, or was replaced.
+    Adopted,
+}
+
+/// What a pass has made of a key of the source.
+pub enum Outcome {
+    /// With the type, and with what the target cannot make use of.
+    Equal(&'static str, Option<&'static str>),
+    Written,
+    /// With the reason.
+    Listed(String),
+}
+
+pub struct Migration<'a> {
+    pub target: &'a mut Target,
+    pub scope: &'a Scope,
+    pub policy: Policy,
+    pub report: Report,
+    pub claims: HashMap<(u64, Key), Claim>,
+    /// The keys that the target has refused, with its errors.
+    pub refused: HashMap<(u64, Key), String>,
+    pub pass: Pass,
+}
+
+#[derive(Default)]
+pub struct Pass {
+    /// It writes nothing, and lists what still differs.
+    pub is_last: bool,
+    pub writes: usize,
+    /// Every key that the source has.
+    pub outcomes: BTreeMap<(u64, Key), Outcome>,
+    pub extra: Vec<Remark>,
+    expired: u64,
+    /// The databases that the target cannot hold: how many keys each has, and why.
+    skipped: BTreeMap<u64, (usize, String)>,
+}
+
+/// Copies, verifies, and adds the result to `report`.
+pub fn run(
+    source: &mut dyn Source,
+    target: &mut Target,
+    scope: &Scope,
+    policy: Policy,
+    report: Report,
+) -> Result<Report, Failure> {
+    let (claims, refused, pass) = Default::default();
+    let mut migration = Migration { target, scope, policy, report, claims, refused, pass };
+    let mut number = 1;
+    loop {
+        let caveats = migration.run_pass(source, number)?;
+        let pass = &migration.pass;
+        if pass.is_last || pass.writes == 0 && !caveats.has_changed {
+            return Ok(migration.finish(caveats));
+        }
+        number += 1;
+    }
+}
+
+impl Migration<'_> {
+    fn run_pass(&mut self, source: &mut dyn Source, number: u32) -> Result<Caveats, Failure> {
+        let is_last = number == PASSES_MAX || self.policy.dry_run;
+        self.pass = Pass { is_last, ..Pass::default() };
+        let mut progress =
+            Progress::start(if number == 1 && !is_last { "copying" } else { "verifying" });
+        let mut caveats = source.scan(self.scope, &mut |batch| {
+            progress.advance(&batch);
+            self.synchronize(batch)
+        })?;
+        self.target.clean_up()?;
+        self.handle_extra_keys(source, &mut caveats)?;
+        progress.finish();
+        Ok(caveats)
+    }
+
+    fn synchronize(&mut self, batch: Batch<'_>) -> Result<(), Failure> {
+        let Batch { database, keys, read, is_stored, .. } = batch;
+        if let Some(reason) = self.target.refuses_database(database)? {
+            self.pass.skipped.entry(database).or_insert((0, reason)).0 += keys.len();
+            return Ok(());
+        }
+        // The target first: a key that expires in between is then absent from the source.
+        let present = self.target.read(database, keys)?;
+        let wanted = read()?;
+        let (mut changes, now_ms) = (Vec::new(), unix_ms());
+        for ((key, wanted), present) in keys.iter().zip(&wanted).zip(&present) {
+            let name = (database, key.clone());
+            let outcome = match wanted {
+                Found::Absent => continue,
+                Found::Unreadable(reason) => Outcome::Listed(reason.clone()),
+                Found::Key(wanted) if is_stored && wanted.has_expired(now_ms) => {
+                    self.pass.expired += 1;
+                    continue;
+                }
+                Found::Key(wanted) => {
+                    let outcome = self.decide(&name, wanted, present);
+                    if matches!(outcome, Outcome::Written) {
+                        changes.push((&key[..], Some(wanted)));
+                    }
+                    outcome
+                }
+            };
+            self.pass.outcomes.insert(name, outcome);
+        }
+        self.write(database, &changes)
+    }
+
+    fn decide(&mut self, name: &(u64, Key), wanted: &Contents, present: &Found) -> Outcome {
+        let target = self.target.name();
+        let (claim, difference) = match present {
+            Found::Absent => (Claim::Created, format!("{target} lacks this key")),
+            Found::Unreadable(why) => (Claim::Adopted, format!("{target} cannot show it: {why}")),
+            Found::Key(present) => match wanted.difference(present) {
+                Some(what) => {
+                    (Claim::Adopted, format!("{target} has this key with other contents ({what})"))
+                }
+                None => {
+                    self.claim(name, Claim::Adopted);
+                    return Outcome::Equal(wanted.value.type_name(), self.shortcoming(wanted));
+                }
+            },
+        };
+        let may_write =
+            claim == Claim::Created || self.policy.replace || self.claims.contains_key(name);
+        Outcome::Listed(match self.refused.get(name) {
+            Some(error) => error.clone(),
+            None if !may_write => format!("{difference}; --replace overwrites it"),
+            None if self.policy.dry_run => difference,
+            None if self.pass.is_last => format!(
+                "it keeps changing; stop the writers, and run again with --replace: {difference}"
+            ),
+            None => {
+                self.claim(name, claim);
+                return Outcome::Written;
+            }
+        })
+    }
+
+    /// The first claim counts.
+    fn claim(&mut self, name: &(u64, Key), claim: Claim) {
+        self.claims.entry(name.clone()).or_insert(claim);
+    }
+
+    fn shortcoming(&self, wanted: &Contents) -> Option<&'static str> {
+        let is_unusable = wanted.is_hyperloglog() && self.target.is_cluster();
+        is_unusable.then_some(HYPERLOGLOG).or(wanted.has_field_deadlines.then_some(FIELD_DEADLINES))
+    }
+
+    pub fn write(&mut self, database: u64, changes: &[Change<'_>]) -> Result<(), Failure> {
+        self.pass.writes += changes.len();
+        for (key, error) in self.target.write(database, changes)? {
+            self.refused.insert((database, key.to_vec()), error);
+        }
+        Ok(())
+    }
+
+    fn finish(self, mut caveats: Caveats) -> Report {
+        let Migration { mut report, pass, .. } = self;
+        if caveats.has_changed {
+            caveats.doubt(STILL_WRITTEN);
+        }
+        report.not_copied.extend(caveats.unread);
+        for (database, (keys, reason)) in pass.skipped {
+            let text = format!("{keys} keys: {reason}");
+            report.not_copied.push(Remark::on_database(database, &text));
+        }
+        for ((database, key), outcome) in &pass.outcomes {
+            let reason = match outcome {
+                Outcome::Equal(kind, shortcoming) => {
+                    report.count(kind);
+                    *shortcoming
+                }
+                Outcome::Listed(reason) => Some(reason.as_str()),
+                Outcome::Written => unreachable!("the reported pass has written nothing"),
+            };
+            report.not_copied.extend(reason.map(|it| Remark::on_key(*database, key, it)));
+        }
+        (report.extra, report.not_checked) = (pass.extra, caveats.doubts);
+        report.expired = pass.expired;
+        report
+    }
+}

@@ -1,0 +1,150 @@
+//! The progress of a migration, on standard error, and its result.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+
+use super::source::Batch;
+use crate::cli::exit::{self, Failure};
+use crate::cli::output;
+
+const PROGRESS_EVERY: Duration = Duration::from_secs(1);
+
+/// One pass.
+pub struct Progress {
+    verb: &'static str,
+    keys_by_database: BTreeMap<u64, usize>,
+    shown_at: Instant,
+}
+
+impl Progress {
+    pub fn start(verb: &'static str) -> Progress {
+        Progress { verb, keys_by_database: BTreeMap::new(), shown_at: Instant::now() }
+    }
+
+    pub fn advance(&mut self, batch: &Batch<'_>) {
+        let (database, expected, verb) = (batch.database, batch.keys_expected, self.verb);
+        let keys = self.keys_by_database.entry(database).or_default();
+        *keys += batch.keys.len();
+        if self.shown_at.elapsed() >= PROGRESS_EVERY {
+            self.shown_at = Instant::now();
+            output::note(&format!("database {database}: {verb}, {keys} of about {expected} keys"));
+        }
+    }
+
+    pub fn finish(self) {
+        for (database, keys) in self.keys_by_database {
+            output::note(&format!("database {database}: {}, {keys} keys, done", self.verb));
+        }
+    }
+}
+
+/// Something that keeps the target from counting as equal to the source.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Remark {
+    pub database: Option<u64>,
+    /// With bytes other than printable ASCII escaped.
+    key: Option<String>,
+    reason: String,
+}
+
+impl Remark {
+    pub fn new(reason: &str) -> Remark {
+        // It may be a server's text.
+        Remark { database: None, key: None, reason: reason.replace(char::is_control, "?") }
+    }
+
+    pub fn on_database(database: u64, reason: &str) -> Remark {
+        Remark { database: Some(database), ..Remark::new(reason) }
+    }
+
+    pub fn on_key(database: u64, key: &[u8], reason: &str) -> Remark {
+        let key = Some(key.escape_ascii().to_string());
+        Remark { key, ..Remark::on_database(database, reason) }
+    }
+
+    fn line(&self, title: &str) -> String {
+        let database = self.database.map_or(String::new(), |it| format!("database {it}: "));
+        let key = self.key.as_ref().map_or(String::new(), |key| format!("\"{key}\": "));
+        format!("{title}: {database}{key}{}", self.reason)
+    }
+}
+
+#[derive(Default, Serialize)]
+pub struct Report {
+    /// The keys that are equal on both sides.
+    keys: u64,
+    /// The same, by type.
+    types: BTreeMap<&'static str, u64>,
+    /// What the source holds and the target does not.
+    pub not_copied: Vec<Remark>,
+    /// The keys that only the target has.
+    pub extra: Vec<Remark>,
+    pub not_checked: Vec<Remark>,
+    /// The keys that `--delete` has removed.
+    pub deleted: u64,
+    /// The keys of a file or a backup whose deadlines have passed.
+    pub expired: u64,
+}
+
+#[derive(Serialize)]
+struct Json<'a> {
+    #[serde(flatten)]
+    report: &'a Report,
+    verified: bool,
+}
+
+impl Report {
+    pub fn count(&mut self, kind: &'static str) {
+        self.keys += 1;
+        *self.types.entry(kind).or_default() += 1;
+    }
+
+    fn remarks(&self) -> [(&'static str, &[Remark]); 3] {
+        [
+            ("not copied", &self.not_copied),
+            ("extra", &self.extra),
+            ("not checked", &self.not_checked),
+        ]
+    }
+
+    fn is_verified(&self) -> bool {
+        self.remarks().iter().all(|(_, remarks)| remarks.is_empty())
+    }
+
+    /// Returns the exit code.
+    pub fn print(&self, json: bool) -> Result<i32, Failure> {
+        output::print_lines(&self.lines(json))?;
+        Ok(if self.is_verified() { exit::OK } else { exit::FALSE })
+    }
+
+    pub fn lines(&self, json: bool) -> Vec<String> {
+        if json {
+            let json = Json { report: self, verified: self.is_verified() };
+            return vec![serde_json::to_string(&json).expect("a report serializes to JSON")];
+        }
+        let mut lines = Vec::new();
+        for (title, remarks) in self.remarks() {
+            lines.extend(remarks.iter().map(|remark| remark.line(title)));
+        }
+        let types: String =
+            self.types.iter().map(|(it, count)| format!(", {count} {it}")).collect();
+        let (keys, listed) = (self.keys, self.not_copied.len());
+        let mut summary = format!("{keys} keys copied and verified{types}; {listed} not copied");
+        let others = [
+            (self.extra.len() as u64, "extra"),
+            (self.not_checked.len() as u64, "not checked"),
+            (self.deleted, "deleted"),
+            (self.expired, "already expired"),
+        ];
+        for (count, what) in others.into_iter().filter(|(count, _)| *count > 0) {
+            summary += &format!("; {count} {what}");
+        }
+        if !self.extra.is_empty() || !self.not_checked.is_empty() {
+            summary += "; the copy as a whole is NOT verified";
+        }
+        lines.push(summary);
+        lines
+    }
+}

@@ -1,0 +1,212 @@
+//! Pipelined RESP2 with binary arguments, to Redis or to the cluster.
+
+use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use crate::connector::resp::{self, Received};
+use crate::connector::{Connector, Rejection};
+
+use crate::cli::client::{self, Connection};
+use crate::cli::exit::{DENIED, FAILED, Failure};
+
+/// For each read and write.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Errors that are about the server and not the request, and that may pass.
+const TEMPORARY: [&str; 6] =
+    ["TRYAGAIN", "CLUSTERDOWN", "LOADING", "UNKNOWN", "BUSY", "MASTERDOWN"];
+
+/// Encoded commands.
+#[derive(Default)]
+pub struct Pipeline {
+    bytes: Vec<u8>,
+    commands: usize,
+}
+
+impl Pipeline {
+    pub fn push(&mut self, words: &[&[u8]]) {
+        resp::encode(words, &mut self.bytes);
+        self.commands += 1;
+    }
+}
+
+/// Why an exchange failed. Each text starts with the server's address.
+pub enum Interruption {
+    /// The connection has ended.
+    Closed(String),
+    /// The server may recover.
+    Unavailable(String),
+    /// TLS has failed, or the user lacks a right.
+    Denied(String),
+    /// The server refuses a command for another reason.
+    Refused(String),
+}
+
+impl From<Interruption> for Failure {
+    fn from(interruption: Interruption) -> Failure {
+        use Interruption::{Closed, Denied, Refused, Unavailable};
+        match interruption {
+            Closed(text) | Unavailable(text) | Refused(text) => Failure::new(FAILED, text),
+            Denied(text) => Failure::new(DENIED, text),
+        }
+    }
+}
+
+trait Socket: Read + Write {}
+
+impl<S: Read + Write> Socket for S {}
+
+/// Which commands a server has.
+#[derive(Clone, Copy, Default)]
+pub struct Features {
+    /// It has no PEXPIRETIME, and its streams have no counters.
+    pub is_before_7: bool,
+    /// Hash fields can expire, as from Redis 7.4 on.
+    pub has_field_deadlines: bool,
+}
+
+pub struct Link {
+    stream: BufReader<Box<dyn Socket>>,
+    pub address: String,
+    pub features: Features,
+    database: u64,
+}
+
+impl Link {
+    pub fn open(address: &str, connector: &Connector) -> Result<Link, Failure> {
+        let stream = Connection::open(address, connector).and_then(|it| it.into_stream(TIMEOUT));
+        let failure = |error| Failure::new(client::exit_code(&error), format!("{address} {error}"));
+        Ok(Link::new(Box::new(stream.map_err(failure)?.into_inner()), address.to_owned()))
+    }
+
+    pub fn open_unix(path: &Path) -> Result<Link, Failure> {
+        let open = || -> io::Result<UnixStream> {
+            let socket = UnixStream::connect(path)?;
+            socket.set_read_timeout(Some(TIMEOUT))?;
+            socket.set_write_timeout(Some(TIMEOUT))?;
+            Ok(socket)
+        };
+        let address = path.display().to_string();
+        match open() {
+            Ok(socket) => Ok(Link::new(Box::new(socket), address)),
+            Err(error) => {
+                Err(Failure::new(FAILED, format!("{address} cannot be reached: {error}")))
+            }
+        }
+    }
+
+    fn new(socket: Box<dyn Socket>, address: String) -> Link {
+        Link { stream: BufReader::new(socket), address, features: Features::default(), database: 0 }
+    }
+
+    /// Finds out which commands a Redis has. It checks the number of arguments before the user's
+    /// rights, so this works for any user.
+    pub fn detect_features(&mut self) -> Result<(), Interruption> {
+        let mut knows = |name: &[u8]| {
+            let reply = self.call(&[name])?;
+            Ok(reply.error().is_some_and(|error| error.contains("wrong number of arguments")))
+        };
+        let (is_before_7, has_field_deadlines) = (!knows(b"PEXPIRETIME")?, knows(b"HPEXPIRETIME")?);
+        self.features = Features { is_before_7, has_field_deadlines };
+        Ok(())
+    }
+
+    /// One reply for each command. All are sent first, so either they or their replies must be
+    /// short enough for the socket's buffers.
+    pub fn exchange(&mut self, pipeline: &Pipeline) -> Result<Vec<Received>, Interruption> {
+        let replies =
+            self.stream.get_mut().write_all(&pipeline.bytes).and_then(|()| {
+                (0..pipeline.commands).map(|_| resp::read(&mut self.stream)).collect()
+            });
+        let replies: Vec<Received> = replies.map_err(|error| self.interruption(&error))?;
+        let mut errors = replies.iter().filter_map(Received::error);
+        match errors.find(|error| TEMPORARY.contains(&code(error))) {
+            Some(error) => {
+                Err(Interruption::Unavailable(format!("{} replied {error:?}", self.address)))
+            }
+            None => Ok(replies),
+        }
+    }
+
+    pub fn call(&mut self, words: &[&[u8]]) -> Result<Received, Interruption> {
+        let mut pipeline = Pipeline::default();
+        pipeline.push(words);
+        Ok(self.exchange(&pipeline)?.pop().unwrap_or(Received::Nothing))
+    }
+
+    /// Like `call`, for a command without which the caller cannot go on.
+    pub fn require(&mut self, words: &[&[u8]]) -> Result<Received, Interruption> {
+        let reply = self.call(words)?;
+        let Some(error) = reply.error() else { return Ok(reply) };
+        Err(self.refusal(&words[0].escape_ascii().to_string(), error))
+    }
+
+    /// Returns the server's error, if any. A server without SELECT can be used in database 0.
+    pub fn try_select(&mut self, database: u64) -> Result<Option<String>, Interruption> {
+        if self.database != database {
+            let reply = self.call(&[b"SELECT", database.to_string().as_bytes()])?;
+            if let Some(error) = reply.error() {
+                return Ok(Some(error.to_owned()));
+            }
+            self.database = database;
+        }
+        Ok(None)
+    }
+
+    pub fn select(&mut self, database: u64) -> Result<(), Interruption> {
+        self.try_select(database)?.map_or(Ok(()), |error| Err(self.refusal("SELECT", &error)))
+    }
+
+    pub fn refusal(&self, what: &str, error: &str) -> Interruption {
+        let text = format!("{} refused {what}: {error:?}", self.address);
+        match code(error) {
+            "NOAUTH" | "NOPERM" | "WRONGPASS" => Interruption::Denied(text),
+            _ => Interruption::Refused(text),
+        }
+    }
+
+    fn interruption(&self, error: &io::Error) -> Interruption {
+        let address = &self.address;
+        match error.kind() {
+            _ if Rejection::is_denial(error) => Interruption::Denied(format!("{address} {error}")),
+            ErrorKind::WouldBlock => {
+                Interruption::Unavailable(format!("{address} does not answer"))
+            }
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+                Interruption::Closed(format!("{address} has closed the connection"))
+            }
+            _ => Interruption::Unavailable(format!("{address} has failed: {error}")),
+        }
+    }
+}
+
+/// The first word of an error.
+pub fn code(error: &str) -> &str {
+    error.split(' ').next().unwrap_or_default()
+}
+
+/// The items of an array.
+pub fn items(reply: Received) -> Vec<Received> {
+    if let Received::Array(items) = reply { items } else { Vec::new() }
+}
+
+/// Like [`Received::into_strings`], with integers as text.
+pub fn strings(reply: Received) -> Vec<Vec<u8>> {
+    match reply {
+        Received::Integer(number) => vec![number.to_string().into_bytes()],
+        Received::Array(items) => items.into_iter().flat_map(strings).collect(),
+        reply => reply.into_strings(),
+    }
+}
+
+/// The strings, two at a time.
+pub fn pairs(strings: impl IntoIterator<Item = Vec<u8>>) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut strings = strings.into_iter();
+    std::iter::from_fn(|| strings.next().zip(strings.next())).collect()
+}
+
+pub fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
+    str::from_utf8(text).ok()?.parse().ok()
+}

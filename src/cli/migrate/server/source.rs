@@ -1,0 +1,102 @@
+//! A running Redis as a source. It is only read.
+
+use crate::connector::resp::Received;
+
+use super::endpoint::Endpoint;
+use super::link::{Link, Pipeline};
+use super::read;
+use super::survey::{self, Info, MOVING_SLOTS, Scan, Sharding};
+use crate::cli::exit::Failure;
+use crate::cli::migrate::contents::Key;
+use crate::cli::migrate::report::{Remark, Report};
+use crate::cli::migrate::scope::Scope;
+use crate::cli::migrate::source::{Batch, Caveats, Source, Visit, batches};
+
+pub struct ServerSource {
+    link: Link,
+    sharding: Sharding,
+    /// The scope is all that the server holds, so any write to the server concerns it.
+    is_whole: bool,
+}
+
+impl ServerSource {
+    /// Narrows the scope if the server is one shard. Reports what it holds besides keys.
+    pub fn open(
+        endpoint: &Endpoint,
+        scope: &mut Scope,
+        report: &mut Report,
+    ) -> Result<ServerSource, Failure> {
+        let mut link = endpoint.connect()?;
+        let info = Info::read(&mut link)?;
+        let functions = link.call(&[b"FUNCTION", b"LIST"])?;
+        if matches!(functions, Received::Array(it) if !it.is_empty())
+            || info.number("number_of_functions").is_some_and(|number| number > 0)
+        {
+            report.not_copied.push(Remark::new("Redis Functions are not supported"));
+        }
+        let (sharding, is_whole) = (Sharding::read(&mut link, &info)?, scope.is_everything());
+        // Without it, the replica of a shard redirects every read. Other servers refuse it.
+        let reply = link.call(&[b"READONLY"])?;
+        if let Some(error) = reply.error()
+            && sharding != Sharding::Standalone
+            && info.is_replica()
+        {
+            return Err(link.refusal("READONLY", error).into());
+        }
+        if let Sharding::Shard(slots) = &sharding {
+            report.not_copied.extend(scope.limit_to_shard(slots, "import"));
+        }
+        Ok(ServerSource { link, sharding, is_whole })
+    }
+
+    /// Reads INFO, and notes any reason not to rely on the server.
+    fn examine(&mut self, caveats: &mut Caveats) -> Result<Info, Failure> {
+        let info = Info::read(&mut self.link)?;
+        info.doubt().into_iter().for_each(|doubt| caveats.doubt(doubt));
+        match Sharding::read(&mut self.link, &info)? {
+            Sharding::Unknown(why) => caveats.doubt(why),
+            sharding if sharding != self.sharding => caveats.doubt(MOVING_SLOTS),
+            _ => {}
+        }
+        Ok(info)
+    }
+}
+
+impl Source for ServerSource {
+    fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
+        let mut caveats = Caveats::default();
+        let before = self.examine(&mut caveats)?;
+        let link = &mut self.link;
+        for (database, keys_expected) in survey::databases(link, &before, scope, &mut caveats)? {
+            let mut scan = Scan::new(database, scope);
+            while let Some(page) = scan.next_page(link)? {
+                for keys in batches(&page) {
+                    let read = &mut || Ok(read::keys(link, keys)?);
+                    visit(Batch { database, keys_expected, keys, is_stored: false, read })?;
+                }
+            }
+            caveats.doubts.extend(scan.hidden(link, &before, keys_expected)?);
+        }
+        let after = self.examine(&mut caveats)?;
+        caveats.has_changed = self.is_whole && before.change_marker() != after.change_marker();
+        Ok(caveats)
+    }
+
+    fn has_gained(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
+        match self.link.try_select(database)? {
+            // The scan has found this database missing or empty.
+            Some(_) => Ok(vec![false; keys.len()]),
+            None => {
+                let mut pipeline = Pipeline::default();
+                keys.iter().for_each(|key| pipeline.push(&[b"TYPE", key]));
+                let replies = self.link.exchange(&pipeline)?;
+                let is_absent =
+                    |it: &Received| matches!(it, Received::Text(name) if name == "none");
+                // The scan has listed even the keys that the user may not read.
+                let is_denied =
+                    |it: &Received| it.error().is_some_and(|it| it.starts_with("NOPERM"));
+                Ok(replies.iter().map(|reply| !is_absent(reply) && !is_denied(reply)).collect())
+            }
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! What a server says about itself: its health, databases, hash slots and key names.
+//!
+//! Its user may not be allowed to ask. Each question therefore has a fallback, and what cannot be
+//! found out becomes a *doubt*: a remark that keeps the migration from counting as verified.
+
+use std::collections::{BTreeMap, HashSet};
+use std::hash::{BuildHasher, RandomState};
+
+use crate::connector::resp::Received;
+use crate::limits::DATABASES;
+
+use super::link::{Interruption, Link, code, pairs, strings};
+use crate::cli::migrate::contents::Key;
+use crate::cli::migrate::report::Remark;
+use crate::cli::migrate::scope::{Scope, Slots};
+use crate::cli::migrate::source::{BATCH_KEYS, Caveats};
+
+/// How many databases are tried if INFO does not list them.
+const PROBED_DATABASES_MAX: u64 = 1024;
+
+/// A primary pings its replicas every 10 s by default.
+const SILENT_SECONDS_MAX: u64 = 30;
+
+/// The fields of INFO. If that is refused, the few that HELLO has too.
+pub struct Info {
+    fields: BTreeMap<String, String>,
+    has_keyspace: bool,
+}
+
+impl Info {
+    pub fn read(link: &mut Link) -> Result<Info, Interruption> {
+        let text = link.call(&[b"INFO"])?.into_strings().concat();
+        let text = String::from_utf8_lossy(&text);
+        let fields = text.lines().filter_map(|line| line.split_once(':'));
+        let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let mut info = Info { fields, has_keyspace: text.contains("# Keyspace") };
+        if info.get("role").is_none() {
+            for (name, value) in pairs(strings(link.call(&[b"HELLO", b"2"])?)) {
+                let (name, value) = match &name[..] {
+                    b"role" => ("role", String::from_utf8_lossy(&value).into_owned()),
+                    b"mode" => ("cluster_enabled", u8::from(value == b"cluster").to_string()),
+                    _ => continue,
+                };
+                info.fields.entry(name.to_owned()).or_insert(value);
+            }
+        }
+        Ok(info)
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.fields.get(name).map(String::as_str)
+    }
+
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.get(name)?.parse().ok()
+    }
+
+    pub fn is_replica(&self) -> bool {
+        self.get("role").is_some_and(|role| role != "master")
+    }
+
+    /// Why the server may not hold the current data.
+    pub fn doubt(&self) -> Option<&'static str> {
+        let is_set = |name| self.number(name).is_some_and(|number| number > 0);
+        let silent_seconds = self.number("master_last_io_seconds_ago").unwrap_or(0);
+        Some(match self.get("master_link_status") {
+            _ if self.get("role").is_none() => {
+                "whether the source is a replica that is out of date: allow its user INFO"
+            }
+            _ if is_set("loading") || is_set("async_loading") => {
+                "the source is still loading its data: run again when it has finished"
+            }
+            _ if !self.is_replica() => return None,
+            None => "whether the source, a replica, is in sync: allow its user INFO",
+            Some("up") if silent_seconds <= SILENT_SECONDS_MAX => return None,
+            Some(_) => {
+                "the source is a replica that is not in sync with its primary, so keys may be \
+                 missing or out of date: run again when it is, or use the primary"
+            }
+        })
+    }
+
+    /// Differs between two readings if the server was written to, restarted or saved in between.
+    pub fn change_marker(&self) -> [Option<&str>; 3] {
+        ["run_id", "rdb_changes_since_last_save", "rdb_last_save_time"].map(|name| self.get(name))
+    }
+
+    /// The databases that have keys.
+    fn databases(&self) -> impl Iterator<Item = u64> {
+        self.fields.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok())
+    }
+
+    /// How many keys DBSIZE may count that SCAN rightly omits: a replica keeps an expired key until
+    /// its primary deletes it.
+    fn expired_keys_max(&self, database: u64) -> u64 {
+        let fields = self.get(&format!("db{database}")).filter(|_| self.is_replica());
+        let mut fields = fields.unwrap_or_default().split(',');
+        fields.find_map(|it| it.strip_prefix("expires=")?.parse().ok()).unwrap_or(0)
+    }
+}
+
+/// A server's part in a Redis Cluster.
+#[derive(PartialEq)]
+pub enum Sharding {
+    /// It is not in one.
+    Standalone,
+    Shard(Slots),
+    /// With the reason.
+    Unknown(&'static str),
+}
+
+impl Sharding {
+    pub fn read(link: &mut Link, info: &Info) -> Result<Sharding, Interruption> {
+        if info.get("cluster_enabled") != Some("1") {
+            return Ok(Sharding::Standalone);
+        }
+        let text = link.call(&[b"CLUSTER", b"NODES"])?.into_strings().concat();
+        Ok(Sharding::parse(&String::from_utf8_lossy(&text)))
+    }
+
+    /// A line is: id, address, flags, the id of its primary, four more words, and the slots.
+    fn parse(nodes: &str) -> Sharding {
+        let lines = nodes.lines().map(|line| line.split(' ').collect::<Vec<_>>());
+        let lines: Vec<_> = lines.filter(|words| words.len() >= 8).collect();
+        let own = lines.iter().find(|words| words[2].split(',').any(|flag| flag == "myself"));
+        let primary = own.and_then(|own| lines.iter().find(|it| it[0] == own[3])).or(own);
+        let Some(primary) = primary else {
+            return Sharding::Unknown(
+                "which hash slots the shard has: allow its user CLUSTER NODES",
+            );
+        };
+        match Slots::parse(&primary[8..]) {
+            Some(slots) => Sharding::Shard(slots),
+            None => Sharding::Unknown(MOVING_SLOTS),
+        }
+    }
+}
+
+pub const MOVING_SLOTS: &str =
+    "hash slots are moving between the shards: run again when the resharding has ended";
+
+/// Whether an error from SELECT means that there is no such database.
+pub fn is_missing_database(error: &str) -> bool {
+    error.contains("out of range") || error.contains("cluster mode")
+}
+
+/// The databases within the scope that have keys, each with its number of keys.
+pub fn databases(
+    link: &mut Link,
+    info: &Info,
+    scope: &Scope,
+    caveats: &mut Caveats,
+) -> Result<Vec<(u64, u64)>, Interruption> {
+    let numbers: Vec<u64> = match scope.database {
+        Some(only) => vec![only],
+        None if info.has_keyspace => {
+            let high = info.databases().filter(|number| *number >= DATABASES as u64);
+            (0..DATABASES as u64).chain(high).collect()
+        }
+        None => (0..=PROBED_DATABASES_MAX).collect(),
+    };
+    let mut databases = Vec::new();
+    for number in numbers {
+        match link.try_select(number)? {
+            None if number == PROBED_DATABASES_MAX && !info.has_keyspace => {
+                caveats.doubt(&format!("the databases from {number} on: INFO is refused"));
+            }
+            None => databases.extend(Some((number, size(link)?)).filter(|(_, keys)| *keys > 0)),
+            Some(error)
+                if scope.database.is_some() || !["ERR", "NOPERM"].contains(&code(&error)) =>
+            {
+                return Err(link.refusal("SELECT", &error));
+            }
+            Some(error) if info.databases().any(|it| it == number) => {
+                caveats
+                    .unread
+                    .push(Remark::on_database(number, &format!("SELECT is refused: {error}")));
+            }
+            Some(_) if info.has_keyspace => {}
+            Some(error) if is_missing_database(&error) => break,
+            Some(_) => {
+                caveats.doubt(&format!(
+                    "the databases from {number} on, because {} refuses both SELECT and INFO: \
+                     allow one of them, or choose one database with --database",
+                    link.address
+                ));
+                break;
+            }
+        }
+    }
+    Ok(databases)
+}
+
+fn size(link: &mut Link) -> Result<u64, Interruption> {
+    match link.require(&[b"DBSIZE"])? {
+        Received::Integer(keys @ 0..) => Ok(keys.unsigned_abs()),
+        _ => Err(link.refusal("DBSIZE", "its reply is not a number")),
+    }
+}
+
+/// Lists the keys of a database that are within the scope, a page at a time.
+pub struct Scan<'a> {
+    database: u64,
+    scope: &'a Scope,
+    /// `None` after the last page.
+    cursor: Option<Vec<u8>>,
+    /// A hash of each key so far, in or out of scope. SCAN may return a key twice.
+    listed: HashSet<u64>,
+    hasher: RandomState,
+}
+
+impl<'a> Scan<'a> {
+    pub fn new(database: u64, scope: &'a Scope) -> Scan<'a> {
+        let (listed, hasher) = Default::default();
+        Scan { database, scope, cursor: Some(b"0".to_vec()), listed, hasher }
+    }
+
+    pub fn next_page(&mut self, link: &mut Link) -> Result<Option<Vec<Key>>, Interruption> {
+        let Some(cursor) = self.cursor.take() else { return Ok(None) };
+        link.select(self.database)?;
+        let count = BATCH_KEYS.to_string();
+        let reply = link.require(&[b"SCAN", &cursor, b"COUNT", count.as_bytes()])?;
+        let mut page = reply.into_strings().into_iter();
+        self.cursor = page.next().filter(|cursor| cursor != b"0");
+        let page: Vec<Key> = page.collect();
+        self.listed.extend(page.iter().map(|key| self.hasher.hash_one(key)));
+        Ok(Some(page.into_iter().filter(|key| self.scope.contains(self.database, key)).collect()))
+    }
+
+    /// After the last page: a doubt if the server has keys that it did not list. A raft-server
+    /// hides those that the user may not read. `keys_before` is the size before the scan.
+    pub fn hidden(
+        self,
+        link: &mut Link,
+        info: &Info,
+        keys_before: u64,
+    ) -> Result<Option<Remark>, Interruption> {
+        let (keys, listed) = (keys_before.min(size(link)?), self.listed.len() as u64);
+        if listed + info.expired_keys_max(self.database) >= keys {
+            return Ok(None);
+        }
+        // PREFIX needs the right to read every key that could have the prefix.
+        if let Some(prefix) = self.scope.prefix()
+            && link.call(&[b"PREFIX", prefix, b"LIMIT", b"1"])?.error().is_none()
+        {
+            return Ok(None);
+        }
+        let text = format!(
+            "{} lists only {listed} of its {keys} keys: let its user read all keys, or choose \
+             readable ones with --match",
+            link.address
+        );
+        Ok(Some(Remark::on_database(self.database, &text)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shard_has_the_slots_of_its_primary_unless_some_are_moving() {
+        let nodes = |own: [&str; 2], slots: &str| {
+            let [primary, replica] = own;
+            Sharding::parse(&format!(
+                "a h:1@2 {primary}master - 0 0 1 connected {slots}\n\
+                 b h:3@4 {replica}slave a 0 0 1 connected\n\
+                 c h:5@6 master - 0 0 2 connected 100-16383\n"
+            ))
+        };
+        let shard = Sharding::Shard(Slots::parse(&["0-7", "8", "9"]).expect("they are valid"));
+        assert!(nodes(["myself,", ""], "0-8 9") == shard);
+        assert!(nodes(["", "myself,"], "0-9") == shard);
+        assert!(nodes(["myself,", ""], "0-9 [9->-c]") == Sharding::Unknown(MOVING_SLOTS));
+        assert!(matches!(Sharding::parse(""), Sharding::Unknown(_)));
+    }
+}

@@ -1,0 +1,209 @@
+//! The server that a migration writes to: the cluster, or a Redis.
+//!
+//! If a server of the cluster fails, the work continues on another. A Redis has no other.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::connector::{Connector, Rejection};
+use crate::limits::DATABASES;
+
+use super::endpoint::Endpoint;
+use super::link::{Interruption, Link};
+use super::read;
+use super::survey::{self, Info, Scan, Sharding};
+use super::write::{Change, Writer};
+use crate::cli::exit::{DENIED, FAILED, Failure};
+use crate::cli::migrate::contents::{Found, Key};
+use crate::cli::migrate::report::Report;
+use crate::cli::migrate::scope::Scope;
+use crate::cli::migrate::source::Caveats;
+
+/// How long the cluster may be unavailable.
+const RETRY_FOR: Duration = Duration::from_secs(60);
+
+const RETRY_PAUSE: Duration = Duration::from_millis(300);
+
+pub struct Target {
+    connection: Connection,
+    writer: Writer,
+}
+
+enum Connection {
+    Redis(Link),
+    Cluster { addresses: Vec<String>, connector: Connector, link: Option<Link> },
+}
+
+impl Target {
+    pub fn cluster(mut addresses: Vec<String>, connector: Connector) -> Result<Target, Failure> {
+        let link = Some(open_any(&mut addresses, &connector)?);
+        let connection = Connection::Cluster { addresses, connector, link };
+        Ok(Target { connection, writer: Writer::new(false) })
+    }
+
+    /// Narrows the scope if the Redis is one shard.
+    pub fn redis(
+        endpoint: &Endpoint,
+        scope: &mut Scope,
+        report: &mut Report,
+    ) -> Result<Target, Failure> {
+        let mut link = endpoint.connect()?;
+        let info = Info::read(&mut link)?;
+        if info.is_replica() {
+            let text = format!("{} is a replica: export to its primary", link.address);
+            return Err(Failure::new(FAILED, text));
+        }
+        let sharding = Sharding::read(&mut link, &info)?;
+        match &sharding {
+            Sharding::Standalone => {}
+            Sharding::Shard(slots) => {
+                report.not_copied.extend(scope.limit_to_shard(slots, "export to"))
+            }
+            Sharding::Unknown(why) => {
+                return Err(Failure::new(FAILED, format!("{}: cannot check {why}", link.address)));
+            }
+        }
+        let writer = Writer::new(sharding != Sharding::Standalone);
+        Ok(Target { connection: Connection::Redis(link), writer })
+    }
+
+    pub fn is_cluster(&self) -> bool {
+        matches!(self.connection, Connection::Cluster { .. })
+    }
+
+    /// What messages call it.
+    pub fn name(&self) -> &'static str {
+        if self.is_cluster() { "the cluster" } else { "Redis" }
+    }
+
+    /// Why the target cannot hold this database, if it cannot.
+    pub fn refuses_database(&mut self, database: u64) -> Result<Option<String>, Failure> {
+        if self.is_cluster() {
+            let text = format!("the cluster has only {DATABASES} databases");
+            return Ok((database >= DATABASES as u64).then_some(text));
+        }
+        let error = self.connection.retrying(|link| link.try_select(database))?;
+        Ok(error.map(|error| format!("Redis refuses SELECT: {error}")))
+    }
+
+    pub fn read(&mut self, database: u64, keys: &[Key]) -> Result<Vec<Found>, Failure> {
+        self.connection.retrying(|link| link.select(database).and_then(|()| read::keys(link, keys)))
+    }
+
+    /// Returns the keys that the target has refused, with its errors.
+    pub fn write<'a>(
+        &mut self,
+        database: u64,
+        changes: &[Change<'a>],
+    ) -> Result<Vec<(&'a [u8], String)>, Failure> {
+        self.connection.retrying(|link| self.writer.write(link, database, changes))
+    }
+
+    /// Removes the temporary keys that failed attempts have left behind.
+    pub fn clean_up(&mut self) -> Result<(), Failure> {
+        self.connection.retrying(|link| self.writer.remove_abandoned(link))
+    }
+
+    /// The keys within the scope that `is_wanted` accepts, and what could not be listed.
+    pub fn list(
+        &mut self,
+        scope: &Scope,
+        is_wanted: &dyn Fn(&(u64, Key)) -> bool,
+    ) -> Result<(Vec<(u64, Key)>, Caveats), Failure> {
+        self.connection.retrying(|link| {
+            let (mut keys, mut caveats) = (Vec::new(), Caveats::default());
+            match list(link, scope, is_wanted, &mut keys, &mut caveats) {
+                Err(Interruption::Denied(text) | Interruption::Refused(text)) => {
+                    caveats.doubt(&text)
+                }
+                result => result?,
+            }
+            keys.sort_unstable();
+            keys.dedup();
+            Ok((keys, caveats))
+        })
+    }
+}
+
+fn list(
+    link: &mut Link,
+    scope: &Scope,
+    is_wanted: &dyn Fn(&(u64, Key)) -> bool,
+    keys: &mut Vec<(u64, Key)>,
+    caveats: &mut Caveats,
+) -> Result<(), Interruption> {
+    if let Some(only) = scope.database
+        && link.try_select(only)?.is_some_and(|error| survey::is_missing_database(&error))
+    {
+        return Ok(());
+    }
+    let info = Info::read(link)?;
+    for (database, size) in survey::databases(link, &info, scope, caveats)? {
+        let mut scan = Scan::new(database, scope);
+        while let Some(page) = scan.next_page(link)? {
+            let page = page.into_iter().filter(|it| !Writer::is_temporary(it));
+            keys.extend(page.map(|key| (database, key)).filter(is_wanted));
+        }
+        caveats.doubts.extend(scan.hidden(link, &info, size)?);
+    }
+    Ok(())
+}
+
+impl Connection {
+    /// Runs `work`, and again from its start while the cluster is unavailable.
+    fn retrying<T>(
+        &mut self,
+        mut work: impl FnMut(&mut Link) -> Result<T, Interruption>,
+    ) -> Result<T, Failure> {
+        let (addresses, connector, link) = match self {
+            Connection::Redis(link) => return Ok(work(link)?),
+            Connection::Cluster { addresses, connector, link } => (addresses, connector, link),
+        };
+        let mut failing_since = None;
+        loop {
+            let failure = match link.take().map_or_else(|| open_any(addresses, connector), Ok) {
+                Ok(mut open) => match work(&mut open) {
+                    Err(it @ (Interruption::Closed(_) | Interruption::Unavailable(_))) => it.into(),
+                    result => {
+                        *link = Some(open);
+                        return Ok(result?);
+                    }
+                },
+                Err(failure) => failure,
+            };
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= RETRY_FOR {
+                return Err(failure);
+            }
+            thread::sleep(RETRY_PAUSE);
+        }
+    }
+}
+
+/// Without this check, a missing password would be reported once for every key.
+fn open(address: &str, connector: &Connector) -> Result<Link, Failure> {
+    let mut link = Link::open(address, connector)?;
+    let error = match link.call(&[b"PING"]) {
+        Ok(reply) => reply.error().filter(|it| !it.starts_with("NOPERM")).map(str::to_owned),
+        // The server is starting, and the work will be retried.
+        Err(Interruption::Unavailable(text)) if text.contains("LOADING") => None,
+        Err(interruption) => return Err(interruption.into()),
+    };
+    match error.and_then(|error| Rejection::in_reply(error.as_bytes())) {
+        Some(denial) => Err(Failure::new(DENIED, format!("{address} {denial}"))),
+        None => Ok(link),
+    }
+}
+
+/// Starts after the address that was used last.
+fn open_any(addresses: &mut [String], connector: &Connector) -> Result<Link, Failure> {
+    let mut failure = Failure::usage("no server's address is known");
+    for _ in 0..addresses.len() {
+        let link = open(&addresses[0], connector);
+        addresses.rotate_left(1);
+        match link {
+            Ok(link) => return Ok(link),
+            Err(last) => failure = last,
+        }
+    }
+    Err(failure)
+}

@@ -1,0 +1,64 @@
+//! What the passes need from a source: its keys in batches, and how far they can be relied on.
+
+use super::contents::{Found, Key};
+use super::report::Remark;
+use super::scope::Scope;
+use crate::cli::exit::Failure;
+
+/// The keys that are read in one round trip, and their total length.
+pub const BATCH_KEYS: usize = 500;
+const BATCH_KEY_BYTES: usize = 32 * 1024;
+
+pub trait Source {
+    /// Visits every key within the scope, perhaps more than once.
+    fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure>;
+
+    /// For each of these keys, which the last scan did not find, whether it exists now.
+    fn has_gained(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure>;
+}
+
+pub type Visit<'a> = &'a mut dyn FnMut(Batch<'_>) -> Result<(), Failure>;
+
+/// Some keys of one database.
+pub struct Batch<'a> {
+    pub database: u64,
+    /// About how many keys the database has.
+    pub keys_expected: u64,
+    pub keys: &'a [Key],
+    /// They are from a file, which keeps a key after its deadline.
+    pub is_stored: bool,
+    /// Returns what the keys hold at that moment. It may be called once.
+    pub read: &'a mut dyn FnMut() -> Result<Vec<Found>, Failure>,
+}
+
+/// Why a scan may not have shown all that a server or a file holds.
+#[derive(Default)]
+pub struct Caveats {
+    /// What could not be checked. A key may be missing from the scan although it should exist.
+    pub doubts: Vec<Remark>,
+    /// What is known to exist and was left out, such as a database or a function library.
+    pub unread: Vec<Remark>,
+    /// The source was written to during the scan.
+    pub has_changed: bool,
+}
+
+impl Caveats {
+    pub fn doubt(&mut self, text: &str) {
+        let doubt = Remark::new(text);
+        if !self.doubts.contains(&doubt) {
+            self.doubts.push(doubt);
+        }
+    }
+}
+
+/// Splits the keys so that the requests for one batch fit into a socket's buffers.
+pub fn batches(mut keys: &[Key]) -> impl Iterator<Item = &[Key]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fitting = keys.iter().take(BATCH_KEYS).take_while(|key| {
+            bytes += key.len();
+            bytes <= BATCH_KEY_BYTES
+        });
+        keys.split_off(..fitting.count().max(1))
+    })
+}

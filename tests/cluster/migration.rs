@@ -1,0 +1,197 @@
+//! `raft-server import` and `export`. A second cluster stands in for Redis, and
+//! `tests/redis/importing.py` repeats the round trips with a real one.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::support::{BINARY, Cluster, Connection, authorize, output_within, text};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Keys of every type, as `export` writes them, apart from the times in the stream.
+const KEYS: &str = r#"{"database":0,"key":"list","type":"list","value":["b","","b"]}
+{"database":0,"key":"set","type":"set","value":["\r\n","1"]}
+{"database":0,"key":{"base64":"/w=="},"type":"string","expires_at_ms":4000000000123,"value":"é"}
+{"database":7,"key":"hash","type":"hash","value":[["a",{"base64":"/gA="}]]}
+{"database":7,"key":"zset","type":"zset","value":[["a","-inf"],["b","0.1"]]}
+"#;
+
+const STREAM: [&str; 6] = [
+    "SELECT 15",
+    "XADD events 1-1 a 1",
+    "XADD events 2-1 b 2",
+    "XGROUP CREATE events workers 0",
+    "XREADGROUP GROUP workers ana STREAMS events >",
+    "XDEL events 2-1",
+];
+
+/// Runs a subcommand on the cluster, in its directory. Returns the exit code and the report, or
+/// the message if there is no report.
+fn run(cluster: &Cluster, arguments: &[&str]) -> (i32, Value) {
+    let mut command = Command::new(BINARY);
+    command.current_dir(cluster.path()).args(arguments).arg("--json");
+    if !arguments.contains(&"--from") {
+        authorize(command.arg(cluster.address(1)));
+    }
+    let output = output_within(command, TIMEOUT);
+    let report = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| text(&output).into());
+    (output.status.code().expect("an exit code"), report)
+}
+
+fn succeed(cluster: &Cluster, arguments: &[&str]) -> Value {
+    let (code, report) = run(cluster, arguments);
+    assert_eq!((code, &report["verified"]), (0, &json!(true)), "{arguments:?}: {report}");
+    report
+}
+
+fn fail(cluster: &Cluster, arguments: &[&str], expected_code: i32, words: &str) {
+    let (code, message) = run(cluster, arguments);
+    assert!(code == expected_code && message.to_string().contains(words), "{code}: {message}");
+}
+
+/// The keys that one of the report's lists names. The exit code must be 12.
+fn listed(cluster: &Cluster, arguments: &[&str], list: &str) -> Value {
+    let (code, report) = run(cluster, arguments);
+    assert_eq!((code, &report["verified"]), (12, &json!(false)), "{arguments:?}: {report}");
+    report[list].as_array().expect("a list").iter().map(|it| it["key"].clone()).collect()
+}
+
+/// Returns the last reply.
+fn send(cluster: &Cluster, requests: &[&str]) -> String {
+    let mut connection = Connection::open(&cluster.address(1));
+    let replies = requests.iter().map(|request| connection.request(request).join(" "));
+    let replies = replies.inspect(|reply| assert!(!reply.starts_with('-'), "{reply}"));
+    Vec::from_iter(replies).pop().expect("a request")
+}
+
+fn put(cluster: &Cluster, name: &str, contents: impl AsRef<[u8]>) {
+    fs::write(cluster.path().join(name), contents).expect("file access");
+}
+
+fn get(cluster: &Cluster, name: &str) -> Vec<u8> {
+    fs::read(cluster.path().join(name)).expect("file access")
+}
+
+fn filled(cluster: Cluster) -> Cluster {
+    cluster.wait_until_settled();
+    put(&cluster, "keys.jsonl", KEYS);
+    succeed(&cluster, &["import", "keys.jsonl"]);
+    cluster
+}
+
+/// A cluster without TLS and a password, and its URL.
+fn stand_in_for_redis() -> (Cluster, String) {
+    let cluster = Cluster::prepare_open(1);
+    cluster.start_all();
+    cluster.wait_until_settled();
+    let url = format!("redis://{}", cluster.address(1));
+    (cluster, url)
+}
+
+#[test]
+fn every_type_survives_every_way_out_and_in() {
+    let (cluster, (redis, url)) = (filled(Cluster::start(1)), stand_in_for_redis());
+    send(&cluster, &STREAM);
+    let describe = ["SELECT 15", "XPENDING events workers"];
+    let pending = send(&cluster, &describe);
+    let backup = cluster.path().join("keys.snap");
+    assert_eq!(run(&cluster, &["backup", "--to", backup.to_str().expect("UTF-8")]).0, 0);
+    succeed(&cluster, &["export", "--to", "out.rdb"]);
+    succeed(&cluster, &["export", "--from", "keys.snap", "--to", "out.jsonl"]);
+    succeed(&cluster, &["export", "--to", &url]);
+    assert_eq!(send(&redis, &describe), pending);
+    for source in ["out.rdb", "out.jsonl", "keys.snap", &url] {
+        send(&cluster, &["FLUSHALL"]);
+        assert_eq!(succeed(&cluster, &["import", source])["keys"], 6);
+        assert_eq!(send(&cluster, &describe), pending);
+        send(&cluster, &["SELECT 15", "DEL events"]);
+        succeed(&cluster, &["export", "--to", "again.jsonl", "--force"]);
+        assert_eq!(String::from_utf8(get(&cluster, "again.jsonl")).as_deref(), Ok(KEYS));
+    }
+}
+
+#[test]
+fn a_difference_is_listed_and_is_corrected_only_if_a_flag_asks() {
+    let cluster = filled(Cluster::start(1));
+    send(&cluster, &["PEXPIRE list 9999999", "DEL set", "SET ours 1", "SELECT 3", "SET far 1"]);
+    let import = |flags: &[&'static str]| [&["import", "keys.jsonl"], flags].concat();
+    let dry_run = import(&["--dry-run", "--replace", "--delete"]);
+    assert_eq!(listed(&cluster, &dry_run, "not_copied"), json!(["list", "set"]));
+    assert_eq!(listed(&cluster, &import(&[]), "not_copied"), json!(["list"]));
+    assert_eq!(listed(&cluster, &import(&["--replace"]), "extra"), json!(["ours", "far"]));
+    succeed(&cluster, &import(&["--merge"]));
+    succeed(&cluster, &import(&["--delete", "--match", "[ls]*"]));
+    assert_eq!(succeed(&cluster, &import(&["--delete", "--database", "3"]))["deleted"], 1);
+    assert_eq!(listed(&cluster, &import(&[]), "extra"), json!(["ours"]));
+    succeed(&cluster, &import(&["--delete"]));
+    assert_eq!(send(&cluster, &["EXISTS ours"]), ":0");
+}
+
+#[test]
+fn nothing_is_deleted_if_the_source_may_be_incomplete() {
+    let (cluster, (redis, url)) = (filled(Cluster::start(1)), stand_in_for_redis());
+    succeed(&cluster, &["export", "--to", "set.rdb", "--match", "set"]);
+    put(&cluster, "aof", [&get(&cluster, "set.rdb")[..], b"*1\r\n$5\r\nMULTI\r\n"].concat());
+    assert_eq!(listed(&cluster, &["import", "aof", "--delete"], "not_checked"), json!([null]));
+    put(&cluster, "empty", "");
+    fail(&cluster, &["import", "empty", "--delete"], 2, "no keys");
+
+    succeed(&cluster, &["export", "--to", &url]);
+    send(&redis, &["ACL SETUSER narrow on nopass +@all ~s*"]);
+    let import = ["import", &url, "--source-user", "narrow", "--delete"];
+    assert_eq!(listed(&cluster, &import, "not_checked"), json!([null, null]));
+    succeed(&cluster, &[&import[..], &["--match", "s*"]].concat());
+    succeed(&cluster, &["import", "keys.jsonl", "--dry-run"]);
+}
+
+#[test]
+fn a_damaged_file_writes_nothing_and_what_cannot_be_imported_is_listed() {
+    let cluster = filled(Cluster::start(1));
+    succeed(&cluster, &["export", "--to", "out.rdb"]);
+    send(&cluster, &["FLUSHALL"]);
+    let (rdb, twice) = (get(&cluster, "out.rdb"), KEYS.repeat(2));
+    let mut flipped = rdb.clone();
+    flipped[rdb.len() - 2] ^= 1;
+    let files = [
+        (&rdb[..rdb.len() - 1], "ends too early"),
+        (&flipped, "checksum"),
+        (&KEYS.as_bytes()[..KEYS.len() - 3], "line 5"),
+        (twice.as_bytes(), "twice"),
+        (b"\x1f\x8b", "compressed"),
+    ];
+    for (contents, words) in files {
+        put(&cluster, "damaged", contents);
+        fail(&cluster, &["import", "damaged"], 5, words);
+        assert_eq!(send(&cluster, &["DBSIZE"]), ":0");
+    }
+    let lines = [
+        "\u{feff}",
+        r#"{"key":"profile","type":"ReJSON-RL","value":{}}"#,
+        r#"{"database":16,"key":"far","type":"string","value":""}"#,
+        r#"{"key":"old","type":"string","value":"","expires_at_ms":5}"#,
+        r#"{"value":"","key":"fine","type":"string"}"#,
+    ];
+    put(&cluster, "mixed", lines.join("\r\n"));
+    assert_eq!(listed(&cluster, &["import", "mixed"], "not_copied"), json!([null, "profile"]));
+    assert_eq!(send(&cluster, &["KEYS *"]), "*1 +fine");
+}
+
+#[test]
+fn an_export_replaces_a_file_only_if_it_is_forced_and_succeeds() {
+    let cluster = filled(Cluster::start(1));
+    put(&cluster, "out.rdb", "precious");
+    fail(&cluster, &["export", "--to", "out.rdb"], 1, "--force");
+    fail(&cluster, &["export", "--to", "cache:6379"], 2, "redis://");
+    let from_no_backup = ["export", "--from", "keys.jsonl", "--to", "out.rdb", "--force"];
+    fail(&cluster, &from_no_backup, 5, "keys.jsonl");
+    assert_eq!(get(&cluster, "out.rdb"), b"precious");
+    assert!(!cluster.path().join("out.rdb.new").exists());
+    succeed(&cluster, &["export", "--to", "out.rdb", "--force"]);
+    assert!(get(&cluster, "out.rdb").starts_with(b"REDIS0009"));
+    let metadata = cluster.path().join("out.rdb").metadata().expect("the file");
+    assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
+}
