@@ -43,6 +43,7 @@
 //! | [`transport`] | connections between servers | `tls`; messages of `raft`, `gateway` |
 //! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
 //! | [`naming`] | the ids of replaced servers and restored clusters (pure) | |
+//! | `small_file` | reads a password or certificate file, or says why it cannot | |
 //! | `coverage` | the rare branches that the simulator must reach | |
 //! | `dashboard` | the picture of a cluster, and its pages | `raft` |
 //! | [`node`] | the threads of the real server | all of the above |
@@ -126,6 +127,7 @@ pub mod protocol;
 #[allow(dead_code)]
 mod rdb;
 pub mod sim;
+mod small_file;
 pub mod tls;
 pub mod transport;
 

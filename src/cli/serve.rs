@@ -27,7 +27,8 @@ pub struct ServeArguments {
     join: bool,
     #[command(flatten)]
     server: ServerArguments,
-    /// Validate the configuration, print each value with its source, and exit
+    /// Check the settings, certificates, password, directories and addresses that a start would
+    /// use, print each setting with its source, and exit. Without a server id, only the file
     #[arg(long)]
     check_config: bool,
 }
@@ -130,32 +131,41 @@ fn environment() -> Result<ConfigOverrides, Failure> {
     Ok(ConfigOverrides::from_environment(variables)?)
 }
 
-/// The settings in force. With a server id, that server's certificates are checked too.
-fn check_config(config: &ServerConfig) -> Result<Vec<String>, Failure> {
-    let config = &node::addresses::adopt(config);
-    let mut lines = config.to_lines();
-    if config.origin("id") != Some(Origin::Default)
-        && let Some(credentials) = node::lifecycle::reload::credentials(config)?
-    {
-        let expires = humantime::format_rfc3339_seconds(credentials.certificate().not_after);
-        lines.push(format!("# its certificate is valid until {expires}"));
-    }
-    Ok(lines)
-}
-
 pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
     let ServeArguments { bootstrap, join, server, check_config: only_check } = arguments;
-    let server = if bootstrap || join { server.on_this_host()? } else { server };
+    let when_empty = match (bootstrap, join) {
+        (true, _) => WhenEmpty::Bootstrap,
+        (_, true) => WhenEmpty::Join,
+        _ => WhenEmpty::Refuse,
+    };
+    let server = if when_empty == WhenEmpty::Refuse { server } else { server.on_this_host()? };
     node::allow_crash_fault();
-    if only_check {
-        output::print_lines(&check_config(&server.effective(true)?)?)?;
-        Ok(OK)
-    } else if join {
-        serve_with(&joining(server)?, WhenEmpty::Join)
-    } else {
-        let when_empty = if bootstrap { WhenEmpty::Bootstrap } else { WhenEmpty::Refuse };
-        serve_with(&server.effective(false)?, when_empty)
+    // The sample can be checked, but not as the configuration of a first start.
+    let sample_allowed = only_check && when_empty == WhenEmpty::Refuse;
+    let config = if join { joining(server)? } else { server.effective(sample_allowed)? };
+    if only_check { check_config(&config, when_empty) } else { serve_with(&config, when_empty) }
+}
+
+/// Prints the settings in force, if a start with them would succeed.
+fn check_config(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failure> {
+    let warn = |text: &str| output::note(&format!("raft-server: warning: {text}"));
+    // It reports the mistakes in RUST_LOG. Nothing else is logged, because no thread writes.
+    let _logger = crate::observe::logger::install();
+    let config = &node::addresses::adopt(config);
+    let mut lines = config.to_lines();
+    if config.origin("id") != Some(Origin::Default) {
+        let findings = node::dry_run::check(config, when_empty).map_err(failure)?;
+        findings.warnings.iter().for_each(|warning| warn(warning));
+        let expiry = findings.certificate.map(|it| humantime::format_rfc3339_seconds(it.not_after));
+        lines.extend(expiry.map(|expiry| format!("# its certificate is valid until {expiry}")));
+    } else if config.tls.is_some()
+        || config.auth.password_file.is_some()
+        || config.backup.directory.is_some()
+    {
+        warn("the files and directories in the settings were not checked: add --id or --bootstrap");
     }
+    output::print_lines(&lines)?;
+    Ok(OK)
 }
 
 /// The settings for `--join`. An empty server needs no block in the file, because the leader tells

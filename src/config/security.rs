@@ -1,18 +1,12 @@
-//! The sections `[tls]` and `[auth]`, and the password file.
+//! The sections `[tls]` and `[auth]`.
 
-use std::fmt;
-use std::fs::File;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterConfig, ConfigError, is_standard_stream, paths, text};
+use super::{ClusterConfig, ConfigError, is_standard_stream, paths};
 use crate::limits;
 use crate::naming::place;
-
-/// The longest password in a file. AUTH must fit in what a connection may send before it.
-const PASSWORD_BYTES_MAX: usize = 1024;
 
 /// A program sends AUTH at once. A person who types it may need a longer setting.
 const AUTH_TIMEOUT_MS: u64 = 5000;
@@ -125,49 +119,4 @@ impl ClusterConfig {
         }
         Ok(())
     }
-}
-
-/// A password. Its `Debug` form does not show it.
-#[derive(Clone)]
-pub struct Password(Vec<u8>);
-
-impl Password {
-    /// A password of these bytes.
-    pub fn new(bytes: impl Into<Vec<u8>>) -> Password {
-        Password(bytes.into())
-    }
-
-    /// The password itself.
-    pub fn as_bytes(&self) -> &[u8] {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Password {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Password(hidden)")
-    }
-}
-
-/// Reads a file of one line, or standard input if `path` is `-`. The line ending and a byte order
-/// mark are not part of the password; spaces are. No error quotes the file.
-pub fn read_password(path: &Path) -> Result<Password, ConfigError> {
-    let invalid = |problem: String| ConfigError::Invalid { file: path.to_owned(), problem };
-    let (mut bytes, bytes_max) = (Vec::new(), 4 * PASSWORD_BYTES_MAX as u64);
-    let read = match is_standard_stream(path) {
-        true => io::stdin().take(bytes_max).read_to_end(&mut bytes),
-        false => File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut bytes)),
-    };
-    read.map_err(|error| invalid(format!("cannot read the password: {error}")))?;
-    let text = text::decode(&bytes);
-    let line = text.trim_start_matches('\u{feff}').trim_matches('\n');
-    Err(invalid(match line {
-        _ if line.trim().is_empty() => "the password file is empty".to_owned(),
-        _ if line.len() > PASSWORD_BYTES_MAX || bytes.len() as u64 == bytes_max => {
-            format!("the password is longer than {PASSWORD_BYTES_MAX} bytes")
-        }
-        _ if line.contains(['\0', '\u{fffd}']) => "the password is not UTF-8 text".to_owned(),
-        _ if line.contains('\n') => "a password file must have only one line".to_owned(),
-        _ => return Ok(Password::new(line)),
-    }))
 }

@@ -49,8 +49,8 @@ fn a_password_file_is_one_line_however_it_was_saved() {
         read_password(&file).map_err(|error| error.to_string())
     };
     let utf16: Vec<u8> = "\u{feff}pä ss\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let texts = ["pä ss", "pä ss\n", "pä ss\r\n\r\n", "\u{feff}pä ss\n"].map(str::as_bytes);
-    for bytes in texts.into_iter().chain([&utf16[..]]) {
+    let texts = ["pä ss", "pä ss\n", "pä ss\r\n\r\n", "\u{feff}pä ss\n", " \npä ss\r\n\t\r\n\x1a"];
+    for bytes in texts.map(str::as_bytes).into_iter().chain([&utf16[..]]) {
         let password = read(bytes).expect("it has one line");
         assert_eq!(password.as_bytes(), "pä ss".as_bytes());
         assert_eq!(format!("{password:?}"), "Password(hidden)");
@@ -58,10 +58,32 @@ fn a_password_file_is_one_line_however_it_was_saved() {
     for (bytes, expected) in [
         (&b" \n"[..], "empty"),
         (b"hunter2\nhunter2\n", "one line"),
-        (b"hunter2\xe4", "UTF-8"),
+        (b"hunter2\xe4", "Latin-1"),
+        (b"\xff\xfe\0\0h\0\0\0", "UTF-32"),
         (&b"hunter2".repeat(1000), "longer than"),
     ] {
         let error = read(bytes).expect_err(expected);
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
+}
+
+#[test]
+fn everything_on_its_line_is_part_of_a_password_and_a_likely_accident_is_named() {
+    let directory = tempfile::tempdir().expect("there is a temporary directory");
+    let file = directory.path().join("password");
+    for (line, oddity) in [
+        ("#a b=\"c\"", None),
+        ("\"a\" ", Some("begins or ends with a space")),
+        ("'a'", Some("begins and ends with a quote")),
+        ("a\u{200b}", Some("has an invisible character")),
+        ("\x1a", Some("has an invisible character")),
+    ] {
+        fs::write(&file, format!("{line}\r\n")).expect("the directory is writable");
+        let password = read_password(&file).expect("it has one line");
+        assert_eq!((password.as_bytes(), password.oddity()), (line.as_bytes(), oddity));
+    }
+    let link = directory.path().join("link");
+    std::os::unix::fs::symlink("gone", &link).expect("the directory is writable");
+    let error = read_password(&link).expect_err("the link is broken").to_string();
+    assert!(error.contains("a link to gone, which does not exist"), "{error}");
 }

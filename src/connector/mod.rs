@@ -42,7 +42,9 @@ pub struct Login {
 impl Login {
     /// `source` names the file or the variable that held the password.
     pub fn new(user: &str, password: Password, source: &str) -> Login {
-        Login { user: user.to_owned(), password, source: source.to_owned(), is_on_demand: false }
+        let oddity = password.oddity().map(|oddity| format!(", which {oddity}"));
+        let source = source.to_owned() + &oddity.unwrap_or_default();
+        Login { user: user.to_owned(), password, source, is_on_demand: false }
     }
 
     /// For a password that may be meant for another service: it is sent only to a server that

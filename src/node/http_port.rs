@@ -16,7 +16,7 @@ use crate::config::{ServerConfig, TlsMode};
 use crate::tls::TlsCredentials;
 
 /// The HTTP port, if the server has one.
-pub struct HttpPort(Option<Arc<Routes>>);
+pub struct HttpPort(Option<(SocketAddr, Arc<Routes>)>);
 
 impl HttpPort {
     /// Binds the port and starts its acceptor. The client port is bound to `client_address`.
@@ -31,15 +31,20 @@ impl HttpPort {
         let tls = credentials.filter(|_| config.client_tls() != TlsMode::Off).cloned();
         let dashboard = Dashboard::new(config, client_address.ip(), client_acceptor::admit);
         let routes = Arc::new(Routes::new(Policy::of(config), dashboard, progress));
-        let port = HttpPort(Some(Arc::clone(&routes)));
+        let port = HttpPort(Some((listen::address(&listener)?, Arc::clone(&routes))));
         spawn("http-accept", move || {
             http_acceptor::run(listener, budget.http_connections, &routes, tls.as_ref());
         })?;
         Ok(port)
     }
 
+    /// The address that the port is bound to.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.0.as_ref().map(|(address, _)| *address)
+    }
+
     /// The server has started.
     pub fn open(&self, node: &Arc<Node>) {
-        self.0.iter().for_each(|routes| routes.open(node));
+        self.0.iter().for_each(|(_, routes)| routes.open(node));
     }
 }

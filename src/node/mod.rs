@@ -27,6 +27,7 @@
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
 //! | `scheduled_backups/` | the directory of `[backup]`: names, verification, retention |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
+//! | `inputs.rs`, `dry_run.rs` | the certificates and the password; `serve --check-config` |
 //! | `bootstrap/`, `inquiries.rs` | how an empty server gets an id, and how others answer it |
 //! | `crash.rs` | the wait between FAULT CRASH and FAULT RESTART |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
@@ -48,10 +49,12 @@ mod context;
 mod crash;
 mod dashboard;
 mod disk_monitor;
+pub(crate) mod dry_run;
 mod error;
 mod fast_path;
 mod http;
 mod http_port;
+mod inputs;
 mod inquiries;
 pub(crate) mod lifecycle;
 mod metrics;
@@ -77,10 +80,12 @@ pub use self::shared::faults::crash::allow_crash_fault;
 
 use self::client_port::ClientPort;
 use self::http_port::HttpPort;
+use self::inputs::Inputs;
 use self::lifecycle::descriptors::Budget;
 use self::lifecycle::progress::Progress;
 use self::lifecycle::{listen, recovery, reload, service_manager, shutdown};
 use self::shared::spawn;
+use self::threads::certificate_watcher;
 use crate::config::{LogFormat, ServerConfig};
 use crate::observe::logger::{self, Logger};
 use crate::raft::types::ServerId;
@@ -115,7 +120,8 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
         logger.clone(),
         is_starting.clone(),
     )?;
-    let tls = reload::load(config)?;
+    let inputs = load_inputs(config, when_empty)?;
+    let tls = inputs.tls.clone();
 
     let start = bootstrap::open(config, when_empty, tls.as_ref())?;
     let config = &start.config;
@@ -141,9 +147,17 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     }
     is_starting.store(false, Ordering::Release);
 
-    let node =
-        start::start_threads(config, state, storage, peer_listener, budget, tls, shutdown_sender)?;
-    listen::warn_if_unprotected(config, addresses, node.auth.directory.requires_authentication());
+    let node = start::start_threads(
+        config,
+        state,
+        storage,
+        peer_listener,
+        budget,
+        inputs,
+        shutdown_sender,
+    )?;
+    let needs_password = node.auth.directory.requires_authentication();
+    listen::warn_if_unprotected(config, addresses, http.address(), needs_password);
     port.open(&node);
     http.open(&node);
     service_manager::report_ready();
@@ -163,6 +177,17 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
         ShutdownReason::Disk(error) => Err(error.into()),
         ShutdownReason::Diverged(error) => Err(error.into()),
     }
+}
+
+/// Reads the certificates and the password, and from then on watches the certificates' files.
+fn load_inputs(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Inputs, ServeError> {
+    let inputs = Inputs::load(config, when_empty)?;
+    inputs.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    if let Some(credentials) = inputs.tls.clone() {
+        reload::describe("certificates loaded", &credentials);
+        spawn("certificate-watcher", move || certificate_watcher::run(&credentials))?;
+    }
+    Ok(inputs)
 }
 
 fn start_logger(config: &ServerConfig) -> Result<Logger, ServeError> {

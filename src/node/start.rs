@@ -1,6 +1,5 @@
 //! Creates the channels and starts the threads.
 
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ use super::auth::{Attempt, Auth};
 use super::client::{Clients, MemoryBudget, PollQueue};
 use super::context::{AppliedState, Node};
 use super::error::{ServeError, ShutdownReason};
+use super::inputs::{Inputs, unusable_password};
 use super::lifecycle::descriptors::Budget;
 use super::lifecycle::options;
 use super::lifecycle::recovery::{RecoveredState, Storage};
@@ -41,7 +41,7 @@ use super::threads::{
     applier, backup_writer, client_memory, client_timer, default_password, discovery,
     password_hasher, reclaimer, sampler, subscription_reporter, ticker,
 };
-use crate::config::{Reads, ServerConfig};
+use crate::config::{ConfigError, Password, Reads, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
 use crate::limits::ATTEMPT_QUEUE_MAX;
@@ -62,7 +62,7 @@ pub fn start_threads(
     storage: Storage,
     peer_listener: Listener,
     budget: Budget,
-    tls: Option<Arc<TlsCredentials>>,
+    Inputs { tls, password, .. }: Inputs,
     shutdown: Sender<ShutdownReason>,
 ) -> Result<Arc<Node>, ServeError> {
     // The channels.
@@ -84,7 +84,7 @@ pub fn start_threads(
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
     let clients = Clients::new(config.limits.clone(), budget.clients, memory);
     clients.activity().slow_log.configure(&config.log);
-    let auth = Arc::new(create_auth(config, &state, authenticator, reset_check)?);
+    let auth = Arc::new(create_auth(config, &state, password, authenticator, reset_check)?);
     let node =
         Arc::new(build_node(config, state, channels.clone(), poll_queue, clients, tls, auth));
     apply::publish_initial_state(&node);
@@ -152,13 +152,12 @@ fn create_poller(config: &ServerConfig) -> Result<Option<(Poller, PollQueue)>, S
 fn create_auth(
     config: &ServerConfig,
     state: &RecoveredState,
+    password: Option<Result<Password, ConfigError>>,
     attempts: Sender<Attempt>,
     reset_check: Notifier,
 ) -> Result<Auth, ServeError> {
     let recovered = state.server.recovered_users(&state.state_machine);
-    let password_file = PasswordFile::load(config, &recovered.users).map_err(|error| {
-        ServeError::System { doing: "[auth] password_file", source: io::Error::other(error) }
-    })?;
+    let password_file = PasswordFile::new(password, &recovered.users).map_err(unusable_password)?;
     let timeout = Duration::from_millis(config.auth.timeout_ms);
     Ok(Auth::new(recovered, password_file, timeout, attempts, reset_check))
 }

@@ -16,6 +16,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ConfigBuilder, Error, ServerConfig, WantsVerifier};
 
 use super::certificate::issuer_expiry;
+use super::renewal::Versions;
 use super::verify::PeerVerifier;
 use super::{CertificateInfo, PeerName, TlsError, explain, pem};
 
@@ -61,6 +62,8 @@ pub struct TlsCredentials {
 
 #[derive(Debug)]
 struct Loaded {
+    /// From before the files were read, so that a change meanwhile causes another reload.
+    versions: Versions,
     certificate: CertificateInfo,
     key: Arc<SingleCertAndKey>,
     verifier: PeerVerifier,
@@ -82,6 +85,14 @@ impl TlsCredentials {
         let loaded = Arc::new(Loaded::read(&self.settings)?);
         *self.loaded.lock() = loaded;
         Ok(())
+    }
+
+    pub(super) fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    pub(super) fn loaded_versions(&self) -> Versions {
+        self.loaded.lock().versions
     }
 
     /// The server that they belong to.
@@ -128,6 +139,7 @@ impl TlsCredentials {
 impl Loaded {
     fn read(settings: &Settings) -> Result<Loaded, TlsError> {
         let Settings { name, ca_file, cert_file, key_file, .. } = settings;
+        let versions = Versions::of(settings);
         let key = certified_key(cert_file, key_file)?;
         let certificate = CertificateInfo::parse(&key.cert[0])
             .ok_or_else(|| TlsError::new(cert_file, "the certificate is malformed"))?;
@@ -157,6 +169,7 @@ impl Loaded {
             false => [(); 2].map(|()| WebPkiClientVerifier::no_client_auth()),
         };
         Ok(Loaded {
+            versions,
             issuer_expiry,
             for_http: server_config(&key, http_clients),
             for_clients: server_config(&key, clients),
@@ -177,7 +190,12 @@ fn check_as_peers_do(key: &CertifiedKey, verifier: &PeerVerifier, own: u32) -> R
 
 pub(super) fn certified_key(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
     let (chain, key) = (pem::certificates(cert_file)?, pem::key(key_file)?);
-    CertifiedKey::from_der(chain, key, &provider()).map_err(|error| match error {
+    let pair = |chain: &[_]| CertifiedKey::from_der(chain.to_vec(), key.clone_key(), &provider());
+    pair(&chain).map_err(|error| match error {
+        Error::InconsistentKeys(_) if chain.chunks(1).any(|one| pair(one).is_ok()) => {
+            let text = "its certificates are out of order: the key's own must come before any CA's";
+            TlsError::new(cert_file, text)
+        }
         Error::InconsistentKeys(_) => {
             TlsError::new(key_file, format!("it is not the key of {}", cert_file.display()))
         }

@@ -9,10 +9,12 @@
 //! |---|---|
 //! | `certificate.rs` | the names and dates in a certificate |
 //! | `pem.rs` | reads certificates and keys from files |
+//! | `der.rs` | converts binary files for that |
 //! | `verify.rs` | whether a certificate may speak for a peer |
 //! | `credentials.rs` | a server's TLS configurations, which can be reloaded |
 //! | `foreign.rs` | a client's configuration for a Redis, whose certificates others have made |
 //! | `handshake.rs` | a blocking handshake with a deadline |
+//! | `renewal.rs` | notices that a server's files have changed |
 //! | `encryption.rs` | an established connection, for a reading and a writing thread |
 //! | `explain.rs` | TLS errors in plain words |
 //! | `issue.rs` | a small certificate authority |
@@ -21,12 +23,14 @@
 
 mod certificate;
 mod credentials;
+mod der;
 mod encryption;
 mod explain;
 pub(crate) mod foreign;
 mod handshake;
 pub mod issue;
 pub mod pem;
+mod renewal;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -36,3 +40,4 @@ pub use credentials::{Settings, TlsCredentials, client_config, provider};
 pub use encryption::Encryption;
 pub use explain::{TlsError, explain};
 pub use handshake::{handshake, is_handshake};
+pub(crate) use renewal::RenewalWatch;

@@ -1,5 +1,7 @@
 //! Certificates, verification and encryption, in memory.
 
+mod files;
+
 use std::collections::VecDeque;
 use std::fs;
 use std::io::{self, ErrorKind, Read};

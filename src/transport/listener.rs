@@ -8,7 +8,7 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read};
-use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -24,7 +24,7 @@ use super::handshake::{
     Standing,
 };
 use super::secure::{self, PeerTls, TlsSession};
-use super::socket;
+use super::{bind, socket};
 use crate::gateway::message::MessageBatch;
 use crate::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
@@ -78,22 +78,10 @@ pub enum Accepted {
 impl Listener {
     /// Listens on `host:port`. `SO_REUSEADDR` is set, so a restarted server can bind at once.
     pub fn bind(address: &str) -> Result<Listener, BindError> {
-        let io_error = |source| BindError::Io { address: address.to_owned(), source };
-        let mut last = io::Error::from(io::ErrorKind::NotFound);
-        for candidate in address.to_socket_addrs().map_err(io_error)? {
-            match TcpListener::bind(candidate) {
-                Ok(socket) => {
-                    rustix::net::listen(&socket, BACKLOG).map_err(|it| io_error(it.into()))?;
-                    let (socket, closed) = (Arc::new(socket), Arc::default());
-                    return Ok(Listener { socket, closed, reserve: open_reserve() });
-                }
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-                    return Err(BindError::InUse(address.to_owned()));
-                }
-                Err(error) => last = error,
-            }
-        }
-        Err(io_error(last))
+        let socket = bind::bind(address)?;
+        socket.listen(BACKLOG).map_err(|error| bind::failure(address, error))?;
+        let (socket, closed) = (Arc::new(socket.into()), Arc::default());
+        Ok(Listener { socket, closed, reserve: open_reserve() })
     }
 
     /// The bound address.
@@ -117,7 +105,7 @@ impl Listener {
             return Accepted::Closed;
         }
         match accepted {
-            Ok((stream, address)) => Accepted::Connection(stream, address),
+            Ok((stream, address)) => Accepted::Connection(stream, bind::canonical(address)),
             // The client gave up while in the backlog. No pause is needed.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {
                 Accepted::Trouble(error)
@@ -137,7 +125,7 @@ impl Listener {
         self.socket.set_nonblocking(false)?;
         let (stream, address) = accepted?;
         stream.set_nonblocking(false)?; // on macOS it inherits the listener's mode
-        Ok((stream, address))
+        Ok((stream, bind::canonical(address)))
     }
 
     /// Accepts with the reserve descriptor. Returns only after a connection has arrived or the

@@ -15,6 +15,7 @@
 //! This module starts no threads; `node` runs it. It makes no Raft decisions and never retransmits
 //! a lost message, because Raft and the gateway retry on their own (§5.5).
 
+pub(crate) mod bind;
 mod channel;
 pub mod dial;
 mod fragments;

@@ -18,6 +18,30 @@ fn parse(text: &str) -> ClusterFile {
     file
 }
 
+fn config_map(manifest: &str) -> ClusterFile {
+    let (_, config) = manifest.split_once("cluster.toml: |\n").expect("a ConfigMap");
+    parse(config.split("\n---").next().expect("its end"))
+}
+
+#[test]
+fn a_cluster_that_other_hosts_reach_without_a_password_gets_a_warning_and_no_console() {
+    let with_warning = |arguments: &[&str]| {
+        let (code, stdout, stderr) = run(raft_server(&["generate"]).args(arguments));
+        assert!(code == Some(0) && stderr.contains("warning: without --secure"), "{stderr}");
+        stdout
+    };
+    for hosts in ["db1,db2", "127.0.0.1,10.0.0.2", "fd00::1"] {
+        assert!(!parse(&with_warning(&["config", "--hosts", hosts])).dashboard.enabled);
+        assert!(parse(&generate(&["config", "--hosts", hosts, "--secure"])).dashboard.enabled);
+    }
+    for arguments in [&["config"][..], &["config", "--hosts", "localhost,127.0.0.1,::1"]] {
+        assert!(parse(&generate(arguments)).dashboard.enabled);
+    }
+    let (open, secure) = (with_warning(&["kubernetes"]), generate(&["kubernetes", "--secure"]));
+    assert!(open.contains("\nkind: NetworkPolicy\n") && !config_map(&open).dashboard.enabled);
+    assert!(!secure.contains("NetworkPolicy") && config_map(&secure).dashboard.enabled);
+}
+
 #[test]
 fn every_configuration_has_a_new_cluster_id_and_the_default_settings() {
     let [one, other] = [(); 2].map(|()| generate(&["config"]));
@@ -39,7 +63,7 @@ fn a_configuration_names_the_given_hosts() {
         clients,
         ["db1.example:7001", "10.0.0.2:7001", "[fd00::3]:7001", "db1.example:7002"]
     );
-    assert_eq!(file.servers[0].peer_listen.as_deref(), Some("0.0.0.0:7101"));
+    assert_eq!(file.servers[0].peer_listen.as_deref(), Some("[::]:7101"));
     assert_eq!(file.servers[1].peer_listen, None);
     assert_eq!(file.servers[1].data.as_deref(), Some(Path::new("/my \"disk\"/server-2")));
     assert!(file.cluster.id == "blue" && file.tls.is_some() && file.auth.password_file.is_some());
@@ -47,15 +71,15 @@ fn a_configuration_names_the_given_hosts() {
 
 #[test]
 fn a_stateful_set_has_one_server_for_each_pod_and_can_be_generated_again() {
-    let arguments = ["kubernetes", "--name", "db", "--namespace", "shop", "--replicas", "5"];
+    let arguments =
+        ["kubernetes", "--name", "db", "--namespace", "shop", "--replicas=5", "--secure"];
     let text = generate(&arguments);
     assert_eq!(text, generate(&arguments));
-    let (_, config) = text.split_once("cluster.toml: |\n").expect("a ConfigMap");
-    let file = parse(config.split("\n---").next().expect("its end"));
+    let file = config_map(&text);
     assert_eq!((file.cluster.id.as_str(), file.servers.len()), ("db.shop", 5));
     assert_eq!(file.members()[4].peer, "db-4.db.shop.svc:7101");
     assert!(text.contains("replicas: 5") && text.contains("maxUnavailable: 1"), "{text}");
-    assert!(generate(&["kubernetes", "--replicas", "2"]).contains("maxUnavailable: 0"));
+    assert!(generate(&["kubernetes", "--replicas=2", "--secure"]).contains("maxUnavailable: 0"));
 }
 
 #[test]

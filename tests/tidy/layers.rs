@@ -3,7 +3,7 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 26] = [
+const LAYERS: [(&str, &[&str]); 27] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
@@ -55,8 +55,9 @@ const LAYERS: [(&str, &[&str]); 26] = [
     ("transport", &["raft::message", "raft::types", "gateway::message", "tls"]),
     ("observe", &["raft::event", "raft::types"]),
     ("dashboard", &["raft", "gateway::message"]),
-    ("config", &[]),
-    ("tls", &[]),
+    ("small_file", &[]),
+    ("config", &["small_file"]),
+    ("tls", &["small_file"]),
     ("connector", &["tls", "config::Password"]),
     ("bench", &["connector"]),
     ("state_file", &["kv", "storage", "raft::types"]),
@@ -89,6 +90,7 @@ const LAYERS: [(&str, &[&str]); 26] = [
             "observe",
             "dashboard",
             "config",
+            "small_file",
         ],
     ),
     ("cli", &["*"]),

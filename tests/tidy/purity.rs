@@ -67,7 +67,7 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 /// reports, log lines, metrics and the dashboard, and for the dates of certificates and backups.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 15] = [
+    const ALLOWED_IN: &[&str] = &[
         "src/node/shared/dashboard/report.rs",
         "src/node/threads/backup_writer.rs",
         "src/node/auth/denials.rs",
@@ -83,6 +83,7 @@ fn only_known_files_read_the_wall_clock() {
         "src/tls/credentials.rs",
         "src/tls/issue.rs",
         "src/tls/tests.rs",
+        "src/tls/tests/files.rs",
     ];
     let violations: Vec<String> = files("src", ".rs")
         .into_iter()

@@ -40,7 +40,7 @@ Examples:
   raft-server certs --id 4 --host db4           for a server that is not in the file
   raft-server certs --rotate-ca add             then switch, then finish
 
-After each change, copy the files to their hosts and send SIGHUP to the servers.
+After each change, copy the files to their hosts. A running server notices them within seconds.
 To use a CA of your own, put its certificate at [tls] ca_file and its key beside it, or use
 --ca-key.
 
@@ -129,7 +129,7 @@ fn complete(layout: &Layout, arguments: &CertsArguments) -> Result<String, Failu
 }
 
 fn print_destinations(layout: &Layout, issued: &[&Holder]) {
-    output::confirm("Copy these files, and send SIGHUP to a server that is running:");
+    output::confirm("Copy these files; a server that is running notices them:");
     for Holder { role, cert_file, key_file } in issued {
         let [ca, cert, key] = [&layout.ca_file, cert_file, key_file].map(|path| path.display());
         let host = match role {

@@ -75,8 +75,9 @@ impl Rotation<'_> {
         let (ca_file, new_key) = (ca_file.display(), self.new_key.display());
         output::confirm(&format!("{ca_file} also trusts {new}; its key is {new_key}"));
         output::confirm(&format!(
-            "Copy {ca_file} to every server and client, and send SIGHUP to the servers.\n\
-             Then run this command with --rotate-ca switch."
+            "Copy {ca_file} to every server and client.\n\
+             When all servers have logged \"certificates reloaded\", run this command with \
+             --rotate-ca switch."
         ));
         Ok(())
     }
@@ -152,9 +153,7 @@ impl Rotation<'_> {
         for ca in &old {
             output::confirm(&format!("removed from {ca_file}: {}", authority::describe(ca)));
         }
-        output::confirm(&format!(
-            "Copy {ca_file} to every server and client, and send SIGHUP to the servers."
-        ));
+        output::confirm(&format!("Copy {ca_file} to every server and client."));
         Ok(())
     }
 }

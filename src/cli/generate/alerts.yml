@@ -147,7 +147,7 @@ groups:
         annotations:
           summary: >-
             The certificate of {{ $labels.instance }} expires within 30 days. Renew it with
-            `raft-server certs --renew`, then send SIGHUP.
+            `raft-server certs --renew`, and copy the files to its host.
 
       - alert: RaftServerAuthorityExpiring
         expr: >-

@@ -7,7 +7,7 @@ use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER};
 use crate::storage::directory::random_id;
 use clap::Args;
 
-use super::quoted;
+use super::{quoted, warn_of_open_cluster};
 use crate::cli::exit::{Failure, failure};
 
 const SAMPLE: &str = include_str!("../../../cluster.toml");
@@ -19,7 +19,7 @@ const HEADER: &str = "\
 #
 # --id selects the host's [[server]], and can be left out if that has the host's name. The file
 # lists every setting with its default. A size or duration may carry a unit, in quotes: \"64MiB\",
-# \"250ms\". `raft-server serve --check-config` checks the file.
+# \"250ms\". Add --check-config to that command to check the host without starting.
 ";
 
 /// The ports for clients, peers and HTTP.
@@ -31,8 +31,8 @@ const STATE_DIRECTORY: &str = "/var/lib/raft-server";
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
-  raft-server generate config > cluster.toml                       three servers on this machine
-  raft-server generate config --hosts db1,db2,db3 > cluster.toml   one server on each host")]
+  raft-server generate config > cluster.toml                          three servers on this machine
+  raft-server generate config --secure --hosts a,b,c > cluster.toml   one server on each host")]
 pub struct ConfigArguments {
     /// The names or IP addresses of the servers' hosts [default: three servers on 127.0.0.1]
     #[arg(long, alias = "host", value_name = "HOST,...", value_delimiter = ',', num_args = 1..,
@@ -46,7 +46,7 @@ pub struct ConfigArguments {
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Turn on TLS and a password. Create the files with `raft-server certs`, and put a password
-    /// into the file `password`
+    /// into the file `password`. Without this, a cluster on other hosts gets no dashboard
     #[arg(long)]
     secure: bool,
 }
@@ -62,6 +62,12 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
     let mut text = HEADER.to_owned() + &SAMPLE[start..end];
     if *secure {
         text = text.replace("\n#[tls]", "\n[tls]").replace("\n#password_file", "\npassword_file");
+    }
+    let is_exposed = !secure && !hosts.iter().all(|host| is_loopback(host));
+    if is_exposed {
+        let (before, section) = text.split_once("\n[dashboard]").expect("the sample has it");
+        let section = section.replacen("\nenabled = true", "\nenabled = false", 1);
+        text = format!("{before}\n[dashboard]{section}");
     }
     let placeholder = format!(
         "# `init` and `serve` reject this placeholder.\nid = {}",
@@ -80,7 +86,16 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
         text += &server(index + 1, host, earlier_on_host);
         text += &format!("data = {}\n", quoted(&data.to_string_lossy()));
     }
-    checked(text)
+    checked(text).inspect(|_| {
+        if is_exposed {
+            warn_of_open_cluster("protect the ports with a firewall");
+        }
+    })
+}
+
+fn is_loopback(host: &str) -> bool {
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
 }
 
 /// A `[[server]]` block. Servers that share a host differ by their `port_offset`.
@@ -93,7 +108,7 @@ pub(super) fn server(id: usize, host: &str, port_offset: usize) -> String {
     };
     // A host's own name often resolves to loopback, or not at all while the host starts.
     let is_name = host != "localhost" && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
-    let listen = if is_name { lines("_listen", "0.0.0.0") } else { String::new() };
+    let listen = if is_name { lines("_listen", "[::]") } else { String::new() };
     format!("\n[[server]]\nid = {id}\n{}{listen}", lines("", host))
 }
 

@@ -3,7 +3,7 @@
 use crate::config::parse_bytes;
 use clap::Args;
 
-use super::{config, fill, parse_reference, quoted};
+use super::{config, fill, parse_reference, quoted, warn_of_open_cluster};
 use crate::cli::exit::Failure;
 use crate::limits::{ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_SHARE};
 
@@ -25,6 +25,18 @@ key_file = \"server-{id}.key\"
 
 [auth]
 password_file = \"password\"
+";
+
+/// Without a password, the console would be a second way to all keys.
+const OPEN_SECTIONS: &str = "
+[dashboard]
+enabled = false
+";
+
+const OPEN_NOTES: &str = "\
+#
+# There is no TLS and no password (--secure). Only the NetworkPolicy at the end protects the keys,
+# and only if the cluster's network plugin enforces it. It says which labels clients need.
 ";
 
 const SECURITY_NOTES: &str = "\
@@ -65,7 +77,8 @@ pub struct KubernetesArguments {
     /// The cluster's id, which no other cluster may have [default: NAME.NAMESPACE]
     #[arg(long, value_name = "ID")]
     cluster: Option<String>,
-    /// Turn on TLS and a password, from a Secret; the output says how to create it
+    /// Turn on TLS and a password, from a Secret; the output says how to create it. Without
+    /// this, there is no dashboard, and a NetworkPolicy admits only pods with a label
     #[arg(long)]
     secure: bool,
 }
@@ -78,7 +91,7 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
             fill(SECURITY_NOTES, &names),
             format!("              - secret:\n                  name: {name}\n"),
         ),
-        false => Default::default(),
+        false => (OPEN_NOTES.to_owned(), String::new()),
     };
     let config = cluster_file(arguments)?;
     let indented = config.lines().map(|line| format!("    {line}").trim_end().to_owned());
@@ -94,7 +107,15 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
         ("security_notes", &security_notes),
         ("secret", &secret),
     ];
-    Ok(fill(include_str!("kubernetes.yml"), &[&names[..], &values[..]].concat()))
+    let mut text = fill(include_str!("kubernetes.yml"), &[&names[..], &values[..]].concat());
+    if !secure {
+        text += &fill(include_str!("network-policy.yml"), &names);
+        warn_of_open_cluster(&format!(
+            "check that the network plugin enforces the NetworkPolicy, which admits only clients \
+             in the namespace {namespace} with the label {name}-client=true"
+        ));
+    }
+    Ok(text)
 }
 
 /// The default id is not random, so that the file can be generated again with other options.
@@ -105,9 +126,7 @@ fn cluster_file(arguments: &KubernetesArguments) -> Result<String, Failure> {
         "# `raft-server generate config` explains all settings.\n[cluster]\nid = {}\n",
         quoted(&cluster)
     );
-    if *secure {
-        text += SECURE_SECTIONS;
-    }
+    text += if *secure { SECURE_SECTIONS } else { OPEN_SECTIONS };
     for ordinal in 0..usize::from(*replicas) {
         let host = format!("{name}-{ordinal}.{name}.{namespace}.svc");
         text += &config::server(ordinal + 1, &host, 0);

@@ -67,6 +67,11 @@ spec:
   serviceName: ${name}
   replicas: ${replicas}
   # No pod is ready before the cluster is founded, and that takes all of them.
+  #
+  # With this policy, a rolling update restarts a pod even while a lower one is down, which can cost
+  # the majority. So set updateStrategy.rollingUpdate.partition to the number of pods before you
+  # apply a change, and lower it by one whenever `raft-server status --wait-ready 300` succeeds in
+  # a pod. "Upgrade on Kubernetes" in the manual has the commands.
   podManagementPolicy: Parallel
   selector:
     matchLabels:

@@ -14,7 +14,7 @@ use clap::Subcommand;
 use clap_complete::Shell;
 
 use super::exit::{self, Failure};
-use super::output::Stdout;
+use super::output::{self, Stdout};
 
 #[derive(Subcommand)]
 pub enum GenerateCommand {
@@ -61,6 +61,14 @@ pub fn run(command: &GenerateCommand, program: fn() -> clap::Command) -> Result<
     stdout.write_all(text.as_bytes())?;
     stdout.flush()?;
     Ok(exit::OK)
+}
+
+/// For a cluster that other hosts can reach, and that has neither TLS nor a password.
+fn warn_of_open_cluster(advice: &str) {
+    output::note(&format!(
+        "raft-server: warning: without --secure, whoever can reach a server can read and write all \
+         keys. The dashboard and its console are turned off. Add --secure, or {advice}"
+    ));
 }
 
 /// Replaces each `${name}` in one pass, so that a value is never taken for a part of the template.

@@ -4,7 +4,7 @@
 //! decide, and a file that is missing or different does not keep a server from starting.
 
 use super::password::{self, Digest, Parameters};
-use crate::config::{self, ConfigError, ServerConfig};
+use crate::config::{ConfigError, Password};
 use crate::kv::users::{PasswordHash, Users};
 
 /// What a server has made of its password file.
@@ -19,10 +19,14 @@ pub enum PasswordFile {
 }
 
 impl PasswordFile {
-    /// Reads the file and computes the slow hash. `users` are those of the recovered log.
-    pub fn load(config: &ServerConfig, users: &Users) -> Result<PasswordFile, ConfigError> {
-        let Some(file) = &config.auth.password_file else { return Ok(PasswordFile::None) };
-        match config::read_password(file) {
+    /// Computes the slow hash of what was read from the file. `users` are those of the recovered
+    /// log.
+    pub fn new(
+        read: Option<Result<Password, ConfigError>>,
+        users: &Users,
+    ) -> Result<PasswordFile, ConfigError> {
+        let Some(read) = read else { return Ok(PasswordFile::None) };
+        match read {
             Ok(password) => {
                 let password = Digest::of(password.as_bytes());
                 let hash = Parameters::for_user(Some(users.default_user())).hash(&password);

@@ -87,9 +87,7 @@ pub fn open(
             log::info!("the data directory is empty: asking the other servers place={place}");
             let mut server = EmptyServer { directory, mode, tls: peer_tls(config, credentials) };
             // `member add` or `member replace` may have given it addresses that the file lacks.
-            let has_addresses =
-                config.blocks().contains_key(&place) && host_names::are_local(config);
-            if mode == Mode::Join && !has_addresses {
+            if mode == Mode::Join && !host_names::are_configured(config) {
                 let conclusion = rounds::run(config, &mut server, None, &Progress::new(""))?.0;
                 let (config, directory) = initialize(config, server.directory, conclusion)?;
                 Start { config, directory: Directory::Initialized(directory) }

@@ -83,7 +83,8 @@ fn matches(filter: &ClientFilter, client: &Client, report: &ConnectionReport) ->
 }
 
 fn local_address(client: &Client) -> String {
-    client.socket.tcp().local_addr().map_or(String::new(), |address| address.to_string())
+    let address = client.socket.tcp().local_addr().map(crate::transport::bind::canonical);
+    address.map_or(String::new(), |address| address.to_string())
 }
 
 /// All fields but `name` and `resp`, with the names and in the order of Redis.

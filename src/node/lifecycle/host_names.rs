@@ -1,21 +1,24 @@
 //! Waits for the names of the listen addresses. A new host's name may not resolve yet, or may still
 //! stand for the address of the host that it replaces.
 
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::config::ServerConfig;
 use crate::limits::{INQUIRY_PAUSE_MS_MAX, WAIT_REMINDER_MS};
+use crate::naming::place;
+use crate::transport::bind;
 
 /// The configured listen addresses.
 pub fn listen_addresses(config: &ServerConfig) -> Vec<&String> {
     [&config.client_listen, &config.peer_listen].into_iter().chain(&config.http_listen).collect()
 }
 
-/// Whether all listen addresses are this host's.
-pub fn are_local(config: &ServerConfig) -> bool {
-    listen_addresses(config).into_iter().all(|address| check_local(address).is_ok())
+/// Whether the file has a block for this server, and all its listen addresses are this host's.
+pub fn are_configured(config: &ServerConfig) -> bool {
+    config.blocks().contains_key(&place(config.id))
+        && listen_addresses(config).into_iter().all(|address| check_local(address).is_ok())
 }
 
 /// Returns once every name among the listen addresses stands for this host. A wrong IP address does
@@ -38,7 +41,7 @@ fn check_local(address: &str) -> Result<(), String> {
     let mut problem = "it has no address".to_owned();
     for mut candidate in address.to_socket_addrs().map_err(|error| error.to_string())? {
         candidate.set_port(0);
-        match TcpListener::bind(candidate) {
+        match bind::bind_to(candidate) {
             Ok(_) => return Ok(()),
             Err(error) => problem = format!("{}: {error}", candidate.ip()),
         }

@@ -2,9 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use super::host_names;
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::error::ServeError;
-use crate::transport::listener::Listener;
+use crate::transport::bind;
+use crate::transport::listener::{BindError, Listener};
 
 /// Returns the listeners for clients and for peers.
 pub fn bind(config: &ServerConfig) -> Result<(Listener, Listener), ServeError> {
@@ -28,21 +30,57 @@ pub fn addresses(clients: &Listener, peers: &Listener) -> Result<[SocketAddr; 2]
     Ok([address(clients)?, address(peers)?])
 }
 
+/// Binds each port for a moment, without listening, and returns the warnings that a start would
+/// log. Errors for which `is_expected` holds are ignored.
+pub fn check(
+    config: &ServerConfig,
+    is_expected: impl Fn(&BindError) -> bool,
+) -> Result<Vec<String>, BindError> {
+    let (mut bound, mut warnings) = (Vec::new(), Vec::new());
+    let kinds = ["client", "peer", "http"];
+    for (kind, configured) in kinds.into_iter().zip(host_names::listen_addresses(config)) {
+        let address = match bind::bind(configured) {
+            Ok(socket) => socket.local_addr().ok().and_then(|address| address.as_socket()),
+            Err(error) if is_expected(&error) => configured.parse().ok(),
+            Err(error) => return Err(error),
+        };
+        let Some(address) = address else { continue };
+        if bound.iter().any(|other| covers(*other, address) || covers(address, *other)) {
+            return Err(BindError::InUse(configured.clone()));
+        }
+        bound.push(address);
+        warnings.extend(loopback_warning(kind, configured, address));
+    }
+    Ok(warnings)
+}
+
+/// Whether a socket that listens on `address` also gets the connections to `other`.
+fn covers(address: SocketAddr, other: SocketAddr) -> bool {
+    let is_wildcard = address.ip().is_unspecified() && (address.is_ipv6() || other.is_ipv4());
+    address.port() == other.port() && (is_wildcard || address.ip() == other.ip())
+}
+
 /// Warns about each port that other hosts can reach, unless it is protected. Whether clients need
 /// a password is known only after recovery.
 pub fn warn_if_unprotected(
     config: &ServerConfig,
-    addresses: [SocketAddr; 2],
+    [clients, peers]: [SocketAddr; 2],
+    http: Option<SocketAddr>,
     needs_password: bool,
 ) {
     let has_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
+    let (tls, is_authenticated) = (config.client_tls(), needs_password || has_certificates);
+    // The console is no more open than the client port.
+    let has_console = config.dashboard.enabled && !clients.ip().is_loopback();
     let exposures = [
-        client_exposure(config.client_tls(), needs_password || has_certificates),
-        peer_exposure(config.peer_tls()),
+        ("client", Some(clients), client_exposure(tls, is_authenticated)),
+        ("peer", Some(peers), peer_exposure(config.peer_tls())),
+        ("HTTP", http, http_exposure(tls, is_authenticated, has_console)),
     ];
-    for (address, exposure) in addresses.into_iter().zip(exposures) {
-        if let Some(exposure) = exposure.filter(|_| !address.ip().is_loopback()) {
-            log::warn!("{address} can be reached from other hosts and {exposure}");
+    for (kind, address, exposure) in exposures {
+        if let Some((address, exposure)) = address.filter(|it| !it.ip().is_loopback()).zip(exposure)
+        {
+            log::warn!("the {kind} port {address} can be reached from other hosts and {exposure}");
         }
     }
 }
@@ -73,7 +111,23 @@ fn peer_exposure(tls: TlsMode) -> Option<&'static str> {
     )
 }
 
-fn address(listener: &Listener) -> Result<SocketAddr, ServeError> {
+fn http_exposure(tls: TlsMode, is_authenticated: bool, has_console: bool) -> Option<&'static str> {
+    match (is_authenticated, has_console) {
+        (true, _) => client_exposure(tls, true),
+        (false, true) => Some(
+            "there is no authentication, so whoever connects can read and write everything in the \
+             dashboard's console: set [auth] password_file or [dashboard] enabled = false, or use \
+             a firewall",
+        ),
+        (false, false) => Some(
+            "there is no authentication, so whoever connects can read the status and the metrics: \
+             set [auth] password_file, or use a firewall",
+        ),
+    }
+}
+
+/// The address that a listener is bound to.
+pub fn address(listener: &Listener) -> Result<SocketAddr, ServeError> {
     let address = listener.local_address();
     address.map_err(|source| ServeError::System { doing: "reading the listen address", source })
 }
@@ -82,18 +136,24 @@ fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), 
     let address = address(listener)?;
     let callers = if kind == "http" { "HTTP".to_owned() } else { format!("{kind}s") };
     log::info!("listening for {callers} address={address}");
+    if let Some(warning) = loopback_warning(kind, configured, address) {
+        log::warn!("{warning}");
+    }
+    Ok(())
+}
+
+/// Many systems resolve their own host name to a loopback address.
+fn loopback_warning(kind: &str, configured: &str, address: SocketAddr) -> Option<String> {
     let (ip, port) = (address.ip(), address.port());
     let host = configured.rsplit_once(':').map_or(configured, |(host, _)| host);
     let is_literal = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    if ip.is_loopback() && !is_literal && !host.to_ascii_lowercase().contains("localhost") {
-        // Many systems resolve their own host name to a loopback address.
-        let any = if ip.is_ipv6() { "[::]" } else { "0.0.0.0" };
-        log::warn!(
+    let is_meant = is_literal || host.to_ascii_lowercase().contains("localhost");
+    (ip.is_loopback() && !is_meant).then(|| {
+        format!(
             "{host} is {ip} on this host, so other hosts cannot reach {address}: if they should, \
-             set {kind}_listen to \"{any}:{port}\""
-        );
-    }
-    Ok(())
+             set {kind}_listen to \"[::]:{port}\""
+        )
+    })
 }
 
 #[cfg(test)]
@@ -108,5 +168,9 @@ mod tests {
         assert!(names(client_exposure(TlsMode::Required, false), "no authentication"));
         assert!(names(client_exposure(TlsMode::Optional, true), "without TLS"));
         assert!(names(peer_exposure(TlsMode::Optional), "no authentication of servers"));
+        assert_eq!(http_exposure(TlsMode::Required, true, true), None);
+        assert!(names(http_exposure(TlsMode::Required, false, true), "console"));
+        assert!(names(http_exposure(TlsMode::Off, false, false), "the status and the metrics"));
+        assert!(names(http_exposure(TlsMode::Off, true, true), "without TLS"));
     }
 }

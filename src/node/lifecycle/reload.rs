@@ -1,16 +1,17 @@
-//! Loads the certificates at the start, and again at each SIGHUP.
+//! Loads the certificates at the start, and again at each SIGHUP. Between those,
+//! `threads/certificate_watcher.rs` notices new files.
 
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crossbeam_channel::{Receiver, select};
+use log::Level;
 
 use crate::config::{ServerConfig, TlsMode};
 use crate::limits::CERTIFICATE_WARNING_DAYS;
 use crate::naming::{configured_cluster, place};
 use crate::node::context::Node;
-use crate::node::error::{ServeError, ShutdownReason};
+use crate::node::error::ShutdownReason;
 use crate::tls::{PeerName, Settings, TlsCredentials, TlsError};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -34,15 +35,6 @@ fn advise_if_missing(mut error: TlsError) -> TlsError {
         error.problem += "; create it with `raft-server certs`, or copy it to this host";
     }
     error
-}
-
-/// The first load. A server with unusable certificates does not start.
-pub fn load(config: &ServerConfig) -> Result<Option<Arc<TlsCredentials>>, ServeError> {
-    let credentials = credentials(config).map_err(|error| ServeError::System {
-        doing: "loading the certificates",
-        source: io::Error::other(error),
-    })?;
-    Ok(credentials.inspect(|it| describe("certificates loaded", it)).map(Arc::new))
 }
 
 /// What the main thread does while the server runs: handles each SIGHUP, until it must stop.
@@ -71,23 +63,30 @@ fn reload(node: &Arc<Node>) {
     }
 }
 
-fn describe(event: &str, credentials: &TlsCredentials) {
+/// Logs the certificate that is in use after `event`.
+pub fn describe(event: &str, credentials: &TlsCredentials) {
     let certificate = credentials.certificate();
     let expires = humantime::format_rfc3339_seconds(certificate.not_after);
     log::info!("{event} subject=\"{}\" expires={expires}", certificate.subject);
     warn_of_expiry(credentials);
 }
 
-/// Warns if the server's certificate expires soon, or has expired.
 fn warn_of_expiry(credentials: &TlsCredentials) {
-    let id = credentials.name().server;
-    let advice = format!("renew it with `raft-server certs --renew --id {id}`, then send SIGHUP");
-    let left = credentials.certificate().not_after.duration_since(SystemTime::now());
-    match left.map(|left| left.as_secs().div_ceil(DAY.as_secs())) {
-        Ok(days @ ..=CERTIFICATE_WARNING_DAYS) => {
-            log::warn!("this server's certificate expires within days={days}: {advice}");
-        }
-        Ok(_) => {}
-        Err(_) => log::error!("this server's certificate has expired: {advice}"),
+    if let Some((level, text)) = expiry_warning(credentials) {
+        log::log!(level, "{text}");
     }
+}
+
+/// What to say if the server's certificate expires soon, or has expired.
+pub fn expiry_warning(credentials: &TlsCredentials) -> Option<(Level, String)> {
+    let left = credentials.certificate().not_after.duration_since(SystemTime::now());
+    let (level, state) = match left.map(|left| left.as_secs().div_ceil(DAY.as_secs())) {
+        Ok(days @ ..=CERTIFICATE_WARNING_DAYS) => {
+            (Level::Warn, format!("expires within days={days}"))
+        }
+        Ok(_) => return None,
+        Err(_) => (Level::Error, "has expired".to_owned()),
+    };
+    let command = format!("raft-server certs --renew --id {}", credentials.name().server);
+    Some((level, format!("this server's certificate {state}: renew it with `{command}`")))
 }

@@ -4,6 +4,7 @@
 pub mod applier;
 pub mod authenticator;
 pub mod backup_writer;
+pub mod certificate_watcher;
 pub mod client_acceptor;
 mod client_driver;
 pub mod client_handshaker;

@@ -116,7 +116,7 @@ pub(super) fn read_founders(
 
 /// `false` if the directory is initialized. Without a token, even the remains of an interrupted
 /// `init` or `restore` are an error: they may just as well be those of a server's data.
-fn is_empty(path: &Path) -> Result<bool, DirectoryError> {
+pub(super) fn is_empty(path: &Path) -> Result<bool, DirectoryError> {
     let names = names(path)?;
     if names.iter().any(|name| name == IDENTITY) {
         return Ok(false);

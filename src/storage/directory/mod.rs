@@ -23,6 +23,7 @@
 //! [`DataDirectory::open`] checks that the directory belongs to the configured server, and
 //! [`KnownPeers`] detects peers that run on a recreated, stale or cloned one.
 
+mod check;
 mod clock;
 mod conflicts;
 mod create;
@@ -39,6 +40,7 @@ mod open;
 mod replace;
 mod volume;
 
+pub(crate) use check::{Occupancy, check, check_writable};
 pub(crate) use clock::ClockFile;
 pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};

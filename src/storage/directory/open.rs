@@ -57,11 +57,7 @@ impl DataDirectory {
         expected: &ExpectedIdentity,
         lock: File,
     ) -> Result<DataDirectory, DirectoryError> {
-        let (identity, has_checksum) = read_identity_file(path)?;
-        check_identity(path, &identity, expected)?;
-        if !has_checksum {
-            check_membership(path, &identity, expected)?;
-        }
+        let (identity, has_checksum) = check_owner(path, expected)?;
         check_layout(path, &identity)?;
         warnings(path).iter().for_each(|warning| log::warn!("{warning}"));
         create_directory(&path.join(TMP))?; // a copy of the directory may omit it
@@ -124,6 +120,20 @@ impl DataDirectory {
     pub fn known_peers(&self) -> Result<KnownPeers, DirectoryError> {
         read_known_peers(&self.path)
     }
+}
+
+/// Checks that the directory belongs to the configured server. Returns its identity, and whether
+/// that has a checksum.
+pub(super) fn check_owner(
+    path: &Path,
+    expected: &ExpectedIdentity,
+) -> Result<(Identity, bool), DirectoryError> {
+    let (identity, has_checksum) = read_identity_file(path)?;
+    check_identity(path, &identity, expected)?;
+    if !has_checksum {
+        check_membership(path, &identity, expected)?;
+    }
+    Ok((identity, has_checksum))
 }
 
 /// Checks that all parts of the directory exist. Does not read the journal or the snapshots.

@@ -41,16 +41,43 @@ fn bash_completes_a_subcommand() {
     assert_eq!(output, "kubernetes\n");
 }
 
+/// The objects of a YAML file, as a JSON list.
+fn to_json(file: &Path) -> String {
+    let script = "import json, sys, yaml; \
+                  print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1])))))";
+    output_of(Command::new("/usr/bin/python3").args(["-c", script]).arg(file))
+}
+
+#[test]
+#[ignore = "needs python3-yaml"]
+fn the_network_policy_opens_the_peer_port_only_to_the_servers() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let (file, binary) = (directory.path().join("raft.yml"), env!("CARGO_BIN_EXE_raft-server"));
+    let output = Command::new(binary).args(["generate", "kubernetes", "--name=db"]).output();
+    fs::write(&file, output.expect("start the binary").stdout).expect("a file");
+    let [.., set, policy]: [Value; 6] = serde_json::from_str(&to_json(&file)).expect("six objects");
+    let servers = &set["spec"]["selector"];
+    assert_eq!(&policy["spec"]["podSelector"], servers);
+    let labelled = |label: &str| json!({"matchLabels": {label: "true"}});
+    let rule = |from: Value, ports: &[u16]| {
+        let ports: Vec<Value> = ports.iter().map(|port| json!({"port": port})).collect();
+        json!({"from": [from], "ports": ports})
+    };
+    let rules = json!([
+        rule(json!({"podSelector": servers}), &[7001, 7101, 7201]),
+        rule(json!({"podSelector": labelled("db-client")}), &[7001]),
+        rule(json!({"namespaceSelector": {}, "podSelector": labelled("db-metrics")}), &[7201]),
+    ]);
+    assert_eq!(policy["spec"]["ingress"], rules);
+}
+
 #[test]
 #[ignore = "needs python3-yaml"]
 fn the_kubernetes_objects_refer_to_each_other() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = generate(directory.path(), "raft.yml", &["kubernetes", "--name=db", "--secure"]);
-    let to_json = "import json, sys, yaml; \
-                   print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1])))))";
-    let text = output_of(Command::new("/usr/bin/python3").args(["-c", to_json]).arg(file));
     let [config, headless, clients, budget, set]: [Value; 5] =
-        serde_json::from_str(&text).expect("five objects");
+        serde_json::from_str(&to_json(&file)).expect("five objects");
 
     let pod = &set["spec"]["template"];
     let labels = &pod["metadata"]["labels"];
@@ -67,5 +94,5 @@ fn the_kubernetes_objects_refer_to_each_other() {
     assert_eq!(pod["spec"]["volumes"][0]["projected"]["sources"], sources);
     let port = &pod["spec"]["containers"][0]["readinessProbe"]["httpGet"]["port"];
     let cluster_file = config["data"]["cluster.toml"].as_str().expect("a file");
-    assert!(cluster_file.contains(&format!("http_listen = \"0.0.0.0:{port}\"")), "{cluster_file}");
+    assert!(cluster_file.contains(&format!("http_listen = \"[::]:{port}\"")), "{cluster_file}");
 }

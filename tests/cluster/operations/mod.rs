@@ -2,6 +2,9 @@
 
 mod addresses;
 mod bootstrap;
+mod check_config;
+#[cfg(target_os = "linux")]
+mod dual_stack;
 mod http;
 mod inspection;
 pub mod member;

@@ -2,6 +2,7 @@
 
 mod authentication;
 mod client_tls;
+mod files;
 mod peer_tls;
 mod rights;
 mod tools;

@@ -63,23 +63,38 @@ fn a_reload_rotates_the_ca_for_new_connections_and_keeps_the_open_ones() {
         trusting(&cluster, trusted).with_identity(Some(issuer.issue(&Subject::client("app"))))
     };
     let is_served = |access: &Access| call(&cluster, access, "PING").is_ok_and(|it| it == "+PONG");
-    let reload_until = |what: &str, access: &Access, is_wanted: bool| {
-        assert_ne!(is_served(access), is_wanted, "before the reload: {what}");
+    let change = |files: &dyn Fn(), what: &str, access: &Access, is_wanted: bool| {
+        assert_ne!(is_served(access), is_wanted, "before the change: {what}");
+        files();
         cluster.reload(1);
         wait_for(what, REPLY_TIMEOUT, || (is_served(access) == is_wanted).then_some(()));
     };
     let mut first = open(&cluster);
     assert_eq!(first.call("INCR n"), ":1");
 
-    cluster.trust(&[old, &new]);
-    reload_until("clients of the new CA are accepted", &client(old, &new), true);
+    let trust_both = || cluster.trust(&[old, &new]);
+    change(&trust_both, "clients of the new CA are accepted", &client(old, &new), true);
     assert!(is_served(&client(old, old)));
 
-    cluster.install(1, &new.issue(&cluster.subject(1)));
-    reload_until("the new certificate is presented", &client(&new, old), true);
+    let install = || cluster.install(1, &new.issue(&cluster.subject(1)));
+    change(&install, "the new certificate is presented", &client(&new, old), true);
 
-    cluster.trust(&[&new]);
-    reload_until("clients of the old CA are refused", &client(&new, old), false);
+    let trust_new = || cluster.trust(&[&new]);
+    change(&trust_new, "clients of the old CA are refused", &client(&new, old), false);
     assert!(is_served(&client(&new, &new)));
     assert_eq!(first.call("INCR n"), ":2");
+}
+
+#[test]
+fn new_files_are_noticed_without_a_signal_once_they_belong_together() {
+    let cluster = start("");
+    let (old, new) = (cluster.authority(), Authority::new());
+    let is_from = |issuer| call(&cluster, &trusting(&cluster, issuer), "PING").is_ok();
+    let renewed = new.issue(&cluster.subject(1));
+    cluster.trust(&[old, &new]);
+    write_private(&cluster.certificate_file(1), &renewed.certificate);
+    expect_log(&cluster, &["the old ones stay", "it is not the key of"]);
+    assert!(is_from(old) && !is_from(&new));
+    write_private(&cluster.key_file(1), &renewed.key);
+    wait_for("the new certificate", REPLY_TIMEOUT, || is_from(&new).then_some(()));
 }

@@ -104,7 +104,11 @@ fn a_wrong_certificate_is_refused_with_the_reason_and_changes_nothing() {
     }
 
     // A real server, which trusts our CA but has a certificate from another.
-    cluster.trust(&[ca, &foreign]);
+    // It gets a CA file of its own, because the others would notice a change of theirs.
+    let both = format!("{}{}", ca.certificate, foreign.certificate);
+    std::fs::write(cluster.path().join("both.pem"), both).expect("a writable directory");
+    let settings = "clients = \"off\"\nhandshake_ms = 60000\nca_file = \"both.pem\"";
+    cluster.replace_section("tls", Some(settings));
     cluster.install(3, &foreign.issue(&cluster.subject(3)));
     cluster.serve(3);
     wait_for_log(&cluster, 1, &["cannot reach peer=n3", "is from an unknown issuer"]);

@@ -1,0 +1,104 @@
+//! A password, and the file that holds one.
+//!
+//! The encoding, a byte order mark, the line ending and blank lines are not part of the password.
+//! Everything else on its line is, even if it looks like an accident: a cluster may have stored it.
+
+use std::fmt;
+use std::io::{self, Read};
+use std::path::Path;
+
+use super::{ConfigError, is_standard_stream, text};
+use crate::small_file;
+
+/// The longest password in a file. AUTH must fit in what a connection may send before it.
+const PASSWORD_BYTES_MAX: usize = 1024;
+
+/// Enough for the longest password in UTF-16, with blank lines around it.
+const FILE_BYTES_MAX: u64 = 4 * PASSWORD_BYTES_MAX as u64;
+
+/// A password. Its `Debug` form does not show it.
+#[derive(Clone)]
+pub struct Password(Vec<u8>);
+
+impl Password {
+    /// A password of these bytes.
+    pub fn new(bytes: impl Into<Vec<u8>>) -> Password {
+        Password(bytes.into())
+    }
+
+    /// The password itself.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// What is part of the password although its author probably does not know, as a phrase such as
+    /// "begins or ends with a space". The `echo` of Windows adds both spaces and quotes.
+    pub(crate) fn oddity(&self) -> Option<&'static str> {
+        let text = String::from_utf8_lossy(&self.0);
+        let is_quoted = |quote| text.strip_prefix(quote).is_some_and(|it| it.ends_with(quote));
+        if text.contains(is_invisible) {
+            Some("has an invisible character")
+        } else if text.trim() != text {
+            Some("begins or ends with a space")
+        } else {
+            (is_quoted('"') || is_quoted('\'')).then_some("begins and ends with a quote")
+        }
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Password(hidden)")
+    }
+}
+
+/// Reads a file of one line, or standard input if `path` is `-`. The line ending and a byte order
+/// mark are not part of the password; spaces are. No error quotes the file.
+pub fn read_password(path: &Path) -> Result<Password, ConfigError> {
+    let bytes = if is_standard_stream(path) {
+        let mut bytes = Vec::new();
+        let read = io::stdin().take(FILE_BYTES_MAX).read_to_end(&mut bytes);
+        read.map(|_| bytes).map_err(|error| error.to_string())
+    } else {
+        small_file::read(path, FILE_BYTES_MAX)
+    };
+    let bytes = bytes.map_err(|cause| format!("cannot read the password: {cause}"));
+    let password = bytes.and_then(|bytes| parse(&bytes));
+    password.map_err(|problem| ConfigError::Invalid { file: path.to_owned(), problem })
+}
+
+fn parse(bytes: &[u8]) -> Result<Password, String> {
+    let not_utf8 = |what| format!("the password is not UTF-8 text: {what}; save it as UTF-8");
+    let too_long = || format!("the password is longer than {PASSWORD_BYTES_MAX} bytes");
+    let text = text::decode(bytes);
+    let text = text.trim_start_matches('\u{feff}').trim_matches('\n');
+    if text.contains('\0') {
+        return Err(not_utf8("the file is binary or UTF-32, or only a part of it is UTF-16"));
+    }
+    if bytes.len() as u64 == FILE_BYTES_MAX {
+        return Err(too_long());
+    }
+    if text.contains('\u{fffd}') {
+        return Err(not_utf8("the file is binary, Latin-1 or Windows-1252"));
+    }
+    let mut lines: Vec<&str> = text.split('\n').collect();
+    if lines.len() > 1 {
+        // DOS tools end a file with a line that holds only Ctrl-Z.
+        lines.retain(|line| !line.chars().all(|it| it.is_whitespace() || is_invisible(it)));
+    }
+    match lines[..] {
+        [line] if line.len() > PASSWORD_BYTES_MAX => Err(too_long()),
+        [line] if !line.trim().is_empty() => Ok(Password::new(line)),
+        [] | [_] => Err("the password file is empty".to_owned()),
+        _ => Err(format!(
+            "a password file must have only one line, and this one has {}: remove any comment or \
+             user name, and join a password that was wrapped",
+            lines.len()
+        )),
+    }
+}
+
+fn is_invisible(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+}

@@ -1,0 +1,64 @@
+//! Binds a socket to a listen address.
+//!
+//! `[::]` means every address of the host, so that one file suits all hosts. It includes IPv4
+//! whatever the system's default is, and on a host without IPv6 it stands for `0.0.0.0`.
+
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
+
+use rustix::io::Errno;
+use socket2::{Domain, Socket, Type};
+
+use super::listener::BindError;
+
+/// Binds the first usable address of `host:port`, without listening yet. `SO_REUSEADDR` is set, so
+/// a restarted server can bind at once, and only a listening socket is in another's way.
+pub(crate) fn bind(address: &str) -> Result<Socket, BindError> {
+    let mut last = io::Error::from(ErrorKind::NotFound);
+    for candidate in address.to_socket_addrs().map_err(|error| failure(address, error))? {
+        match bind_to(candidate) {
+            Ok(socket) => return Ok(socket),
+            Err(error) if error.kind() == ErrorKind::AddrInUse => {
+                return Err(failure(address, error));
+            }
+            Err(error) => last = error,
+        }
+    }
+    Err(failure(address, last))
+}
+
+pub(super) fn failure(address: &str, source: io::Error) -> BindError {
+    match source.kind() {
+        ErrorKind::AddrInUse => BindError::InUse(address.to_owned()),
+        _ => BindError::Io { address: address.to_owned(), source },
+    }
+}
+
+/// Like [`bind`], for an address that is resolved.
+pub(crate) fn bind_to(address: SocketAddr) -> io::Result<Socket> {
+    let is_dual_stack = address.is_ipv6() && address.ip().is_unspecified();
+    let bound = Socket::new(Domain::for_address(address), Type::STREAM, None).and_then(|socket| {
+        socket.set_reuse_address(true)?;
+        if is_dual_stack {
+            let _some_systems_refuse = socket.set_only_v6(false);
+        }
+        socket.bind(&address.into()).map(|()| socket)
+    });
+    match bound {
+        Err(error) if is_dual_stack && lacks_ipv6(&error) => {
+            bind_to((Ipv4Addr::UNSPECIFIED, address.port()).into())
+        }
+        bound => bound,
+    }
+}
+
+fn lacks_ipv6(error: &io::Error) -> bool {
+    let errno = Errno::from_io_error(error);
+    matches!(errno, Some(Errno::AFNOSUPPORT | Errno::PROTONOSUPPORT | Errno::ADDRNOTAVAIL))
+}
+
+/// A socket on `[::]` reports an IPv4 address as `::ffff:a.b.c.d`. This undoes that.
+pub(crate) fn canonical(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
+}
