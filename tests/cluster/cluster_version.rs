@@ -184,6 +184,8 @@ fn a_directory_of_cluster_version_6_is_dumped_and_served_with_its_roster() {
 #[test]
 fn a_directory_of_cluster_version_6_is_served_with_every_type_and_database() {
     let cluster = with_fixture("cluster-6-types");
+    // Otherwise the age of the fixture counts as downtime, and ONCE forgets a client after a day.
+    fs::remove_file(cluster.data(1).join("clock.json")).expect("remove the clock's offset");
     cluster.serve(1);
     let mut client = Connection::open(&cluster.address(cluster.leader()));
     // Replaying SPOP takes the members that it took then.
