@@ -39,6 +39,7 @@
 //! | [`server`] | one server without I/O (pure) | `raft`, `gateway`, `kv` |
 //! | [`protocol`] | the line protocol and RESP (pure) | types of `kv` |
 //! | [`storage`] | the journal (write-ahead log) and snapshot files | types of `raft` |
+//! | `archive` | the archived log, for restoring a point in time | `kv`, `storage` |
 //! | [`tls`] | certificates, and encrypted connections | |
 //! | [`transport`] | connections between servers | `tls`; messages of `raft`, `gateway` |
 //! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
@@ -114,6 +115,7 @@ pub use raft::types::ServerId;
 pub use raft::{Raft, Recovered};
 pub use server::Server;
 
+mod archive;
 pub mod config;
 mod coverage;
 pub mod docs;

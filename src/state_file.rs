@@ -8,7 +8,7 @@ use std::path::Path;
 use thiserror::Error;
 
 use crate::kv::StateMachine;
-use crate::kv::cluster::Control;
+use crate::kv::cluster::{ClusterState, Control};
 use crate::kv::request::encoding;
 use crate::kv::snapshot::{self, Restore, RestoreError};
 use crate::raft::types::{Entry, EntryId, Payload, ServerId, SnapshotId};
@@ -121,6 +121,18 @@ pub fn read_backup<R: DiskReader>(
 ) -> Result<(Header, StateMachine), StateFileError> {
     let header = reader.header().clone();
     Ok((header, build(reader)?))
+}
+
+/// Reads the facts about the cluster at the beginning of a snapshot, without loading its keys.
+pub(crate) fn read_cluster<R: DiskReader>(
+    mut reader: Reader<R>,
+) -> Result<ClusterState, StateFileError> {
+    let (id, mut restore, mut is_last) = (reader.header().id, Restore::default(), false);
+    while !is_last && let Some(item) = reader.next_item()? {
+        is_last = restore.has_reached_keys();
+        restore.item(item).map_err(|source| StateFileError::State { id, source })?;
+    }
+    Ok(restore.into_cluster())
 }
 
 /// Writes the initial snapshot of a server that is restored from a backup, into a directory without

@@ -1,7 +1,7 @@
 //! Exit codes. Scripts and service managers rely on them to decide whether to retry.
 
-use std::io;
 use std::process::ExitCode;
+use std::{fmt, io};
 
 use crate::config::ConfigError;
 use crate::node::{MajorityLost, ServeError};
@@ -75,6 +75,12 @@ impl Failure {
             logger::print(log::Level::Error, &format!("{program}{}", self.message));
         }
         code(self.code)
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&self.message)
     }
 }
 

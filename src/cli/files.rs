@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use crate::archive::Catalog;
 use crate::raft::types::SnapshotId;
 use crate::storage::directory::{self, DirectoryError, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
@@ -51,6 +52,19 @@ pub fn newest_snapshot(
     };
     let found = snapshot::discover(&disk, cluster_id).map_err(failure)?;
     Ok((found.id(), found.damaged.iter().map(SnapshotError::to_string).collect()))
+}
+
+/// Lists a backup directory. Given one backup, it lists the log that belongs to that backup.
+pub fn read_catalog(path: &Path) -> Result<Catalog, Failure> {
+    let (directory, backup) = match path.parent().zip(path.file_name()).filter(|_| path.is_file()) {
+        Some((parent, name)) if parent.as_os_str().is_empty() => (Path::new("."), Some(name)),
+        Some((parent, name)) => (parent, Some(name)),
+        None => (path, None),
+    };
+    let backup = backup.map(|name| name.to_string_lossy());
+    Catalog::read(directory, backup.as_deref()).map_err(|source| {
+        failure(DirectoryError::Io { doing: "listing", path: directory.to_owned(), source })
+    })
 }
 
 /// Prints what an operator should know about a new data directory.

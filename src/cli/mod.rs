@@ -30,6 +30,7 @@ mod skip_entry;
 mod snapshot;
 mod spool;
 mod status;
+mod stored_log;
 mod values;
 
 use std::process::ExitCode;
@@ -103,6 +104,9 @@ enum Command {
     /// If a majority of servers is permanently lost, pass the data directory of a survivor, or a
     /// copy of it, instead of a file. That server must be stopped. Its whole log is applied,
     /// committed or not.
+    ///
+    /// To undo a mistake, find its entry with `log dump`, and restore the [backup] directory or a
+    /// stopped server's directory with --until and the index before that entry.
     Restore(restore::RestoreArguments),
     /// Copy the keys of a running Redis or of a file into a cluster, and verify them
     ///
@@ -144,7 +148,7 @@ enum Command {
     /// Remove one rule from the server (a mutant), and see what breaks; exercises for a course
     #[command(subcommand)]
     Lab(lab::LabCommand),
-    /// Inspect a data directory's journal (read-only)
+    /// Inspect or search a data directory's journal, or the archived log (read-only)
     #[command(subcommand, after_help = journal::EXIT_CODES)]
     Log(journal::LogCommand),
     /// Inspect a data directory's snapshots, or a backup (read-only)

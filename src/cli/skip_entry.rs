@@ -7,12 +7,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::exit::{FALSE, Failure, OK, failure};
-use super::{files, journal, output, values};
+use super::{files, journal, output, stored_log, values};
 use crate::kv::request::encoding;
 use crate::raft::types::{EntryId, Index, Payload, Term};
-use crate::storage::directory::{self, Applying, ApplyingFile, DirectoryError, Identity, JOURNAL};
-use crate::storage::disk::RealDisk;
-use crate::storage::journal::recovery;
+use crate::storage::directory::{self, Applying, ApplyingFile, DirectoryError, Identity};
 
 #[derive(Args)]
 pub struct SkipEntryArguments {
@@ -84,11 +82,8 @@ fn find_request(directory: &Path, owner: &Identity, id: EntryId) -> Result<Strin
              the servers that cannot get past the entry, or restore from this directory"
         )));
     }
-    let path = directory.join(JOURNAL);
-    let disk = RealDisk::open(&path)
-        .map_err(|source| failure(DirectoryError::Io { doing: "opening", path, source }))?;
-    let (log, report) = recovery::inspect(&disk, &owner.journal_options(0), snapshot, &mut |_| {});
-    report.map_err(failure)?;
+    let (log, error) = stored_log::read(directory, owner, snapshot)?;
+    error.map_or(Ok(()), Err).map_err(failure)?;
     let Some(entry) = log.entries.iter().find(|entry| entry.id == id) else {
         let last = log.entries.last().map_or(snapshot.last, |entry| entry.id);
         return Err(refusal(format!(

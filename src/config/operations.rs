@@ -14,6 +14,9 @@ const SENTINEL_NAME_BYTES_MAX: usize = 128;
 /// A year. A longer interval indicates a wrong unit.
 const BACKUP_INTERVAL_S_MAX: u64 = 366 * 24 * 3600;
 
+/// An hour. A longer interval indicates a wrong unit.
+const ARCHIVE_INTERVAL_MS_MAX: u64 = 3_600_000;
+
 /// The directory is listed after every backup.
 const BACKUPS_KEPT_MAX: usize = 100_000;
 
@@ -63,6 +66,8 @@ pub struct Backup {
     pub interval_s: u64,
     /// How many backups are kept.
     pub keep: usize,
+    /// How often new log entries are copied to the directory, in milliseconds. 0 turns that off.
+    pub archive_interval_ms: u64,
 }
 
 impl Default for Log {
@@ -79,7 +84,14 @@ impl Default for Redis {
 
 impl Default for Backup {
     fn default() -> Backup {
-        Backup { directory: None, interval_s: 3600, keep: 24 }
+        Backup { directory: None, interval_s: 3600, keep: 24, archive_interval_ms: 1000 }
+    }
+}
+
+impl Backup {
+    /// Whether the server archives its log.
+    pub(crate) fn is_archiving(&self) -> bool {
+        self.directory.is_some() && self.archive_interval_ms > 0
     }
 }
 
@@ -109,10 +121,12 @@ impl ClusterConfig {
     }
 
     pub(super) fn check_operations(&self) -> Result<(), String> {
+        let archive_ms = self.backup.archive_interval_ms;
         let bounds = [
             ("[log] slow_entries", self.log.slow_entries as u64, 0, SLOW_ENTRIES_MAX as u64),
             ("[backup] interval_s", self.backup.interval_s, 1, BACKUP_INTERVAL_S_MAX),
             ("[backup] keep", self.backup.keep as u64, 1, BACKUPS_KEPT_MAX as u64),
+            ("[backup] archive_interval_ms", archive_ms, 0, ARCHIVE_INTERVAL_MS_MAX),
         ];
         for (key, value, min, max) in bounds {
             if !(min..=max).contains(&value) {

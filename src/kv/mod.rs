@@ -13,6 +13,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
+//! | `search` | whether an entry has a command or names a key, for `log dump` |
 //! | `preview` | the first few keys and values, for the dashboard |
 //! | `records` | every key as plain data, for an export |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
@@ -66,6 +67,7 @@ pub(crate) mod restore_index;
 pub(crate) mod rights;
 pub mod roster;
 mod scripting;
+pub(crate) mod search;
 pub mod snapshot;
 mod state_hash;
 pub mod store;

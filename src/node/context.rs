@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::auth::Auth;
 use super::client::{Clients, PollQueue};
-use super::scheduled_backups::BackupStats;
+use super::scheduled_backups::{ArchiveStatus, BackupStats};
 use super::shared::SharedServer;
 use super::shared::backups::Backups;
 use super::shared::change_buffer::ChangeBuffer;
@@ -84,6 +84,8 @@ pub struct Node {
     pub backups: Backups,
     /// The results of the scheduled backups.
     pub backup_stats: BackupStats,
+    /// How far the log has been archived.
+    pub archive: ArchiveStatus,
 
     /// What is kept for the live picture.
     pub dashboard: Dashboard,

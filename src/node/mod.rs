@@ -172,6 +172,9 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
             node.links.say_goodbye();
             let result = shutdown::stop_gracefully(&node.server, &node.clients, &shutdown_reasons);
             node.links.wait_for_goodbyes();
+            let commit = node.server.read(|server| server.last_durable_commit());
+            crate::storage::directory::CommittedFile::in_directory(&config.data).record(commit);
+            threads::log_archiver::wait_until_archived(&node);
             result.inspect(|()| node.discovery.store_latest())
         }
         ShutdownReason::Disk(error) => Err(error.into()),

@@ -31,6 +31,7 @@ use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::{Channels, SharedServer, spawn};
 use super::threads::authenticator::Authenticator;
 use super::threads::client_poller::Poller;
+use super::threads::log_archiver::LogArchiver;
 use super::threads::log_writer::LogWriter;
 use super::threads::peer_acceptor::PeerAcceptor;
 use super::threads::peer_sender::PeerSender;
@@ -95,6 +96,7 @@ pub fn start_threads(
         SegmentWorker::new(journal_disk, throttle, channels.log_writer.clone());
 
     // The threads.
+    start_backups(&node)?; // first, so that no entry is compacted before the archiver has seen it
     start(&node, "ticker", move |node| ticker::run(&node, &client_timer))?;
     start(&node, "client-timer", move |node| client_timer::run(&node, &due_work))?;
     start(&node, "log-writer", move |node| {
@@ -126,13 +128,23 @@ pub fn start_threads(
     start(&node, "publisher", |node| Publisher::new(&node).run())?;
     start(&node, "subscription-reporter", |node| subscription_reporter::run(&node))?;
     start(&node, "sampler", |node| sampler::run(&node))?;
-    if let Some(directory) = config.backup.directory.clone() {
-        start(&node, "backup-writer", move |node| backup_writer::run(&node, &directory))?;
-    }
     if let Some(poller) = poller {
         start(&node, "client-poller", |node| poller.run(&node))?;
     }
     Ok(node)
+}
+
+fn start_backups(node: &Arc<Node>) -> Result<(), ServeError> {
+    let Some(directory) = node.config.backup.directory.clone() else { return Ok(()) };
+    let (backup_writer, wakeups) = notifier();
+    if node.config.backup.is_archiving() {
+        let archiver = LogArchiver::new(node, &directory, backup_writer.clone());
+        start(node, "log-archiver", |node| archiver.run(&node))?;
+    }
+    start(node, "backup-writer", move |node| {
+        let _keeps_the_channel_open = backup_writer;
+        backup_writer::run(&node, &directory, &wakeups);
+    })
 }
 
 fn start(
@@ -252,6 +264,7 @@ fn build_node(
         snapshot_handoff,
         backups: Default::default(),
         backup_stats: Default::default(),
+        archive: Default::default(),
         replay_time: Default::default(),
         faults,
         client_warnings: Default::default(),

@@ -244,3 +244,31 @@ tests:
         eval_time: 18m
         exp_samples:
           - {labels: '{alertname="RaftServerBackupOverdue", instance="bad"}', value: 1}
+
+  - name: RaftServerArchiveBehind
+    interval: 1m
+    input_series:
+      - {series: 'raft_server_archive_lag_seconds{instance="bad"}', values: 0+60x20}
+      - {series: 'raft_server_archive_lag_seconds{instance="good1"}', values: 500+0x20}
+      - {series: 'raft_server_archive_interval_seconds{instance="bad"}', values: 1+0x20}
+      - {series: 'raft_server_archive_interval_seconds{instance="good1"}', values: 600+0x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="RaftServerArchiveBehind", instance="bad"}', value: 1}
+
+  - name: RaftServerArchiveGap
+    interval: 1m
+    input_series:
+      - {series: 'raft_server_archive_gaps_total{instance="bad"}', values: 0+1x20}
+      - {series: 'raft_server_archive_gaps_total{instance="restarted"}', values: 1+0x20}
+      - {series: 'raft_server_archive_gaps_total{instance="good1"}', values: 3+0x20}
+      - {series: 'raft_server_process_start_time_seconds{instance="restarted"}', values: 1+0x20}
+      - {series: 'raft_server_process_start_time_seconds{instance="good1"}', values: -9000+0x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="RaftServerArchiveGap", instance="bad"}', value: 1}
+          - {labels: '{alertname="RaftServerArchiveGap", instance="restarted"}', value: 1}

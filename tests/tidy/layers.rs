@@ -3,7 +3,7 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 27] = [
+const LAYERS: [(&str, &[&str]); 28] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
@@ -61,6 +61,7 @@ const LAYERS: [(&str, &[&str]); 27] = [
     ("connector", &["tls", "config::Password"]),
     ("bench", &["connector"]),
     ("state_file", &["kv", "storage", "raft::types"]),
+    ("archive", &["kv", "storage", "state_file", "raft::types"]),
     (
         "sim",
         &[
@@ -88,6 +89,7 @@ const LAYERS: [(&str, &[&str]); 27] = [
             "tls",
             "transport",
             "observe",
+            "archive",
             "dashboard",
             "config",
             "small_file",

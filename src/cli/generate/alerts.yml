@@ -180,3 +180,24 @@ groups:
           summary: >-
             {{ $labels.instance }} has missed two scheduled backups. Read its log, and take one now
             with `raft-server backup`.
+
+      - alert: RaftServerArchiveBehind
+        expr: raft_server_archive_lag_seconds > raft_server_archive_interval_seconds + 60
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} is over a minute behind with archiving its log. Read its log, and
+            check the space, the permissions and the speed of [backup] directory.
+
+      - alert: RaftServerArchiveGap
+        expr: >-
+          increase(raft_server_archive_gaps_total[1h]) > 0
+            or (raft_server_archive_gaps_total > 0
+                and time() - raft_server_process_start_time_seconds < 3600)
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} could not archive some log entries. `raft-server log verify` on
+            the backup directory shows whether another server has archived them.

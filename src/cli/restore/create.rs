@@ -12,7 +12,7 @@ use crate::storage::directory::{self, ExpectedIdentity, Origin, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::{self, Header};
 
-use super::source::Source;
+use super::source::{Kind, Source};
 use crate::cli::exit::{Failure, failure};
 use crate::cli::output;
 
@@ -56,6 +56,9 @@ pub fn confirm(config: &ServerConfig, cluster: &str, source: &Source, last: Inde
         config.data.display(),
         header.keys,
     ));
+    if source.kind == Kind::Point {
+        output::confirm(&format!("the last restored entry is {}", source.position()));
+    }
     if state.users().requires_authentication() {
         output::confirm(&format!(
             "the users of cluster {from} were restored too, with their passwords: users={}",

@@ -1,18 +1,23 @@
-//! `raft-server restore`: creates a server of a *new* cluster from a backup, or from the data
-//! directory of a server that survived the loss of its cluster.
+//! `raft-server restore`: creates a server of a *new* cluster from a backup, from the backup
+//! directory with its archived log, or from the data directory of a stopped server.
 //!
 //! The source is read and verified in full before anything is created or moved.
 
 mod create;
+mod from_archive;
+mod from_server;
+mod members;
 mod replace;
 mod source;
 
 use std::path::{Path, PathBuf};
 
+use crate::archive::Point;
 use crate::config::{ServerConfig, is_standard_stream};
 use crate::node;
 use clap::Args;
 
+use self::source::{Kind, Request};
 use super::exit::{CONFIG, Failure, OK};
 use super::serve::{self, ServerArguments};
 use super::{files, values};
@@ -20,13 +25,21 @@ use super::{files, values};
 #[derive(Args)]
 #[command(after_help = "\
 Exit codes: 0 the server can be started, 1 no such file, 2 usage error, 3 the configuration is
-invalid, or the new cluster's id has been used, 4 the data directory is not empty or is another
-server's, or a server is running on it or on the source, 5 the source is damaged or from a newer
-version, 7 disk error, 8 disk full. After any failure it is safe to run the same command again.")]
+invalid or lists other servers, or the new cluster's id has been used, 4 the data directory is not
+empty or is another server's, or a server is running on it or on the source, 5 the source is damaged
+or from a newer version, 7 disk error, 8 disk full, 12 the source does not reach that point. After
+any failure it is safe to run the same command again.")]
 pub struct RestoreArguments {
-    /// A backup file, - for standard input, or the data directory of a stopped server
+    /// A backup file, - for standard input, the backup directory, or a stopped server's directory
     #[arg(value_name = "FILE", value_parser = values::path())]
     source: PathBuf,
+    /// Restore the log up to and including this index, version or time: 1234, 1234@T7 or
+    /// 2026-03-14T09:26:53Z. A backup file is continued with the archived log beside it
+    #[arg(long, value_name = "INDEX|TIME")]
+    until: Option<Point>,
+    /// Let --until reach entries that the stopped server did not know to be committed
+    #[arg(long, requires = "until")]
+    assume_committed: bool,
     /// Restore with the unchanged cluster.toml and certificates: move the old data to a hidden
     /// subdirectory, and name the new cluster ID~SUFFIX. Without --id, the host name decides
     #[arg(long)]
@@ -38,6 +51,9 @@ pub struct RestoreArguments {
     /// host. The other servers join with empty directories and `serve --bootstrap`
     #[arg(long, requires = "replace")]
     alone: bool,
+    /// Go on although cluster.toml has other voters or addresses than the old cluster had
+    #[arg(long, requires = "replace")]
+    new_members: bool,
     /// Then start the server
     #[arg(long)]
     serve: bool,
@@ -46,28 +62,42 @@ pub struct RestoreArguments {
 }
 
 pub fn run(arguments: RestoreArguments) -> Result<i32, Failure> {
-    let RestoreArguments { source, replace, name, alone, serve, server } = arguments;
+    let RestoreArguments {
+        source,
+        until,
+        assume_committed,
+        replace,
+        name,
+        alone,
+        new_members,
+        serve,
+        server,
+    } = arguments;
     if is_standard_stream(&source) && server.reads_stdin()? {
         return Err(Failure::usage("the backup and --config cannot both be standard input"));
     }
     let server = if replace { server.on_this_host()? } else { server };
     let config = server.effective(false)?;
+    let request = Request { path: &source, until, assume_committed, cluster: &config.cluster };
     match replace {
-        true => replace::run(&source, &config, name, alone)?,
-        false => into_empty_directory(&source, &config)?,
+        true => replace::run(request, &config, name, alone, new_members)?,
+        false => into_empty_directory(request, &config)?,
     }
     files::print_warnings(&config.data);
     if serve { serve::serve(&config) } else { Ok(OK) }
 }
 
-fn into_empty_directory(path: &Path, config: &ServerConfig) -> Result<(), Failure> {
-    let mut source = source::read(path, &|from| check_is_new(from, path, config))?;
+fn into_empty_directory(request: Request, config: &ServerConfig) -> Result<(), Failure> {
+    let mut source = source::read(request, &|from| check_is_new(from, request.path, config))?;
     files::create_parents(&config.data)?;
     let last =
         create::create(&config.data, &node::lifecycle::options::expected(config), &mut source)?;
-    let kind = if source.is_directory { "directory" } else { "file" };
-    let next = format!("restore all other servers from the same {kind}");
-    create::confirm(config, &config.cluster, &source, last, &next);
+    let next = match source.kind {
+        Kind::File => "restore all other servers from the same file",
+        Kind::Directory => "restore all other servers from the same directory",
+        Kind::Point => "restore all other servers up to the same index",
+    };
+    create::confirm(config, &config.cluster, &source, last, next);
     Ok(())
 }
 

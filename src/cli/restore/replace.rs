@@ -15,7 +15,8 @@ use crate::storage::directory::{self, DirectoryError, ExpectedIdentity, Identity
 use crate::storage::snapshot::Header;
 
 use super::create::{confirm, create};
-use super::source::{self, Source};
+use super::members;
+use super::source::{self, Request, Source};
 use crate::cli::exit::{CONFIG, Failure, failure};
 use crate::cli::{files, output};
 
@@ -36,14 +37,18 @@ pub fn name(text: &str) -> Result<String, String> {
 }
 
 pub fn run(
-    path: &Path,
+    request: Request,
     config: &ServerConfig,
     name: Option<String>,
     is_alone: bool,
+    has_new_members: bool,
 ) -> Result<(), Failure> {
+    let path = request.path;
     let begin = || Replacement::begin(&config.data, &operators_files(path, config));
     let is_own = path.canonicalize().is_ok_and(|it| config.data.canonicalize().ok() == Some(it));
-    if is_own && !is_alone && config.members.len() > 1 {
+    // Up to a committed entry, the directories of all servers give the same state.
+    let is_unique = is_own && request.until.is_none();
+    if is_unique && !is_alone && config.members.len() > 1 {
         return Err(Failure::usage(format!(
             "{} is this server's own data directory, which the other hosts cannot restore from: \
              add --alone, on one host only",
@@ -53,8 +58,12 @@ pub fn run(
     if is_own && Replacement::is_unfinished(path) {
         report_aside(&begin().map_err(failure)?);
     }
-    let mut source = source::read(path, &|_| Ok(()))?;
+    // If the command is repeated, the log has been moved aside.
+    let aside = Replacement::replaced_contents(path).filter(|_| is_own && !is_unique);
+    let request = Request { path: aside.as_deref().unwrap_or(path), ..request };
+    let mut source = source::read(request, &|_| Ok(()))?;
     check_owner(config, &source.header)?;
+    members::check(config, &source, is_alone, has_new_members)?;
     let is_named = name.is_some();
     let mut expected = node::lifecycle::options::expected(config);
     expected.cluster_id = new_id(config, name, is_alone, &source.header)?;
@@ -67,7 +76,7 @@ pub fn run(
     // The suffix of a single voter is random, so an earlier attempt has chosen another.
     let is_same = |it: &Identity| {
         let has_id = it.cluster_id == expected.cluster_id || is_alone && !is_named;
-        let is_from_source = |hash| is_own || hash == source.header.state_hash;
+        let is_from_source = |hash| is_unique || hash == source.header.state_hash;
         (it.server_id, &it.membership) == (expected.server_id, &expected.membership)
             && has_id
             && it.restored.as_ref().is_some_and(|origin| is_from_source(origin.state_hash))

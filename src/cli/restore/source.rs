@@ -1,38 +1,69 @@
-//! Reads and verifies what is to be restored: a backup, or the data directory of a stopped server.
+//! Reads and verifies what is to be restored: a backup, the data directory of a stopped server, or
+//! the backup directory with its archived log.
 
 use std::path::{Path, PathBuf};
 
+use crate::archive::{Catalog, Point, Position};
 use crate::config::is_standard_stream;
 use crate::kv::StateMachine;
-use crate::raft::types::{Entry, Payload, SnapshotId};
+use crate::raft::types::{Entry, Payload, ServerId, SnapshotId};
 use crate::state_file;
-use crate::storage::directory::{self, DIRECTORY_FORMAT_MAX, DirectoryError, JOURNAL, SNAPSHOTS};
-use crate::storage::disk::RealDisk;
-use crate::storage::journal::recovery;
-use crate::storage::snapshot::{self, Header, SnapshotFile};
+use crate::storage::directory::{self, SNAPSHOTS};
+use crate::storage::snapshot::Header;
 
-use crate::cli::exit::{DAMAGED, FAILED, Failure, failure};
+use super::{from_archive, from_server};
+use crate::cli::exit::{FALSE, Failure, failure};
 use crate::cli::spool::Spool;
-use crate::cli::{files, output};
+
+/// What the operator has asked for.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    pub path: &'a Path,
+    pub until: Option<Point>,
+    pub assume_committed: bool,
+    /// The `[cluster] id` in the configuration.
+    pub cluster: &'a str,
+}
 
 /// A verified state, and where it is from.
 pub struct Source {
     pub header: Header,
     pub state: StateMachine,
-    pub is_directory: bool,
+    pub kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    File,
+    Directory,
+    /// A point in a log. Every copy of that log gives the same state.
+    Point,
 }
 
 /// Examines the source's cluster id, before the state is loaded.
-type Check<'a> = &'a dyn Fn(&str) -> Result<(), Failure>;
+pub type Check<'a> = &'a dyn Fn(&str) -> Result<(), Failure>;
 
-pub fn read(path: &Path, check: Check) -> Result<Source, Failure> {
-    match !is_standard_stream(path) && path.is_dir() {
-        true => read_directory(path, check),
-        false => read_backup(path, check),
+pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
+    let Request { path, until, .. } = request;
+    let is_stream = is_standard_stream(path);
+    if is_stream && until.is_some() {
+        let text = "--until needs a log: give the backup directory or a server's data directory";
+        Err(Failure::usage(text))
+    } else if !is_stream && path.is_dir() {
+        match Catalog::is_backup_directory(path) {
+            true => from_archive::read(request, check),
+            false => from_server::read(request, check),
+        }
+    } else if until.is_some() && path.is_file() && directory_of(path).is_none() {
+        from_archive::read(request, check)
+    } else if until.is_some() && path.exists() && !path.is_file() {
+        Err(Failure::usage("--until needs a log, which a pipe does not have: give a directory"))
+    } else {
+        read_backup(path, check)
     }
 }
 
-fn read_backup(file: &Path, check: Check) -> Result<Source, Failure> {
+pub fn read_backup(file: &Path, check: Check) -> Result<Source, Failure> {
     // etcd users expect to restore from a snapshot file, but that would lose the log after it.
     if let Some(directory) = directory_of(file).filter(|_| !is_standard_stream(file)) {
         let text = format!(
@@ -47,7 +78,7 @@ fn read_backup(file: &Path, check: Check) -> Result<Source, Failure> {
     let reader = spool.reader().map_err(failure)?;
     check(&reader.header().cluster_id)?;
     let (header, state) = state_file::read_backup(reader).map_err(failure)?;
-    Ok(Source { header, state, is_directory: false })
+    Ok(Source { header, state, kind: Kind::File })
 }
 
 /// The data directory that `file` is a snapshot of, if any.
@@ -58,72 +89,56 @@ fn directory_of(file: &Path) -> Option<PathBuf> {
     directory::read_identity(directory).is_ok().then(|| directory.to_owned())
 }
 
-/// Reads the state of a stopped server: its newest snapshot plus its whole log.
-///
-/// Without a majority there is no way to tell which of the last entries were committed, so all are
-/// applied. The last acknowledged writes may still be missing: they are on some majority, which
-/// need not include this server.
-fn read_directory(directory: &Path, check: Check) -> Result<Source, Failure> {
-    let owner = directory::read_identity(directory).map_err(failure)?;
-    check(&owner.cluster_id)?;
-    if let Some(process) = directory::lock_holder(directory).map_err(failure)? {
-        let directory = directory.to_owned();
-        return Err(failure(DirectoryError::Locked { directory, process }));
+impl Source {
+    /// The state before a log's first entry.
+    pub fn empty(cluster_id: &str, membership: Vec<ServerId>) -> Source {
+        let (cluster_id, state) = (cluster_id.to_owned(), StateMachine::default());
+        let (id, state_hash) = (SnapshotId::NONE, state.state_hash());
+        let header = Header { cluster_id, membership, id, state_hash, keys: 0 };
+        Source { header, state, kind: Kind::Directory }
     }
-    if owner.format > DIRECTORY_FORMAT_MAX {
-        let (directory, format) = (directory.display(), owner.format);
-        let text = format!("{directory} has format {format}, written by a newer version");
-        return Err(Failure::new(DAMAGED, text));
-    }
-    let found = match files::open_snapshots(directory)? {
-        Some(disk) => Some(snapshot::discover(&disk, &owner.cluster_id).map_err(failure)?),
-        None => None,
-    };
-    for error in found.iter().flat_map(|found| &found.damaged) {
-        // Recovery fails below if the journal does not cover the damaged snapshot.
-        output::note(&format!("raft-server: {error}; skipping it"));
-    }
-    let newest = found.and_then(|found| found.newest);
-    let snapshot_id = newest.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
-    let state = newest.as_ref().map(state_file::load).transpose().map_err(failure)?;
-    let mut state = state.unwrap_or_default();
-    let path = directory.join(JOURNAL);
-    let journal = RealDisk::open(&path)
-        .map_err(|source| failure(DirectoryError::Io { doing: "opening", path, source }))?;
-    let options = owner.journal_options(0);
-    let (mut recovered, report) = recovery::inspect(&journal, &options, snapshot_id, &mut |_| {});
-    report.map_err(failure)?;
-    state_file::check_log_versions(directory, &recovered.entries).map_err(failure)?;
-    state_file::replace_skipped(directory, &mut recovered.entries).map_err(failure)?;
-    let id = replay(recovered.entries, &mut state).unwrap_or(snapshot_id);
-    if id == SnapshotId::NONE {
-        let text = format!("{} has no log entries and no snapshot", directory.display());
-        return Err(Failure::new(FAILED, text));
-    }
-    let header = Header {
-        cluster_id: owner.cluster_id,
-        membership: owner.membership,
-        id,
-        state_hash: state.state_hash(),
-        keys: state.key_count() as u64,
-    };
-    Ok(Source { header, state, is_directory: true })
-}
 
-/// Applies the entries, and returns the position of the last one.
-fn replay(entries: Vec<Entry>, state: &mut StateMachine) -> Option<SnapshotId> {
-    let mut id = None;
-    for Entry { id: last, stamp, payload } in entries {
+    pub fn position(&self) -> Position {
+        Position::new(self.header.id, self.state.cluster())
+    }
+
+    /// Applies the next entry. Call [`finish`](Self::finish) after the last one.
+    pub fn apply(&mut self, Entry { id: last, stamp, payload }: Entry) {
         let mut changes = Vec::new(); // no FEED is listening
+        if let Payload::Membership(voters) = &payload {
+            self.header.membership = voters.servers().collect();
+        }
         match payload {
             Payload::Noop | Payload::Membership(_) => {
-                state.apply_noop(last.index.0, stamp.0, &mut changes);
+                self.state.apply_noop(last.index.0, stamp.0, &mut changes);
             }
             Payload::Command(command) => {
-                state.apply(last.index.0, stamp.0, &command.0, &mut changes);
+                self.state.apply(last.index.0, stamp.0, &command.0, &mut changes);
             }
         }
-        id = Some(SnapshotId { last, stamp });
+        drop(self.state.take_garbage());
+        self.header.id = SnapshotId { last, stamp };
     }
-    id
+
+    /// Brings the header up to date, and checks the term if `until` has one.
+    pub fn finish(mut self, kind: Kind, until: Option<Point>) -> Result<Source, Failure> {
+        if let Some(point @ Point::Entry(_, Some(term))) = until
+            && term != self.header.id.last.term
+        {
+            return Err(unreachable(point, &format!("the log has {}", self.position()), &[]));
+        }
+        self.header.state_hash = self.state.state_hash();
+        self.header.keys = self.state.key_count() as u64;
+        Ok(Source { kind, ..self })
+    }
 }
+
+/// The error for a point that the source does not have. `lines` say what it has instead.
+pub fn unreachable(point: Point, reason: &str, lines: &[String]) -> Failure {
+    let first = format!("cannot restore to {point}: {reason}; nothing was changed");
+    Failure::new(FALSE, [&[first], lines].concat().join("\n  "))
+}
+
+/// The reason for refusing a number that has two [meanings](Point::meanings).
+pub const INDEX_OR_VERSION: &str = "that is a log index, and also the version of another entry. \
+    Name the entry with its term, as `raft-server log dump` shows it, such as 1234@T7";

@@ -26,6 +26,8 @@ pub(in crate::kv) mod legacy;
 #[cfg(test)]
 mod tests;
 
+use std::fmt::Display;
+
 use byteview::ByteView;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -325,11 +327,20 @@ pub(crate) fn check_shared(command: &ByteView) -> Result<RequestId, DecodeError>
 
 /// A gateway's command as one short line without secrets, for log dumps.
 pub fn describe(bytes: &[u8]) -> Result<String, DecodeError> {
+    describe_with(bytes, |it| it.to_string())
+}
+
+/// Like [`describe`], with every argument in its full length.
+pub(crate) fn describe_in_full(bytes: &[u8]) -> Result<String, DecodeError> {
+    describe_with(bytes, |it| format!("{it:#}"))
+}
+
+fn describe_with(bytes: &[u8], show: fn(&dyn Display) -> String) -> Result<String, DecodeError> {
     let (header, text) = match decode(&ByteView::new(bytes))? {
         EntryBody::Control(_) => return Err(DecodeError::Header { serial: 0, floor: 0 }),
-        EntryBody::UserChange(header, change) => (header, change.to_string()),
-        EntryBody::Proposal(header, proposal) => (header, proposal.to_string()),
-        EntryBody::Draining(header, draining) => (header, draining.proposal.to_string()),
+        EntryBody::UserChange(header, change) => (header, show(&change)),
+        EntryBody::Proposal(header, proposal) => (header, show(&proposal)),
+        EntryBody::Draining(header, draining) => (header, show(&draining.proposal)),
     };
     Ok(match header.revision {
         0 => text,

@@ -1,4 +1,5 @@
-//! Formats requests as one short line each, for log dumps and transcripts.
+//! Formats requests as one short line each, for log dumps and transcripts. The alternate
+//! form, `{:#}`, truncates nothing.
 
 mod users;
 
@@ -18,25 +19,29 @@ const SHOWN_BYTES_MAX: usize = 32;
 /// the text cannot always be parsed back.
 impl fmt::Display for Proposal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = Shown::for_formatter(formatter);
         match self {
             Proposal::Single(statement) => statement.fmt(formatter),
             Proposal::Transaction { watches, statements } => {
-                for (database, watch) in watches.iter().take(SHOWN_ITEMS_MAX) {
+                let items_max = limit(formatter, SHOWN_ITEMS_MAX);
+                for (database, watch) in watches.iter().take(items_max) {
                     show_database(formatter, *database)?;
-                    write!(formatter, "WATCH {}@{}; ", Shown(&watch.key), watch.seen_at)?;
+                    write!(formatter, "WATCH {}@{}; ", shown(&watch.key), watch.seen_at)?;
                 }
-                if watches.len() > SHOWN_ITEMS_MAX {
-                    write!(formatter, "…(+{}); ", watches.len() - SHOWN_ITEMS_MAX)?;
+                if watches.len() > items_max {
+                    write!(formatter, "…(+{}); ", watches.len() - items_max)?;
                 }
                 formatter.write_str("MULTI")?;
-                for statement in statements.iter().take(SHOWN_ITEMS_MAX) {
-                    write!(formatter, "; {statement}")?;
+                for statement in statements.iter().take(items_max) {
+                    formatter.write_str("; ")?;
+                    statement.fmt(formatter)?;
                 }
-                let hidden = statements.len().saturating_sub(SHOWN_ITEMS_MAX);
+                let hidden = statements.len().saturating_sub(items_max);
                 if hidden > 0 { write!(formatter, "; …(+{hidden})") } else { Ok(()) }
             }
             Proposal::Once { client, sequence, statement } => {
-                write!(formatter, "ONCE {} {sequence} {statement}", Shown(client))
+                write!(formatter, "ONCE {} {sequence} ", shown(client))?;
+                statement.fmt(formatter)
             }
         }
     }
@@ -63,17 +68,18 @@ impl fmt::Display for Statement {
 /// An EVAL shows the digest in place of a text that is not in the entry.
 impl fmt::Display for ScriptAction {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = Shown::for_formatter(formatter);
         match self {
             ScriptAction::Run(call) => {
                 write!(formatter, "{} ", call.name())?;
                 match &call.source {
-                    ScriptSource::Text(text) => Shown(text).fmt(formatter)?,
+                    ScriptSource::Text(text) => shown(text).fmt(formatter)?,
                     _ => formatter.write_str(&digest_to_hex(&call.digest))?,
                 }
                 write!(formatter, " {}", call.keys.len())?;
                 show_all(formatter, call.keys.iter().chain(&call.arguments))
             }
-            ScriptAction::Load { text, .. } => write!(formatter, "SCRIPT LOAD {}", Shown(text)),
+            ScriptAction::Load { text, .. } => write!(formatter, "SCRIPT LOAD {}", shown(text)),
             ScriptAction::Exists { names } => {
                 formatter.write_str("SCRIPT EXISTS")?;
                 show_all(formatter, names.iter())
@@ -92,14 +98,15 @@ fn show_database(formatter: &mut fmt::Formatter<'_>, database: Database) -> fmt:
 
 impl fmt::Display for Command {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = Shown::for_formatter(formatter);
         match self {
             Command::Set { key, value, condition, expiry, answer } => {
-                write!(formatter, "SET {} {}", Shown(key), Shown(value))?;
+                write!(formatter, "SET {} {}", shown(key), shown(value))?;
                 match condition {
                     Condition::Always => {}
                     Condition::IfAbsent => formatter.write_str(" NX")?,
                     Condition::IfPresent => formatter.write_str(" XX")?,
-                    Condition::IfEqual(old) => write!(formatter, " IFEQ {}", Shown(old))?,
+                    Condition::IfEqual(old) => write!(formatter, " IFEQ {}", shown(old))?,
                     Condition::IfVersion(version) => write!(formatter, " IFVER {version}")?,
                 }
                 write!(formatter, "{expiry}")?;
@@ -110,23 +117,23 @@ impl fmt::Display for Command {
                 show_all(formatter, keys.iter())
             }
             Command::DeleteIfEqual { key, old } => {
-                write!(formatter, "DELEX {} IFEQ {}", Shown(key), Shown(old))
+                write!(formatter, "DELEX {} IFEQ {}", shown(key), shown(old))
             }
-            Command::GetAndDelete { key } => write!(formatter, "GETDEL {}", Shown(key)),
+            Command::GetAndDelete { key } => write!(formatter, "GETDEL {}", shown(key)),
             Command::GetAndExpire { key, expiry: Expiry::Never } => {
-                write!(formatter, "GETEX {} PERSIST", Shown(key))
+                write!(formatter, "GETEX {} PERSIST", shown(key))
             }
             Command::GetAndExpire { key, expiry } => {
-                write!(formatter, "GETEX {}{expiry}", Shown(key))
+                write!(formatter, "GETEX {}{expiry}", shown(key))
             }
             Command::Append { key, value, .. } => {
-                write!(formatter, "APPEND {} {}", Shown(key), Shown(value))
+                write!(formatter, "APPEND {} {}", shown(key), shown(value))
             }
             Command::CompareAndSet { key, old, new } => {
-                write!(formatter, "CAS {} {} {}", Shown(key), Shown(old), Shown(new))
+                write!(formatter, "CAS {} {} {}", shown(key), shown(old), shown(new))
             }
             Command::Increment { key, delta } => {
-                write!(formatter, "INCRBY {} {delta}", Shown(key))
+                write!(formatter, "INCRBY {} {delta}", shown(key))
             }
             Command::SetMany { pairs, if_absent } => {
                 formatter.write_str(if *if_absent { "MSETNX" } else { "MSET" })?;
@@ -145,20 +152,20 @@ impl fmt::Display for Command {
                     ExpireCondition::IfSooner => " LT",
                     ExpireCondition::IfSomeAndSooner => " XX LT",
                 };
-                write!(formatter, "{word} {} {number}{condition}", Shown(key))
+                write!(formatter, "{word} {} {number}{condition}", shown(key))
             }
-            Command::Persist { key } => write!(formatter, "PERSIST {}", Shown(key)),
+            Command::Persist { key } => write!(formatter, "PERSIST {}", shown(key)),
             Command::Flush => formatter.write_str("FLUSHALL"),
             Command::SetRange { key, offset, value, .. } => {
-                write!(formatter, "SETRANGE {} {offset} {}", Shown(key), Shown(value))
+                write!(formatter, "SETRANGE {} {offset} {}", shown(key), shown(value))
             }
             Command::Rename { key, new_key, if_absent } => {
                 let word = if *if_absent { "RENAMENX" } else { "RENAME" };
-                write!(formatter, "{word} {} {}", Shown(key), Shown(new_key))
+                write!(formatter, "{word} {} {}", shown(key), shown(new_key))
             }
             Command::Copy { key, new_key, replace } => {
                 let replace = if *replace { " REPLACE" } else { "" };
-                write!(formatter, "COPY {} {}{replace}", Shown(key), Shown(new_key))
+                write!(formatter, "COPY {} {}{replace}", shown(key), shown(new_key))
             }
         }
     }
@@ -178,25 +185,26 @@ impl fmt::Display for Expiry {
 
 impl fmt::Display for Query {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = Shown::for_formatter(formatter);
         let many = |formatter: &mut fmt::Formatter<'_>, word, keys: &[Bytes]| {
             formatter.write_str(word)?;
             show_all(formatter, keys.iter())
         };
         match self {
-            Query::Get { key } => write!(formatter, "GET {}", Shown(key)),
-            Query::GetVersioned { key } => write!(formatter, "GETV {}", Shown(key)),
+            Query::Get { key } => write!(formatter, "GET {}", shown(key)),
+            Query::GetVersioned { key } => write!(formatter, "GETV {}", shown(key)),
             Query::GetRange { key, start, end } => {
-                write!(formatter, "GETRANGE {} {start} {end}", Shown(key))
+                write!(formatter, "GETRANGE {} {start} {end}", shown(key))
             }
             Query::Exists { keys } => many(formatter, "EXISTS", keys),
-            Query::Type { key } => write!(formatter, "TYPE {}", Shown(key)),
-            Query::Length { key } => write!(formatter, "STRLEN {}", Shown(key)),
+            Query::Type { key } => write!(formatter, "TYPE {}", shown(key)),
+            Query::Length { key } => write!(formatter, "STRLEN {}", shown(key)),
             Query::GetEach { keys } => many(formatter, "GET", keys),
             Query::GetMany { keys } => many(formatter, "MGET", keys),
             Query::Time => formatter.write_str("TIME"),
             Query::Range { from, to, limit } => {
-                write!(formatter, "RANGE {}", Shown(from))?;
-                to.iter().try_for_each(|to| write!(formatter, " {}", Shown(to)))?;
+                write!(formatter, "RANGE {}", shown(from))?;
+                to.iter().try_for_each(|to| write!(formatter, " {}", shown(to)))?;
                 match limit {
                     RangeLimit::All => Ok(()),
                     RangeLimit::First(pairs) => write!(formatter, " LIMIT {pairs}"),
@@ -207,9 +215,9 @@ impl fmt::Display for Query {
                 write!(formatter, "SCAN {cursor} COUNT {count}")
             }
             Query::Scan { cursor, pattern: Some(glob), count } => {
-                write!(formatter, "SCAN {cursor} MATCH {} COUNT {count}", Shown(glob))
+                write!(formatter, "SCAN {cursor} MATCH {} COUNT {count}", shown(glob))
             }
-            Query::Keys { pattern } => write!(formatter, "KEYS {}", Shown(pattern)),
+            Query::Keys { pattern } => write!(formatter, "KEYS {}", shown(pattern)),
             Query::Count => formatter.write_str("DBSIZE"),
             Query::TimeToLive { key, format } => {
                 let word = match format {
@@ -218,12 +226,12 @@ impl fmt::Display for Query {
                     DeadlineFormat::UnixSeconds => "EXPIRETIME",
                     DeadlineFormat::UnixMilliseconds => "PEXPIRETIME",
                 };
-                write!(formatter, "{word} {}", Shown(key))
+                write!(formatter, "{word} {}", shown(key))
             }
             Query::Watch { keys } => many(formatter, "WATCH", keys),
             Query::AppliedIndex => formatter.write_str("LASTINDEX"),
             Query::Echo { message: None } => formatter.write_str("PING"),
-            Query::Echo { message: Some(message) } => write!(formatter, "ECHO {}", Shown(message)),
+            Query::Echo { message: Some(message) } => write!(formatter, "ECHO {}", shown(message)),
             Query::Acknowledge => formatter.write_str("UNWATCH"),
         }
     }
@@ -237,10 +245,11 @@ fn show_all<'a>(
     formatter: &mut fmt::Formatter<'_>,
     items: impl Iterator<Item = &'a Bytes>,
 ) -> fmt::Result {
+    let (shown, items_max) = (Shown::for_formatter(formatter), limit(formatter, SHOWN_ITEMS_MAX));
     let mut hidden = 0_usize;
     for (position, item) in items.enumerate() {
-        if position < SHOWN_ITEMS_MAX {
-            write!(formatter, " {}", Shown(item))?;
+        if position < items_max {
+            write!(formatter, " {}", shown(item))?;
         } else {
             hidden += 1;
         }
@@ -249,11 +258,27 @@ fn show_all<'a>(
 }
 
 /// Displays a key or value escaped and truncated.
-struct Shown<'a>(&'a [u8]);
+struct Shown<'a> {
+    bytes: &'a [u8],
+    bytes_max: usize,
+}
+
+impl Shown<'_> {
+    /// `write!` does not pass the alternate form on to its arguments, so the result carries it.
+    fn for_formatter(formatter: &fmt::Formatter<'_>) -> impl Fn(&[u8]) -> Shown<'_> + use<> {
+        let bytes_max = limit(formatter, SHOWN_BYTES_MAX);
+        move |bytes| Shown { bytes, bytes_max }
+    }
+}
+
+/// `short`, or no limit in the alternate form.
+fn limit(formatter: &fmt::Formatter<'_>, short: usize) -> usize {
+    if formatter.alternate() { usize::MAX } else { short }
+}
 
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = &self.0[..self.0.len().min(SHOWN_BYTES_MAX)];
+        let shown = &self.bytes[..self.bytes.len().min(self.bytes_max)];
         let is_plain = |byte: &u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\'' | b'\\');
         // Match the inline syntax, in which an apostrophe inside double quotes is not escaped.
         let escaped = shown.escape_ascii().to_string().replace("\\'", "'");
@@ -262,8 +287,8 @@ impl fmt::Display for Shown<'_> {
         } else {
             write!(formatter, "\"{escaped}\"")?;
         }
-        if shown.len() < self.0.len() {
-            write!(formatter, "…({} bytes)", self.0.len())?;
+        if shown.len() < self.bytes.len() {
+            write!(formatter, "…({} bytes)", self.bytes.len())?;
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ impl Local {
 }
 
 /// Passes on the keys that an action names. Returns whether there are any.
-pub(super) fn for_each_key(action: &Action, each: &mut dyn FnMut(&Bytes)) -> bool {
+pub(in crate::kv) fn for_each_key(action: &Action, each: &mut dyn FnMut(&Bytes)) -> bool {
     let mut has_keys = false;
     let mut each = |key: &Bytes| {
         has_keys = true;

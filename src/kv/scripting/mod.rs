@@ -30,6 +30,7 @@ mod tests;
 
 use std::cell::OnceCell;
 
+pub(super) use self::commands::for_each_key;
 pub(crate) use self::log::{ScriptLog, StopReason};
 use super::bytes::Bytes;
 use super::cluster::ClusterVersion;

@@ -116,6 +116,17 @@ impl Restore {
         Ok(())
     }
 
+    /// Whether the items so far reach the keys. The facts about the cluster are then complete,
+    /// except for a few short records that may be in the next item.
+    pub(crate) fn has_reached_keys(&self) -> bool {
+        self.stage >= Stage::Pairs
+    }
+
+    /// The facts about the cluster in the items so far.
+    pub(crate) fn into_cluster(self) -> ClusterState {
+        self.cluster
+    }
+
     /// Verifies and returns the state, once every item has been consumed.
     pub fn finish(mut self) -> Result<StateMachine, RestoreError> {
         let item = self.items;

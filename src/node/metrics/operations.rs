@@ -1,7 +1,8 @@
-//! The metrics of the process, of its certificates, and of scheduled backups.
+//! The metrics of the process, of its certificates, of scheduled backups and of the log archive.
 
 use std::fs;
 use std::sync::OnceLock;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::process::{Resource, getrlimit};
@@ -9,6 +10,7 @@ use rustix::process::{Resource, getrlimit};
 use super::scrape::{Scrape, Value};
 use crate::node::context::Node;
 use crate::node::shared::process::ProcessUsage;
+use crate::server::Server;
 
 pub fn collect(node: &Node, out: &mut Scrape) {
     let build = out.family("build_info", "Always 1. The label is the program's version.");
@@ -17,6 +19,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     process(node, out);
     certificates(node, out);
     backups(node, out);
+    archive(node, out);
 }
 
 fn process(node: &Node, out: &mut Scrape) {
@@ -62,6 +65,22 @@ fn backups(node: &Node, out: &mut Scrape) {
         stats.last_success_unix_s().unwrap_or(0),
     );
     out.counter("backup_failures", "Scheduled backups that have failed.", stats.failures());
+}
+
+fn archive(node: &Node, out: &mut Scrape) {
+    let (settings, status) = (&node.config.backup, &node.archive);
+    if !settings.is_archiving() {
+        return;
+    }
+    let interval = Value::Seconds(settings.archive_interval_ms as f64 / 1000.0);
+    out.add("archive_interval_seconds", "How often new entries are archived.", interval);
+    let lag = status.lag(node.server.read(Server::executed_index));
+    let help = "How long an applied entry has waited to be archived, at most.";
+    out.add("archive_lag_seconds", help, Value::Seconds(lag.as_secs_f64()));
+    out.gauge("archive_last_index", "The last archived entry.", status.last_index().0);
+    let [failures, gaps] = [&status.failures, &status.gaps].map(|it| it.load(Relaxed));
+    out.counter("archive_failures", "Attempts to archive the log that have failed.", failures);
+    out.counter("archive_gaps", "How often entries were left out of the archive.", gaps);
 }
 
 fn timestamp(time: SystemTime) -> Value {

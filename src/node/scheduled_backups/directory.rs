@@ -7,8 +7,11 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use super::LogDirectory;
 use super::names::{Entry, Kind, Names};
+use crate::config::Backup;
 use crate::naming;
+use crate::raft::types::{Index, SnapshotId};
 use crate::storage::disk::{RealDisk, Throttle, Urgency};
 use crate::storage::snapshot::{self, SnapshotFile};
 
@@ -18,13 +21,15 @@ pub struct BackupDirectory {
     path: PathBuf,
     names: Names,
     server: u32,
+    log: LogDirectory,
 }
 
 impl BackupDirectory {
     /// Touches no file.
     pub fn new(path: &Path, cluster: &str, server: u32) -> BackupDirectory {
         let names = Names::new(cluster, naming::place(server));
-        BackupDirectory { path: path.to_owned(), names, server }
+        let log = LogDirectory::new(path, cluster, server);
+        BackupDirectory { path: path.to_owned(), names, server, log }
     }
 
     /// This place's files up to a time, oldest first. Creates the directory if it is missing.
@@ -32,10 +37,7 @@ impl BackupDirectory {
     /// Later files were written before the clock was set back. They must not suspend the backups
     /// until their time has come, nor count as the newest ones.
     pub fn list(&self, until_unix_s: u64) -> io::Result<Vec<Entry>> {
-        if !self.path.is_dir() {
-            DirBuilder::new().recursive(true).mode(0o700).create(&self.path)?;
-            File::open(self.path.join(".."))?.sync_all()?;
-        }
+        create_if_missing(&self.path)?;
         let mut entries: Vec<Entry> =
             self.file_names()?.iter().filter_map(|name| self.names.parse(name)).collect();
         entries.retain(|entry| entry.unix_s <= until_unix_s);
@@ -83,13 +85,38 @@ impl BackupDirectory {
         self.sync()
     }
 
-    /// Removes all but the last `keep` backups up to a time. Those of an earlier cluster stay.
-    pub fn prune(&self, until_unix_s: u64, keep: usize) -> io::Result<()> {
-        let entries = self.list(until_unix_s)?;
-        let newest_first = entries.into_iter().rev().take_while(|it| it.kind != Kind::Founded);
-        let removals = newest_first.skip(keep).map(|entry| fs::remove_file(self.path_of(entry)));
+    /// The last entry of a backup, if its header can be read.
+    pub fn id_of(&self, backup: Entry) -> Option<SnapshotId> {
+        let disk = RealDisk::open(&self.path).ok()?;
+        Some(snapshot::open(&disk, &self.names.of(backup)).ok()?.header().id)
+    }
+
+    /// Removes all but the last `keep` backups up to a time, and then the log that only those have
+    /// needed. The files of an earlier cluster stay.
+    ///
+    /// Backups after gaps in the log come early, and must not shorten the time that the backups
+    /// cover. So up to `keep` more are kept until they are `keep` intervals old.
+    pub fn prune(&self, now_unix_s: u64, settings: &Backup) -> io::Result<()> {
+        let (keep, entries) = (settings.keep, self.list(now_unix_s)?);
+        let founded = entries.iter().rfind(|it| it.kind == Kind::Founded).copied();
+        let is_current = |entry: &Entry| Some(*entry) > founded;
+        let is_expired = |(newer, entry): &(usize, Entry)| {
+            let is_old = now_unix_s - entry.unix_s >= keep as u64 * settings.interval_s;
+            *newer >= if is_old { keep } else { 2 * keep }
+        };
+        let newest_first = entries.into_iter().rev().take_while(is_current);
+        let expired = newest_first.enumerate().filter(is_expired);
         // One that cannot be removed must not shield the others.
-        removals.filter_map(Result::err).reduce(|first, _| first).map_or(Ok(()), Err)
+        let removals = expired.map(|(_, entry)| fs::remove_file(self.path_of(entry)));
+        let removed = removals.fold(Ok(()), Result::and);
+        self.sync()?; // or a crash could bring back a backup without its log
+
+        let kept = self.list(u64::MAX)?.into_iter().filter(is_current);
+        let indexes: Vec<u64> = kept.filter_map(|entry| entry.kind.index()).collect();
+        if let Some(&oldest) = indexes.iter().min().filter(|_| indexes.len() >= keep) {
+            self.log.prune(Index(oldest), founded.map(|it| it.unix_s))?;
+        }
+        removed
     }
 
     fn path_of(&self, entry: Entry) -> PathBuf {
@@ -101,7 +128,17 @@ impl BackupDirectory {
     }
 }
 
-fn create_private(path: &Path) -> io::Result<File> {
+pub(super) fn create_if_missing(path: &Path) -> io::Result<()> {
+    if path.is_dir() || path.as_os_str().is_empty() {
+        return Ok(());
+    }
+    path.parent().map_or(Ok(()), create_if_missing)?;
+    // Unlike a plain `create`, this accepts a directory that another thread has just made.
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    File::open(path.join(".."))?.sync_all()
+}
+
+pub(super) fn create_private(path: &Path) -> io::Result<File> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     // The umask may have cleared bits of the mode. Some network file systems refuse every chmod.
     let _ = file.set_permissions(Permissions::from_mode(0o600));
@@ -124,7 +161,9 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
-    use crate::raft::types::{ServerId, SnapshotId};
+    use crate::archive::Position;
+    use crate::archive::file::{self, Name};
+    use crate::raft::types::{self, EntryId, Payload, ServerId, Term, Timestamp};
     use crate::storage::snapshot::{Header, Options, Snapshots, Writer};
 
     #[test]
@@ -146,5 +185,61 @@ mod tests {
         file.write_all_at(&[flipped], last).expect("the disk works");
         directory.write(200, &source).expect_err("a checksum fails");
         assert_eq!(directory.file_names().expect("readable"), ["c-1-19700101T000140Z-1.snap"]);
+    }
+
+    /// Archives ten entries in each file, one for each second, and returns the directory.
+    fn with_log(path: &Path, files: u64, backups: &[(u64, Kind)]) -> BackupDirectory {
+        let (directory, mut position) = (BackupDirectory::new(path, "c", 1), Position::default());
+        directory.log.newest().expect("a writable directory");
+        for first in (1..10 * files).step_by(10) {
+            let entry = |index| {
+                let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(1000 * index));
+                types::Entry { id, stamp, payload: Payload::Noop }
+            };
+            let entries: Vec<_> = (first..first + 10).map(entry).collect();
+            let header = file::Header::new("c", None, position, &entries);
+            let name = Name { stamp: entries[0].stamp, index: Index(first), nonce: 0 };
+            directory.log.write(name, &header, &entries).expect("a writable directory");
+            position = header.last;
+        }
+        for &(unix_s, kind) in backups {
+            create_private(&directory.path_of(Entry { unix_s, kind })).expect("a new name");
+        }
+        directory
+    }
+
+    /// The indexes of the backups that remain, and the first index of each file of the log.
+    fn after_pruning(now_unix_s: u64, backups: &[(u64, Kind)]) -> [Vec<u64>; 2] {
+        let path = tempfile::tempdir().expect("a directory");
+        let directory = with_log(path.path(), 6, backups);
+        let settings = Backup { keep: 2, interval_s: 10, ..Backup::default() };
+        directory.prune(now_unix_s, &settings).expect("a writable directory");
+        let (kept, log) = (directory.list(u64::MAX), file::list(directory.log.path()));
+        [
+            kept.expect("readable").iter().filter_map(|it| it.kind.index()).collect(),
+            log.expect("readable").iter().map(|it| it.index.0).collect(),
+        ]
+    }
+
+    #[test]
+    fn retention_keeps_the_log_after_every_kept_backup() {
+        let at = |index| (index, Kind::Backup(index));
+        let all = vec![1, 11, 21, 31, 41, 51];
+        assert_eq!(after_pruning(45, &[at(45)]), [vec![45], all.clone()]);
+        assert_eq!(after_pruning(45, &[at(25), at(35), at(45)]), [&[35, 45], &all[3..]]);
+        assert_eq!(after_pruning(45, &[at(9), at(39), at(45)]), [&[39, 45], &all[3..]]);
+        assert_eq!(after_pruning(45, &[at(9), at(40), at(45)]), [&[40, 45], &all[4..]]);
+        assert_eq!(after_pruning(99, &[at(70), at(99)]), [&[70, 99], &all[5..]]);
+        // The clock has been set back since the first backup.
+        let future = [(500, Kind::Backup(15)), at(35), at(45)];
+        assert_eq!(after_pruning(45, &future), [&[35, 45, 15], &all[1..]]);
+        let refounded = [at(5), (20, Kind::Founded), at(35), at(45), at(55)];
+        assert_eq!(after_pruning(55, &refounded), [vec![5, 45, 55], vec![1, 11, 41, 51]]);
+    }
+
+    #[test]
+    fn early_backups_do_not_push_out_the_scheduled_ones() {
+        let backups = [25, 35, 42, 43, 45].map(|index| (index, Kind::Backup(index)));
+        assert_eq!(after_pruning(45, &backups)[0], [35, 42, 43, 45]);
     }
 }

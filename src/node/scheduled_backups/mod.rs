@@ -3,14 +3,21 @@
 //! Each server with the setting backs up by itself, so backups continue whichever servers are down.
 //! The directory is the only record of the schedule: a backup is due when the newest one is older
 //! than the interval. A restart therefore causes no extra backup, which would push out an old one.
+//!
+//! `threads/log_archiver.rs` adds the [log](crate::archive) between the backups. A backup is also
+//! due when that log has none to start from.
 
+mod archive_status;
 mod directory;
+mod log_directory;
 mod names;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+pub use self::archive_status::ArchiveStatus;
 pub use self::directory::BackupDirectory;
-pub use self::names::Kind;
+pub use self::log_directory::LogDirectory;
+pub use self::names::{Entry, Kind};
 
 /// The results of the scheduled backups, for monitoring.
 #[derive(Debug, Default)]

@@ -26,6 +26,16 @@ pub enum Kind {
     Founded,
 }
 
+impl Kind {
+    /// The last log index of a backup.
+    pub fn index(self) -> Option<u64> {
+        match self {
+            Kind::Backup(index) => Some(index),
+            Kind::Founded => None,
+        }
+    }
+}
+
 /// Makes and recognizes the names.
 #[derive(Debug)]
 pub struct Names {

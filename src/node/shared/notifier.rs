@@ -34,6 +34,11 @@ impl Wakeups {
         receive(&self.0).is_some()
     }
 
+    /// Whether the next wait would return at once.
+    pub fn is_pending(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     /// Blocks until notified, for at most `timeout`. Returns whether it was notified.
     pub fn wait_timeout(&self, timeout: Duration) -> bool {
         let mut select = Select::new();

@@ -10,9 +10,9 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::gateway::answer::Answer;
-use crate::kv::reply::Reply;
 use crate::node::context::Node;
-use crate::node::scheduled_backups::{BackupDirectory, Kind};
+use crate::node::scheduled_backups::{BackupDirectory, Entry, Kind};
+use crate::node::shared::notifier::Wakeups;
 use crate::node::shared::snapshot_files::NoSnapshot;
 use crate::node::users;
 use crate::raft::types::Index;
@@ -34,15 +34,30 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest sleep without a look at the wall clock, which may be set.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
 
-/// The body of the thread. No failure ends it.
-pub fn run(node: &Node, path: &Path) {
+/// The shortest time between two backups that are taken early, because of gaps in the archive.
+const EARLY_BACKUP_INTERVAL_S: u64 = 10;
+
+/// How the newest backup relates to this server's log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Relation {
+    /// The archived log continues it, or no log is archived.
+    Continued,
+    /// The archive has a gap after it.
+    BeforeGap,
+    /// It is of a lost cluster with the same id.
+    Foreign,
+}
+
+/// The body of the thread. No failure ends it. `wakeups` reports each gap in the archive.
+pub fn run(node: &Node, path: &Path, wakeups: &Wakeups) {
     let directory = BackupDirectory::new(path, &node.config.cluster, node.config.id);
     let mut retry_s = *BACKUP_RETRY_S.start();
+    let mut early_backup_unix_s = 0;
     loop {
-        match back_up_if_due(node, &directory) {
+        match back_up_if_due(node, &directory, &mut early_backup_unix_s) {
             Ok(due_unix_s) => {
                 retry_s = *BACKUP_RETRY_S.start();
-                sleep_until(due_unix_s);
+                sleep_until(due_unix_s, wakeups);
             }
             Err(_) if node.server.read(Server::health) == Err(Unhealthy::Stopping) => return,
             Err(error) => {
@@ -56,8 +71,13 @@ pub fn run(node: &Node, path: &Path) {
     }
 }
 
-/// Returns when to call it again, in Unix time.
-fn back_up_if_due(node: &Node, directory: &BackupDirectory) -> io::Result<u64> {
+/// Returns when to call it again, in Unix time. `early_unix_s` is the time of the last backup that
+/// a gap has caused.
+fn back_up_if_due(
+    node: &Node,
+    directory: &BackupDirectory,
+    early_unix_s: &mut u64,
+) -> io::Result<u64> {
     let entries = directory.list(unix_time().as_secs())?;
     if let Some(backup) = entries.iter().rfind(|entry| entry.kind != Kind::Founded) {
         node.backup_stats.record_success(backup.unix_s);
@@ -65,14 +85,24 @@ fn back_up_if_due(node: &Node, directory: &BackupDirectory) -> io::Result<u64> {
     // Also if no backup is due: a new cluster's log may soon be as long as the lost one's.
     let (now_unix_s, index) = read_index(node)?;
     let interval_s = node.config.backup.interval_s;
+    let relation = entries.last().map(|newest| relation(node, directory, *newest, index));
     match entries.last().map(|newest| (newest.kind, newest.unix_s)) {
-        Some((Kind::Backup(backed_up), _)) if backed_up > index.0 => {
+        Some((Kind::Backup(backed_up), _)) if relation == Some(Relation::Foreign) => {
             directory.mark_founding(now_unix_s)?;
             log::warn!(
-                "the last backup reaches index {backed_up} and this cluster only {index}, so it \
-                 was founded anew; the earlier backups are kept until you remove them"
+                "the last backup, up to index {backed_up}, is not of this cluster's log, which has \
+                 reached {index}, so the cluster was founded anew; the earlier backups are kept \
+                 until you remove them"
             );
             Ok(now_unix_s + 1)
+        }
+        Some((Kind::Backup(_), _)) if relation == Some(Relation::BeforeGap) => {
+            if now_unix_s.abs_diff(*early_unix_s) < EARLY_BACKUP_INTERVAL_S.min(interval_s) {
+                return Ok(now_unix_s + 1);
+            }
+            back_up(node, directory, now_unix_s, index)?;
+            *early_unix_s = now_unix_s;
+            Ok(now_unix_s + interval_s)
         }
         Some((Kind::Backup(_), unix_s)) if now_unix_s < unix_s + interval_s => {
             Ok(unix_s + interval_s)
@@ -88,6 +118,25 @@ fn back_up_if_due(node: &Node, directory: &BackupDirectory) -> io::Result<u64> {
     }
 }
 
+/// `index` is the end of this server's log.
+fn relation(node: &Node, directory: &BackupDirectory, newest: Entry, index: Index) -> Relation {
+    if newest.kind.index() > Some(index.0) {
+        return Relation::Foreign;
+    }
+    let Some(chain) = node.archive.chain() else { return Relation::Continued };
+    match directory.id_of(newest) {
+        Some(id) if id == chain.previous => Relation::Continued,
+        Some(id) if id.last.index > chain.previous.last.index => {
+            if id.stamp < chain.stamp_min {
+                Relation::Foreign
+            } else {
+                Relation::Continued
+            }
+        }
+        _ => Relation::BeforeGap,
+    }
+}
+
 fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) -> io::Result<()> {
     let start = Instant::now();
     let deadline = start + Duration::from_secs(BACKUP_SNAPSHOT_WAIT_S_MAX);
@@ -99,9 +148,9 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
     })?;
     let file = directory.write(unix_s, &snapshot)?;
     node.backup_stats.record_success(unix_s);
-    if let Err(error) = directory.prune(unix_s, node.config.backup.keep) {
+    if let Err(error) = directory.prune(unix_s, &node.config.backup) {
         node.backup_stats.record_failure();
-        log::error!("cannot remove the backups before {file:?}: {error}");
+        log::error!("cannot remove the backups and the log before {file:?}: {error}");
     }
     let (index, keys) = (snapshot.id().last.index, snapshot.header().keys);
     let (bytes, ms) = (snapshot.length_bytes(), start.elapsed().as_millis());
@@ -118,24 +167,23 @@ fn read_index(node: &Node) -> io::Result<(u64, Index)> {
         let unix_s = unix_time().as_secs();
         if users::has_leader(node)
             && node.server.read(|server| is_voter(server) && server.health().is_ok())
-            && let Answer::Done(Reply::Integer(index)) =
-                users::catch_up(node, users::gateway_timeout(node))
+            && let Answer::Done(_) = users::catch_up(node, users::gateway_timeout(node))
         {
-            return Ok((unix_s, Index(index.unsigned_abs())));
+            // The reply is an index as clients see it, which is no log index after a restore.
+            return Ok((unix_s, node.server.read(Server::executed_index)));
         }
         thread::sleep(POLL_INTERVAL);
     }
     Err(io::Error::other("this server is not an up-to-date voter in touch with a leader"))
 }
 
-/// Returns early if the clock is set back, which changes what is due.
-fn sleep_until(unix_s: u64) {
+/// Returns early if it is woken or the clock is set back, which both change what is due.
+fn sleep_until(unix_s: u64, wakeups: &Wakeups) {
     let start = unix_time();
     while let Some(left) = Duration::from_secs(unix_s).checked_sub(unix_time())
         && unix_time() >= start
-    {
-        thread::sleep(left.min(SLEEP_MAX));
-    }
+        && !wakeups.wait_timeout(left.min(SLEEP_MAX))
+    {}
 }
 
 fn unix_time() -> Duration {

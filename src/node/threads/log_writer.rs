@@ -17,8 +17,9 @@ use crate::node::disk_monitor::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;
 use crate::node::shared::notifier::Wakeups;
 use crate::raft::durability::{Write, WriteTicket};
+use crate::raft::types::EntryId;
 use crate::server::Server;
-use crate::storage::directory::{ClockFile, DIRECTORY_FORMAT_MAX, FormatMarker};
+use crate::storage::directory::{ClockFile, CommittedFile, DIRECTORY_FORMAT_MAX, FormatMarker};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::Journal;
 use crate::storage::journal::JournalError;
@@ -72,6 +73,7 @@ impl LogWriter {
     pub fn run(mut self) -> Result<Infallible, JournalError> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;
         let mut upkeep = Upkeep::AT_ONCE;
+        let mut committed = CommittedFile::in_directory(&self.node.config.data);
         loop {
             let (write, version, clock_offset_ms) = self.node.server.take(|it| {
                 (it.take_write(WRITE_BYTES_MAX), it.required_version(), it.take_clock_offset())
@@ -83,12 +85,17 @@ impl LogWriter {
             let needs_upkeep = match write {
                 Some(write) => {
                     let synced_at = self.append_and_sync(&write)?;
-                    self.report_persisted(write.ticket)? || upkeep.is_due(synced_at, &self.journal)
+                    let (needs_space, commit) = self.report_persisted(write.ticket)?;
+                    if !self.wakeups.is_pending() {
+                        committed.record(commit); // ext::archive, while no write is waiting
+                    }
+                    needs_space || upkeep.is_due(synced_at, &self.journal)
                 }
                 None => true, // woken by a timeout, a snapshot or the segment worker
             };
             if needs_upkeep {
                 upkeep = self.maintain_files()?; // ext::disk_monitor
+                committed.record(self.node.server.read(Server::last_durable_commit));
             }
             self.wait()?;
         }
@@ -115,22 +122,23 @@ impl LogWriter {
     }
 
     /// Releases the votes and acknowledgements that have waited for the write. If more is to be
-    /// written, that notifies this thread. Returns whether the next entry needs more space.
-    fn report_persisted(&mut self, ticket: WriteTicket) -> Result<bool, JournalError> {
+    /// written, that notifies this thread. Returns whether the next entry needs more space, and
+    /// the last entry of the journal that is committed.
+    fn report_persisted(&mut self, ticket: WriteTicket) -> Result<(bool, EntryId), JournalError> {
         let available_bytes = self.journal.available_bytes();
         let input = |server: &mut Server| {
             server.set_free_space(available_bytes);
             server.persisted(ticket);
             let raft = server.raft();
             let needs_space = raft.wants_more_space() || raft.wanted_bytes() > available_bytes;
-            (needs_space, server.take_clock_offset())
+            (needs_space, server.last_durable_commit(), server.take_clock_offset())
         };
-        let (needs_space, clock_offset_ms) = match self.node.config.tuning.fast_paths {
+        let (needs_space, commit, clock_offset_ms) = match self.node.config.tuning.fast_paths {
             true => fast_path::update(&self.node, input), // ext::fast_path
             false => self.node.server.update(input),
         };
         self.record_clock_offset(clock_offset_ms)?;
-        Ok(needs_space)
+        Ok((needs_space, commit))
     }
 
     fn wait(&mut self) -> Result<(), JournalError> {

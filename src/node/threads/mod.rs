@@ -20,6 +20,7 @@ pub mod empty_acceptor;
 pub mod http_acceptor;
 mod http_connection;
 pub mod inquirer;
+pub mod log_archiver;
 pub mod log_writer;
 pub mod password_hasher;
 pub mod peer_acceptor;

@@ -4,6 +4,7 @@
 //! a follower that is only slightly behind should not need a whole snapshot, so a bounded tail of
 //! covered entries stays in memory.
 
+use super::Snapshots;
 use crate::raft::progress::{Mode, Progress};
 use crate::raft::types::Index;
 use crate::raft::{Raft, Role};
@@ -53,11 +54,24 @@ impl Raft {
         self.snapshots.compact_to > self.log.base().index || self.can_compact_early()
     }
 
+    /// Keeps the entries after `index` in memory, for a caller that copies them elsewhere.
+    pub(crate) fn keep_log_after(&mut self, index: Index) {
+        self.snapshots.kept_after = Some(index);
+    }
+
+    /// `compact_to`, except for what the caller still needs. As for a follower, that is bounded.
+    fn compaction_limit(&self) -> Index {
+        let Snapshots { compact_to, kept_after, .. } = self.snapshots;
+        let Some(kept_after) = kept_after.filter(|it| *it < compact_to) else { return compact_to };
+        let bound = self.log.index_before(compact_to, self.options.snapshots.catch_up_bytes_max);
+        kept_after.max(bound)
+    }
+
     /// Drops a bounded number of entries towards `compact_to`. Freeing a long log at once would
     /// block every other input for longer than a round trip takes.
     pub(super) fn compact_step(&mut self) {
         let base = self.log.base().index;
-        let remaining = self.snapshots.compact_to.0.saturating_sub(base.0);
+        let remaining = self.compaction_limit().0.saturating_sub(base.0);
         let step_max = self.options.snapshots.forget_entries_max.max(remaining / STEP_DIVISOR);
         let step = remaining.min(step_max);
         if step == 0 {

@@ -65,6 +65,8 @@ pub struct Snapshots {
     // Compacting.
     /// The log is being compacted up to here, one step per tick.
     compact_to: Index,
+    /// The caller still needs the entries after this one.
+    kept_after: Option<Index>,
     /// All entries up to here are known to be committed and on the disks of all servers.
     pub(super) fully_replicated: Index,
 
@@ -93,6 +95,7 @@ impl Snapshots {
             stagger: Stagger::at_start(id, log, newest),
             next_stagger: Stagger::FULL,
             compact_to: newest.last.index,
+            kept_after: None,
             fully_replicated: Index::ZERO,
             incoming: None,
             last_transfer: SnapshotTransferId(0),

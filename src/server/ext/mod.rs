@@ -13,6 +13,7 @@
 //! | `foreign` | tells this server's entries from those of an earlier server with its id |
 //! | `exclusion` | notices that this server is not a member |
 //! | `health` | notices that this server is cut off or behind |
+//! | `archive` | hands executed entries to the log archiver |
 //! | `divergence` | compares state hashes |
 //! | `users`, `replicas` | answer the driver's questions about users and copies of an entry |
 //!
@@ -20,6 +21,7 @@
 //! a fact that `upkeep` depends on must set `is_upkeep_due`, so that the extensions' entries
 //! precede the next write.
 
+mod archive;
 pub(super) mod budget;
 pub mod divergence;
 pub(super) mod exclusion;

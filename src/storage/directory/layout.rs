@@ -24,6 +24,7 @@ pub(super) const APPLYING: &str = "applying.json";
 pub(super) const SKIPPED: &str = "skipped.json";
 pub(super) const SKIPPED_NEW: &str = "skipped.json.new";
 pub(super) const CLOCK: &str = "clock.json";
+pub(super) const COMMITTED: &str = "committed.json";
 pub(super) const CONFLICTS: &str = "conflicts.json";
 pub(super) const CONFLICTS_NEW: &str = "conflicts.json.new";
 pub(super) const FOUNDERS: &str = "founders.json";

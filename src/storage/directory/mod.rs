@@ -8,6 +8,7 @@
 //! met.json.new    a copy, which reserves space for the next version
 //! addresses.json  the servers' ids and addresses, as the cluster last had them
 //! clock.json      the wall clock minus log time
+//! committed.json  an entry that is known to be committed
 //! token.json      only while `serve --bootstrap` or `--join` waits for a server id
 //! founders.json   the directories that founded the cluster, if `serve --bootstrap` did
 //! applying.json   only while the recovered log is applied: the current entry
@@ -25,6 +26,7 @@
 
 mod check;
 mod clock;
+mod committed;
 mod conflicts;
 mod create;
 mod empty;
@@ -42,6 +44,7 @@ mod volume;
 
 pub(crate) use check::{Occupancy, check, check_writable};
 pub(crate) use clock::ClockFile;
+pub(crate) use committed::CommittedFile;
 pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub(crate) use empty::{EmptyDirectory, Founders};

@@ -67,6 +67,15 @@ impl Replacement {
         path.join(STAGING).exists()
     }
 
+    /// If no server has started on what a restore has put into this directory: the last contents
+    /// that a server has run on.
+    pub(crate) fn replaced_contents(path: &Path) -> Option<PathBuf> {
+        read_identity(path).ok()?.restored.filter(|_| is_unused(path))?;
+        let listed = fs::read_dir(path).ok()?.flatten().map(|entry| entry.path());
+        let used = listed.filter(|it| aside_number(it).is_some() && !is_unused(it));
+        used.max_by_key(|it| aside_number(it))
+    }
+
     /// The identity of the current contents, if no server has ever started on them.
     pub fn unused_identity(&self) -> Option<Identity> {
         read_identity(&self.path).ok().filter(|_| is_unused(&self.path))

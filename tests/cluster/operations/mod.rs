@@ -11,6 +11,7 @@ pub mod member;
 mod metrics;
 #[cfg(target_os = "linux")]
 mod namespaces;
+mod point_in_time;
 mod quiet;
 mod restore;
 mod scheduled_backups;

@@ -6,7 +6,7 @@ use std::path::Path;
 use raft_server::storage::directory::read_identity;
 
 use super::member::{run, says, serve_with};
-use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
+use crate::support::{Cluster, LEADER_TIMEOUT, free_ports, wait_for};
 
 fn cluster_of(directory: &Path) -> String {
     read_identity(directory).expect("a data directory").cluster_id
@@ -68,4 +68,58 @@ fn a_survivor_restores_itself_and_the_others_join_it_empty() {
     serve_with(cluster, 2, "--bootstrap");
     wait_for("two voters", 2 * LEADER_TIMEOUT, || cluster.status(2).filter(|it| it.voters == 2));
     assert_eq!(cluster.client(2).retry("GET k"), "+v");
+}
+
+/// Writes cluster.toml with the blocks of the first `count` servers in `file`.
+fn list(cluster: &Cluster, file: &str, count: usize) {
+    let blocks: Vec<&str> = file.split("[[server]]").take(count + 1).collect();
+    fs::write(cluster.config(), blocks.join("[[server]]")).expect("a writable directory");
+}
+
+#[test]
+fn a_file_that_has_not_followed_the_members_is_noticed_before_anything_is_moved() {
+    let cluster = &Cluster::prepare(2);
+    let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
+    let restore = |backup, id| format!("restore {backup} --replace --id {id} --data data-{id}");
+    let addresses = format!("--client {} --peer {}", cluster.address(2), cluster.peer_address(2));
+    list(cluster, &file, 1);
+    cluster.init(1);
+    cluster.serve(1);
+    run(cluster, "status --wait-ready 30", 0);
+    serve_with(cluster, 2, "--join");
+    run(cluster, &format!("member add 2 {addresses} --wait"), 0);
+    run(cluster, "backup --to grown", 0);
+    cluster.kill(2);
+    says(cluster, &restore("grown", 2), 3, "is not in the restored cluster");
+    cluster.serve(2);
+    run(cluster, "status --wait-ready 30", 0);
+    run(cluster, "member remove 2", 0);
+    run(cluster, "backup --to shrunk", 0);
+    cluster.kill(1);
+
+    // The file lists the removed server, without which there would be no majority.
+    list(cluster, &file, 2);
+    says(cluster, &restore("shrunk", 1), 3, "server 2 was no voter");
+    assert!([1, 2].iter().all(|id| !cluster.data(*id).join(".replaced-1").exists()));
+    says(cluster, &format!("{} --new-members", restore("shrunk", 1)), 0, "was no voter");
+    list(cluster, &file, 1);
+    says(cluster, &restore("grown", 1), 0, "member add 2");
+}
+
+#[test]
+fn a_server_that_has_moved_is_not_restored_at_its_old_address() {
+    let cluster = &Cluster::start(1);
+    let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
+    let (old, new) = (cluster.address(1), format!("127.0.0.1:{}", free_ports(1)[0]));
+    run(cluster, "backup --to backup", 0);
+    run(cluster, &format!("member update 1 --client {new}"), 0);
+    wait_for("the address is stored", LEADER_TIMEOUT, || {
+        let stored = fs::read_to_string(cluster.data(1).join("addresses.json")).ok()?;
+        stored.contains(&new).then_some(())
+    });
+    cluster.kill(1);
+    let restore = "restore backup --replace --id 1 --data data-1";
+    says(cluster, restore, 3, &format!("client={new}"));
+    fs::write(cluster.config(), file.replace(&old, &new)).expect("a writable directory");
+    run(cluster, restore, 0);
 }

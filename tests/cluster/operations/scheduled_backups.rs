@@ -13,7 +13,7 @@ fn directory(cluster: &Cluster) -> PathBuf {
 fn files(cluster: &Cluster) -> Vec<String> {
     let entries = fs::read_dir(directory(cluster)).expect("the backup directory");
     let names = entries.map(|it| it.expect("an entry").file_name().into_string().expect("UTF-8"));
-    let mut names: Vec<String> = names.collect();
+    let mut names: Vec<String> = names.filter(|name| !name.ends_with("-log")).collect();
     names.sort();
     names
 }

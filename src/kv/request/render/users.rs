@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Shown, show_all};
+use super::{Shown, limit, show_all};
 use crate::kv::users::{Commands, KeyPattern, Rule, UserChange};
 
 /// A longer list of rules is truncated.
@@ -11,13 +11,16 @@ const SHOWN_RULES_MAX: usize = 32;
 /// For example `ACL SETUSER ana on >(hidden) ~app:* +@read`.
 impl fmt::Display for UserChange {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = Shown::for_formatter(formatter);
+        let rules_max = limit(formatter, SHOWN_RULES_MAX);
         match self {
             UserChange::Set { name, rules } => {
-                write!(formatter, "ACL SETUSER {}", Shown(name))?;
-                for rule in rules.iter().take(SHOWN_RULES_MAX) {
-                    write!(formatter, " {rule}")?;
+                write!(formatter, "ACL SETUSER {}", shown(name))?;
+                for rule in rules.iter().take(rules_max) {
+                    formatter.write_str(" ")?;
+                    rule.fmt(formatter)?;
                 }
-                let hidden = rules.len().saturating_sub(SHOWN_RULES_MAX);
+                let hidden = rules.len().saturating_sub(rules_max);
                 if hidden > 0 { write!(formatter, " …(+{hidden})") } else { Ok(()) }
             }
             UserChange::Delete { names } => {
@@ -32,6 +35,7 @@ impl fmt::Display for UserChange {
 
 impl fmt::Display for Rule {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = Shown::for_formatter(formatter);
         let word = match self {
             Rule::On => "on",
             Rule::Off => "off",
@@ -44,7 +48,7 @@ impl fmt::Display for Rule {
             Rule::Keys(keys) => return show_keys(formatter, keys),
             Rule::AllChannels => "&*",
             Rule::ResetChannels => "resetchannels",
-            Rule::Channels(pattern) => return write!(formatter, "&{}", Shown(pattern)),
+            Rule::Channels(pattern) => return write!(formatter, "&{}", shown(pattern)),
             Rule::AllCommands => "+@all",
             Rule::NoCommands => "-@all",
             Rule::Allow(commands) => return show_commands(formatter, '+', commands),
@@ -56,16 +60,18 @@ impl fmt::Display for Rule {
 }
 
 fn show_keys(formatter: &mut fmt::Formatter<'_>, keys: &KeyPattern) -> fmt::Result {
+    let shown = Shown::for_formatter(formatter);
     let access = match (keys.read, keys.write) {
         (true, true) => "",
         (true, false) => "%R",
         (false, true) => "%W",
         (false, false) => "%",
     };
-    write!(formatter, "{access}~{}", Shown(&keys.pattern))
+    write!(formatter, "{access}~{}", shown(&keys.pattern))
 }
 
 fn show_commands(out: &mut fmt::Formatter<'_>, sign: char, commands: &Commands) -> fmt::Result {
+    let shown = Shown::for_formatter(out);
     let at = if matches!(commands, Commands::Category(_)) { "@" } else { "" };
-    write!(out, "{sign}{at}{}", Shown(commands.name().as_bytes()))
+    write!(out, "{sign}{at}{}", shown(commands.name().as_bytes()))
 }

@@ -1,9 +1,15 @@
 //! `raft-server log`: reads a data directory's journal, and reports what startup would do with it.
+//! It reads the archived log of a backup directory too, and searches both.
+
+mod archive;
+mod search;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use crate::archive::Catalog;
 use crate::config::is_standard_stream;
+use crate::kv::DecodeError;
 use crate::kv::request::encoding;
 use crate::raft::types::Command;
 use crate::storage::directory::{self, DirectoryError};
@@ -12,26 +18,33 @@ use crate::storage::journal::dump::{self, Format, Verdict};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
+use self::search::{Printer, SearchArguments};
 use super::exit::{DAMAGED, Failure, OK, failure, serve_exit_code};
 use super::{files, output, values};
 
 pub const EXIT_CODES: &str = "\
 Exit codes: 0 the server would start, 2 usage error, 4 not a data directory, 5 the data is damaged
-and the server would not start, 7 the disk cannot be read.";
+and the server would not start, 7 the disk cannot be read. For a backup directory: 5 a file is
+damaged, or `verify` has found a gap.";
 
 #[derive(Subcommand)]
 pub enum LogCommand {
-    /// Print every record: offset, checksum, index, term, command
+    /// Print every record: offset, checksum, index, term, command. Or search for entries
     #[command(after_help = EXIT_CODES)]
-    Dump(LogArguments),
-    /// Check every record and report whether the server would start
+    Dump {
+        #[command(flatten)]
+        of: LogArguments,
+        #[command(flatten)]
+        search: SearchArguments,
+    },
+    /// Check every record, and report whether the server would start or what can be restored
     #[command(after_help = EXIT_CODES)]
     Verify(LogArguments),
 }
 
 #[derive(Args)]
 pub struct LogArguments {
-    /// A server's data directory, as set by `data` or --data
+    /// A server's data directory, as set by `data` or --data, or the backup directory
     #[arg(value_parser = values::path())]
     directory: PathBuf,
     /// Print JSON, one object per line
@@ -53,18 +66,30 @@ struct Summary {
 }
 
 pub fn run(command: LogCommand) -> Result<i32, Failure> {
-    let stdout = &mut output::Stdout::default();
-    let (LogArguments { directory, json }, records): (_, &mut dyn Write) = match command {
-        LogCommand::Dump(arguments) => (arguments, stdout),
-        LogCommand::Verify(arguments) => (arguments, &mut io::sink()),
+    let (LogArguments { directory, json }, search) = match command {
+        LogCommand::Dump { of, search } => (of, Some(search)),
+        LogCommand::Verify(of) => (of, None),
     };
     if is_standard_stream(&directory) {
         return Err(Failure::usage(
             "a journal cannot be read from standard input: give a directory",
         ));
     }
+    let stdout = &mut io::BufWriter::new(output::Stdout::default());
+    if Catalog::is_backup_directory(&directory) {
+        let printer = search.map(|search| Printer::new(search, json));
+        return archive::run(&directory, printer, json, stdout);
+    }
     let format = if json { Format::Json } else { Format::Text };
-    let (summary, code) = inspect(&directory, format, records)?;
+    let (summary, code) = match search {
+        Some(search) if search.is_empty() => inspect(&directory, format, stdout)?,
+        Some(search) => {
+            let inspected = inspect(&directory, format, &mut io::sink())?;
+            Printer::new(search, json).print_journal(&directory, stdout)?;
+            inspected
+        }
+        None => inspect(&directory, format, &mut io::sink())?,
+    };
     if json {
         output::write_json(&summary, stdout)?;
     } else {
@@ -147,11 +172,15 @@ fn write_summary(summary: &Summary, output: &mut impl Write) -> io::Result<()> {
 
 /// Formats a command as a user would type it, after the request id that deduplicates it.
 pub(super) fn render(command: &Command) -> String {
+    render_with(command, encoding::describe)
+}
+
+fn render_with(command: &Command, describe: fn(&[u8]) -> Result<String, DecodeError>) -> String {
     if let Some(control) = encoding::decode_control(&command.0) {
         return control.to_string();
     }
     let request = encoding::request_id(&command.0);
-    match request.and_then(|request| Ok((request, encoding::describe(&command.0)?))) {
+    match request.and_then(|request| Ok((request, describe(&command.0)?))) {
         Ok((request, text)) => {
             format!("request=n{}.{}.{} {text}", request.server, request.incarnation, request.serial)
         }

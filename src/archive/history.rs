@@ -1,0 +1,262 @@
+//! The backups and archived entries of one cluster: what they reach, and the entries in order.
+
+use std::error::Error;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use super::file::{self, Header};
+use super::{Point, Position};
+use crate::raft::types::{Entry, Index, SnapshotId};
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot;
+
+/// A backup.
+#[derive(Clone, Debug)]
+pub(crate) struct Base {
+    pub(crate) path: PathBuf,
+    pub(super) cluster_id: String,
+    pub(crate) position: Position,
+}
+
+/// A file of entries.
+#[derive(Debug)]
+pub(super) struct LogFile {
+    pub(super) path: PathBuf,
+    pub(super) header: Header,
+}
+
+/// All that a backup directory has of one cluster's log. There may be gaps in it.
+#[derive(Debug)]
+pub(crate) struct History {
+    pub(crate) cluster_id: String,
+    /// In log order.
+    pub(crate) bases: Vec<Base>,
+    /// In the order of their first entries. A file that turns out to be damaged is taken out.
+    pub(super) files: Vec<LogFile>,
+    /// The path of each such file, with the reason.
+    pub(crate) damaged: Vec<String>,
+    /// The first and the last entry that any file has.
+    start: Position,
+    pub(crate) end: Position,
+}
+
+/// Points that can all be restored.
+#[derive(Debug)]
+pub(crate) struct Range {
+    pub(crate) first: Position,
+    pub(crate) last: Position,
+    /// The backup at `first`. The log's first entry needs none.
+    pub(crate) base: Option<PathBuf>,
+}
+
+/// Entries that no intact file has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Gap {
+    pub(crate) first: Index,
+    pub(crate) last: Index,
+}
+
+/// Is given an entry, its position and its file.
+type Visit<'a, E> = &'a mut dyn FnMut(Entry, Position, &Path) -> Result<(), E>;
+
+impl History {
+    pub(super) fn new(cluster_id: &str, start: Position) -> History {
+        let (cluster_id, end) = (cluster_id.to_owned(), start);
+        History {
+            cluster_id,
+            bases: Vec::new(),
+            files: Vec::new(),
+            damaged: Vec::new(),
+            start,
+            end,
+        }
+    }
+
+    /// Whether the point is between the first and the last entry. It may be in a gap.
+    pub(crate) fn spans(&self, point: Point) -> bool {
+        let is_reached = |file: &LogFile| match point {
+            Point::Time { unix_ms } => unix_ms <= file.header.unix_ms_max,
+            Point::Entry(..) => false,
+        };
+        !point.is_before(&self.start)
+            && (!point.is_after(&self.end) || self.files.iter().any(is_reached))
+    }
+
+    /// Whether the archive begins with the log's first entry, and so needs no backup.
+    pub(crate) fn starts_empty(&self) -> bool {
+        self.files.first().is_some_and(|file| file.header.previous.id == SnapshotId::NONE)
+    }
+
+    /// The index before the first entry that is later than a time. If that entry follows a gap, the
+    /// index is in the gap.
+    pub(crate) fn index_at(&mut self, unix_ms: u64) -> Index {
+        let mut bases = self.bases.iter().map(|base| base.position);
+        let later_base = bases.find(|position| position.unix_ms() > unix_ms);
+        let in_files = self.index_in_files_at(unix_ms);
+        later_base.map_or(in_files, |base| in_files.min(base.index().previous()))
+    }
+
+    fn index_in_files_at(&mut self, unix_ms: u64) -> Index {
+        while let Some(at) = self.files.iter().position(|it| it.header.unix_ms_max > unix_ms) {
+            let mut position = self.files[at].header.previous;
+            for entry in self.load(at).unwrap_or_default() {
+                position = position.then(&entry);
+                if position.unix_ms() > unix_ms {
+                    return entry.id.index.previous();
+                }
+            }
+            self.files.remove(at);
+        }
+        self.end.index()
+    }
+
+    /// Visits the entries after `from`, up to `until` or the first gap. Returns the last position.
+    pub(crate) fn read<E>(
+        &mut self,
+        from: Position,
+        until: Index,
+        visit: Visit<E>,
+    ) -> Result<Position, E> {
+        let (mut position, mut at) = (from, 0);
+        while position.index() < until
+            && let Some(LogFile { header, .. }) = self.files.get(at)
+            && header.previous.index() <= position.index()
+        {
+            let previous = header.previous;
+            if header.last.index() > position.index() {
+                let Some(entries) = self.load(at) else {
+                    self.files.remove(at);
+                    continue;
+                };
+                for entry in entries_after(position.id, previous.id, entries) {
+                    if entry.id.index <= until {
+                        position = position.then(&entry);
+                        visit(entry, position, &self.files[at].path)?;
+                    }
+                }
+            }
+            at += 1;
+        }
+        Ok(position)
+    }
+
+    /// Visits every entry, also those after a gap.
+    pub(crate) fn read_all<E>(&mut self, visit: Visit<E>) -> Result<(), E> {
+        let mut next = self.resumption_after(None);
+        while let Some(from) = next {
+            let last = self.read(from, Index(u64::MAX), visit)?;
+            next = self.resumption_after(Some(last.index()));
+        }
+        Ok(())
+    }
+
+    /// Reads every backup, and takes out the damaged ones.
+    pub(crate) fn verify_bases(&mut self) {
+        let verify = |path: &Path| -> Result<_, Box<dyn Error>> {
+            let disk = RealDisk::open(path.parent().unwrap_or(path))?;
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            Ok(snapshot::open(&disk, &name)?.verify()?)
+        };
+        self.bases.retain(|Base { path, .. }| {
+            let note = |error| format!("cannot use {}: {error}", path.display());
+            verify(path).map_err(|error| self.damaged.push(note(error))).is_ok()
+        });
+    }
+
+    /// Reads every file of entries, and takes out the damaged ones.
+    pub(crate) fn verify_files(&mut self) {
+        for at in (0..self.files.len()).rev() {
+            if self.load(at).is_none() {
+                self.files.remove(at);
+            }
+        }
+    }
+
+    /// Returns `None`, and notes why, if the file cannot be used.
+    fn load(&mut self, at: usize) -> Option<Vec<Entry>> {
+        let LogFile { path, header } = &self.files[at];
+        // A running server may have replaced the file by a longer one since it was listed.
+        let reason = match file::read(path) {
+            Ok((now, entries)) if now.previous == header.previous => return Some(entries),
+            Ok(_) => "it has been replaced by another file".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        self.damaged.push(format!("cannot use {}: {reason}", path.display()));
+        None
+    }
+
+    /// Where the next file begins that has entries after `index`.
+    fn resumption_after(&self, index: Option<Index>) -> Option<Position> {
+        let mut starts = self.files.iter().map(|file| file.header.previous);
+        starts.find(|previous| Some(previous.index()) > index)
+    }
+
+    /// What is missing after `index`, where reading has stopped.
+    pub(crate) fn gap_after(&self, index: Index) -> Gap {
+        let bases = self.bases.iter().map(|base| base.position).filter(|it| it.index() > index);
+        let resumptions = bases.chain(self.resumption_after(Some(index))).map(|it| it.index());
+        Gap { first: index.next(), last: resumptions.min().unwrap_or(self.end.index()) }
+    }
+
+    /// All gaps after the first base, as far as the headers show.
+    pub(crate) fn gaps(&self) -> Vec<Gap> {
+        let ends = self.ranges().into_iter().map(|range| range.last.index());
+        ends.filter(|end| *end < self.end.index()).map(|end| self.gap_after(end)).collect()
+    }
+
+    /// What can be restored, as far as the headers show.
+    pub(crate) fn ranges(&self) -> Vec<Range> {
+        let empty = self.starts_empty().then(|| (self.files[0].header.first, None));
+        let bases = self.bases.iter().map(|base| (base.position, Some(base.path.clone())));
+        let mut files = self.files.iter().map(|file| &file.header).peekable();
+        let mut ranges: Vec<Range> = Vec::new();
+        for (first, base) in empty.into_iter().chain(bases) {
+            if ranges.last().is_some_and(|range| first.index() <= range.last.index()) {
+                continue;
+            }
+            let mut last = first;
+            while let Some(header) = files.next_if(|it| it.previous.index() <= last.index()) {
+                let is_foreign =
+                    header.previous.index() == last.index() && header.previous.id != last.id;
+                if header.last.index() > last.index() && !is_foreign {
+                    last = header.last;
+                }
+            }
+            ranges.push(Range { first, last, base });
+        }
+        ranges
+    }
+
+    /// One line for each range.
+    pub(crate) fn describe(&self) -> Vec<String> {
+        let (cluster, ranges) = (&self.cluster_id, self.ranges());
+        if ranges.is_empty() {
+            return vec![format!("cluster {cluster} has no backup that its log could follow")];
+        }
+        ranges.iter().map(|range| format!("cluster {cluster} can be restored {range}")).collect()
+    }
+}
+
+/// Those of a file's `entries` that follow the entry `id`. There are none if the file has another
+/// entry at that index.
+fn entries_after(id: SnapshotId, previous: SnapshotId, mut entries: Vec<Entry>) -> Vec<Entry> {
+    let is_it = |entry: &Entry| (entry.id, entry.stamp) == (id.last, id.stamp);
+    match entries.iter().position(is_it) {
+        Some(at) => entries.split_off(at + 1),
+        None if previous == id => entries,
+        None => Vec::new(),
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "from {} to {}", self.first, self.last)?;
+        self.base.iter().try_for_each(|base| write!(out, ", starting with {}", base.display()))
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "the archive has a gap: entries {} to {} are missing", self.first, self.last)
+    }
+}

@@ -1,0 +1,38 @@
+//! The log archive: committed entries that servers copy to the backup directory, so that a restore
+//! can reach any point after a backup.
+//!
+//! A backup is a *base*. To restore a point, load the last base before it, and apply the archived
+//! entries from there on.
+//!
+//! ```text
+//! blue-2-20260314T092653Z-18342.snap                           a base
+//! blue-2-log/00000000000000018343-1773480413123-5f3a9c01.log   entries from index 18343 on
+//! ```
+//!
+//! Every server archives the entries that it has executed, whether it leads or not. Their files
+//! overlap, and a reader takes each entry from any file that has it.
+//!
+//! Invariant: an entry is applied only directly after the entry that preceded it in its server's
+//! log, as identified by index, term and timestamp. Within a cluster, index and term would do (Log
+//! Matching). But a cluster that is founded again, or restored twice, has the same id and repeats
+//! both. So a missing file stops a reader, and two histories are never joined.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `position` | a place in the log with its time of day, and how users name one |
+//! | `file` | the format of a file of entries, and its name |
+//! | `catalog` | lists a backup directory, and sorts its files into histories |
+//! | `history` | finds a point in one history, and reads its entries in order |
+//!
+//! `node/threads/log_archiver.rs` writes the archive, and `cli/restore` and `cli/journal` read it.
+
+mod catalog;
+pub(crate) mod file;
+mod history;
+mod position;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::catalog::Catalog;
+pub(crate) use self::history::{History, Range};
+pub(crate) use self::position::{Point, Position, format_time};

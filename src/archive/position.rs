@@ -1,0 +1,148 @@
+//! A place in the log: as the archive records it, and as a user names it.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::{Duration, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+use crate::kv::cluster::{ClusterState, Control};
+use crate::kv::request::encoding;
+use crate::raft::types::{Entry, Index, Payload, SnapshotId, Term};
+
+/// The end of the year 9999, which is the last that RFC 3339 can express.
+const UNIX_MS_MAX: u64 = 253_402_300_799_999;
+
+/// An entry, with the two offsets of the replicated state that give it a time of day and a version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) id: SnapshotId,
+    /// It is 0 until a leader has set it: log time begins as the first leader's Unix time.
+    time_offset_ms: i64,
+    pub(crate) index_offset: u64,
+}
+
+impl Position {
+    /// `cluster` is the state after the entry `id`.
+    pub(crate) fn new(id: SnapshotId, cluster: &ClusterState) -> Position {
+        let time_offset_ms = cluster.time_offset_ms().unwrap_or(0);
+        Position { id, time_offset_ms, index_offset: cluster.index_offset() }
+    }
+
+    /// The position of the next entry.
+    pub(crate) fn then(mut self, entry: &Entry) -> Position {
+        self.id = SnapshotId { last: entry.id, stamp: entry.stamp };
+        if let Payload::Command(command) = &entry.payload {
+            match encoding::decode_control(&command.0) {
+                Some(Control::SetTimeOffset(offset_ms)) => self.time_offset_ms = offset_ms,
+                Some(Control::SetIndexOffset(offset)) => self.index_offset = offset,
+                _ => {}
+            }
+        }
+        self
+    }
+
+    pub(crate) fn index(&self) -> Index {
+        self.id.last.index
+    }
+
+    /// The leader's wall clock when it appended the entry.
+    pub(crate) fn unix_ms(&self) -> u64 {
+        self.id.stamp.0.saturating_add_signed(self.time_offset_ms)
+    }
+
+    /// The index as clients see it.
+    pub(crate) fn version(&self) -> u64 {
+        self.index().0.saturating_add(self.index_offset)
+    }
+}
+
+/// For example `18342@T3 (2026-03-14T09:26:53.123Z)`.
+impl fmt::Display for Position {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.id == SnapshotId::NONE {
+            true => out.write_str("the start of the log"),
+            false => write!(out, "{} ({})", self.id, format_time(self.unix_ms())),
+        }
+    }
+}
+
+/// A time in RFC 3339, in UTC and with milliseconds.
+pub(crate) fn format_time(unix_ms: u64) -> String {
+    let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(UNIX_MS_MAX));
+    humantime::format_rfc3339_millis(time).to_string()
+}
+
+/// The value of `--until` or `--since`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Point {
+    /// A log index. With a term, the entry there must have that term.
+    Entry(Index, Option<Term>),
+    Time {
+        unix_ms: u64,
+    },
+}
+
+impl Point {
+    pub(crate) fn is_before(self, position: &Position) -> bool {
+        match self {
+            Point::Entry(index, _) => index < position.index(),
+            Point::Time { unix_ms } => unix_ms < position.unix_ms(),
+        }
+    }
+
+    pub(crate) fn is_after(self, position: &Position) -> bool {
+        match self {
+            Point::Entry(index, _) => index > position.index(),
+            Point::Time { unix_ms } => unix_ms > position.unix_ms(),
+        }
+    }
+
+    /// What the point may mean in a log that has reached `end`. In a restored cluster, a plain
+    /// number may also be an index as clients see it.
+    pub(crate) fn meanings(self, end: &Position) -> impl Iterator<Item = Point> + use<> {
+        let index = match self {
+            Point::Entry(version, None) if end.index_offset > 0 => {
+                version.0.checked_sub(end.index_offset)
+            }
+            _ => None,
+        };
+        [self].into_iter().chain(index.map(|index| Point::Entry(Index(index), None)))
+    }
+}
+
+impl FromStr for Point {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Point, String> {
+        let text = text.trim();
+        let entry = || {
+            let Some((index, term)) = text.split_once('@') else {
+                return Some(Point::Entry(Index(text.parse().ok()?), None));
+            };
+            let term = term.strip_prefix(['T', 't']).unwrap_or(term);
+            Some(Point::Entry(Index(index.parse().ok()?), Some(Term(term.parse().ok()?))))
+        };
+        let time = || {
+            let unix_ns = OffsetDateTime::parse(text, &Rfc3339).ok()?.unix_timestamp_nanos();
+            Some(Point::Time { unix_ms: u64::try_from(unix_ns / 1_000_000).ok()? })
+        };
+        entry().or_else(time).ok_or_else(|| {
+            "give a log index such as 1234 or 1234@T7, or a time after 1970 with its zone, such as \
+             2026-03-14T09:26:53Z or 2026-03-14T10:26:53.250+01:00"
+                .to_owned()
+        })
+    }
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Point::Entry(index, None) => write!(out, "index {index}"),
+            Point::Entry(index, Some(term)) => write!(out, "entry {index}@{term}"),
+            Point::Time { unix_ms } => out.write_str(&format_time(unix_ms)),
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The format of a file, and how files are joined into histories.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::file::{self, Header, Name};
+use super::{Catalog, History, Point, Position};
+use crate::kv::cluster::Control;
+use crate::kv::request::encoding;
+use crate::raft::types::{Command, Entry, EntryId, Index, Payload, Term, Timestamp};
+
+/// The entries of a log whose first leader started at `start_ms`, one for each second.
+fn log(start_ms: u64) -> Vec<Entry> {
+    let entry = |index| {
+        let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(start_ms + 1000 * index));
+        Entry { id, stamp, payload: Payload::Noop }
+    };
+    (1..=30).map(entry).collect()
+}
+
+/// Archives the entries from index `first` to index `last`.
+fn write(directory: &Path, cluster: &str, log: &[Entry], first: usize, last: usize) -> PathBuf {
+    let previous = log[..first - 1].iter().fold(Position::default(), Position::then);
+    let (entries, directory) = (&log[first - 1..last], directory.join("c-1-log"));
+    let name = Name { stamp: entries[0].stamp, index: entries[0].id.index, nonce: last as u32 };
+    let bytes = file::encode(&Header::new(cluster, None, previous, entries), entries);
+    fs::create_dir_all(&directory).expect("a writable directory");
+    fs::write(name.path_in(&directory), bytes).expect("a writable directory");
+    name.path_in(&directory)
+}
+
+fn first_history(directory: &Path) -> History {
+    Catalog::read(directory, None).expect("a readable directory").histories.remove(0)
+}
+
+/// The entries that a restore from the empty state would apply.
+fn restorable(history: &mut History) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    let read = history.read(Position::default(), Index(u64::MAX), &mut |entry, _, _| {
+        entries.push(entry);
+        Ok::<(), ()>(())
+    });
+    read.expect("the visitor does not fail");
+    entries
+}
+
+#[test]
+fn overlapping_files_give_each_entry_once_and_stand_in_for_a_damaged_one() {
+    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    let spans = [(1, 10), (1, 4), (5, 17), (11, 20), (18, 30)];
+    let files = spans.map(|(first, last)| write(directory.path(), "c", &log, first, last));
+    assert_eq!(restorable(&mut first_history(directory.path())), log);
+
+    let bytes = fs::read(&files[2]).expect("a readable file");
+    fs::write(&files[2], &bytes[..bytes.len() - 1]).expect("a writable file");
+    let mut history = first_history(directory.path());
+    assert_eq!(restorable(&mut history), log);
+    assert_eq!((history.damaged.len(), history.gaps().len()), (1, 0));
+}
+
+#[test]
+fn a_file_of_another_cluster_or_history_does_not_fill_a_gap() {
+    // The last has the same id, indexes and terms, and timestamps that fit in between.
+    for (cluster, start_ms) in [("other", 0), ("c", 3_600_000), ("c", 1)] {
+        let (directory, own) = (tempfile::tempdir().expect("a directory"), log(0));
+        write(directory.path(), "c", &own, 1, 10);
+        write(directory.path(), cluster, &log(start_ms), 11, 20);
+        write(directory.path(), "c", &own, 21, 30);
+        let mut history = first_history(directory.path());
+        assert_eq!(restorable(&mut history), own[..10], "{cluster} {start_ms}");
+        assert_eq!(history.ranges()[0].last.index(), Index(10), "{cluster} {start_ms}");
+    }
+}
+
+#[test]
+fn a_time_in_a_gap_leads_to_an_index_in_the_gap() {
+    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    write(directory.path(), "c", &log, 1, 10);
+    write(directory.path(), "c", &log, 21, 30);
+    let mut history = first_history(directory.path());
+    let indexes = [8999, 9000, 10_500, 30_000].map(|unix_ms| history.index_at(unix_ms).0);
+    assert_eq!(indexes, [8, 9, 20, 30]);
+    assert!(history.gaps()[0].to_string().contains("11 to 20"));
+    assert!(!history.spans(Point::Time { unix_ms: 30_001 }));
+}
+
+#[test]
+fn the_file_of_format_1_is_read_and_written_unchanged_and_any_damage_is_noticed() {
+    let mut entries = log(1_773_480_413_000)[..4].to_vec();
+    for (at, control) in [(1, Control::SetTimeOffset(-250)), (2, Control::SetIndexOffset(9000))] {
+        entries[at].payload = Payload::Command(Command(encoding::encode_control(&control)));
+    }
+    let header = Header::new("formats", None, Position::default(), &entries);
+    assert_eq!((header.last.unix_ms(), header.last.version()), (1_773_480_416_750, 9004));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/archive-1.log");
+    let bytes = fs::read(path).expect("the fixture");
+    assert_eq!(file::encode(&header, &entries), bytes);
+    assert_eq!(file::decode(&bytes).expect("an intact file"), (header, entries));
+    for at in 0..bytes.len() {
+        let mut flipped = bytes.clone();
+        flipped[at] ^= 0x10;
+        assert!(file::decode(&flipped).is_err(), "a flipped bit in byte {at}");
+        assert!(file::decode(&bytes[..at]).is_err(), "cut to {at} bytes");
+    }
+}
+
+#[test]
+fn a_point_is_an_index_or_a_time_with_its_zone() {
+    let time = Point::Time { unix_ms: 1_773_480_413_250 };
+    assert_eq!("2026-03-14T09:26:53.250Z".parse(), Ok(time));
+    assert_eq!("2026-03-14 10:26:53.25+01:00".parse(), Ok(time));
+    assert_eq!("12@T3".parse(), Ok(Point::Entry(Index(12), Some(Term(3)))));
+    for text in ["", "-1", "12@", "2026-03-14T09:26:53", "2026-03-14", "1969-01-01T00:00:00Z"] {
+        assert!(text.parse::<Point>().is_err(), "{text}");
+    }
+}

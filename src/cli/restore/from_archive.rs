@@ -1,0 +1,112 @@
+//! Restores from the backup directory: loads a backup, and applies the archived log after it.
+
+use std::collections::BTreeSet;
+use std::slice;
+
+use crate::archive::{Catalog, History, Point};
+use crate::naming::{configured_cluster, replaces_cluster};
+use crate::raft::types::Index;
+use crate::state_file;
+
+use super::source::{self, Check, INDEX_OR_VERSION, Kind, Request, Source};
+use crate::cli::exit::{DAMAGED, FALSE, Failure, failure};
+use crate::cli::{files, output};
+
+const SEVERAL_CLUSTERS: &str = "the directory has the logs of several clusters. Instead of the \
+    directory, name the backup in it to start with, and add --until";
+
+/// The request's path is the directory, or the backup in it to start with.
+pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
+    let mut catalog = files::read_catalog(request.path)?;
+    keep_own_cluster(&mut catalog, request.cluster);
+    let chosen = choose(&catalog, request.until);
+    let (at, point) = chosen.map_err(|reason| refusal(&mut catalog, request.until, reason))?;
+    let history = &mut catalog.histories[at];
+    check(&history.cluster_id)?;
+    let index = match point {
+        Point::Entry(index, _) => index,
+        Point::Time { unix_ms } => history.index_at(unix_ms),
+    };
+    let Some(mut source) = load_base(history, index) else {
+        return Err(refusal(&mut catalog, request.until, "no intact backup is that old"));
+    };
+    let last = history.read(source.position(), index, &mut |entry, _, file| {
+        state_file::check_log_versions(file, slice::from_ref(&entry)).map_err(failure)?;
+        source.apply(entry);
+        Ok::<(), Failure>(())
+    })?;
+    if last.index() < index {
+        history.verify_files();
+        let reason = history.gap_after(last.index()).to_string();
+        return Err(refusal(&mut catalog, request.until, &reason));
+    }
+    for problem in catalog.problems() {
+        output::note(&format!("raft-server: warning: {problem}; the restore does not need it"));
+    }
+    source.finish(Kind::Point, request.until)
+}
+
+/// Clusters may share a directory. Only a copy under a new id is restored from another cluster.
+fn keep_own_cluster(catalog: &mut Catalog, cluster: &str) {
+    let is_own = |history: &History| configured_cluster(&history.cluster_id) == cluster;
+    if catalog.histories.iter().any(is_own) {
+        catalog.histories.retain(is_own);
+    }
+}
+
+/// The history to restore, and what `until` means in it. It never guesses between two.
+fn choose(catalog: &Catalog, until: Option<Point>) -> Result<(usize, Point), &'static str> {
+    let histories = &catalog.histories;
+    let clusters: BTreeSet<_> =
+        histories.iter().map(|it| configured_cluster(&it.cluster_id)).collect();
+    let Some(newest) = histories.last() else { return Err("there is no intact backup") };
+    if clusters.len() > 1 {
+        return Err(SEVERAL_CLUSTERS);
+    }
+    let Some(until) = until else {
+        // A cluster that has lost all its disks may have been founded again, with no keys.
+        return if histories.len() > 1 && !replaces_cluster(&newest.cluster_id) {
+            Err(SEVERAL_CLUSTERS)
+        } else if !catalog.unreadable.is_empty() {
+            Err("a file that cannot be read may have later entries. Choose a point with --until")
+        } else {
+            Ok((histories.len() - 1, Point::Entry(newest.end.index(), None)))
+        };
+    };
+    let mut found = Vec::new();
+    for (at, history) in histories.iter().enumerate().filter(|(_, it)| !it.ranges().is_empty()) {
+        let points = until.meanings(&history.end).filter(|point| history.spans(*point));
+        found.extend(points.map(|point| (at, point)));
+    }
+    match found[..] {
+        [only] => Ok(only),
+        [] => Err("the backups and the archived log do not reach that point"),
+        [(one, _), (other, _)] if one == other => Err(INDEX_OR_VERSION),
+        _ => Err(SEVERAL_CLUSTERS),
+    }
+}
+
+/// The state of the last intact backup up to `index`, or the empty state if the log begins there.
+fn load_base(history: &mut History, index: Index) -> Option<Source> {
+    while let Some(at) = history.bases.iter().rposition(|base| base.position.index() <= index) {
+        let path = &history.bases[at].path;
+        match source::read_backup(path, &|_| Ok(())) {
+            Ok(source) => return Some(source),
+            Err(error) => history.damaged.push(format!("cannot use {}: {error}", path.display())),
+        }
+        history.bases.remove(at);
+    }
+    let has_entry = history.starts_empty() && index > Index::ZERO;
+    has_entry.then(|| Source::empty(&history.cluster_id, Vec::new()))
+}
+
+/// Says what can be restored instead. It reads every archived file, so that this is true.
+fn refusal(catalog: &mut Catalog, until: Option<Point>, reason: &str) -> Failure {
+    catalog.histories.iter_mut().for_each(History::verify_files);
+    let point = until.map_or("the end of the archive".to_owned(), |point| point.to_string());
+    let mut lines = vec![format!("cannot restore to {point}: {reason}; nothing was changed")];
+    lines.extend(catalog.problems().cloned());
+    let code = if lines.len() > 1 { DAMAGED } else { FALSE };
+    lines.extend(catalog.histories.iter().flat_map(History::describe));
+    Failure::new(code, lines.join("\n  "))
+}
