@@ -6,7 +6,6 @@ use crate::rdb::Record;
 impl StateMachine {
     /// Every key that has not expired at the state's own time, by database and then in key order.
     /// A deadline is what PEXPIRETIME returns.
-    #[allow(dead_code)]
     pub(crate) fn records(&self) -> impl Iterator<Item = Record> + '_ {
         self.databases().flat_map(|(database, store)| {
             store.in_key_order(b"").filter_map(move |(key, found)| {

@@ -154,12 +154,16 @@ fn a_damaged_file_writes_nothing_and_what_cannot_be_imported_is_listed() {
     succeed(&cluster, &["export", "--to", "out.rdb"]);
     send(&cluster, &["FLUSHALL"]);
     let (rdb, twice) = (get(&cluster, "out.rdb"), KEYS.repeat(2));
+    // More than one batch precedes the damage.
+    let line =
+        |key| format!("{}\n", json!({"key": format!("{key}"), "type": "string", "value": ""}));
+    let long = String::from_iter((0..600).map(line));
     let mut flipped = rdb.clone();
     flipped[rdb.len() - 2] ^= 1;
     let files = [
         (&rdb[..rdb.len() - 1], "ends too early"),
         (&flipped, "checksum"),
-        (&KEYS.as_bytes()[..KEYS.len() - 3], "line 5"),
+        (&long.as_bytes()[..long.len() - 3], "line 600"),
         (twice.as_bytes(), "twice"),
         (b"\x1f\x8b", "compressed"),
     ];

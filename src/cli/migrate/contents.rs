@@ -60,16 +60,15 @@ impl Contents {
 
     /// Names the first thing in which `copy` differs, if there is any.
     pub fn difference(&self, copy: &Contents) -> Option<&'static str> {
-        let tolerance_ms = if self.is_before_7 || copy.is_before_7 { TOLERANCE_MS } else { 0 };
+        let is_exact = !self.is_before_7 && !copy.is_before_7;
+        let tolerance_ms = if is_exact { 0 } else { TOLERANCE_MS };
         let has_same_deadline = match (self.expires_at_ms, copy.expires_at_ms) {
             (Some(one), Some(other)) => one.abs_diff(other) <= tolerance_ms,
             (one, other) => one == other,
         };
         let in_value = match (&self.value, &copy.value) {
             (one, other) if one.type_name() != other.type_name() => Some("type"),
-            (Value::Stream(one), Value::Stream(other)) => {
-                stream_difference(one, other, !copy.is_before_7)
-            }
+            (Value::Stream(one), Value::Stream(other)) => stream_difference(one, other, is_exact),
             (one, other) => (one != other).then_some("value"),
         };
         let in_deadlines = !has_same_deadline || copy.has_field_deadlines;

@@ -156,7 +156,7 @@ impl Migration<'_> {
         let target = self.target.name();
         let (claim, difference) = match present {
             Found::Absent => (Claim::Created, format!("{target} lacks this key")),
-            Found::Unreadable(why) => (Claim::Adopted, format!("{target} cannot show it: {why}")),
+            Found::Unreadable(why) => return Outcome::Listed(format!("in {target}: {why}")),
             Found::Key(present) => match wanted.difference(present) {
                 Some(what) => {
                     (Claim::Adopted, format!("{target} has this key with other contents ({what})"))
