@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, UNIX_EPOCH};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -97,7 +97,7 @@ impl ServerCertVerifier for Verifier {
         let parsed = ParsedCertificate::try_from(certificate)?;
         if self.trusted.iter().any(|trusted| trusted[..] == certificate[..]) {
             let info = CertificateInfo::parse(certificate).ok_or(CertificateError::BadEncoding)?;
-            if info.not_after < SystemTime::now() {
+            if info.not_after < UNIX_EPOCH + Duration::from_secs(now.as_secs()) {
                 return Err(CertificateError::Expired.into());
             }
         } else {

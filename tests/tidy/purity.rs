@@ -64,7 +64,8 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 }
 
 /// S63: the wall clock can jump. It is read only to report it to the `Server`, for benchmark
-/// reports, log lines, metrics and the dashboard, and for the dates of certificates and backups.
+/// reports, log lines, metrics and the dashboard, for the dates of certificates and backups, and
+/// for the deadlines and idle times that `import` and `export` copy.
 #[test]
 fn only_known_files_read_the_wall_clock() {
     const ALLOWED_IN: &[&str] = &[
@@ -78,6 +79,7 @@ fn only_known_files_read_the_wall_clock() {
         "src/bench/stats.rs",
         "src/observe/logger.rs",
         "src/cli/certs/certificate.rs",
+        "src/cli/migrate/contents.rs",
         "src/node/lifecycle/reload.rs",
         "src/tls/certificate.rs",
         "src/tls/credentials.rs",
