@@ -1,7 +1,7 @@
 //! The payload of DUMP and RESTORE: one value, then the version in two bytes and a CRC-64.
 
 use super::decode::{self, Allowance, Input};
-use super::format::{CRC, Dialect, opcode};
+use super::format::{CRC, Dialect, kind, opcode};
 use super::{Error, Value, encode, ensure};
 
 /// The value must be valid.
@@ -9,15 +9,23 @@ pub(crate) fn encode_dump(value: &Value) -> Vec<u8> {
     let (kind, version) = encode::kind_and_version(value);
     let mut payload = vec![kind];
     encode::value(&mut payload, value);
-    seal(payload, version)
-}
-
-/// Adds the version and the checksum to an encoded value.
-pub(super) fn seal(mut payload: Vec<u8>, version: u16) -> Vec<u8> {
     payload.reserve_exact(10);
     payload.extend(version.to_le_bytes());
     payload.extend(CRC.checksum(&payload).to_le_bytes());
     payload
+}
+
+/// An upper bound on the total length of the strings in a payload, without decoding it.
+pub(crate) fn expanded_bytes_max(payload: &[u8]) -> u64 {
+    let bytes = payload.len() as u64 * decode::EXPANSION_MAX;
+    match payload.first() {
+        // At worst, half of it is field names, and half is entries of ten bytes that share them.
+        Some(
+            &(kind::STREAM | kind::STREAM_2 | kind::STREAM_3 | kind::STREAM_4 | kind::STREAM_5),
+        ) => (bytes / 2).saturating_mul(bytes / 20).saturating_add(3 * bytes),
+        // A packed integer has up to three times as many digits as bytes.
+        _ => 3 * bytes,
+    }
 }
 
 /// Afterwards `allowance` tells how much was allocated, even if the payload is refused.

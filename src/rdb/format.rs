@@ -87,9 +87,14 @@ pub(super) const ENTRY_SAME_FIELDS: i64 = 2;
 /// Ends a listpack or a ziplist.
 pub(super) const PACKED_END: u8 = 0xff;
 
+/// The sizes of an element of a listpack that servers disagree about. Redis 7.0 starts the length
+/// that follows it with a needless zero, and Redis 8.8 and Valkey 9.1 do not. Neither reads the
+/// other's form. We read both, and write the one that belongs to versions 9 and 10.
+pub(super) const PADDED_ELEMENT_BYTES: [usize; 3] = [16_383, 2_097_151, 268_435_455];
+
 /// The size of the length that follows an element of a listpack, for walking it backwards.
 pub(super) fn back_length_bytes(element_bytes: usize) -> usize {
-    // All but the first bound are one lower than seven bits a byte would allow, as in Redis.
+    // Seven bits a byte, but see `PADDED_ELEMENT_BYTES`.
     match element_bytes {
         0..=127 => 1,
         128..16_383 => 2,

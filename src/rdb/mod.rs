@@ -4,7 +4,7 @@
 //! string that holds its packed form, and may compress any string. A payload is one value, the
 //! version of the format and a CRC-64. A file is a header, keys and opcodes, and a CRC-64.
 //!
-//! The decoders read the formats of Redis 2.6 to 8.8 and Valkey 9.1 into a plain [`Value`]. The
+//! The decoders read the formats of Redis 6 to 8.8 and Valkey up to 9.1 into a plain [`Value`]. The
 //! encoders write the oldest format that holds a value, so that older servers can load it too.
 //!
 //! The `rdb` crate does not fit: it cannot write, reads neither Valkey 9 nor the newest files of
@@ -29,10 +29,8 @@ mod file;
 mod format;
 mod value;
 
-#[allow(unused_imports)]
 pub(crate) use decode::Allowance;
-#[allow(unused_imports)]
-pub(crate) use dump::{decode_dump, encode_dump};
+pub(crate) use dump::{decode_dump, encode_dump, expanded_bytes_max};
 #[allow(unused_imports)]
 pub(crate) use file::{Item, MAGIC_BYTES, Reader, Writer, is_rdb};
 pub(crate) use value::{Consumer, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};

@@ -28,8 +28,6 @@ DIFFERENCES = [
     ("no geo or HyperLogLog",
      ("GEOADD ~g 1 1 a", "PFADD ~h a", "DEL ~g ~h"),
      (1, 1, 2), (*[Fails("ERR", "unknown command")] * 2, 0)),
-    ("no DUMP", ("SET ~k 1", "DUMP ~k", "DEL ~k"),
-     (OK, ANYTHING, 1), (OK, Fails("ERR", "unknown command"), 1)),
     ("settings stand in cluster.toml", ("CONFIG SET appendonly no",), (OK,),
      (Fails("ERR", "cluster.toml"),)),
     ("no INFO in scripts", (["EVAL", "return #redis.call('INFO') > 0", "0"],), (1,),

@@ -14,6 +14,7 @@ use crate::limits::{
     ENTRY_CREATED_BYTES_MAX, SCAN_KEYS_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX, V1_KEY_BYTES_MAX,
     V1_REPLY_BYTES_MAX, V1_VALUE_BYTES_MAX,
 };
+use crate::rdb;
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
 pub(in crate::kv) const OVERHEAD_BYTES: usize = 64;
@@ -172,6 +173,7 @@ impl Growth {
                 1,
                 MEMORY_STREAM_BYTES + arguments.len() as u64 * MEMORY_ARGUMENT_BYTES,
             ),
+            "RESTORE" => Growth::keys(1, rdb::expanded_bytes_max(&arguments[2])),
             _ if call.spec().complexity(arguments.len()) == Complexity::Unbounded => Growth::copy(),
             _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),
         }
@@ -307,7 +309,7 @@ impl Action {
             }
             Action::Command(command) => matches!(command, Command::Expire { .. }),
             Action::Query(_) => false,
-            Action::Call(call) => call.name() == "SET",
+            Action::Call(call) => matches!(call.name(), "SET" | "RESTORE"),
             Action::Script(_) => true,
         }
     }

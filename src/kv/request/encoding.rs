@@ -350,14 +350,24 @@ fn describe_with(bytes: &[u8], show: fn(&dyn Display) -> String) -> Result<Strin
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
-    if split_revision(bytes).1.first() == Some(&DRAINING_TAG) {
-        return ClusterVersion::V7;
+    version_needed_shared(&ByteView::new(bytes))
+}
+
+/// Like [`version_needed`], without a copy.
+pub(crate) fn version_needed_shared(command: &ByteView) -> ClusterVersion {
+    match split_revision(command).1 {
+        [DRAINING_TAG, ..] => return ClusterVersion::V7,
+        body @ [PROPOSAL_TAG, ..] => {
+            let proposal = decode_proposal(command, body);
+            let statements = proposal.iter().flat_map(Proposal::statements);
+            return statements.map(|it| it.action.since()).fold(ClusterVersion::V6, Ord::max);
+        }
+        _ => {}
     }
-    let is_proposal = bytes.get(HEADER_BYTES) == Some(&PROPOSAL_TAG);
-    let has_users = matches!(bytes.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
+    let has_users = matches!(command.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
     // A session measures a write without its header and its revision.
-    let is_too_large = bytes.len() > crate::limits::V1_ENTRY_BYTES_MAX + 1024;
-    if is_too_large || has_users || is_proposal {
+    let is_too_large = command.len() > crate::limits::V1_ENTRY_BYTES_MAX + 1024;
+    if is_too_large || has_users {
         return ClusterVersion::V6;
     }
     ClusterVersion::V1

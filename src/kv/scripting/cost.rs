@@ -26,6 +26,9 @@ pub(super) const FIRST_WRITE_WORK: usize = 20;
 /// A write to a stream encodes an entry or copies a block.
 const STREAM_WORK: usize = 30;
 
+/// An entry is encoded, put into a block, and stored, and all three exist for a moment.
+const STREAM_ENTRY_COPIES: usize = 3;
+
 /// Trimming a stream rewrites its first block.
 const TRIM_WORK: usize = 50;
 
@@ -119,6 +122,9 @@ pub(super) fn charge_write(
     };
     budget.visit(WRITE_WORK + work)?;
     budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
+    if parsed.spec.name == "XADD" {
+        budget.hold(STREAM_ENTRY_COPIES * bytes)?;
+    }
     let is_at_end = match parsed.spec.name {
         "XADD" | "XTRIM" | "XREADGROUP" => true,
         "LSET" | "LINSERT" | "LREM" => false,

@@ -265,8 +265,8 @@ impl Store {
         entry.notify(Class::Generic, "copy_to", &key);
     }
 
-    /// As in Redis, a key that RENAME or COPY overwrites counts as new.
-    fn notify_replaced(&self, entry: &mut EntryContext<'_>, key: &[u8]) {
+    /// As in Redis, a key that RENAME, COPY or RESTORE overwrites counts as new.
+    pub(super) fn notify_replaced(&self, entry: &mut EntryContext<'_>, key: &[u8]) {
         if entry.is_notifying() && self.find(key).is_some() {
             entry.notify(Class::New, "new", key);
         }

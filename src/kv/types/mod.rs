@@ -4,7 +4,7 @@
 //! | file | content |
 //! |---|---|
 //! | `string`, `bits`, `hash`, `list`, `set`, `sorted_set`, `stream` | the data types |
-//! | `keys`, `expiry`, `scan`, `range`, `sort` | the commands on keys of any type |
+//! | `keys`, `expiry`, `scan`, `range`, `sort`, `dump` | the commands on keys of any type |
 //! | `blocking`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
 //! | `table` | all rows, and their index by name |
 //! | `execute` | from an action to its function |
@@ -28,6 +28,7 @@
 mod bits;
 mod blocking;
 mod channels;
+mod dump;
 mod execute;
 mod expiry;
 mod hash;

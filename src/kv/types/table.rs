@@ -5,7 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Keys, ParseLimits, Parsed, Row, Run, Section, Spec};
 use super::{
-    bits, blocking, channels, expiry, hash, keys, list, range, scan, set, settings, sort,
+    bits, blocking, channels, dump, expiry, hash, keys, list, range, scan, set, settings, sort,
     sorted_set, stream, string,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
@@ -28,6 +28,7 @@ const FILES: &[&[Row]] = &[
     blocking::COMMANDS,
     stream::COMMANDS,
     settings::COMMANDS,
+    dump::COMMANDS,
 ];
 
 /// Every row. A row is known by its position here, which is never stored or sent.

@@ -7,12 +7,12 @@ use super::CommandId;
 use crate::kv::types::is;
 
 const COMMANDS: &str = "\
-    bgrewriteaof bgsave debug dump \
+    bgrewriteaof bgsave debug \
     failover fcall fcall_ro geoadd geodist geohash geopos georadius \
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl lastsave latency \
     lolwut migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest psync \
-    replconf replicaof restore restore-asking save shutdown slaveof sync";
+    replconf replicaof restore-asking save shutdown slaveof sync";
 
 #[rustfmt::skip]
 const SUBCOMMANDS: &[(&str, &str)] = &[

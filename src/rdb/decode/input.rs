@@ -18,26 +18,40 @@ const TRUSTED_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Allowance {
     bytes_max: usize,
-    used_bytes: usize,
+    items_max: usize,
+    requested_bytes: usize,
+    requested_items: usize,
 }
 
 impl Allowance {
     pub(crate) fn new(bytes_max: usize) -> Allowance {
-        Allowance { bytes_max, used_bytes: 0 }
+        Allowance { bytes_max, items_max: usize::MAX, requested_bytes: 0, requested_items: 0 }
     }
 
-    pub(crate) fn used_bytes(self) -> usize {
-        self.used_bytes
+    /// Also limits the number of strings and other items, which take more time than their bytes.
+    pub(crate) fn with_items_max(self, items_max: usize) -> Allowance {
+        Allowance { items_max, ..self }
+    }
+
+    /// What has been allocated, including a request that was refused.
+    pub(crate) fn requested_bytes(self) -> usize {
+        self.requested_bytes
+    }
+
+    pub(crate) fn requested_items(self) -> usize {
+        self.requested_items
     }
 
     /// Charges for an item with this many bytes of its own, and returns that number.
     pub(super) fn item(&mut self, bytes: u64) -> Result<usize, Error> {
-        let used_bytes = (self.used_bytes as u64).checked_add(bytes);
-        let used_bytes = used_bytes.and_then(|it| it.checked_add(ITEM_BYTES as u64));
-        let used_bytes = used_bytes.filter(|it| *it <= self.bytes_max as u64);
-        self.used_bytes =
-            used_bytes.ok_or(Error::TooLarge { memory_bytes_max: self.bytes_max })? as usize;
-        Ok(bytes as usize)
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        self.requested_bytes =
+            self.requested_bytes.saturating_add(bytes).saturating_add(ITEM_BYTES);
+        self.requested_items += 1;
+        if self.requested_bytes > self.bytes_max || self.requested_items > self.items_max {
+            return Err(Error::TooLarge { memory_bytes_max: self.bytes_max });
+        }
+        Ok(bytes)
     }
 
     pub(super) fn copy(&mut self, bytes: &[u8]) -> Result<Vec<u8>, Error> {

@@ -7,7 +7,7 @@
 //! ```
 
 /// Three bytes expand to at most 264.
-pub(super) const EXPANSION_MAX: u64 = 88;
+pub(in crate::rdb) const EXPANSION_MAX: u64 = 88;
 
 pub(super) const MALFORMED: &str = "a compressed string is malformed";
 

@@ -9,7 +9,7 @@
 //! Numbers are little-endian unless noted. What only serves to walk backwards is not checked.
 
 use super::Allowance;
-use crate::rdb::format::{PACKED_END, back_length_bytes};
+use crate::rdb::format::{PACKED_END, PADDED_ELEMENT_BYTES, back_length_bytes};
 use crate::rdb::{Error, ensure};
 
 const MALFORMED: &str = "a packed collection is malformed";
@@ -112,7 +112,9 @@ impl<'a> Packed<'a> {
             [first @ 0xf1..=0xf4] => self.signed([2, 3, 4, 8][usize::from(first - 0xf1)])?,
             _ => return Err(Error::Malformed(MALFORMED)),
         };
-        self.take(back_length_bytes(bytes_before - self.rest.len()))?;
+        let bytes = bytes_before - self.rest.len();
+        let lacks_padding = PADDED_ELEMENT_BYTES.contains(&bytes) && !self.rest.starts_with(&[0]);
+        self.take(back_length_bytes(bytes) - usize::from(lacks_padding))?;
         Ok(element)
     }
 

@@ -51,11 +51,13 @@ fn a_blocked_client_gets_what_fills_its_key_and_pops_only_while_it_may() {
 
 fn wake_ups(cluster: &Cluster, other: &mut Connection) {
     let mut client = open(cluster, 1, Protocol::Line);
+    let restore = "EVAL \"redis.call('RESTORE', 'q', 0, redis.call('DUMP', 'r'))\" 0";
     for (command, lines, expected) in [
         ("BRPOP p q 0", "RPUSH r a\nRENAME r q", "*2 +q +a"),
         ("BZPOPMAX z 405", "MULTI\nZADD z 1 a\nDEL z\nZADD z 2 b\nEXEC", "*3 +z +b +2"),
         ("BLPOP q 0", "SET q a\nSELECT 9\nRPUSH q b\nSWAPDB 0 9\nSELECT 0", "*2 +q +b"),
         ("BLMOVE q r LEFT LEFT 0", "EVAL \"redis.call('RPUSH', 'q', 'c')\" 0", "+c"),
+        ("BLPOP q 0", restore, "*2 +q +c"),
         ("XREAD BLOCK 0 STREAMS s $", "XADD s 1-1 f v", "*1 *2 +s *1 *2 +1-1 *2 +f +v"),
     ] {
         client.send(&format!("{command}\n"));

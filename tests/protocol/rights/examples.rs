@@ -29,7 +29,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "GET $a", "GET $a STALE", "GETV $a", "GETRANGE $a 0 1", "SUBSTR $a 0 1",
             "MGET own:a $b", "TTL $a", "PTTL $a", "EXPIRETIME $a", "PEXPIRETIME $a", "PREFIX $",
-            "PREFIX $ CURSOR 0", "RANGE $a $z", "FEED $", "MEMORY USAGE $a",
+            "PREFIX $ CURSOR 0", "RANGE $a $z", "FEED $", "MEMORY USAGE $a", "DUMP $b",
         ],
     ),
     ("yy-yy", &["EXISTS own:a $b", "TOUCH $a", "TYPE $a", "STRLEN $a"]),
@@ -41,7 +41,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "SETRANGE $a 0 1", "MSET own:a 1 $b 2", "MSETNX own:a 1 $b 2", "SETNX $a 1",
             "SETEX $a 100 1", "PSETEX $a 100000 1", "EXPIRE $a 100", "PEXPIRE $a 100000",
             "EXPIREAT $a 4000000000", "PEXPIREAT $a 4000000000000", "PERSIST $a",
-            "ONCE me 1 SET $a 1", "EXPLAIN SET $a 1",
+            "ONCE me 1 SET $a 1", "EXPLAIN SET $a 1", "RESTORE $b 0 payload REPLACE",
         ],
     ),
     (

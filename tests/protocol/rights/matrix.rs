@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use raft_server::kv::cluster::ClusterVersion;
 use raft_server::protocol::commands::COMMANDS;
 
 use super::examples::{Example, USERS, load_script};
@@ -23,7 +24,7 @@ fn every_command_and_subcommand_has_an_example() {
 
 fn connect(rules: &str) -> Secured {
     let mut secured = Secured::admin();
-    secured.server.upgrade();
+    secured.server.upgrade_to(ClusterVersion::LATEST);
     secured.expect(&[(&load_script(), "+")]);
     secured.set_user("reader", "on nopass");
     secured.become_user("ann", rules);
@@ -51,7 +52,8 @@ fn an_admin_may_run_every_command() {
         let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
-        let missing = ["NOGROUP", "no such key", "key to exist", "NOSCRIPT", "NOTBUSY"];
+        let missing =
+            ["NOGROUP", "no such key", "key to exist", "NOSCRIPT", "NOTBUSY", "DUMP payload"];
         let is_valid = ["without MULTI", "TIME needs"].iter().any(|it| reply.contains(it))
             || missing.iter().any(|it| reply.contains(it)) && !line.starts_with("EVALSHA ")
             || example.is_derived && !reply.starts_with("-NOPERM") && !reply.contains(" takes ");

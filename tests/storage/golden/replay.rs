@@ -11,7 +11,7 @@ use raft_server::kv::users::UsersError;
 use raft_server::kv::{StateMachine, encoding};
 use raft_server::limits::FLUSHED_KEYS_MAX;
 
-use super::{Differences, lines, pinned, pins};
+use super::{Differences, from_hex, lines, pinned, pins};
 
 /// Applies the entries of a golden log, whose format `log_v1.txt` describes.
 pub fn replay(name: &str, differences: &mut Differences) -> StateMachine {
@@ -69,12 +69,16 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
     })
 }
 
-/// Parses `DATABASE [ONCE CLIENT SEQUENCE] NAME ARGUMENT…`.
+/// Parses `DATABASE [ONCE CLIENT SEQUENCE] NAME ARGUMENT…`. An argument `hex:…` is binary.
 fn call(line: &str) -> Proposal {
     let words: Vec<&str> = line.split(' ').collect();
     let database = words[0].parse().ok().and_then(Database::new).expect("a database");
     let statement = |words: &[&str]| {
-        let arguments = words[1..].iter().map(|word| Bytes::from(*word)).collect();
+        let argument = |word: &&str| match word.strip_prefix("hex:") {
+            Some(hex) => Bytes::from(from_hex(hex)),
+            None => Bytes::from(*word),
+        };
+        let arguments = words[1..].iter().map(argument).collect();
         let call = Call::new(words[0].as_bytes(), arguments, 100).expect(line);
         Statement { database, action: Action::Call(call) }
     };
@@ -127,7 +131,7 @@ fn records(file: &str) -> Vec<u8> {
 #[test]
 fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
     let mut differences = Differences::default();
-    let names = ["v1", "v6", "v6_time", "v6_users", "v6_roster", "v6_types", "v7"];
+    let names = ["v1", "v6", "v6_time", "v6_users", "v6_roster", "v6_types", "v7", "v7_dump"];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {
         let machine = replay(name, &mut differences);

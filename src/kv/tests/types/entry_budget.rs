@@ -18,7 +18,7 @@ const SHORT: EntryBudget = EntryBudget { time_ms: 1, memory_bytes: 1 << 30 };
 /// 32 bytes for each element.
 const SMALL: EntryBudget = EntryBudget { time_ms: 1000, memory_bytes: 32 * LEN as u64 };
 
-fn repeated(count: usize, pattern: &str) -> String {
+pub(super) fn repeated(count: usize, pattern: &str) -> String {
     (0..count).map(|number| pattern.replace('#', &number.to_string())).collect()
 }
 
@@ -42,7 +42,7 @@ impl Client {
         machine.apply_control(machine.applied_index() + 1, 0, control, &mut Vec::new());
     }
 
-    fn with_budget(&self, budget: EntryBudget) -> Client {
+    pub(super) fn with_budget(&self, budget: EntryBudget) -> Client {
         let mut client = self.clone();
         let budgets = [(1, MemberBudget { incarnation: 1, budget })].into_iter().collect();
         client.control(&Control::RecordBudgets(budgets));
@@ -50,7 +50,7 @@ impl Client {
     }
 
     /// Applies one command, or a transaction if there is a semicolon.
-    fn lines(&mut self, lines: &str) -> Outcome {
+    pub(super) fn lines(&mut self, lines: &str) -> Outcome {
         let statements = lines.split_terminator(';').map(parsed).collect();
         let proposal = match lines.contains(';') {
             true => Proposal::Transaction { watches: Vec::new(), statements },

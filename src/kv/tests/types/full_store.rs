@@ -31,7 +31,7 @@ const REFUSED: &str = "
     SUNIONSTORE NEW set, SDIFFSTORE NEW set, ZADD zset 1 NEW, ZINCRBY zset 1 NEW,
     ZRANGESTORE NEW zset 0 -1, ZUNIONSTORE NEW 1 zset, ZINTERSTORE NEW 1 zset,
     ZDIFFSTORE NEW 1 zset, XADD stream * f NEW, XSETID stream 99, XGROUP CREATE stream NEW 0,
-    XGROUP CREATECONSUMER stream group NEW";
+    XGROUP CREATECONSUMER stream group NEW, RESTORE NEW 0 PAYLOAD";
 
 /// Those that it accepts, at least in the first round.
 const ACCEPTED: &str = "
@@ -56,6 +56,7 @@ fn cases(list: &str) -> impl Iterator<Item = &str> {
 }
 
 fn in_round(case: &str, round: usize) -> String {
+    let case = case.replace("PAYLOAD", super::dump::STRING);
     case.replace('#', &round.to_string()).replace("NEW", &"n".repeat(1 + round * 100))
 }
 

@@ -5,6 +5,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use super::dump::PAYLOADS;
 use super::{Client, render, unescape};
 use crate::kv::StateMachine;
 use crate::kv::access::KeyAccess;
@@ -82,6 +83,7 @@ pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
             b"min" | b"max" => "- + [1 (1 0 1 inf",
             b"type" => "i1 u8 i64 u63 hash",
             [b'k', b'e', b'y', ..] if spec.name.starts_with('X') => STREAM_KEYS,
+            b"payload" => &PAYLOADS,
             b"id" => "0 1 1 2 3 > *",
             b"source" | b"destination" | [b'k', b'e', b'y', ..] => KEYS,
             [b'A'..=b'Z', ..] => std::str::from_utf8(&name).expect("a keyword"),

@@ -59,6 +59,16 @@ fn every_write_has_the_events_of_redis_in_their_order() {
 }
 
 #[test]
+fn restore_has_the_events_of_redis() {
+    let script = "RESTORE k 0 V => new:k restore:k
+                  RESTORE k 0 V =>
+                  RESTORE k 9000 V REPLACE => new:k restore:k
+                  RESTORE k 1 V REPLACE ABSTTL => del:k
+                  RESTORE k 1 V REPLACE ABSTTL =>";
+    Client::notifying("EAn").check_events(&script.replace('V', super::dump::STRING));
+}
+
+#[test]
 fn commands_that_redis_7_lacks_have_the_events_of_their_effect() {
     Client::notifying("EAn").check_events(
         "SET k a IFNE b PX 100000 => new:k set:k expire:k

@@ -6,7 +6,7 @@ use crate::kv::reply::Reply;
 use crate::kv::types::support::{
     Arguments, Class, Executed, Failure, Reader, Step, Writer, integer, is,
 };
-use crate::limits::{STREAM_BLOCK_ENTRIES_MAX, STREAM_ENTRY_BYTES_MAX};
+use crate::limits::STREAM_BLOCK_ENTRIES_MAX;
 
 /// The number of full blocks that an approximate trim removes at most, unless it has a `LIMIT`.
 /// Part of the log format.
@@ -144,8 +144,7 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
         None => return Ok(Reply::Nothing),
     };
     let id = id.resolve(last, writer.reader().unix_ms())?;
-    let bytes = arguments.rest().iter().fold(0, |sum, it| (it.len() + 4).saturating_add(sum));
-    words::check_size("the entry", bytes, STREAM_ENTRY_BYTES_MAX)?;
+    words::check_entry(arguments.rest())?;
     writer.budget.charge(Step::CreateStream, usize::from(writer.get::<Stream>(key)?.is_none()))?;
     let mut trimmed = 0;
     writer.update_as("xadd", key, |stream: &mut Stream| {

@@ -6,7 +6,7 @@ use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Group, Stream, StreamEntry, StreamId};
 use crate::kv::reply::{Reply, in_pairs};
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader};
-use crate::limits::STREAM_NAME_BYTES_MAX;
+use crate::limits::{STREAM_ENTRY_BYTES_MAX, STREAM_NAME_BYTES_MAX};
 
 /// The longest id that Redis parses.
 const ID_BYTES_MAX: usize = 127;
@@ -69,11 +69,17 @@ pub(super) fn at_least_zero(number: i64) -> usize {
 }
 
 /// Checks the name of a group or a consumer that may be created.
-pub(super) fn check_name(name: &[u8]) -> Result<(), Failure> {
+pub(in crate::kv::types) fn check_name(name: &[u8]) -> Result<(), Failure> {
     check_size("the name of a group or a consumer", name.len(), STREAM_NAME_BYTES_MAX)
 }
 
-pub(super) fn check_size(what: &str, bytes: usize, bytes_max: usize) -> Result<(), Failure> {
+/// Checks the size of an entry with these fields and values.
+pub(in crate::kv::types) fn check_entry(words: &[Bytes]) -> Result<(), Failure> {
+    let bytes = words.iter().fold(0, |sum, it| (it.len() + 4).saturating_add(sum));
+    check_size("the entry", bytes, STREAM_ENTRY_BYTES_MAX)
+}
+
+fn check_size(what: &str, bytes: usize, bytes_max: usize) -> Result<(), Failure> {
     (bytes <= bytes_max).then_some(()).ok_or_else(|| {
         Failure(Reply::error(&format!(
             "TOOBIG {what} has {bytes} bytes, and the limit is {bytes_max}; nothing was executed"

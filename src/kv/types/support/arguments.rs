@@ -174,7 +174,13 @@ impl<'a> Arguments<'a> {
     }
 }
 
-fn check_length(bytes: usize, max: usize, what: &str, setting: &str) -> Result<(), InvalidRequest> {
+/// Fails if `bytes` exceeds `max`, the value of `setting`.
+pub(in crate::kv::types) fn check_length(
+    bytes: usize,
+    max: usize,
+    what: &str,
+    setting: &str,
+) -> Result<(), InvalidRequest> {
     if bytes > max {
         let text = format!("bytes of {what}: {bytes}, the limit is {max} (limits.{setting})");
         return Err(InvalidRequest::TooBig(text));

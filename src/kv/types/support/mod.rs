@@ -23,8 +23,8 @@ mod row;
 pub(super) mod scan;
 
 pub use arguments::excerpt;
-pub(super) use arguments::index_range;
 pub(crate) use arguments::{Arguments, ParseLimits, Parsed, is};
+pub(super) use arguments::{check_length, index_range};
 pub(in crate::kv) use budget::Budget;
 pub(super) use context::{Reader, Writer};
 pub(super) use failure::Executed;

@@ -47,6 +47,8 @@ pub(in crate::kv) enum Step {
     RemoveFromSet,
     AddToSortedSet,
     RemoveFromSortedSet,
+    /// Appending an entry to a stream, which copies its last block.
+    AddToStream,
     /// Copying a consumer group and noting that one of its consumers was seen.
     VisitGroup,
     /// Recording a stream's entry as pending.
@@ -90,6 +92,7 @@ impl Step {
             Step::RemoveFromSet => (26, 0, 0),
             Step::AddToSortedSet => (34, 0, 32),
             Step::RemoveFromSortedSet => (28, 0, 0),
+            Step::AddToStream => (30, 0, 0),
             Step::VisitGroup => (30, 0, 400),
             Step::AddPending => (8, 0, 56),
             Step::UpdatePending => (22, 0, 136),

@@ -16,6 +16,7 @@ const STATEMENTS: &str = r"
     s = s .. s:sub(1, #s / 8) cjson.decode(cjson.encode(s))
     s = s .. s:sub(1, #s / 8) redis.call('ECHO', s)
     s = s .. s:sub(1, #s / 8) redis.call('PUBLISH', 'c', s)
+    s = s .. s:sub(1, #s / 8) redis.call('XADD', 'k', 'MAXLEN', 0, '*', 'f', s)
     t[i] = s .. i
     t[i] = 'k' .. i
     t[i] = { x = i }
@@ -42,7 +43,15 @@ const STATEMENTS: &str = r"
     redis.call('XADD', 'k' .. i, '*', 'f', i)
     redis.call('RPUSH', 'k', s)
     redis.call('SADD', 'k', i .. s:sub(1, 250))
-    redis.call('ZADD', 'k', i, i .. s:sub(1, 58))";
+    redis.call('ZADD', 'k', i, i .. s:sub(1, 58))
+    s = s .. s:sub(1, #s / 8) redis.call('SET', 'k', s) redis.call('DUMP', 'k')
+    for j = 1, i do redis.call('XADD', 'k', '*', s:sub(1, 3000), j) end redis.call('DUMP', 'k')
+    t[1] = t[1] or redis.call('DUMP', 'list-long') redis.call('RESTORE', i, 0, t[1])
+    t[1] = t[1] or redis.call('DUMP', 'set-long') redis.call('RESTORE', i, 0, t[1])
+    t[1] = t[1] or redis.call('DUMP', 'zset-long') redis.call('RESTORE', i, 0, t[1])
+    t[1] = t[1] or redis.call('DUMP', 'hash-wide') redis.call('RESTORE', i, 0, t[1])
+    t[1] = t[1] or redis.call('DUMP', 'stream-long') redis.call('RESTORE', i, 0, t[1])
+    t[1] = t[1] or redis.call('DUMP', 'stream') redis.call('RESTORE', i, 0, t[1])";
 
 fn be_replica() {
     let mut replica = Replica::new(10_000, false);
