@@ -347,8 +347,8 @@ fn introspection_commands_report_the_servers_state() {
     assert!(number("+total_commands_processed") >= 2 && number("+total_connections_received") > 0);
     let only = client.request("INFO replication");
     assert!(only.iter().all(|line| !line.contains("raft")), "{only:?}");
-    // The SET follows the leader's no-op, and perhaps a clock entry for a late server.
-    let log = client.request("LOG 1");
+    // The SET follows the leader's own entries and those that set the first password.
+    let log = client.request("LOG 1 100");
     let set =
         log.iter().position(|entry| shows(entry, "SET color blue")).expect("an existing entry");
     assert!(log[set].starts_with(&format!("+{set} T")), "{log:?}");
