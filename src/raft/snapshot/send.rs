@@ -53,9 +53,13 @@ impl SnapshotTransfer {
     }
 
     /// Records the follower's progress. After a gap, or if the follower has started over, sending
-    /// resumes from there. A stale reply only causes duplicates, which the follower skips.
+    /// resumes from there. Any other step back is a delayed reply. Resending for it would cause
+    /// more replies than there were, each of which can be delayed too.
     pub fn stored(&mut self, stored_bytes: u64, gap: bool) {
         let stored_bytes = stored_bytes.min(self.total_bytes);
+        if !gap && (1..self.stored_bytes).contains(&stored_bytes) {
+            return;
+        }
         if gap || stored_bytes < self.stored_bytes || stored_bytes > self.sent_bytes {
             self.sent_bytes = stored_bytes;
         }

@@ -71,6 +71,18 @@ fn a_snapshot_is_resumed_where_the_follower_is() {
     assert_eq!(leader.chunks(N3), [(2500, 0)], "an empty chunk queries the progress");
 }
 
+/// On a network that reorders, the duplicates would otherwise multiply.
+#[test]
+fn a_delayed_reply_does_not_resend_chunks() {
+    let mut leader = sending_leader(0);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    leader.step(N3, install_reply(term(2), 4, 2000, false));
+    leader.step(N3, install_reply(term(2), 4, 1000, false));
+    assert_eq!(leader.chunks(N3), []);
+    leader.step(N3, install_reply(term(2), 4, 1000, true));
+    assert_eq!(leader.chunks(N3), [(1000, 1000), (2000, 500)], "a gap is always believed");
+}
+
 /// A follower starts over if the data was corrupt or its disk was full. If the corruption is in the
 /// leader's older file, resending that file would never succeed.
 #[test]
