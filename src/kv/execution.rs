@@ -14,7 +14,7 @@ use super::read_context::QueryContext;
 use super::reply::{InvalidRequest, Reply};
 use super::request::{Action, Command, Query, SetReply, Statement};
 use super::store::{Databases, EntryContext, Store, Value};
-use super::types::{Budget, Failure, Random, Step};
+use super::types::{BLOCK_BYTES, Budget, Failure, Random, Step};
 use crate::limits::{
     ENTRY_CREATED_BYTES_MAX, ENTRY_CREATED_STRING_BYTES_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_WORK_MAX,
     SCRIPT_MEMORY_BYTES_MAX, SCRIPT_STEPS_MAX,
@@ -323,7 +323,9 @@ impl Execution {
             Command::Append { key, .. } | Command::SetRange { key, .. } => {
                 self.budget.rewrite(store.find(key), processed_bytes, index)
             }
-            Command::Copy { .. } => self.budget.rewrite(None, processed_bytes, index),
+            Command::Copy { .. } => {
+                self.budget.charge(Step::CopyBlock, processed_bytes / BLOCK_BYTES)
+            }
             _ => Ok(()),
         }?)
     }

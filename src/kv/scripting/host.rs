@@ -411,6 +411,8 @@ impl Host for ScriptHost<'_, '_> {
 
     fn restart(&mut self) {
         self.undo();
+        // The budget is returned in full, so the memory of the undone writes must be too.
+        self.databases.stores_mut().for_each(|store| drop(mem::take(store.garbage())));
         self.entry.mark();
         self.footprint.roll_back();
         self.execution.clone_from(&self.start.execution);

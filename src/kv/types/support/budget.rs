@@ -20,6 +20,10 @@ const ITEM_BYTES: usize = 8;
 /// What each element that is created counts in addition to its length, for its memory.
 pub(super) const ELEMENT_BYTES: usize = 48;
 
+/// The charges are estimates: they miss the spare capacity of a list of replies, for example. So
+/// this fraction of an entry's memory is held back.
+const MARGIN_DIVISOR: u64 = 16;
+
 /// The budget of one command, or of all those in a transaction.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget {
@@ -76,7 +80,8 @@ impl Budget {
     /// The budget of an entry from cluster version 7 on.
     pub(in crate::kv) fn of_entry(EntryBudget { time_ms, memory_bytes }: EntryBudget) -> Budget {
         let work = (time_ms as usize).saturating_mul(VISITS_PER_MS);
-        let bytes_max = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
+        let usable_bytes = memory_bytes - memory_bytes / MARGIN_DIVISOR;
+        let bytes_max = usize::try_from(usable_bytes).unwrap_or(usize::MAX);
         let memory = Some(Memory { bytes_max, ..Memory::default() });
         Budget { memory, ..Budget::new(work, ENTRY_REPLY_BYTES_MAX, usize::MAX) }
     }
@@ -194,11 +199,13 @@ impl Budget {
         index: u64,
     ) -> Result<(), Failure> {
         self.charge(Step::CopyBlock, length / BLOCK_BYTES)?;
-        match old.map(|old| (old.value, old.version)) {
-            Some((Value::String(old), version)) if version == index => self.hold(old.len()),
-            Some((Value::String(old), _)) => self.allocate(old.len(), |it| &it.kept_bytes),
-            _ => Ok(()),
-        }
+        let (old_bytes, is_original) = match old.map(|old| (old.value, old.version)) {
+            Some((Value::String(old), version)) => (old.len(), version != index),
+            _ => (0, false),
+        };
+        // The zeros that pad the string are copied from a buffer of their own.
+        self.hold(length.saturating_sub(old_bytes))?;
+        if is_original { self.keep(old_bytes) } else { self.hold(old_bytes) }
     }
 
     /// Charges for items of the reply, which have `bytes` in total.
