@@ -112,8 +112,7 @@ impl StateMachine {
             Action::Command(Command::Flush) => {
                 Ok(self.databases.execute_flush(entry, statement.database))
             }
-            // It handles no stored data but one string, which is within any budget.
-            Action::Command(command) if !matches!(command, Command::Copy { .. }) => {
+            Action::Command(command) if !needs_budget(&command, entry.version) => {
                 Ok(self.databases.select(entry, statement.database).execute(entry, command))
             }
             _ => {
@@ -336,4 +335,12 @@ fn collect_keys<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Vec<&'a [u8]> {
     let mut all = Vec::with_capacity(keys.size_hint().1.unwrap_or(0));
     all.extend(keys);
     all
+}
+
+/// Whether a command that has an entry to itself may allocate much more than its arguments.
+fn needs_budget(command: &Command, version: ClusterVersion) -> bool {
+    match command {
+        Command::Append { .. } | Command::SetRange { .. } => version >= ClusterVersion::V7,
+        _ => matches!(command, Command::Copy { .. }),
+    }
 }
