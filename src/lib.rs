@@ -126,7 +126,6 @@ pub mod naming;
 pub mod node;
 mod numeral;
 pub mod protocol;
-#[allow(dead_code)]
 mod rdb;
 pub mod sim;
 mod small_file;

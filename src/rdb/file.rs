@@ -13,9 +13,6 @@ use super::decode::{self, Allowance, Input};
 use super::format::{CRC, Checksum, Dialect, VERSION_9, VERSION_10, opcode};
 use super::{Error, Record, encode};
 
-/// How much of a file [`is_rdb`] needs.
-pub(crate) const MAGIC_BYTES: usize = 6;
-
 const HEADER_BYTES: usize = 9;
 
 /// Earlier files end without a checksum.
@@ -77,14 +74,6 @@ impl<R: Read> Reader<R> {
     /// After an error, the key whose value was being read.
     pub(crate) fn current_key(&self) -> Option<&[u8]> {
         self.key.as_deref()
-    }
-
-    /// After the last item, whether more follows, as in an append-only file with an RDB preamble.
-    pub(crate) fn has_trailing_bytes(&mut self) -> Result<bool, Error> {
-        match self.input.byte() {
-            Err(Error::Truncated) => Ok(false),
-            byte => byte.map(|_| true),
-        }
     }
 
     /// Returns `None` at the end. Only then has the checksum been verified.

@@ -31,8 +31,7 @@ mod value;
 
 pub(crate) use decode::Allowance;
 pub(crate) use dump::{decode_dump, encode_dump, expanded_bytes_max};
-#[allow(unused_imports)]
-pub(crate) use file::{Item, MAGIC_BYTES, Reader, Writer, is_rdb};
+pub(crate) use file::{Item, Reader, Writer, is_rdb};
 pub(crate) use value::{Consumer, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
 
 /// Why a file or a payload was not decoded.
