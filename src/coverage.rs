@@ -93,6 +93,8 @@ branches! {
     MajorityInDoubt: "server: an empty server suspects that the majority is lost",
     MajorityLost: "server: an empty server reports that the majority is lost",
     FoundingPrevented: "server: a connection keeps empty servers from founding",
+    DamageWaits: "server: a damaged server waits for a majority of the others",
+    DamageSetAside: "server: a damaged server sets its files aside and joins",
     PopFoundNothing: "server: a blocking pop loses a race",
     PopFailed: "server: a blocking pop is refused, or its outcome unknown",
 }

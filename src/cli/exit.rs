@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::{fmt, io};
 
 use crate::config::ConfigError;
-use crate::node::{MajorityLost, ServeError};
+use crate::node::{MajorityLost, ServeError, is_rolled_back};
 use crate::observe::logger;
 use crate::state_file::StateFileError;
 use crate::storage::directory::DirectoryError;
@@ -123,6 +123,7 @@ pub fn serve_exit_code(error: &ServeError) -> i32 {
         ServeError::Bind(BindError::InUse(_)) => ADDRESS_IN_USE,
         ServeError::System { source, .. } if is_configuration(source) => CONFIG,
         ServeError::System { source, .. } if is_majority_lost(source) => DIRECTORY,
+        ServeError::System { source, .. } if is_rolled_back(source) => DAMAGED,
         ServeError::Bind(_) | ServeError::System { .. } => FAILED,
     }
 }

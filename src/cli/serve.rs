@@ -17,8 +17,9 @@ use super::{files, host, output};
 #[command(after_help = exit::TABLE)]
 pub struct ServeArguments {
     /// If the data directory is empty: found the cluster once ALL servers are empty, or else rejoin
-    /// it under a new id. The same command works on every host, at every start. Without --id, the
-    /// host name decides: the server with that peer host, or else raft-0 is 1, and so on
+    /// it under a new id. If it is damaged: rejoin, and set its files aside. The same command
+    /// works on every host, at every start. Without --id, the host name decides: the server with
+    /// that peer host, or else raft-0 is 1, and so on
     #[arg(long)]
     bootstrap: bool,
     /// If the data directory is empty: wait for `member add` or `member replace`, and join. Never

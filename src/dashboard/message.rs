@@ -66,6 +66,7 @@ impl MessageSummary {
             PeerMessage::StateHash { .. }
             | PeerMessage::Space(_)
             | PeerMessage::Budget(_)
+            | PeerMessage::TermStart(_)
             | PeerMessage::LogTime { .. }
             | PeerMessage::TimeCorrection { .. } => return None,
         })

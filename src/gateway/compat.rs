@@ -70,7 +70,7 @@ impl GatewayMessage {
             WireMessage::ReadRefused { question } => Self::ReadRefused { question },
             WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
             WireMessage::Space(space) => Self::Space(space),
-            WireMessage::Budget(_) => return None,
+            WireMessage::Budget(_) | WireMessage::TermStart(_) => return None,
         })
     }
 

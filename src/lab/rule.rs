@@ -71,4 +71,5 @@ rules! {
     CandidateWaitsForLease LeaseAllowsForDrift DriftIsBounded LeaseIsCommitted EndedLeaseIsNotUsed
     RestartWaitsForLease
     BudgetCountsAbsentMembers ThrottledWriteKeepsItsPlace AdmissionIsCommitted SentWriteStaysSent
+    DamagedIsNotEmpty DamageWaitsForAdmission StaleLeaderIsNoRollback RecordedCommitIsDurable
 }

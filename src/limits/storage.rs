@@ -64,3 +64,15 @@ pub const THROTTLE_PAUSE_MS_MAX: u64 = 100;
 /// A large file is deleted by truncating it in steps of this size and syncing after each, so that
 /// the journal's syncs can run in between.
 pub const TRUNCATE_STEP_BYTES: u64 = 8 * 1024 * 1024;
+
+/// The scrub reads no faster than this.
+pub(crate) const SCRUB_BYTES_PER_SECOND: u64 = 8 * 1024 * 1024;
+
+/// After a pass, the scrub rests for this multiple of the time that the pass may take at full rate.
+pub(crate) const SCRUB_REST_FACTOR: u64 = 100;
+
+/// The shortest rest between two passes of the scrub, and the time until the first.
+pub(crate) const SCRUB_REST_SECONDS_MIN: u64 = 5;
+
+/// The longest rest between two passes of the scrub.
+pub(crate) const SCRUB_REST_SECONDS_MAX: u64 = 6 * 3600;

@@ -2,11 +2,20 @@
 
 #![allow(missing_docs)]
 
-pub use super::error::ShutdownReason as Ending;
+pub use self::ShutdownReason as Ending;
+use super::error::Diverged;
 use super::{ServeError, WhenEmpty};
 use crate::config::Effective;
 use crate::storage::directory::ExpectedIdentity;
+use crate::storage::journal::JournalError;
 use crate::tls::{TlsCredentials, TlsError};
+
+#[derive(Debug)]
+pub enum ShutdownReason {
+    Signal(i32),
+    Disk(JournalError),
+    Diverged(Diverged),
+}
 
 pub fn serve(config: &Effective) -> Result<(), ServeError> {
     serve_with(config, WhenEmpty::Refuse)

@@ -23,12 +23,14 @@ use super::shared::pubsub::PubSub;
 use super::shared::readiness::Readiness;
 use super::shared::replay_time::ReplayTime;
 use super::shared::replay_watch::ReplayWatch;
+use super::shared::scrub::Scrub;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::waiters::SharedWaiters;
 use crate::config::ServerConfig;
 use crate::kv::StateMachine;
 use crate::limits::DATABASES;
+use crate::storage::directory::CommittedFile;
 use crate::tls::TlsCredentials;
 
 /// One running server.
@@ -74,6 +76,10 @@ pub struct Node {
     /// Adds and removes peers.
     pub discovery: Discovery,
 
+    /// What the next start will know to be committed.
+    pub committed: Mutex<CommittedFile>,
+    /// What the scrubber reads, and what it has found.
+    pub scrub: Scrub,
     /// The snapshots that can be sent.
     pub snapshot_files: Arc<SnapshotFiles>,
     /// Passes state machines between the applier and the snapshotter.

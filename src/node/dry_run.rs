@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use super::bootstrap::WhenEmpty;
-use super::error::ServeError;
+use super::error::{RolledBack, ServeError};
 use super::inputs::{self, Inputs};
 use super::lifecycle::{host_names, listen, options, reload};
 use crate::config::{ConfigError, Origin, ServerConfig};
@@ -77,6 +77,9 @@ fn is_for_this_host(config: &ServerConfig, when_empty: WhenEmpty) -> bool {
 /// Checks the data directory and the listen addresses, and returns the warnings.
 fn check_host(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Vec<String>, ServeError> {
     let occupancy = directory::check(&config.data, &options::expected(config))?;
+    if let Some((file, evidence)) = directory::read_rollback(&config.data)? {
+        return Err(RolledBack { evidence, file }.into());
+    }
     let mut warnings = directory::warnings(&config.data);
     if occupancy == Occupancy::Empty && when_empty == WhenEmpty::Refuse {
         let data = config.data.display();

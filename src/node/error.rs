@@ -1,6 +1,7 @@
 //! Why a server stops or cannot start.
 
 use std::io;
+use std::path::PathBuf;
 
 use thiserror::Error;
 
@@ -13,13 +14,37 @@ use crate::transport::listener::BindError;
 
 /// Why a running server must stop. Any thread can send one to the main thread.
 #[derive(Debug)]
-pub enum ShutdownReason {
+pub(crate) enum ShutdownReason {
     /// The process received this signal.
     Signal(i32),
     /// A write or sync failed, so the contents of the disk are no longer known.
     Disk(JournalError),
     /// The state machine differs from that of a majority.
     Diverged(Diverged),
+    /// The leader lacks entries that this server knows to be committed.
+    RolledBack(RolledBack),
+}
+
+/// Why a server keeps out of a cluster that has lost committed entries. It is the source of a
+/// [`ServeError::System`].
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error(
+    "{evidence}. The volumes of other servers were probably rolled back, or have lost synced \
+     writes. This server keeps its copy, which may be the only one, and does not start while {} \
+     exists. Stop the clients, and see \"A rolled-back volume\" in the manual: either restore the \
+     cluster from this data directory, or move it aside and give up those entries",
+    file.display()
+)]
+pub(crate) struct RolledBack {
+    pub(crate) evidence: String,
+    pub(crate) file: PathBuf,
+}
+
+impl From<RolledBack> for ServeError {
+    fn from(error: RolledBack) -> ServeError {
+        let doing = "committed entries are missing from the cluster";
+        ServeError::System { doing, source: io::Error::other(error) }
+    }
 }
 
 /// This server's state machine differs from that of a majority.
@@ -82,7 +107,7 @@ pub enum ServeError {
     #[error(transparent)]
     Bind(#[from] BindError),
     /// The operating system refused a resource, such as a thread.
-    #[error("cannot start: {doing}: {source}")]
+    #[error("cannot {}: {doing}: {source}", if is_rolled_back(source) { "serve" } else { "start" })]
     System {
         /// The step that failed.
         doing: &'static str,
@@ -95,4 +120,9 @@ impl From<SnapshotError> for ServeError {
     fn from(error: SnapshotError) -> ServeError {
         ServeError::Snapshot(error.into())
     }
+}
+
+/// Whether this source of a [`ServeError::System`] is a `RolledBack`.
+pub(crate) fn is_rolled_back(source: &io::Error) -> bool {
+    source.get_ref().is_some_and(|error| error.is::<RolledBack>())
 }

@@ -28,7 +28,7 @@
 //! | `scheduled_backups/` | the directory of `[backup]`: names, verification, retention |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `inputs.rs`, `dry_run.rs` | the certificates and the password; `serve --check-config` |
-//! | `bootstrap/`, `inquiries.rs` | how an empty server gets an id, and how others answer it |
+//! | `bootstrap/`, `inquiries.rs` | how an empty or damaged server gets an id, and the answers |
 //! | `crash.rs` | the wait between FAULT CRASH and FAULT RESTART |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
 //!
@@ -75,10 +75,13 @@ pub use self::bootstrap::WhenEmpty;
 pub use self::client::Scripts;
 #[doc(hidden)]
 pub use self::compat::*;
-pub use self::error::{MajorityLost, ServeError, ShutdownReason};
+pub(crate) use self::error::is_rolled_back;
+pub use self::error::{MajorityLost, ServeError};
 pub use self::shared::faults::crash::allow_crash_fault;
 
 use self::client_port::ClientPort;
+// `ShutdownReason` is the released enum here.
+use self::error::ShutdownReason as Stop;
 use self::http_port::HttpPort;
 use self::inputs::Inputs;
 use self::lifecycle::descriptors::Budget;
@@ -89,6 +92,7 @@ use self::threads::certificate_watcher;
 use crate::config::{LogFormat, ServerConfig};
 use crate::observe::logger::{self, Logger};
 use crate::raft::types::ServerId;
+use crate::storage::directory::DataDirectory;
 
 /// Runs a server until a signal stops it (`Ok`) or it cannot continue. Its last log line gives the
 /// reason. Call this once per process: it installs the logger and the signal handlers.
@@ -136,13 +140,15 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
         crash::wait_for_restart(config, listeners, tls.as_ref(), budget, &mut progress, &sighups)?;
     let stop_accepting = client_listener.closer();
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
-    let (config, directory, peer_listener) =
-        start.finish(peer_listener, budget, &progress, logger)?;
+    let recover = |config: &ServerConfig, directory: &DataDirectory| {
+        recovery::recover(config, directory, &progress, faults.clone())
+    };
+    let (config, directory, peer_listener, (state, storage)) =
+        start.finish(peer_listener, budget, &progress, logger, recover)?;
     // Never dropped: the directory must stay locked for as long as any thread may write to it.
-    let (config, directory) = (&config, ManuallyDrop::new(directory));
-    let (state, storage) = recovery::recover(config, &directory, &progress, faults)?;
+    let (config, _directory) = (&config, ManuallyDrop::new(directory));
     // Recovery carries on without what it can spare, but a failed disk must not serve.
-    if let Ok(ShutdownReason::Disk(error)) = shutdown_reasons.try_recv() {
+    if let Ok(Stop::Disk(error)) = shutdown_reasons.try_recv() {
         return Err(error.into());
     }
     is_starting.store(false, Ordering::Release);
@@ -163,7 +169,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     service_manager::report_ready();
 
     match reload::run(&node, &sighups, &shutdown_reasons) {
-        ShutdownReason::Signal(signal) => {
+        Stop::Signal(signal) => {
             node.readiness.stop();
             log::info!("signal={signal}: stops accepting connections, finishing pending requests");
             service_manager::report_stopping();
@@ -172,13 +178,16 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
             node.links.say_goodbye();
             let result = shutdown::stop_gracefully(&node.server, &node.clients, &shutdown_reasons);
             node.links.wait_for_goodbyes();
-            let commit = node.server.read(|server| server.last_durable_commit());
-            crate::storage::directory::CommittedFile::in_directory(&config.data).record(commit);
+            threads::commit_recorder::record(&node)?;
             threads::log_archiver::wait_until_archived(&node);
             result.inspect(|()| node.discovery.store_latest())
         }
-        ShutdownReason::Disk(error) => Err(error.into()),
-        ShutdownReason::Diverged(error) => Err(error.into()),
+        Stop::Disk(error) => Err(error.into()),
+        Stop::Diverged(error) => {
+            threads::commit_recorder::rule_out_rollback(&node, error.index)?;
+            Err(error.into())
+        }
+        Stop::RolledBack(error) => Err(error.into()),
     }
 }
 

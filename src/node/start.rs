@@ -39,8 +39,8 @@ use super::threads::publisher::Publisher;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{
-    applier, backup_writer, client_memory, client_timer, default_password, discovery,
-    password_hasher, reclaimer, sampler, subscription_reporter, ticker,
+    applier, backup_writer, client_memory, client_timer, commit_recorder, default_password,
+    discovery, password_hasher, reclaimer, sampler, scrubber, subscription_reporter, ticker,
 };
 use crate::config::{ConfigError, Password, Reads, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
@@ -49,6 +49,7 @@ use crate::limits::ATTEMPT_QUEUE_MAX;
 use crate::raft::types::Index;
 use crate::server::StoreStats;
 use crate::server::executed::Executed;
+use crate::storage::directory::CommittedFile;
 use crate::storage::disk::Throttle;
 use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
@@ -69,6 +70,7 @@ pub fn start_threads(
     // The channels.
     let (log_writer, log_writer_wakeups) = notifier();
     let (snapshotter, snapshotter_wakeups) = notifier();
+    let (recorder, recorder_wakeups) = notifier();
     let (memory_monitor, memory_wakeups) = notifier();
     let (reset_check, sighups) = notifier();
     let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
@@ -97,7 +99,10 @@ pub fn start_threads(
 
     // The threads.
     start_backups(&node)?; // first, so that no entry is compacted before the archiver has seen it
-    start(&node, "ticker", move |node| ticker::run(&node, &client_timer))?;
+    start(&node, "ticker", move |node| ticker::run(&node, &client_timer, &recorder))?;
+    let stop = channels.shutdown.clone();
+    start(&node, "commit-recorder", move |it| commit_recorder::run(&it, &recorder_wakeups, &stop))?;
+    start(&node, "scrubber", |node| scrubber::run(&node))?;
     start(&node, "client-timer", move |node| client_timer::run(&node, &due_work))?;
     start(&node, "log-writer", move |node| {
         let wakeups = log_writer_wakeups;
@@ -260,6 +265,8 @@ fn build_node(
         peers,
         links,
         discovery,
+        committed: Mutex::new(CommittedFile::in_directory(&config.data)),
+        scrub: Default::default(),
         snapshot_files,
         snapshot_handoff,
         backups: Default::default(),

@@ -28,7 +28,7 @@ pub struct Leader {
     pub(super) progress: BTreeMap<ServerId, Progress>,
     /// The index of this term's first entry. Until it commits, the leader does not know how much of
     /// its log is committed.
-    pub(super) noop_index: Index,
+    pub(crate) noop_index: Index,
     /// Ticks since the last heartbeat.
     pub(super) heartbeat_elapsed_ticks: u32,
 

@@ -60,14 +60,17 @@ impl Server {
 
     /// Processes a peer's messages. Each must have passed its `check_shape`.
     pub(crate) fn receive(&mut self, from: ServerId, incoming: MessageBatch) {
-        if self.exclusion.is_suspended {
-            return; // ext::exclusion
+        if self.exclusion.is_suspended || self.rollback.found.is_some() {
+            return; // ext::exclusion, ext::rollback
         }
         let has_rejoined = self.time.has_rejoined(&self.raft, from); // ext::time
         self.observe_log_time_in(&incoming); // ext::time
         self.observe_budget_in(from, &incoming); // ext::budget
         self.observe_sign_of_life(from); // ext::roster
         for mut message in incoming.raft {
+            if !self.keeps_committed_entries(from, &message, &incoming.gateway) {
+                return self.relay(); // ext::rollback
+            }
             self.large_writes.delay_ack(&mut message, &self.raft, &self.clock); // ext::large_writes
             self.observe_versions_in(&message); // ext::upgrade
             self.observe_leases_in(&message); // ext::lease
@@ -109,7 +112,7 @@ impl Server {
             // ext::time
             PeerMessage::TimeCorrection { term, index } => self.time.note_correction(term, index),
             // These were needed before the core's messages.
-            PeerMessage::LogTime { .. } | PeerMessage::Budget(_) => {}
+            PeerMessage::LogTime { .. } | PeerMessage::Budget(_) | PeerMessage::TermStart(_) => {}
         }
     }
 

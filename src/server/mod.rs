@@ -123,6 +123,7 @@ pub struct Server {
     exclusion: ext::exclusion::ExclusionState,
     health: ext::health::Health,
     divergence: ext::divergence::Divergence,
+    rollback: ext::rollback::Rollback,
 }
 
 impl Server {
@@ -163,6 +164,7 @@ impl Server {
             exclusion: Default::default(),
             health: Default::default(),
             divergence: Default::default(),
+            rollback: Default::default(),
         }
     }
 }

@@ -148,6 +148,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="RaftServerDiskFull", instance="bad"}', value: 1}
 
+  - name: RaftServerDataDamaged
+    interval: 1m
+    input_series:
+      - {series: 'raft_server_scrub_damaged{job="lasting", instance="bad"}', values: 1+0x20}
+      - {series: 'raft_server_scrub_errors_total{job="lasting", instance="bad"}', values: 1+0x20}
+      - {series: 'raft_server_scrub_damaged{job="compacted", instance="bad"}', values: 0+0x20}
+      - {series: 'raft_server_scrub_errors_total{job="compacted", instance="bad"}', values: 0 0 1+0x18}
+      - {series: 'raft_server_scrub_damaged{instance="good1"}', values: 0+0x20}
+      - {series: 'raft_server_scrub_errors_total{instance="good1"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="RaftServerDataDamaged", instance="bad"}', value: 2}
+
   - name: RaftServerStoreMemoryNearLimit
     interval: 1m
     input_series:

@@ -131,17 +131,17 @@ fn a_panic_in_one_thread_exits_the_process() {
     });
     let link = PeerLink::default();
     link.install(dialled);
-    for term in [Term(50), Term(60)] {
+    for term in [Term(49), Term(50)] {
         let entry = Entry {
             id: EntryId::new(term, Index(1)),
             stamp: Timestamp::default(),
             payload: Payload::Noop,
         };
         let message = AppendEntries {
-            term,
+            term: Term(50),
             prev: EntryId::ZERO,
             entries: vec![entry],
-            leader_commit: Index(1),
+            leader_commit: Index::ZERO,
             round: HeartbeatSeq(0),
         };
         let frame = Frame { raft: vec![Message::AppendEntries(message)], gateway: Vec::new() };
@@ -149,5 +149,5 @@ fn a_panic_in_one_thread_exits_the_process() {
     }
     assert_eq!(cluster.wait_exit(1, LEADER_TIMEOUT).code(), Some(1));
     let message = cluster.log_text(1);
-    assert!(message.contains("panicked") && message.contains("Leader Completeness"), "{message}");
+    assert!(message.contains("panicked") && message.contains("Leader Append-Only"), "{message}");
 }

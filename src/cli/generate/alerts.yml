@@ -108,6 +108,16 @@ groups:
             {{ $labels.instance }} has no space for new writes. Free or add space, raise
             [storage] quota_bytes, or delete keys.
 
+      # It also fires for a while if compaction has since removed the file: the disk is suspect.
+      - alert: RaftServerDataDamaged
+        expr: raft_server_scrub_damaged > 0 or increase(raft_server_scrub_errors_total[1h]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            A file of {{ $labels.instance }} is damaged. Its log says which. Check the disk. While
+            the other servers are healthy, restart it with `serve --bootstrap`, and it rejoins.
+
       - alert: RaftServerStoreMemoryNearLimit
         expr: raft_server_store_memory_bytes / raft_server_store_memory_limit_bytes > 0.8
         for: 5m

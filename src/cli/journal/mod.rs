@@ -127,8 +127,19 @@ fn inspect(
     let options = owner.journal_options(0);
     let mut verdict = dump::dump(&disk, &options, snapshot, &render, format, records)?;
     let mut code = if matches!(verdict, Verdict::Starts { .. }) { OK } else { DAMAGED };
+    let short_log = match &verdict {
+        Verdict::Starts { last, .. } if in_use_by.is_none() => {
+            let committed = directory::CommittedFile::in_directory(directory).read_index();
+            directory::check_log_end(directory, committed, last.index).err()
+        }
+        _ => None,
+    };
+    if let Some((file, evidence)) = directory::read_rollback(directory).map_err(failure)? {
+        let reason = format!("{} exists, because {evidence}", file.display());
+        (verdict, code) = (Verdict::Refuses { reason, file: None, offset_bytes: None }, DAMAGED);
+    }
     // Startup checks the directory before the journal, so that error takes precedence.
-    if let Some(error) = directory_error {
+    if let Some(error) = directory_error.or(short_log) {
         verdict = Verdict::Refuses { reason: error.to_string(), file: None, offset_bytes: None };
         code = serve_exit_code(&error.into());
     }

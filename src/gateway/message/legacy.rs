@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{PeerMessage, ReadRequestId};
 use crate::gateway::Space;
 use crate::kv::budget::MemberBudget;
-use crate::raft::types::{Command, Index, Term, Timestamp};
+use crate::raft::types::{Command, EntryId, Index, Term, Timestamp};
 
 /// Incarnations count from 1, so no server makes a request with this one.
 const LOG_TIME_INCARNATION: u64 = 0;
@@ -28,6 +28,7 @@ pub(in crate::gateway) enum WireMessage {
     StateHash { index: Index, hash: u64 },
     Space(Space),
     Budget(MemberBudget),
+    TermStart(EntryId),
 }
 
 impl From<PeerMessage> for WireMessage {
@@ -56,6 +57,7 @@ impl From<PeerMessage> for WireMessage {
                 Self::ReadAnswer { question, read_index: index }
             }
             PeerMessage::Budget(report) => Self::Budget(report),
+            PeerMessage::TermStart(first) => Self::TermStart(first),
         }
     }
 }
@@ -83,6 +85,7 @@ impl From<WireMessage> for PeerMessage {
             WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
             WireMessage::Space(space) => Self::Space(space),
             WireMessage::Budget(report) => Self::Budget(report),
+            WireMessage::TermStart(first) => Self::TermStart(first),
         }
     }
 }

@@ -12,7 +12,7 @@ pub use super::compat::message::*;
 use crate::kv::budget::MemberBudget;
 use crate::kv::request::encoding::{self, DecodeError};
 use crate::raft::message::Message;
-use crate::raft::types::{Command, Index, NUMBER_MAX, ServerId, Term, Timestamp};
+use crate::raft::types::{Command, EntryId, Index, NUMBER_MAX, ServerId, Term, Timestamp};
 
 /// Identifies a ReadIndex request among those of one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -98,6 +98,8 @@ pub(crate) enum PeerMessage {
     TimeCorrection { term: Term, index: Index },
     /// What one entry may take on the sender. It is the last message of its batch.
     Budget(MemberBudget),
+    /// The first entry of the sender's term as leader. It accompanies a part of a snapshot.
+    TermStart(EntryId),
 }
 
 /// Why a gateway message from the network is invalid.

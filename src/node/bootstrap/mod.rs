@@ -7,10 +7,15 @@
 //! 3. [`Start::finish`] runs rounds of inquiries (`rounds.rs`) while a thread answers those of the
 //!    other empty servers, until the rule says to found the cluster, to join it, or to give up.
 //! 4. It initializes the directory, and the start goes on like any other.
+//!
+//! With `--bootstrap`, a server whose files are damaged takes the same steps (`damage.rs`). It sets
+//! those files aside in the last one.
 
+mod damage;
 mod rounds;
 
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::{env, io};
@@ -27,7 +32,7 @@ use crate::kv::roster::{Record, State};
 use crate::naming;
 use crate::observe::logger::{self, Logger};
 use crate::server::bootstrap::Mode;
-use crate::storage::directory::{DataDirectory, DirectoryError, EmptyDirectory};
+use crate::storage::directory::{DamagedDirectory, DataDirectory, DirectoryError, EmptyDirectory};
 use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
 use crate::transport::secure::PeerTls;
@@ -39,7 +44,7 @@ pub enum WhenEmpty {
     /// It fails.
     Refuse,
     /// It founds the cluster if all servers are empty. Otherwise it joins under a new id, and
-    /// replaces the former server of its place.
+    /// replaces the former server of its place. A damaged server joins in the same way.
     Bootstrap,
     /// It waits until an operator has admitted its place, and joins.
     Join,
@@ -48,19 +53,20 @@ pub enum WhenEmpty {
 /// A locked data directory, and the settings with which to bind the ports.
 pub struct Start {
     pub config: ServerConfig,
+    when_empty: WhenEmpty,
+    tls: Option<PeerTls>,
     directory: Directory,
 }
 
 enum Directory {
     Initialized(DataDirectory),
-    Empty(EmptyServer),
+    Unnamed(Unnamed),
 }
 
-/// A server that has no id yet.
-struct EmptyServer {
-    directory: EmptyDirectory,
-    mode: Mode,
-    tls: Option<PeerTls>,
+/// The directory of a server that has no id yet.
+enum Unnamed {
+    Empty(EmptyDirectory, Mode),
+    Damaged(DamagedDirectory),
 }
 
 /// Opens and locks the data directory, and returns once the ports can be bound.
@@ -69,8 +75,28 @@ pub fn open(
     when_empty: WhenEmpty,
     credentials: Option<&Arc<TlsCredentials>>,
 ) -> Result<Start, ServeError> {
-    let initialized = |config: ServerConfig| -> Result<Start, ServeError> {
-        Ok(Start { directory: Directory::Initialized(recovery::open_directory(&config)?), config })
+    let tls = peer_tls(config, credentials);
+    let config = &damage::resume(config)?;
+    let (config, directory) = match open_directory(config, when_empty, tls.as_ref()) {
+        Ok(opened) => opened,
+        Err(error) => {
+            (config.clone(), Directory::Unnamed(damage::accept(config, when_empty, error)?))
+        }
+    };
+    if when_empty != WhenEmpty::Refuse {
+        host_names::wait_until_local(&config);
+    }
+    Ok(Start { config, when_empty, tls, directory })
+}
+
+fn open_directory(
+    config: &ServerConfig,
+    when_empty: WhenEmpty,
+    tls: Option<&PeerTls>,
+) -> Result<(ServerConfig, Directory), ServeError> {
+    let initialized = |config: ServerConfig| -> Result<_, ServeError> {
+        let directory = recovery::open_directory(&config)?;
+        Ok((config, Directory::Initialized(directory)))
     };
     let mode = match when_empty {
         WhenEmpty::Refuse => return initialized(config.clone()),
@@ -78,87 +104,109 @@ pub fn open(
         WhenEmpty::Join => Mode::Join,
     };
     let (cluster, place) = (naming::configured_cluster(&config.cluster), naming::place(config.id));
-    let start = match recovery::wait_for_lock(|| {
-        EmptyDirectory::open(&config.data, cluster, place)
-    })? {
-        // The process that had the lock may have initialized it.
-        None => initialized(addresses::adopt(config))?,
-        Some(directory) => {
-            log::info!("the data directory is empty: asking the other servers place={place}");
-            let mut server = EmptyServer { directory, mode, tls: peer_tls(config, credentials) };
-            // `member add` or `member replace` may have given it addresses that the file lacks.
-            if mode == Mode::Join && !host_names::are_configured(config) {
-                let conclusion = rounds::run(config, &mut server, None, &Progress::new(""))?.0;
-                let (config, directory) = initialize(config, server.directory, conclusion)?;
-                Start { config, directory: Directory::Initialized(directory) }
-            } else {
-                Start { config: config.clone(), directory: Directory::Empty(server) }
-            }
-        }
-    };
-    host_names::wait_until_local(&start.config);
-    Ok(start)
+    let opened = recovery::wait_for_lock(|| EmptyDirectory::open(&config.data, cluster, place))?;
+    // The process that had the lock may have initialized it.
+    let Some(directory) = opened else { return initialized(addresses::adopt(config)) };
+    log::info!("the data directory is empty: asking the other servers place={place}");
+    let mut directory = Unnamed::Empty(directory, mode);
+    // `member add` or `member replace` may have given it addresses that the file lacks.
+    if mode == Mode::Join && !host_names::are_configured(config) {
+        let conclusion = rounds::run(config, &mut directory, tls, None, &Progress::new(""))?.0;
+        let (config, directory) = initialize(config, directory, conclusion)?;
+        return Ok((config, Directory::Initialized(directory)));
+    }
+    Ok((config.clone(), Directory::Unnamed(directory)))
 }
 
 impl Start {
-    /// Founds or joins the cluster if the directory is empty. Returns the settings with the
-    /// server's id, its directory, and the peer port.
-    pub fn finish(
+    /// Founds or joins the cluster if the directory is empty, and calls `recover`. If that finds
+    /// damage, the server may join anew. Returns the settings with the server's id, its directory,
+    /// the peer port, and what was recovered.
+    pub fn finish<T>(
         self,
         listener: Listener,
         budget: Budget,
         progress: &Progress,
         logger: &Logger,
-    ) -> Result<(ServerConfig, DataDirectory, Listener), ServeError> {
-        let mut server = match self.directory {
-            Directory::Initialized(directory) => return Ok((self.config, directory, listener)),
-            Directory::Empty(server) => server,
+        recover: impl Fn(&ServerConfig, &DataDirectory) -> Result<T, ServeError>,
+    ) -> Result<(ServerConfig, DataDirectory, Listener, T), ServeError> {
+        let (stage, bound) = (progress.stage(), &self.config);
+        let mut unnamed = match self.directory {
+            Directory::Unnamed(unnamed) => unnamed,
+            Directory::Initialized(directory) => match recover(bound, &directory) {
+                Ok(recovered) => return Ok((self.config, directory, listener, recovered)),
+                Err(error) => {
+                    drop(directory);
+                    damage::accept(bound, self.when_empty, error)?
+                }
+            },
         };
-        let stage = progress.stage();
-        let port = Some((listener, budget));
-        let (conclusion, listener) = rounds::run(&self.config, &mut server, port, progress)?;
+        let (tls, port) = (self.tls.as_ref(), Some((listener, budget)));
+        let (conclusion, listener) = rounds::run(bound, &mut unnamed, tls, port, progress)?;
         progress.set_stage(stage);
-        let (config, directory) = initialize(&self.config, server.directory, conclusion)?;
-        if host_names::listen_addresses(&config) != host_names::listen_addresses(&self.config) {
+        let (config, directory) = initialize(bound, unnamed, conclusion)?;
+        if host_names::listen_addresses(&config) != host_names::listen_addresses(bound) {
             return Err(restart(&config, logger));
         }
-        Ok((config, directory, listener.expect("the rounds return the listener they were given")))
+        let listener = listener.expect("the rounds return the listener they were given");
+        let recovered = recover(&config, &directory)?;
+        Ok((config, directory, listener, recovered))
     }
 }
 
 /// Initializes the directory, and returns the settings that follow from it.
 fn initialize(
     config: &ServerConfig,
-    directory: EmptyDirectory,
+    directory: Unnamed,
     conclusion: Conclusion,
 ) -> Result<(ServerConfig, DataDirectory), ServeError> {
-    let directory = match conclusion {
-        Conclusion::Found(record) => {
+    let directory = match (conclusion, directory) {
+        (Conclusion::Found(record), Unnamed::Empty(directory, _)) => {
             let mut expected = options::expected(config);
             expected.membership = record.members().collect();
             let directory = directory.initialize(&expected, Some(&record.tokens))?;
             log::info!("all servers were empty: founded cluster={}", config.cluster);
             directory
         }
-        Conclusion::Join { cluster, server, records } => {
-            let config = config.with_identity(&cluster, server.0);
-            // Before the identity: the server must be able to find a leader that its file lacks.
-            addresses::write_cache(&config, records.into_iter().map(listing)).map_err(
-                |source| DirectoryError::Io {
-                    doing: "writing into",
-                    path: config.data.clone(),
-                    source,
-                },
-            )?;
-            let mut expected = options::expected(&config);
-            expected.membership.clear();
-            let directory = directory.initialize(&expected, None)?;
+        (Conclusion::Found(_), Unnamed::Damaged(_)) => {
+            unreachable!("a damaged server never founds a cluster")
+        }
+        (Conclusion::Join { cluster, server, records }, directory) => {
+            let directory = join(config.with_identity(&cluster, server.0), directory, records)?;
             logger::set_context(server.0, 0, b'F');
             log::info!("admitted to cluster={cluster} as server={server}: joining as a learner");
             directory
         }
     };
     Ok((addresses::adopt(config), directory))
+}
+
+/// Gives the directory the identity in `config`.
+fn join(
+    mut config: ServerConfig,
+    directory: Unnamed,
+    records: Vec<Record>,
+) -> Result<DataDirectory, DirectoryError> {
+    let mut expected = options::expected(&config);
+    expected.membership.clear();
+    // Before the identity: the server must be able to find a leader that its file lacks.
+    let write_addresses = |path: PathBuf, config: &mut ServerConfig| {
+        config.data.clone_from(&path);
+        let written = addresses::write_cache(config, records.into_iter().map(listing));
+        written.map_err(|source| DirectoryError::Io { doing: "writing into", path, source })
+    };
+    match directory {
+        Unnamed::Empty(directory, _) => {
+            write_addresses(config.data.clone(), &mut config)?;
+            directory.initialize(&expected, None)
+        }
+        Unnamed::Damaged(directory) => {
+            write_addresses(directory.stage()?, &mut config)?;
+            let (directory, aside) = directory.replace(&expected)?;
+            damage::report_set_aside(&aside);
+            Ok(directory)
+        }
+    }
 }
 
 fn listing(record: Record) -> Listing {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::EmptyServer;
-use crate::config::ServerConfig;
+use super::Unnamed;
+use crate::config::{self, ServerConfig};
 use crate::kv::roster::{Addresses, Record};
 use crate::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
+use crate::naming;
 use crate::node::error::{MajorityLost, ServeError};
 use crate::node::lifecycle::descriptors::Budget;
 use crate::node::lifecycle::progress::Progress;
@@ -16,9 +17,10 @@ use crate::node::shared::undecided::Undecided;
 use crate::node::threads::empty_acceptor::EmptyAcceptor;
 use crate::node::threads::inquirer::{Inquirers, Replies};
 use crate::raft::types::ServerId;
-use crate::server::bootstrap::{Decision, FoundingRecord, Setup, Wait};
+use crate::server::bootstrap::{Decision, FoundingRecord, Mode, Setup, Wait};
 use crate::transport::handshake::inquiry::Party;
 use crate::transport::listener::Listener;
+use crate::transport::secure::PeerTls;
 
 const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
 
@@ -36,41 +38,49 @@ pub(super) enum Conclusion {
 /// Answers on the peer `port` in the meantime, if it is bound, and returns its listener.
 pub(super) fn run(
     config: &ServerConfig,
-    server: &mut EmptyServer,
+    directory: &mut Unnamed,
+    tls: Option<&PeerTls>,
     port: Option<(Listener, Budget)>,
     progress: &Progress,
 ) -> Result<(Conclusion, Option<Listener>), ServeError> {
     progress.set_stage("waiting for the other servers");
-    let rule = Arc::new(Undecided::new(setup(config, server)));
+    let rule = Arc::new(Undecided::new(setup(config, directory)));
     let ours = Party::new(&config.cluster, config.id);
     let start_acceptor = |(listener, budget): (Listener, Budget)| {
-        EmptyAcceptor::new(&rule, ours.clone(), server.tls.clone(), budget.peer_handshakes)
+        EmptyAcceptor::new(&rule, ours.clone(), tls.cloned(), budget.peer_handshakes)
             .start(listener)
     };
     let acceptor = port.map(start_acceptor).transpose()?;
-    let mut inquirers = Inquirers::new(ours, server.tls.clone());
+    let mut inquirers = Inquirers::new(ours, tls.cloned());
     let conclusion = loop {
         if let Some(conclusion) = decide(&rule, &mut inquirers, progress)? {
             break conclusion;
         }
         log::info!("the cluster has used up this directory's token: starting over with a new one");
-        server.directory.renew_token()?;
-        rule.start_over(setup(config, server));
+        match directory {
+            Unnamed::Empty(directory, _) => directory.renew_token()?,
+            Unnamed::Damaged(directory) => directory.renew_token()?,
+        }
+        rule.start_over(setup(config, directory));
     };
     Ok((conclusion, acceptor.map(|thread| thread.join().expect("a panic ends the process"))))
 }
 
-fn setup(config: &ServerConfig, server: &EmptyServer) -> Setup {
-    let blocks = config.blocks().into_iter();
-    let file = blocks
-        .map(|(place, it)| (place, Addresses { client: it.client, peer: it.peer, http: it.http }));
-    Setup {
-        mode: server.mode,
-        cluster: config.cluster.clone(),
-        place: config.id,
-        token: server.directory.token(),
-        file: file.collect(),
+fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
+    let (place, mut blocks) = (naming::place(config.id), config.blocks());
+    let (mode, token, is_damaged) = match directory {
+        Unnamed::Empty(directory, mode) => (*mode, directory.token(), false),
+        Unnamed::Damaged(directory) => (Mode::Bootstrap, directory.token(), true),
+    };
+    // A damaged directory may still know of servers and addresses that the file lacks.
+    for other in config.members.iter().filter(|it| is_damaged && it.id != config.id) {
+        let addresses = config::Addresses::new(other.client.clone(), other.peer.clone(), None);
+        blocks.insert(naming::place(other.id), addresses);
     }
+    let file = (blocks.into_iter())
+        .map(|(place, it)| (place, Addresses { client: it.client, peer: it.peer, http: it.http }));
+    let cluster = naming::configured_cluster(&config.cluster).to_owned();
+    Setup { mode, cluster, place, token, file: file.collect(), is_damaged }
 }
 
 /// `None` if the server needs a new token.
@@ -115,6 +125,7 @@ fn stage(wait: &Wait) -> &'static str {
         Wait::NoCluster => "waiting for a cluster to join",
         Wait::Leader { .. } | Wait::MajorityInDoubt { .. } => "waiting for a leader to admit it",
         Wait::NotAdmitted { .. } => ADMISSION_STAGE,
+        Wait::MajorityOfOthers(_) => "damaged, and waiting for a majority of the other servers",
         _ => "waiting for the other servers",
     }
 }

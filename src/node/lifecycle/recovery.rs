@@ -12,17 +12,18 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
 use crate::naming::{place, replaces_cluster};
-use crate::node::error::ServeError;
+use crate::node::error::{RolledBack, ServeError};
 use crate::node::shared::faults::Faults;
 use crate::node::shared::founding::FoundingFacts;
 use crate::observe::logger;
 use crate::raft::quorum::Membership;
-use crate::raft::types::{ServerId, SnapshotId};
+use crate::raft::types::{Index, ServerId, SnapshotId};
 use crate::server::Server;
 use crate::state_file::StateFileError;
 use crate::storage::directory::{
-    ClockFile, Conflicts, DIRECTORY_FORMAT_OF_VERSION_6, DataDirectory, DirectoryError,
-    FormatMarker, KnownPeers, random_id, unreleased_version,
+    ClockFile, CommittedFile, Conflicts, DIRECTORY_FORMAT_OF_VERSION_6, DataDirectory,
+    DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, read_rollback,
+    unreleased_version,
 };
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::{Throttle, Urgency};
@@ -101,6 +102,9 @@ pub fn recover(
 ) -> Result<(RecoveredState, Storage), ServeError> {
     let _logging = progress.log_periodically();
     let identity = directory.identity();
+    if let Some((file, evidence)) = read_rollback(&config.data)? {
+        return Err(RolledBack { evidence, file }.into());
+    }
     if let Some(origin) = &identity.restored {
         let (cluster, snapshot) = (&origin.cluster_id, origin.snapshot);
         log::info!("restored from cluster={cluster}: the log continues after {snapshot}");
@@ -121,7 +125,8 @@ pub fn recover(
     if let Some(Err(error)) = snapshot.as_ref().map(|file| snapshots.keep_only(file)) {
         log::error!("cannot remove older snapshots: {error}");
     }
-    let (journal, log) = open_journal(config, directory, run_id, snapshot_id)?;
+    let committed = CommittedFile::in_directory(&config.data).read_index();
+    let (journal, log) = open_journal(config, directory, run_id, snapshot_id, committed)?;
     match directory.measure_sync_latency() {
         Ok(latency) => log::info!("disk probe sync_micros={}", latency.as_micros()),
         Err(error) => log::warn!("cannot probe the disk: {error}"),
@@ -141,6 +146,7 @@ pub fn recover(
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     let mut server = build_server(config, members, log, snapshot_bytes, run_id);
+    server.restore_commit_index(committed);
     let clock = open_clock(config, directory, &mut server, &state_machine)?;
     declare_restore(directory, &mut server, &state_machine);
     log_membership(config, server.raft().membership());
@@ -203,11 +209,15 @@ fn open_journal(
     directory: &DataDirectory,
     run_id: u64,
     snapshot: SnapshotId,
+    committed: Index,
 ) -> Result<(Journal<RealDisk>, recovery::Recovered), ServeError> {
     let start = Instant::now();
     let mut options = directory.identity().journal_options(run_id);
     options.segment_bytes = config.storage.segment_bytes;
-    let (journal, mut log) = recovery::open(directory.journal_disk()?, options, snapshot)?;
+    let (journal, mut log) =
+        recovery::open_if(directory.journal_disk()?, options, snapshot, |last| {
+            check_log_end(&config.data, committed, last).map_err(ServeError::from)
+        })?;
     logger::set_context(config.id, log.hard_state.current_term.0, b'F');
     if log.report.cut_bytes > 0 {
         log::info!(

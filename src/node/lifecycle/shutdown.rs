@@ -173,6 +173,7 @@ impl Shutdown<'_> {
                 }
                 Ok(ShutdownReason::Disk(error)) => return Step::Break(Err(error.into())),
                 Ok(ShutdownReason::Diverged(error)) => return Step::Break(Err(error.into())),
+                Ok(ShutdownReason::RolledBack(error)) => return Step::Break(Err(error.into())),
                 Err(_timeout) => {}
             }
         }

@@ -1,4 +1,4 @@
-//! The metrics of the process, of its certificates, of scheduled backups and of the log archive.
+//! The metrics of the process, its certificates, the scrub, scheduled backups and the log archive.
 
 use std::fs;
 use std::sync::OnceLock;
@@ -18,6 +18,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("id", "This server's id.", node.config.id.into());
     process(node, out);
     certificates(node, out);
+    scrub(node, out);
     backups(node, out);
     archive(node, out);
 }
@@ -50,6 +51,20 @@ fn certificates(node: &Node, out: &mut Scrape) {
     if let Some(not_after) = tls.issuer_expiry() {
         expiry.add(&[("certificate", "ca")], timestamp(not_after));
     }
+}
+
+fn scrub(node: &Node, out: &mut Scrape) {
+    let scrub = &node.scrub;
+    let help = "How many of the journal, the snapshot and the metadata are damaged.";
+    out.gauge("scrub_damaged", help, scrub.damaged_parts.load(Relaxed));
+    let help = "How often the scrub has found new damage.";
+    out.counter("scrub_errors", help, scrub.findings.load(Relaxed));
+    out.counter("scrub_passes", "Passes over the data directory.", scrub.passes.load(Relaxed));
+    out.counter(
+        "scrub_read_bytes",
+        "Bytes that the scrub has read.",
+        scrub.read_bytes.load(Relaxed),
+    );
 }
 
 fn backups(node: &Node, out: &mut Scrape) {

@@ -29,6 +29,7 @@ pub mod readiness;
 pub mod replay_time;
 pub mod replay_watch;
 pub mod round_trip;
+pub mod scrub;
 mod server;
 pub mod snapshot_files;
 pub mod snapshot_handoff;

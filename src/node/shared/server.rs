@@ -312,7 +312,6 @@ impl SharedServer {
         match difference {
             Difference::Ours { at: StateHash { index, hash: ours }, theirs } => {
                 let diverged = Diverged { index, ours, theirs };
-                log::error!("{diverged}");
                 let reason = ShutdownReason::Diverged(diverged);
                 let _already_stopping = self.channels.shutdown.try_send(reason);
             }

@@ -19,7 +19,7 @@ use crate::node::shared::notifier::Wakeups;
 use crate::raft::durability::{Write, WriteTicket};
 use crate::raft::types::EntryId;
 use crate::server::Server;
-use crate::storage::directory::{ClockFile, CommittedFile, DIRECTORY_FORMAT_MAX, FormatMarker};
+use crate::storage::directory::{ClockFile, DIRECTORY_FORMAT_MAX, FormatMarker};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::Journal;
 use crate::storage::journal::JournalError;
@@ -73,7 +73,6 @@ impl LogWriter {
     pub fn run(mut self) -> Result<Infallible, JournalError> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;
         let mut upkeep = Upkeep::AT_ONCE;
-        let mut committed = CommittedFile::in_directory(&self.node.config.data);
         loop {
             let (write, version, clock_offset_ms) = self.node.server.take(|it| {
                 (it.take_write(WRITE_BYTES_MAX), it.required_version(), it.take_clock_offset())
@@ -87,7 +86,8 @@ impl LogWriter {
                     let synced_at = self.append_and_sync(&write)?;
                     let (needs_space, commit) = self.report_persisted(write.ticket)?;
                     if !self.wakeups.is_pending() {
-                        committed.record(commit); // ext::archive, while no write is waiting
+                        // ext::archive: sooner than the commit recorder, if no write is waiting
+                        self.node.committed.lock().record(commit);
                     }
                     needs_space || upkeep.is_due(synced_at, &self.journal)
                 }
@@ -95,7 +95,6 @@ impl LogWriter {
             };
             if needs_upkeep {
                 upkeep = self.maintain_files()?; // ext::disk_monitor
-                committed.record(self.node.server.read(Server::last_durable_commit));
             }
             self.wait()?;
         }
@@ -186,6 +185,7 @@ impl LogWriter {
     fn maintain_segments(&mut self) -> Result<(), JournalError> {
         let newest = self.node.server.read(|server| server.raft().snapshots().newest());
         self.journal.snapshot_published(newest);
+        *self.node.scrub.extent.lock() = Some(self.journal.extent());
         self.segment_tasks.exchange(&mut self.journal)
     }
 }

@@ -13,6 +13,7 @@ use super::client_timer::Due;
 use crate::limits::TICK_MS;
 use crate::node::commands::topology;
 use crate::node::context::Node;
+use crate::node::shared::notifier::Notifier;
 use crate::node::shared::readiness::Observation;
 use crate::raft::types::Index;
 use crate::server::Server;
@@ -22,7 +23,8 @@ use crate::server::divergence::StateHash;
 const IDLE_TICKS: u32 = 25;
 
 /// The body of the thread.
-pub fn run(node: &Node, client_timer: &Sender<Due>) {
+pub fn run(node: &Node, client_timer: &Sender<Due>, commit_recorder: &Notifier) {
+    let mut recorded = None;
     let (mut pace, mut idle) = (Pace::default(), IdleWatch::default());
     for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
         if node.faults.is_paused() {
@@ -41,7 +43,11 @@ pub fn run(node: &Node, client_timer: &Sender<Due>) {
         }
         node.clients.sample_rates(now);
         node.server.read(|server| node.clients.settings.scripts.follow_limits(server.gateway()));
-        let health = node.server.read(Server::health);
+        let (health, committed) =
+            node.server.read(|it| (it.health(), (it.last_durable_commit(), it.lost_entries())));
+        if recorded.replace(committed) != Some(committed) {
+            commit_recorder.notify(); // ext::rollback
+        }
         let subscribers = node.changes.tick(health);
         if node.waiters.tick(health) || !answers.is_empty() || !subscribers.is_empty() {
             client_timer.send(Due { answers, subscribers }).expect("the thread never ends");

@@ -175,6 +175,11 @@ impl Raft {
         self.last_applied
     }
 
+    /// The index up to which the log is known to match that of this term's leader.
+    pub(crate) fn verified_index(&self) -> Index {
+        self.verified_index
+    }
+
     /// On a leader, `matchIndex[]`. Otherwise nothing.
     pub(crate) fn match_indexes(&self) -> impl Iterator<Item = (ServerId, Index)> {
         let leader = if let Role::Leader(leader) = &self.role { Some(leader) } else { None };

@@ -51,6 +51,8 @@ pub(crate) enum Wait {
     TwoClusters([(ServerId, String); 2]),
     /// The leader refuses.
     NotAdmitted { leader: ServerId, reason: String },
+    /// This server is damaged, and the others have no leader. No server runs in these places.
+    MajorityOfOthers(Vec<u32>),
 }
 
 impl Wait {
@@ -70,7 +72,10 @@ impl fmt::Display for Wait {
         let text = match self {
             Wait::Unreachable(silent) => format!("for an answer from {}", places(silent)),
             Wait::Refused { place, reason } => {
-                format!("for place {place}, whose address may be wrong: {}", escape(reason))
+                format!(
+                    "for place {place}, whose address may be wrong or which refuses: {}",
+                    escape(reason)
+                )
             }
             Wait::NoCluster => {
                 "for a cluster to join: all servers in the file are empty".to_owned()
@@ -109,6 +114,17 @@ impl fmt::Display for Wait {
                 escape(ours),
                 escape(theirs)
             ),
+            Wait::MajorityOfOthers(lacking) => {
+                let which = match lacking.is_empty() {
+                    true => "they have no leader".to_owned(),
+                    false => format!("no server with intact data answers in {}", places(lacking)),
+                };
+                format!(
+                    "for the others to have a majority without this damaged server: {which}. Its \
+                     files stay where they are. If the majority does not return, see \"A lost \
+                     majority\" in the manual"
+                )
+            }
             Wait::NotAdmitted { leader, reason } => {
                 format!("for admission by the leader {leader}: {}", escape(reason))
             }

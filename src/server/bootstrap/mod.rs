@@ -37,6 +37,13 @@
 //! A crash loses only what the next rounds find out again: the founders keep the record, and the
 //! leader gives the same token the same id.
 //!
+//! # A damaged directory
+//!
+//! A server whose files are damaged follows the same rule with a fresh token, but it can only join.
+//! Its files may be the last copy of the data, so it never counts as empty, for itself or for
+//! others. They stay in place until `Join`. By then the cluster has committed the removal of the
+//! old id and the admission of the new one, which proves that it has a majority without them.
+//!
 //! # What the rule cannot know
 //!
 //! If every place of the file has lost its disk, only a member outside the file has history. Such a
@@ -75,6 +82,9 @@ pub(crate) struct Setup {
     pub(crate) token: u64,
     /// The addresses of every place in the file. This server's own place may be missing.
     pub(crate) file: BTreeMap<u32, Addresses>,
+    /// The directory is not empty, but holds data that the server cannot start from. The token
+    /// then need not be durable, because it can be in no founding record.
+    pub(crate) is_damaged: bool,
 }
 
 /// Where to send an inquiry.
@@ -150,6 +160,9 @@ impl Bootstrap {
     /// This server's answer to another empty server. After `Found` or `Join`, do not call this
     /// again: leave inquiries unanswered until the [`Server`](super::Server) runs.
     pub(crate) fn answer(&self, inquiry: &Inquiry) -> Answer {
+        if self.setup.is_damaged {
+            return Answer::Refused("its data directory is damaged".to_owned());
+        }
         inquiry.refusal(&self.setup.cluster).unwrap_or_else(|| Answer::Empty(self.own_answer()))
     }
 
@@ -192,6 +205,12 @@ impl Bootstrap {
         }
         if let Some((leader, _)) = asked {
             return Decision::Wait(Wait::Unreachable(vec![leader.place]));
+        }
+        if self.setup.is_damaged {
+            let others = self.setup.file.keys().chain(self.learned.keys()).copied();
+            let mut lacking: BTreeSet<u32> = others.filter(|it| *it != self.setup.place).collect();
+            lacking.retain(|place| !round.initialized.contains_key(place));
+            return Decision::Wait(Wait::MajorityOfOthers(lacking.into_iter().collect()));
         }
         if round.initialized.is_empty() {
             return self.found_if_all_agree(round, now_ms);

@@ -1,17 +1,10 @@
-//! What the driver needs so that a point in time can be restored: which entries are committed, and
-//! a copy of the executed entries before they are compacted.
+//! What the driver needs so that a point in time can be restored: a copy of the executed entries
+//! before they are compacted.
 
-use crate::raft::types::{Entry, EntryId, Index};
+use crate::raft::types::{Entry, Index};
 use crate::server::Server;
 
 impl Server {
-    /// The last committed entry that is on this server's disk.
-    pub(crate) fn last_durable_commit(&self) -> EntryId {
-        let (log, durable) = (self.raft.log(), self.raft.durable().index());
-        let index = self.raft.commit_index().min(durable);
-        log.term_at(index).map_or_else(EntryId::default, |term| EntryId::new(term, index))
-    }
-
     /// Keeps the entries after `index` in memory, as far as the limit on a log's tail allows.
     pub(crate) fn keep_log_after(&mut self, index: Index) {
         self.raft.keep_log_after(index);

@@ -15,6 +15,7 @@
 //! | `health` | notices that this server is cut off or behind |
 //! | `archive` | hands executed entries to the log archiver |
 //! | `divergence` | compares state hashes |
+//! | `rollback` | keeps committed entries from a leader that lacks them |
 //! | `users`, `replicas` | answer the driver's questions about users and copies of an entry |
 //!
 //! No extension runs for an ordinary request. They run at a tick, and in `upkeep`. Whatever changes
@@ -31,6 +32,7 @@ pub(super) mod large_writes;
 pub(super) mod lease;
 mod replicas;
 pub(super) mod restore;
+pub(super) mod rollback;
 pub(super) mod roster;
 pub(super) mod space;
 pub(super) mod time;

@@ -11,6 +11,7 @@ use crate::kv::request::encoding;
 use crate::kv::roster::{RosterChange, State};
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Entry, Payload, ServerId};
+use crate::server::bootstrap::Answer;
 use crate::sim::base::{CheckResult, HostId, ensure};
 
 const VERDICT_IS_RIGHT: &str = "A majority is reported lost only if it is";
@@ -33,6 +34,11 @@ impl BootstrapChecker {
     /// empty one with `token`.
     pub(crate) fn on_wipe(&mut self, server: ServerId, held: &DurableState, token: u64) {
         self.lost.entry(server).or_insert_with(|| held.clone());
+        self.on_new_token(token);
+    }
+
+    /// A directory gets this token after the cluster may have been founded.
+    pub(crate) fn on_new_token(&mut self, token: u64) {
         self.latecomers.insert(token);
     }
 
@@ -118,5 +124,21 @@ pub(crate) fn check_admitted(server: ServerId, token: u64, log: &SafetyChecker) 
     };
     ensure(log.committed().any(binds), "An admission is committed before it is reported", || {
         format!("no committed entry gives {server} to the data directory {token:016x}")
+    })
+}
+
+/// Checks that a damaged server, which is about to set its files aside and start as `server`, has
+/// been replaced. Committing that takes a majority without it.
+pub(crate) fn check_set_aside(server: ServerId, token: u64, log: &SafetyChecker) -> CheckResult {
+    let is_admitted = check_admitted(server, token, log).is_ok();
+    ensure(is_admitted, "Damaged files stay until their server is replaced", || {
+        format!("a damaged server starts as {server}, which the cluster has not admitted")
+    })
+}
+
+/// Other servers would found a cluster, or give the majority up, although the data may be repaired.
+pub(crate) fn check_damaged_answer(place: ServerId, answer: Option<&Answer>) -> CheckResult {
+    ensure(!matches!(answer, Some(Answer::Empty(_))), "A damaged server is not empty", || {
+        format!("{place} is damaged, and answers that it is empty")
     })
 }

@@ -436,6 +436,11 @@ impl SafetyChecker {
 
 /// Servers exchange state hashes; checks that this one has seen no mismatch.
 pub(crate) fn check_no_divergence(server: &Server) -> CheckResult {
+    // No simulated disk is rolled back, so this is either true or a false alarm.
+    if let Some(lost) = server.lost_entries() {
+        let detail = format!("{} reports that {lost}", server.raft().id());
+        return ensure(false, "Leader Completeness", || detail.clone());
+    }
     ensure(!server.has_difference(), "State Machine Safety", || {
         format!("the state of {} differs from that of its peers", server.raft().id())
     })

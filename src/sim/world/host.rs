@@ -7,11 +7,11 @@ use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
-use crate::raft::types::ServerId;
+use crate::raft::types::{Index, ServerId};
 use crate::server::apply::Task;
 use crate::server::blocking::Waiters;
 use crate::server::{LocalHandoff, RemovalNotice, Server};
-use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
+use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, ensure, id_of};
 use crate::sim::check::budget::own_budget;
 use crate::sim::check::identity::directory_of;
 use crate::sim::check::{ServerChecker, check_recovered_users};
@@ -36,6 +36,8 @@ pub(super) struct Host {
     pub(super) wall_clock: WallClock,
     /// The last result of `take_clock_offset`.
     pub(super) clock_offset_ms: Option<i64>,
+    /// The highest `last_durable_commit` at any tick.
+    pub(super) committed: Index,
 }
 
 /// A running server: everything that a crash destroys.
@@ -83,6 +85,7 @@ impl Host {
             tick_percent: plan.tick_percent[usize::from(host)],
             wall_clock: WallClock::new(plan.seed, host),
             clock_offset_ms: None,
+            committed: Index::ZERO,
         }
     }
 
@@ -128,6 +131,7 @@ impl World {
         if let Some(offset_ms) = self.host(host).clock_offset_ms {
             server.restore_clock_offset(offset_ms);
         }
+        self.restore_commit_index(host, &mut server)?;
         check_recovered_users(&server, &state)?;
         self.true_time.on_start(host, self.now, server.raft());
         self.host_mut(host).process = Some(Process {
@@ -159,6 +163,18 @@ impl World {
             self.schedule_dial(host, peer);
         }
         self.finish_step(host)
+    }
+
+    /// A real server would take a shorter log for damage.
+    fn restore_commit_index(&self, host: HostId, server: &mut Server) -> CheckResult {
+        let (committed, last) = (self.host(host).committed, server.raft().log().last_index());
+        server.restore_commit_index(committed);
+        ensure(committed <= last, "A crashed server can restart", || {
+            format!(
+                "{} has recorded the commit index {committed}, and recovers {last}",
+                id_of(host)
+            )
+        })
     }
 
     /// Runs crash recovery and checks its result. Returns `None` if the disk is too full to start;

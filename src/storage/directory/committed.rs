@@ -1,18 +1,27 @@
-//! `committed.json`: an entry of the journal that the server has known to be committed.
+//! The two files that say what is committed, and that keep it from being lost in silence.
 //!
-//! Raft does not persist the commit index, and the server never reads this file. It is for
-//! `restore --until`, which has no cluster to ask. A committed entry stays committed, so an
-//! outdated, torn or missing file only means that less is known. The file is therefore overwritten
-//! in place and never synced, and errors are ignored.
+//! Raft does not persist the commit index. `committed.json` holds an entry of the journal that the
+//! server has known to be committed. With it, a server notices that the end of its own journal is
+//! gone, or that a leader lacks committed entries (`server/ext/rollback.rs`). `restore --until`,
+//! which has no cluster to ask, reads it too. A committed entry stays committed, so an outdated,
+//! torn or missing file only means that less is known. The file is therefore overwritten in place
+//! and never synced, and errors are ignored.
+//!
+//! `rollback.txt` says that a leader did lack such entries. The server does not start while that
+//! file exists, because its log may be the only copy of them.
 
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::layout::COMMITTED;
-use crate::raft::types::EntryId;
+use super::error::{DirectoryError, io_error};
+use super::fs::open_disk;
+use super::layout::{COMMITTED, JOURNAL, ROLLBACK, ROLLBACK_NEW};
+use crate::raft::types::{EntryId, Index};
+use crate::storage::disk::replace::replace;
 
 /// Every version is padded with spaces to this length.
 const FILE_BYTES: usize = 128;
@@ -39,6 +48,11 @@ impl CommittedFile {
     pub(crate) fn read(&self) -> Option<EntryId> {
         let Stored { entry, crc32 } = serde_json::from_slice(&fs::read(&self.path).ok()?).ok()?;
         (crc32 == checksum(entry)).then_some(entry)
+    }
+
+    /// The index of the entry, or 0 if there is none.
+    pub(crate) fn read_index(&self) -> Index {
+        self.read().unwrap_or_default().index
     }
 
     /// A restarted server knows less than the file does, until it has heard from a leader. So the
@@ -69,10 +83,46 @@ fn checksum(entry: EntryId) -> u32 {
     crc32fast::hash([entry.term.0, entry.index.0].map(u64::to_le_bytes).as_flattened())
 }
 
+/// Fails if the log ends at `last`, before what was `committed`. The journal cannot show that:
+/// a truncated or missing newest segment looks like a torn write.
+pub(crate) fn check_log_end(
+    directory: &Path,
+    committed: Index,
+    last: Index,
+) -> Result<(), DirectoryError> {
+    if last >= committed {
+        return Ok(());
+    }
+    let problem = format!(
+        "the log ends at index {last}, but according to {COMMITTED} this server had stored the \
+         committed entries up to index {committed}"
+    );
+    let source = io::Error::new(io::ErrorKind::InvalidData, problem);
+    Err(DirectoryError::Damaged { file: directory.join(JOURNAL), source })
+}
+
+/// The path and the text of `rollback.txt`, if it exists.
+pub(crate) fn read_rollback(directory: &Path) -> Result<Option<(PathBuf, String)>, DirectoryError> {
+    let file = directory.join(ROLLBACK);
+    match fs::read(&file) {
+        Ok(bytes) => Ok(Some((file, String::from_utf8_lossy(&bytes).trim().to_owned()))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(io_error("reading", &file)(error)),
+    }
+}
+
+/// Writes `rollback.txt` durably, and returns its path.
+pub(crate) fn write_rollback(directory: &Path, text: &str) -> Result<PathBuf, DirectoryError> {
+    let (file, line) = (directory.join(ROLLBACK), format!("{text}\n"));
+    let written = replace(&open_disk(directory)?, ROLLBACK_NEW, ROLLBACK, line.as_bytes());
+    written.map_err(io_error("writing", &file))?;
+    Ok(file)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{Index, Term};
+    use crate::raft::types::Term;
 
     #[test]
     fn the_entry_survives_a_restart_and_a_damaged_file_names_none() {

@@ -122,6 +122,18 @@ fn parse(bytes: &[u8]) -> Result<(Identity, bool), io::Error> {
     Ok((serde_json::from_value(recorded)?, crc32.is_some()))
 }
 
+/// Whether the file is intact and from a later version, whose fields may be unknown to this one.
+pub(super) fn has_later_format(path: &Path) -> bool {
+    let is_later = || {
+        let bytes = fs::read(path.join(IDENTITY)).ok()?;
+        let mut recorded: serde_json::Value = serde_json::from_slice(&bytes).ok()?;
+        let crc32 = recorded.as_object_mut()?.remove(CHECKSUM);
+        let is_intact = crc32.is_none_or(|crc32| crc32 == checksum(&recorded));
+        Some(is_intact && recorded["format"].as_u64()? > u64::from(DIRECTORY_FORMAT_MAX))
+    };
+    is_later().unwrap_or(false)
+}
+
 pub(super) fn not_initialized(path: &Path) -> DirectoryError {
     let found = match fs::read_dir(path).map(|mut names| names.next().is_none()) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => "does not exist",

@@ -212,8 +212,13 @@ fn read<D: Disk>(disk: &D, name: &str) -> Result<Known, PeerIdentityError> {
     }
 }
 
+/// Checks that the file or its copy is intact, without logging.
+pub(super) fn verify<D: Disk>(disk: &D) -> Result<(), PeerIdentityError> {
+    read(disk, KNOWN_PEERS).or_else(|error| read(disk, KNOWN_PEERS_NEW).or(Err(error))).map(drop)
+}
+
 /// Whether the error means a missing or corrupt file, as opposed to an I/O failure.
-fn is_corruption(error: &io::Error) -> bool {
+pub(super) fn is_corruption(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
     matches!(error.kind(), NotFound | InvalidData | UnexpectedEof)
 }

@@ -25,6 +25,8 @@ pub(super) const SKIPPED: &str = "skipped.json";
 pub(super) const SKIPPED_NEW: &str = "skipped.json.new";
 pub(super) const CLOCK: &str = "clock.json";
 pub(super) const COMMITTED: &str = "committed.json";
+pub(super) const ROLLBACK: &str = "rollback.txt";
+pub(super) const ROLLBACK_NEW: &str = "rollback.txt.new";
 pub(super) const CONFLICTS: &str = "conflicts.json";
 pub(super) const CONFLICTS_NEW: &str = "conflicts.json.new";
 pub(super) const FOUNDERS: &str = "founders.json";
@@ -37,6 +39,25 @@ pub(super) const README: &str = "README";
 pub(super) const README_NEW: &str = "README.new";
 pub(super) const LOCK: &str = "LOCK";
 pub(super) const TMP: &str = "tmp";
+
+/// The server's own entries, apart from the lock. Each file may have a `.new` beside it.
+pub(super) const OWN_NAMES: [&str; 15] = [
+    IDENTITY,
+    JOURNAL,
+    SNAPSHOTS,
+    TMP,
+    README,
+    KNOWN_PEERS,
+    ADDRESSES,
+    APPLYING,
+    SKIPPED,
+    CLOCK,
+    COMMITTED,
+    ROLLBACK,
+    CONFLICTS,
+    FOUNDERS,
+    TOKEN,
+];
 
 pub(super) const README_TEXT: &str = "\
 The data directory of one server of a Raft cluster. Never copy it to another

@@ -8,7 +8,8 @@
 //! met.json.new    a copy, which reserves space for the next version
 //! addresses.json  the servers' ids and addresses, as the cluster last had them
 //! clock.json      the wall clock minus log time
-//! committed.json  an entry that is known to be committed
+//! committed.json  how much of the log is known to be committed
+//! rollback.txt    only after the cluster has lost committed entries: keeps the server stopped
 //! token.json      only while `serve --bootstrap` or `--join` waits for a server id
 //! founders.json   the directories that founded the cluster, if `serve --bootstrap` did
 //! applying.json   only while the recovered log is applied: the current entry
@@ -29,6 +30,7 @@ mod clock;
 mod committed;
 mod conflicts;
 mod create;
+mod damaged;
 mod empty;
 mod error;
 mod fatal_entry;
@@ -44,9 +46,10 @@ mod volume;
 
 pub(crate) use check::{Occupancy, check, check_writable};
 pub(crate) use clock::ClockFile;
-pub(crate) use committed::CommittedFile;
+pub(crate) use committed::{CommittedFile, check_log_end, read_rollback, write_rollback};
 pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
+pub(crate) use damaged::{DamagedDirectory, check_metadata, is_damage};
 pub(crate) use empty::{EmptyDirectory, Founders};
 pub use error::{DirectoryError, PeerIdentityError};
 pub(crate) use fatal_entry::{Applying, ApplyingFile, read_skipped, write_skipped};

@@ -1,4 +1,4 @@
-//! Replaces the contents of a data directory, for `restore --replace`.
+//! Replaces the contents of a data directory, for `restore --replace` and for a damaged server.
 //!
 //! The directory may be a mount point, which cannot be renamed and whose parent is on another file
 //! system. So everything happens inside it:
@@ -11,6 +11,8 @@
 //! A server starts only if there is an identity, so never on a mixture. Between the two identities,
 //! `restoring` keeps the directory from passing for an empty one, and the next attempt completes
 //! the remaining steps first.
+//!
+//! A damaged server uses the names `healing` and `.damaged-N` instead (`damaged.rs`).
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -23,39 +25,53 @@ use super::identity::{Identity, read_identity};
 use super::layout::{IDENTITY, JOURNAL, LOCK, SNAPSHOTS, TMP};
 use super::lock::lock;
 
-const STAGING: &str = "restoring";
-const NEW: &str = "restoring/new";
-const OLD: &str = "restoring/old";
+/// The names that one kind of replacement uses.
+#[derive(Debug)]
+pub(super) struct Names {
+    pub(super) staging: &'static str,
+    /// Followed by a number.
+    aside_prefix: &'static str,
+}
 
-/// Followed by a number.
-const ASIDE_PREFIX: &str = ".replaced-";
+const RESTORING: Names = Names { staging: "restoring", aside_prefix: ".replaced-" };
+pub(super) const HEALING: Names = Names { staging: "healing", aside_prefix: ".damaged-" };
 
 /// A locked data directory whose contents are to be replaced.
 #[derive(Debug)]
 pub struct Replacement {
     path: PathBuf,
+    names: &'static Names,
     /// Canonical paths that stay where they are.
     kept: Vec<PathBuf>,
     aside: Option<PathBuf>,
-    _lock: File,
+    pub(super) lock: File,
 }
 
 impl Replacement {
     /// Locks the directory, and completes or discards an interrupted replacement. `kept` names
     /// files that may be in the directory without belonging to the server, such as the backup.
     pub fn begin(path: &Path, kept: &[&Path]) -> Result<Replacement, DirectoryError> {
+        Replacement::begin_with(path, kept, &RESTORING)
+    }
+
+    pub(super) fn begin_with(
+        path: &Path,
+        kept: &[&Path],
+        names: &'static Names,
+    ) -> Result<Replacement, DirectoryError> {
         create_directory(path)?;
         check_access(path)?;
         let kept: Vec<PathBuf> = kept.iter().filter_map(|it| it.canonicalize().ok()).collect();
         // A mistyped path must not have its files moved. `/var/log` has a `journal` too.
         let is_servers = [IDENTITY, LOCK].iter().any(|name| path.join(name).is_file())
             || [JOURNAL, SNAPSHOTS].iter().all(|name| path.join(name).is_dir());
-        if !is_servers && let Some(entry) = movable_entries(path, &kept)?.first() {
+        if !is_servers && let Some(entry) = movable_entries(path, &kept, names)?.first() {
             let found = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
             return Err(DirectoryError::NotEmpty { directory: path.to_path_buf(), found });
         }
-        let mut this = Replacement { path: path.into(), kept, aside: None, _lock: lock(path)? };
-        if !exists(&path.join(IDENTITY))? && exists(&path.join(NEW).join(IDENTITY))? {
+        let mut this =
+            Replacement { path: path.into(), names, kept, aside: None, lock: lock(path)? };
+        if !exists(&path.join(IDENTITY))? && exists(&this.new_path().join(IDENTITY))? {
             this.commit()?;
         }
         this.discard()?;
@@ -64,7 +80,7 @@ impl Replacement {
 
     /// Whether a replacement of this directory may have been interrupted.
     pub fn is_unfinished(path: &Path) -> bool {
-        path.join(STAGING).exists()
+        path.join(RESTORING.staging).exists()
     }
 
     /// If no server has started on what a restore has put into this directory: the last contents
@@ -72,8 +88,8 @@ impl Replacement {
     pub(crate) fn replaced_contents(path: &Path) -> Option<PathBuf> {
         read_identity(path).ok()?.restored.filter(|_| is_unused(path))?;
         let listed = fs::read_dir(path).ok()?.flatten().map(|entry| entry.path());
-        let used = listed.filter(|it| aside_number(it).is_some() && !is_unused(it));
-        used.max_by_key(|it| aside_number(it))
+        let used = listed.filter(|it| RESTORING.number_of(it).is_some() && !is_unused(it));
+        used.max_by_key(|it| RESTORING.number_of(it))
     }
 
     /// The identity of the current contents, if no server has ever started on them.
@@ -84,7 +100,9 @@ impl Replacement {
     /// Whether a server of this cluster has run here, on the current contents or on earlier ones.
     pub fn has_served(&self, cluster_id: &str) -> bool {
         let listed = fs::read_dir(&self.path).into_iter().flatten().flatten();
-        let earlier = listed.filter(|it| aside_number(&it.path()).is_some()).map(|it| it.path());
+        let is_aside =
+            |it: &PathBuf| [&RESTORING, &HEALING].iter().any(|names| names.number_of(it).is_some());
+        let earlier = listed.map(|it| it.path()).filter(is_aside);
         earlier.chain([self.path.clone()]).any(|path| {
             read_identity(&path).is_ok_and(|it| it.cluster_id == cluster_id) && !is_unused(&path)
         })
@@ -92,10 +110,10 @@ impl Replacement {
 
     /// Returns the path at which the caller must create the new data directory.
     pub fn stage(&self) -> Result<PathBuf, DirectoryError> {
-        create_directory(&self.path.join(STAGING))?;
-        create_directory(&self.path.join(OLD))?;
-        sync_with_ancestors(&self.path.join(OLD))?;
-        Ok(self.path.join(NEW))
+        create_directory(&self.staging_path())?;
+        create_directory(&self.old_path())?;
+        sync_with_ancestors(&self.old_path())?;
+        Ok(self.new_path())
     }
 
     /// Moves the old contents aside, and the staged ones into their place.
@@ -106,7 +124,7 @@ impl Replacement {
 
     /// Removes what has been staged.
     pub fn discard(&self) -> Result<(), DirectoryError> {
-        let [new, old, staging] = [NEW, OLD, STAGING].map(|name| self.path.join(name));
+        let [new, old, staging] = [self.new_path(), self.old_path(), self.staging_path()];
         // `old` is empty here, and `remove_dir` fails if it is not.
         let results = [fs::remove_dir_all(new), fs::remove_dir(old), fs::remove_dir(&staging)];
         match results
@@ -124,26 +142,39 @@ impl Replacement {
         self.aside.as_deref()
     }
 
+    fn staging_path(&self) -> PathBuf {
+        self.path.join(self.names.staging)
+    }
+
+    fn new_path(&self) -> PathBuf {
+        self.staging_path().join("new")
+    }
+
+    fn old_path(&self) -> PathBuf {
+        self.staging_path().join("old")
+    }
+
     /// Makes one durable change, which it derives from the files alone. Returns false at the end.
-    fn step(&mut self) -> Result<bool, DirectoryError> {
-        let (new, old) = (self.path.join(NEW), self.path.join(OLD));
+    pub(super) fn step(&mut self) -> Result<bool, DirectoryError> {
+        let (new, old) = (self.new_path(), self.old_path());
         let is_identity = |entry: &&PathBuf| entry.ends_with(IDENTITY);
         if !exists(&old)? {
-            let staged = movable_entries(&new, &[])?;
+            let staged = movable_entries(&new, &[], self.names)?;
             let Some(entry) = staged.iter().min_by_key(is_identity) else { return Ok(false) };
             move_into(entry, &self.path)?;
         } else if let Some(entry) =
-            movable_entries(&self.path, &self.kept)?.iter().max_by_key(is_identity)
+            movable_entries(&self.path, &self.kept, self.names)?.iter().max_by_key(is_identity)
         {
             move_into(entry, &old)?;
         } else if entries(&old)?.is_empty() {
             fs::remove_dir(&old).map_err(io_error("removing", &old))?;
-            sync_with_ancestors(&self.path.join(STAGING))?;
+            sync_with_ancestors(&self.staging_path())?;
         } else {
             let listed = fs::read_dir(&self.path).map_err(io_error("listing", &self.path))?;
-            let last = listed.flatten().filter_map(|entry| aside_number(&entry.path())).max();
+            let last =
+                listed.flatten().filter_map(|entry| self.names.number_of(&entry.path())).max();
             let number = last.map_or(1, |last| u64::from(last) + 1);
-            let aside = self.path.join(format!("{ASIDE_PREFIX}{number}"));
+            let aside = self.path.join(format!("{}{number}", self.names.aside_prefix));
             rename(&old, &aside)?;
             self.aside = Some(aside);
         }
@@ -152,18 +183,25 @@ impl Replacement {
 }
 
 /// The lock file stays, because its lock must keep excluding servers.
-fn movable_entries(path: &Path, kept: &[PathBuf]) -> Result<Vec<PathBuf>, DirectoryError> {
+fn movable_entries(
+    path: &Path,
+    kept: &[PathBuf],
+    names: &Names,
+) -> Result<Vec<PathBuf>, DirectoryError> {
     let stays = |entry: &PathBuf| {
         let is_any_of = |names: &[&str]| names.iter().any(|name| entry.ends_with(name));
         let holds_kept = |entry: PathBuf| kept.iter().any(|kept| kept.starts_with(&entry));
-        is_any_of(&[LOCK, STAGING])
+        is_any_of(&[LOCK, names.staging])
             || !is_any_of(&[JOURNAL, SNAPSHOTS, TMP]) && entry.canonicalize().is_ok_and(holds_kept)
     };
     Ok(entries(path)?.into_iter().filter(|entry| !stays(entry)).collect())
 }
 
-fn aside_number(path: &Path) -> Option<u32> {
-    path.file_name()?.to_str()?.strip_prefix(ASIDE_PREFIX)?.parse().ok()
+impl Names {
+    /// The number of the old contents at `path`, if that is what they are.
+    fn number_of(&self, path: &Path) -> Option<u32> {
+        path.file_name()?.to_str()?.strip_prefix(self.aside_prefix)?.parse().ok()
+    }
 }
 
 fn is_unused(path: &Path) -> bool {

@@ -24,6 +24,7 @@
 //! | writing | [`Journal`]; [`reserve`] preallocates; [`maintenance`] recycles segments |
 //! | reading | [`scan`] within a segment, [`reader`] across segments; [`RecoveredState`] |
 //! | startup | [`recovery`]; [`dump`] prints what it would find |
+//! | while running | `scrub` reads the segments again |
 
 pub mod batch;
 pub mod dump;
@@ -35,6 +36,7 @@ pub mod recovery;
 mod replay;
 pub mod reserve;
 pub mod scan;
+pub(crate) mod scrub;
 pub(super) mod segment;
 mod spare;
 mod writer;

@@ -68,6 +68,16 @@ pub fn open<D: Disk>(
     options: Options,
     snapshot: SnapshotId,
 ) -> Result<(Journal<D>, Recovered), JournalError> {
+    open_if(disk, options, snapshot, |_| Ok(()))
+}
+
+/// Like [`open`], but changes nothing unless `check_end` accepts the log's last index.
+pub(crate) fn open_if<D: Disk, E: From<JournalError>>(
+    disk: D,
+    options: Options,
+    snapshot: SnapshotId,
+    check_end: impl FnOnce(Index) -> Result<(), E>,
+) -> Result<(Journal<D>, Recovered), E> {
     let Options { journal_id, run_id, .. } = options;
     let mut state = RecoveredState::default();
     let (outcome, mut closed) = replay(&disk, journal_id, &mut state)?;
@@ -86,6 +96,7 @@ pub fn open<D: Disk>(
         closed.push(ClosedSegment::new(newest_segment - 1, last.index));
     }
     records.extend(join_snapshot(&disk, &options, oldest_segment, &mut state, snapshot)?);
+    check_end(state.last().index)?;
     note_log_end(&mut closed, state.last().index);
     records.push(Record::Start { incarnation, run_id });
     let active = rewrite_segment(&disk, journal_id, newest_segment, newest_bytes, chain, &records)?;

@@ -1,8 +1,10 @@
 //! `serve --bootstrap` and `serve --join`. This file has the founding, and the shared steps.
 
+mod damage;
 mod joining;
 mod lost_majority;
 mod rejoining;
+mod rollback;
 
 use std::collections::BTreeSet;
 use std::fs;

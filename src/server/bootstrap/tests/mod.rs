@@ -17,7 +17,10 @@ fn addresses(place: u32) -> Addresses {
 fn empty(place: u32, places: u32) -> Bootstrap {
     let file = (1..=places).map(|place| (place, addresses(place))).collect();
     let (mode, token) = (Mode::Bootstrap, 100 + u64::from(place));
-    Bootstrap::new(Setup { mode, cluster: "blue".to_owned(), place, token, file }, 0)
+    Bootstrap::new(
+        Setup { mode, cluster: "blue".to_owned(), place, token, file, is_damaged: false },
+        0,
+    )
 }
 
 fn answer_of(server: &Bootstrap) -> (u32, Answer) {

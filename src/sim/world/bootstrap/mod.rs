@@ -2,13 +2,14 @@
 //!
 //! A host is one place. While its disk is empty, it runs the real [`Bootstrap`] rule instead of a
 //! server. Its server id changes with each replacement, but the trace keeps calling the host by its
-//! first id, except where it says which id the host has got.
+//! first id, except where it says which id the host has got. A damaged host counts as empty here,
+//! except to the rule: it runs no server either, and gets a new disk when it joins.
 //!
 //! | file | job |
 //! |---|---|
 //! | `mod.rs` | starts empty servers, and creates their data directories |
 //! | `rounds.rs` | carries inquiries and answers |
-//! | `wipes.rs` | replaces disks with empty ones |
+//! | `wipes.rs` | replaces disks with empty ones, or damages them |
 //! | `recovery.rs` | the operator, and how such a run ends |
 
 mod recovery;
@@ -21,6 +22,7 @@ use std::collections::BTreeMap;
 
 use super::queue::Event;
 use super::{CLUSTER, World};
+use crate::coverage::{self, Branch};
 use crate::kv::roster::Addresses;
 use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
@@ -28,8 +30,11 @@ use crate::server::Server;
 use crate::server::bootstrap::{
     Answer, Bootstrap, Decision, FoundingRecord, Inquiry, Mode, Setup, Target,
 };
-use crate::sim::base::{CheckResult, HostId, HostSet, Micros, Random, id_of, stream};
+use crate::sim::base::{
+    CheckResult, HostId, HostSet, Micros, PerTenThousand, Random, id_of, stream,
+};
 use crate::sim::check::BootstrapChecker;
+use crate::sim::check::bootstrap::check_set_aside;
 use crate::sim::nemesis::Wipes;
 use crate::sim::plan::{BootstrapPlan, Plan};
 
@@ -39,6 +44,13 @@ pub(super) struct BootstrapRun {
     plan: BootstrapPlan,
     wipes: Wipes,
     random: Random,
+    /// The probability that a disk with data is damaged instead of lost.
+    damage_rate: PerTenThousand,
+    damage_random: Random,
+    /// A disk was lost or damaged although the majority may have needed it.
+    has_risked_majority: bool,
+    /// That has happened, and a server was still damaged when the faults stopped.
+    may_wait_forever: bool,
     places: Vec<Place>,
     /// Future events, by time and then in order. The world's queue has an `Event::Poll` for each.
     timers: BTreeMap<(Micros, u64), Timer>,
@@ -54,6 +66,7 @@ struct Place {
     file_places: usize,
     mode: Mode,
     is_empty: bool,
+    is_damaged: bool,
     founding: Option<FoundingRecord>,
     process: Option<EmptyServer>,
     has_reported_loss: bool,
@@ -106,14 +119,36 @@ impl BootstrapRun {
         };
         let places = (0..world.servers).map(place).collect();
         let (timers, checker) = Default::default();
-        Some(BootstrapRun { plan, wipes, random, places, timers, sequence: 0, checker })
+        let mut damage_random = Random::stream(world.seed, stream::DAMAGE);
+        let damage_rate = damage_random.pick(&[0, 0, 0, 7_000, 10_000]);
+        Some(BootstrapRun {
+            plan,
+            wipes,
+            random,
+            damage_rate,
+            damage_random,
+            has_risked_majority: false,
+            may_wait_forever: false,
+            places,
+            timers,
+            sequence: 0,
+            checker,
+        })
     }
 }
 
 impl Place {
     fn empty(file_places: usize, mode: Mode) -> Place {
         let (founding, process) = (None, None);
-        Place { file_places, mode, is_empty: true, founding, process, has_reported_loss: false }
+        Place {
+            file_places,
+            mode,
+            is_empty: true,
+            is_damaged: false,
+            founding,
+            process,
+            has_reported_loss: false,
+        }
     }
 
     fn file(&self) -> BTreeMap<u32, Addresses> {
@@ -145,6 +180,10 @@ impl World {
 
     pub(super) fn is_empty(&self, host: HostId) -> bool {
         self.place(host).is_some_and(|place| place.is_empty)
+    }
+
+    pub(super) fn is_damaged(&self, host: HostId) -> bool {
+        self.place(host).is_some_and(|place| place.is_damaged)
     }
 
     /// Whether a process runs on the empty disk of `host`.
@@ -189,13 +228,20 @@ impl World {
 
     /// Starts the process of a host whose disk is empty, unless it is running.
     pub(super) fn start_empty(&mut self, host: HostId) {
-        let (token, now_ms) = (self.host(host).directory, self.empty_clock_ms());
-        let place = &mut self.run().places[usize::from(host)];
-        if place.process.is_some() {
+        if self.runs_empty(host) {
             return;
         }
+        let is_damaged = self.is_damaged(host);
+        if is_damaged {
+            // Its token is not durable.
+            let token = self.run().damage_random.bits();
+            self.run().checker.on_new_token(token);
+            self.host_mut(host).directory = token;
+        }
+        let (token, now_ms) = (self.host(host).directory, self.empty_clock_ms());
+        let place = &mut self.run().places[usize::from(host)];
         let (cluster, mode, file) = (CLUSTER.to_owned(), place.mode, place.file());
-        let setup = Setup { mode, cluster, place: id_of(host).0, token, file };
+        let setup = Setup { mode, cluster, place: id_of(host).0, token, file, is_damaged };
         place.process = Some(EmptyServer {
             rule: Bootstrap::new(setup, now_ms),
             round: 0,
@@ -204,8 +250,12 @@ impl World {
             has_decided: false,
             last_decision: None,
         });
-        self.trace(|| format!("{} starts empty, in mode {mode:?}", id_of(host)));
-        self.narrate(host, "membership", "starts with an empty disk");
+        let (state, how) = match is_damaged {
+            true => ("damaged", "starts with a damaged disk"),
+            false => ("empty", "starts with an empty disk"),
+        };
+        self.trace(|| format!("{} starts {state}, in mode {mode:?}", id_of(host)));
+        self.narrate(host, "membership", how);
         self.pause_then(host, 0, Step::StartRound);
     }
 
@@ -225,10 +275,15 @@ impl World {
     ) -> CheckResult {
         let how = if founding.is_some() { "founds the cluster" } else { "joins" };
         self.trace(|| format!("{} {how} as {id}", id_of(host)));
+        if self.is_damaged(host) {
+            coverage::reached(Branch::DamageSetAside);
+            check_set_aside(id, self.host(host).directory, &self.safety)?;
+        }
         let (token, run) = (self.host(host).directory, self.run());
         run.checker.on_created(id, token, founding.is_some())?;
         let place = &mut run.places[usize::from(host)];
         (place.is_empty, place.founding, place.process) = (false, founding, None);
+        place.is_damaged = false;
         // A message names its sender and receiver by their hosts.
         self.network.discard_messages(host);
         for process in self.hosts.iter_mut().flat_map(|it| &mut it.process) {

@@ -1,5 +1,6 @@
 //! How a run that starts from empty disks ends: every place has a voter, or every empty server has
-//! reported that the majority is lost.
+//! reported that the majority is lost. Without a majority, a damaged server waits for ever, and so
+//! do the empty servers beside it.
 
 use super::addresses_of;
 use crate::limits::{FOUNDING_DELAY_MS, MAJORITY_LOST_DELAY_MS};
@@ -55,8 +56,20 @@ impl World {
         self.bootstrap.is_none() || has_one_voter_per_place(&self.view())
     }
 
-    /// Whether there are empty servers, and all have reported that the majority is lost.
+    /// Call when the faults stop.
+    pub(in crate::sim::world) fn note_remaining_damage(&mut self) {
+        if let Some(run) = &mut self.bootstrap {
+            let is_damaged = run.places.iter().any(|place| place.is_damaged);
+            run.may_wait_forever = run.has_risked_majority && is_damaged;
+        }
+    }
+
+    /// Whether there are empty servers, and all have reported that the majority is lost or may be
+    /// unable to.
     pub(in crate::sim) fn has_lost_majority(&self) -> bool {
+        if self.bootstrap.as_ref().is_some_and(|run| run.may_wait_forever) {
+            return true;
+        }
         let places = self.bootstrap.iter().flat_map(|run| &run.places);
         let mut empty = places.filter(|place| place.is_empty).peekable();
         empty.peek().is_some() && empty.all(|place| place.has_reported_loss)

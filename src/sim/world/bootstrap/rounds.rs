@@ -5,7 +5,7 @@ use crate::coverage::{self, Branch};
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, Decision, Inquiry, Profile, Target, Wait};
 use crate::sim::base::{CheckResult, HostId, Micros, Violation, host_of, id_of};
-use crate::sim::check::bootstrap::check_admitted;
+use crate::sim::check::bootstrap::{check_admitted, check_damaged_answer};
 use crate::sim::nemesis::{Act, Moment};
 use crate::sim::world::queue::Event;
 use crate::sim::world::{CLUSTER, World};
@@ -84,7 +84,11 @@ impl World {
     fn answer(&mut self, host: HostId, inquiry: &Inquiry) -> Result<Option<Answer>, Violation> {
         if !self.is_up(host) {
             let server = self.empty_server(host).filter(|server| !server.has_decided);
-            return Ok(server.map(|server| server.rule.answer(inquiry)));
+            let answer = server.map(|server| server.rule.answer(inquiry));
+            if self.is_damaged(host) {
+                self.report_at_end(check_damaged_answer(id_of(host), answer.as_ref()));
+            }
+            return Ok(answer);
         }
         let places = 1..=self.plan.servers as u32;
         let profile = Profile {
@@ -164,6 +168,7 @@ fn branch_of(decision: &Decision) -> Option<Branch> {
     match decision {
         Decision::Wait(Wait::MajorityInDoubt { .. }) => Some(Branch::MajorityInDoubt),
         Decision::Wait(Wait::Dialled(_)) => Some(Branch::FoundingPrevented),
+        Decision::Wait(Wait::MajorityOfOthers(_)) => Some(Branch::DamageWaits),
         Decision::MajorityLost { .. } => Some(Branch::MajorityLost),
         _ => None,
     }

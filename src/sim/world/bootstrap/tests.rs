@@ -17,9 +17,30 @@ fn runs_replace_servers_grow_and_lose_majorities() {
         let generation = world.hosts.iter().map(|host| naming::generation(host.id.0)).max();
         replaced += u32::from(generation >= Some(1));
         replaced_twice += u32::from(generation >= Some(2));
-        lost += u32::from(world.has_lost_majority());
+        lost += u32::from(world.has_lost_majority() && !world.run().may_wait_forever);
         grown += u32::from(world.run().plan.founders < world.plan.servers && world.is_complete());
     }
     let counts = [replaced, replaced_twice, grown, lost];
     assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
+}
+
+#[test]
+fn damaged_servers_rejoin_only_if_the_others_are_a_majority() {
+    for (seed, servers, victims, heals) in
+        [(0, 3, 1, true), (1, 5, 2, true), (2, 3, 2, false), (3, 3, 3, false)]
+    {
+        let plan = Plan::draw(bootstrap_seed(seed), Some(servers), Kinds::NONE);
+        let mut world = World::new(plan, Trace::off());
+        assert_eq!(world.recover(), Ok(()), "seed {seed}");
+        world.run().wipes.left = victims.into();
+        (0..victims).for_each(|host| world.wipe(host, true));
+        let damaged = |world: &World| world.host_ids().filter(|it| world.is_damaged(*it)).count();
+        let deadline = world.now + if heals { 60_000_000 } else { 5_000_000 };
+        while world.now < deadline && (damaged(&world) > 0 || !world.is_complete()) {
+            assert_eq!(world.step(), Ok(()), "seed {seed}");
+        }
+        let expected = if heals { (0, true) } else { (victims.into(), false) };
+        assert_eq!((damaged(&world), world.is_complete()), expected, "seed {seed}");
+        assert_eq!(world.check_history(), Ok(()), "seed {seed}");
+    }
 }

@@ -1,8 +1,9 @@
-//! Replaces a host's disk with an empty one.
+//! Replaces a host's disk with an empty one, or damages it so that its server cannot start.
 
 use super::{Place, Timer, draw_mode};
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::quorum::Membership;
+use crate::raft::types::Index;
 use crate::server::bootstrap::Mode;
 use crate::sim::base::{HostId, HostSet, PerTenThousand, host_of, hosts_in, id_of};
 use crate::sim::nemesis::{CrashKind, Wipes};
@@ -53,51 +54,76 @@ impl World {
             Wipes::victims(&mut self.run().random, servers, leader)
         });
         for host in hosts_in(victims) {
-            if self.may_wipe(host) {
-                self.wipe(host);
+            // Before the first leader, an operator would simply start over.
+            let has_data = !self.is_empty(host) && self.stats.leaders > 0;
+            let run = self.run();
+            let is_damage = has_data && run.damage_random.chance(run.damage_rate);
+            if self.may_wipe(host, is_damage) {
+                self.run().has_risked_majority |= !self.keeps_majority_without(host);
+                self.wipe(host, is_damage);
+                self.damage_another(is_damage);
             }
         }
     }
 
-    fn may_wipe(&self, victim: HostId) -> bool {
+    /// Damage is found at a start, and a power failure restarts several servers at once.
+    fn damage_another(&mut self, is_damage: bool) {
+        let (servers, run) = (self.plan.servers, self.run());
+        if is_damage && run.damage_random.chance(5_000) {
+            let other = run.damage_random.position(servers);
+            self.set_timer(0, Timer::Wipe(Some(1 << other)));
+        }
+    }
+
+    fn may_wipe(&self, victim: HostId, is_damage: bool) -> bool {
         let Some(run) = self.bootstrap.as_ref().filter(|run| run.wipes.left > 0) else {
             return false;
         };
         // With no history left, a new cluster would be founded, and the checkers know only one.
         let is_last = self.host_ids().all(|host| host == victim || self.is_empty(host));
-        if is_last && self.stats.leaders > 0 {
+        if is_last && self.stats.leaders > 0 && !is_damage {
             return false;
         }
+        !run.wipes.spares_majority || self.keeps_majority_without(victim)
+    }
+
+    fn keeps_majority_without(&self, victim: HostId) -> bool {
+        let run = self.bootstrap.as_ref().expect("only such runs lose disks");
         // Any server may be about to be promoted, even one that has just lost its disk.
         let keeps_majority = |voters: &Membership| {
             let grown = self.host_ids().map(|host| voters.with(self.id(host)));
             grown.chain([voters.clone()]).all(|it| run.checker.keeps_majority(&it, self.id(victim)))
         };
         let committed = self.safety.committed().last().map(|entry| entry.id).unwrap_or_default();
-        !run.wipes.spares_majority || self.memberships.since(committed).all(keeps_majority)
+        self.memberships.since(committed).all(keeps_majority)
     }
 
-    fn wipe(&mut self, host: HostId) {
+    pub(super) fn wipe(&mut self, host: HostId, is_damage: bool) {
         let (id, had_id) = (self.id(host), !self.is_empty(host));
         let whose = if had_id { format!("which was {id}") } else { "which was empty".to_owned() };
-        self.trace(|| format!("FAULT: {}, {whose}, loses its disk", id_of(host)));
+        let what = if is_damage { "finds its disk damaged" } else { "loses its disk" };
+        self.trace(|| format!("FAULT: {}, {whose}, {what}", id_of(host)));
         self.stats.faults += 1;
         self.crash(host, CrashKind::PowerLost);
         self.true_time.on_wipe(host);
-        let place = self.place_after_wipe(host);
+        let mut place = self.place_after_wipe(host);
+        if is_damage {
+            (place.is_damaged, place.mode) = (true, Mode::Bootstrap);
+        }
         let run = self.bootstrap.as_mut().expect("only such runs lose disks");
         let (machine, token) = (&mut self.hosts[usize::from(host)], run.random.bits());
         run.wipes.left -= 1;
         run.checker.on_wipe(id, machine.disk.durable(), token);
         machine.disk = Disk::new(token, host.into(), &self.plan.disk);
         (machine.directory, machine.clock_offset_ms) = (token, None);
+        machine.committed = Index::ZERO;
         run.places[usize::from(host)] = place;
-        if run.places.iter().all(|place| place.is_empty) {
+        if run.places.iter().all(|place| place.is_empty && !place.is_damaged) {
             run.checker.on_all_empty();
             run.places.iter_mut().for_each(|place| place.has_reported_loss = false);
         }
         self.queue.push(self.now + run.wipes.downtime(&mut run.random), Event::Restart(host));
-        self.record_wipe(host);
+        self.record_wipe(host, what);
     }
 
     /// Once the cluster is running, a new disk comes with the file that lists all places.

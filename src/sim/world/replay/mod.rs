@@ -114,7 +114,9 @@ impl World {
         let percent = machine.tick_percent;
         let drifts = percent != 100 && percent != self.plan.tick_percent[usize::from(host)];
         let notes = [
-            self.is_empty(host).then(|| "empty disk".to_owned()),
+            self.is_empty(host).then(|| {
+                if self.is_damaged(host) { "damaged disk" } else { "empty disk" }.to_owned()
+            }),
             disk.is_full().then(|| "disk full".to_owned()),
             (disk.hangs_until > self.now).then(|| "disk hangs".to_owned()),
             (disk.slower > 1).then(|| format!("disk {}× slower", disk.slower)),
@@ -165,9 +167,9 @@ impl World {
         }
     }
 
-    pub(super) fn record_wipe(&self, host: HostId) {
+    pub(super) fn record_wipe(&self, host: HostId, what: &str) {
         if self.window.is_some() {
-            self.add_fault(Some(host), None, format!("{} loses its disk.", self.id(host)));
+            self.add_fault(Some(host), None, format!("{} {what}.", self.id(host)));
         }
     }
 
