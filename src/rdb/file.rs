@@ -174,13 +174,13 @@ fn header(version: u16) -> Vec<u8> {
     format!("REDIS{version:04}").into_bytes()
 }
 
-impl<W: Write> Writer<W> {
-    /// For an output that cannot seek.
-    pub(crate) fn streaming(output: W) -> io::Result<Writer<W>> {
-        let checksum = CRC.digest();
+impl<W: Write + Seek> Writer<W> {
+    pub(crate) fn new(output: W) -> io::Result<Writer<W>> {
+        let (checksum, mut older_checksum) = (CRC.digest(), CRC.digest());
+        older_checksum.update(&header(VERSION_9));
         let mut it = Writer { output, database: None, bytes: 0, checksum, older_checksum: None };
         it.put(&header(VERSION_10))?;
-        Ok(it)
+        Ok(Writer { older_checksum: Some(older_checksum), ..it })
     }
 
     /// The value must be valid, and no key may be written twice to one database.
@@ -205,7 +205,14 @@ impl<W: Write> Writer<W> {
     }
 
     /// Ends the file and flushes it, but does not sync it.
-    pub(crate) fn finish_streaming(mut self) -> io::Result<W> {
+    pub(crate) fn finish(mut self) -> io::Result<W> {
+        if let Some(checksum) = self.older_checksum.take() {
+            let end = self.output.stream_position()?;
+            self.output.seek(SeekFrom::Start(end.saturating_sub(self.bytes)))?;
+            self.output.write_all(&header(VERSION_9))?;
+            self.output.seek(SeekFrom::Start(end))?;
+            self.checksum = checksum;
+        }
         self.put(&[opcode::END])?;
         self.output.write_all(&self.checksum.finalize().to_le_bytes())?;
         self.output.flush()?;
@@ -219,25 +226,5 @@ impl<W: Write> Writer<W> {
             checksum.update(bytes);
         }
         self.output.write_all(bytes)
-    }
-}
-
-impl<W: Write + Seek> Writer<W> {
-    pub(crate) fn new(output: W) -> io::Result<Writer<W>> {
-        let mut checksum = CRC.digest();
-        checksum.update(&header(VERSION_9));
-        Ok(Writer { older_checksum: Some(checksum), ..Writer::streaming(output)? })
-    }
-
-    /// Like `finish_streaming`, with the oldest version that holds the values.
-    pub(crate) fn finish(mut self) -> io::Result<W> {
-        if let Some(checksum) = self.older_checksum.take() {
-            let end = self.output.stream_position()?;
-            self.output.seek(SeekFrom::Start(end.saturating_sub(self.bytes)))?;
-            self.output.write_all(&header(VERSION_9))?;
-            self.output.seek(SeekFrom::Start(end))?;
-            self.checksum = checksum;
-        }
-        self.finish_streaming()
     }
 }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use super::format::PADDED_ELEMENT_BYTES;
+
 /// A key of a database.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Record {
@@ -105,6 +107,15 @@ impl Value {
                 }
             }
         }
+    }
+
+    /// Whether newer servers misread its encoding: see [`PADDED_ELEMENT_BYTES`]. Only the strings
+    /// of a stream are written in a listpack, where such an element has a header of five bytes.
+    pub(crate) fn suits_only_older_servers(&self) -> bool {
+        let Value::Stream(stream) = self else { return false };
+        let is_padded = |string: &[u8]| PADDED_ELEMENT_BYTES.contains(&(5 + string.len()));
+        let mut fields = stream.entries.iter().flat_map(|entry| &entry.fields);
+        fields.any(|(name, value)| is_padded(name) || is_padded(value))
     }
 
     /// Whether no key may hold it: it is a collection without elements, and not a stream.

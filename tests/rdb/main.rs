@@ -183,7 +183,7 @@ fn check_loading(name: &'static str) {
     let path = directory.path().join("written.rdb");
     let mut records = records(&Fixture::named(name).file);
     // No form of it suits every server.
-    records.retain(|record| record.key != b"disputed");
+    records.retain(|record| !record.value.suits_only_older_servers());
     fs::write(&path, written(&records)).expect("a file");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/redis/rdb_files.py");
     let status = Command::new("python3").args(["-B", script, "load", name]).arg(path).status();

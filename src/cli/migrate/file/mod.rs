@@ -21,6 +21,7 @@ use super::contents::Contents;
 use super::report::Report;
 use super::scope::Scope;
 use crate::cli::exit::{DAMAGED, Failure, failure};
+use crate::cli::output;
 use crate::cli::spool::Spool;
 use reader::Reader;
 pub use source::FileSource;
@@ -76,7 +77,17 @@ fn encode(
         return output.flush();
     }
     let mut writer = rdb::Writer::new(output)?;
-    records.try_for_each(|record| writer.write(&record))?;
+    for record in records {
+        if record.value.suits_only_older_servers() {
+            output::note(&format!(
+                "warning: database {}: the stream \"{}\" has a string whose length Redis 8.8 and \
+                 Valkey 9.1 misread in this RDB version; export to such a server directly",
+                record.database,
+                record.key.escape_ascii()
+            ));
+        }
+        writer.write(&record)?;
+    }
     writer.finish().map(drop)
 }
 
