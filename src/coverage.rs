@@ -90,6 +90,8 @@ branches! {
     AdmissionClaimed: "server: a directory claims an admitted id",
     FoundersBound: "server: the founders' ids are bound before an admission",
     LearnerDropped: "server: a stuck learner is dropped",
+    ReplicaReplaced: "server: a read replica is replaced",
+    ReplicaPromoted: "server: the promotion of a read replica begins",
     MajorityInDoubt: "server: an empty server suspects that the majority is lost",
     MajorityLost: "server: an empty server reports that the majority is lost",
     FoundingPrevented: "server: a connection keeps empty servers from founding",

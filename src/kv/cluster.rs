@@ -142,6 +142,16 @@ pub struct ClusterState {
     entry_budget: EntryBudget,
 }
 
+impl RosterChange {
+    /// The cluster version below which it has no effect.
+    pub(crate) fn version_needed(&self) -> ClusterVersion {
+        match self {
+            RosterChange::MarkReadReplica(_) | RosterChange::Vacate(_) => ClusterVersion::V7,
+            _ => ClusterVersion::V6,
+        }
+    }
+}
+
 impl ClusterState {
     /// The cluster version.
     pub fn version(&self) -> ClusterVersion {
@@ -225,7 +235,6 @@ impl ClusterState {
             Control::SetIndexOffset(offset) => self.index_offset = self.index_offset.max(offset),
             Control::RecordBudgets(_) if self.version < ClusterVersion::V7 => {}
             Control::RecordBudgets(ref budgets) => self.set_member_budgets(budgets.clone()),
-            Control::Roster(_) if self.version < ClusterVersion::V6 => {}
             Control::Roster(ref changes) => changes.iter().for_each(|it| self.change_roster(it)),
             Control::RaiseVersion(version) => {
                 assert!(
@@ -251,6 +260,9 @@ impl ClusterState {
     }
 
     fn change_roster(&mut self, change: &RosterChange) {
+        if self.version < change.version_needed() {
+            return;
+        }
         let RosterChange::Admit { server, directory, .. } = *change else {
             self.roster.apply(change);
             return;

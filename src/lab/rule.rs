@@ -72,4 +72,5 @@ rules! {
     RestartWaitsForLease
     BudgetCountsAbsentMembers ThrottledWriteKeepsItsPlace AdmissionIsCommitted SentWriteStaysSent
     DamagedIsNotEmpty DamageWaitsForAdmission StaleLeaderIsNoRollback RecordedCommitIsDurable
+    ReplicaIsInNoMajority ReplicaSuccessorIsReplica ReplicaKnowsTheVoters
 }

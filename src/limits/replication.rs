@@ -132,3 +132,7 @@ pub const SILENT_ELECTION_TIMEOUTS: u32 = 3;
 /// A dropped learner that shows no sign of life is tried again after this many election timeouts.
 /// In between, the leader can add another server.
 pub const LEARNER_RETRY_ELECTION_TIMEOUTS: u32 = 10;
+
+/// A read replica that has not become a voter this many election timeouts after its promotion began
+/// stays a read replica.
+pub(crate) const PROMOTION_ELECTION_TIMEOUTS: u32 = 10;

@@ -41,7 +41,7 @@ use super::{Raft, Refused, Role};
 /// start. If that took no longer than an election timeout, few are missing and it becomes a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Learner {
-    server: ServerId,
+    pub(super) server: ServerId,
     /// The leader's last index at the start of this round.
     target_index: Index,
     round_ticks: u32,
@@ -83,22 +83,31 @@ impl Raft {
             return Err(Refused::ChangeUnderWay);
         }
         let Role::Leader(leader) = &mut self.role else { unreachable!("checked above") };
-        let last_index = self.log.last_index();
-        let mut progress = Progress::new(last_index.next());
-        // The server may already have forwarded writes, whose clients wait for the commit.
-        progress.commit_awaited = last_index;
-        leader.progress.insert(server, progress);
-        leader.learner = Some(Learner { server, target_index: last_index, round_ticks: 0 });
-        self.snapshots.cancel_early_compaction();
+        leader.read_replicas.remove(&server); // ext::read_replicas
+        leader.learner =
+            Some(Learner { server, target_index: self.log.last_index(), round_ticks: 0 });
+        self.replicate_to(server);
         self.record(Event::Joins { server });
         Ok(())
     }
 
-    /// Removes a voter or the learner. The server need not be running, but the remaining voters
-    /// must be able to commit without it.
+    /// Starts to send the log to a server that has no vote, unless the leader already does.
+    pub(super) fn replicate_to(&mut self, server: ServerId) {
+        let Role::Leader(leader) = &mut self.role else { return };
+        let mut progress = Progress::new(self.log.last_index().next());
+        // The server may already have forwarded writes, whose clients wait for the commit.
+        progress.commit_awaited = self.log.last_index();
+        leader.progress.entry(server).or_insert(progress);
+        self.snapshots.cancel_early_compaction();
+    }
+
+    /// Removes a voter, the learner or a read replica. The server need not be running, but the
+    /// remaining voters must be able to commit without it.
     pub fn remove_server(&mut self, server: ServerId) -> Result<(), Refused> {
         let Role::Leader(leader) = &mut self.role else { return Err(self.not_leader()) };
-        if leader.learner.take_if(|learner| learner.server == server).is_some() {
+        if leader.learner.take_if(|learner| learner.server == server).is_some()
+            || leader.read_replicas.remove(&server)
+        {
             leader.progress.remove(&server);
             return Ok(());
         }
@@ -160,7 +169,7 @@ impl Raft {
     }
 
     /// Appends a new membership, which takes effect immediately.
-    fn change_membership(&mut self, next: Membership) -> Result<(), Refused> {
+    pub(super) fn change_membership(&mut self, next: Membership) -> Result<(), Refused> {
         if !self.can_change_membership() {
             return Err(Refused::ChangeUnderWay);
         }

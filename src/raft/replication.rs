@@ -9,7 +9,7 @@
 //! proposals that arrive while a follower's socket is busy cost one message, one fsync and one
 //! reply.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::event::Event;
 use super::ext::read_fanout::ReadFanout;
@@ -24,7 +24,7 @@ use super::{Raft, Refused, Role};
 /// Volatile state on leaders (Figure 2), reinitialized after each election.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Leader {
-    /// `nextIndex[]` and `matchIndex[]`, for each follower and for the learner.
+    /// `nextIndex[]` and `matchIndex[]`, for each follower, with or without a vote.
     pub(super) progress: BTreeMap<ServerId, Progress>,
     /// The index of this term's first entry. Until it commits, the leader does not know how much of
     /// its log is committed.
@@ -44,6 +44,7 @@ pub struct Leader {
 
     // Extensions.
     pub(super) read_fanout: ReadFanout,
+    pub(super) read_replicas: BTreeSet<ServerId>,
     pub(super) transfer: Option<Transfer>,
 }
 
@@ -59,6 +60,7 @@ impl Leader {
             heartbeat_seq: HeartbeatSeq(1),
             reads: VecDeque::new(),
             read_fanout: ReadFanout::default(),
+            read_replicas: BTreeSet::new(),
             transfer: None,
         }
     }

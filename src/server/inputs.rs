@@ -219,6 +219,7 @@ impl Server {
         if let Some(state) = hash {
             self.time.reported_index = state.index;
             self.divergence.record_own(self.raft.id(), state, self.raft.membership());
+            self.announce_to_read_replicas();
         }
         self.gateway.observe_read_clock(self.read_clock());
         for done in finished {

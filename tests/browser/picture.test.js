@@ -59,6 +59,9 @@ test('the leader decides who is a learner, and votes count only in their term', 
   const servers = [server(1, 5, { role: 'leader', learner: 1002 }), server(1002, 0), server(4, 0)];
   const statuses = servers.map((it) => statusOf(it, servers));
   assert.deepEqual(statuses, ['leader', 'learner', 'non-member']);
+  const withReplica = [server(1, 5, { role: 'leader', followers: [{ id: 4 }] }), server(4, 5)];
+  assert.equal(statusOf(withReplica[1], withReplica), 'learner');
+  assert.equal(detailOf(withReplica[1], withReplica), 'read replica');
   const absent = (id) => detailOf({ id, condition: 'unreachable', state: null }, servers);
   assert.deepEqual([3, 1003].map(absent), ['state unknown', 'not a voter']);
   const voters = [server(1, 5, { role: 'candidate' }), server(2, 5), server(3, 5, { term: 1 })];

@@ -4,7 +4,10 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::support::{BINARY, Cluster, Connection, authorize, output_within, text};
+use crate::operations::member::{run, says, serve_with, start};
+use crate::support::{
+    BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, output_within, text, wait_for,
+};
 
 /// Runs `status`, asserts its exit code, and returns what it printed.
 fn status(option: &str, seconds: u64, addresses: &[&String], code: i32) -> String {
@@ -37,6 +40,41 @@ fn a_voter_that_is_down_fails_only_the_checks_that_name_it() {
     assert!(printed.contains("not all servers were ready"), "{printed}");
     cluster.serve(*down);
     status("--wait-ready", 30, &[down_address], 0);
+}
+
+#[test]
+fn the_cluster_is_ready_only_with_a_voter_to_spare_whatever_the_file_lists() {
+    let cluster = &start(5, 3, 5);
+    let listed = cluster.addresses()[..3].join(" ");
+    cluster.kill(5);
+    run(cluster, &format!("status --wait-ready 30 {listed}"), 0);
+    cluster.kill(4);
+    run(cluster, &format!("status --wait-ready 30 {}", cluster.address(1)), 0);
+    says(cluster, &format!("status --wait-ready 2 {listed}"), 12, "not ready: n4 n5");
+    run(cluster, "member remove 5", 0);
+    run(cluster, "member remove 4", 0);
+    run(cluster, &format!("status --wait-ready 30 {listed}"), 0);
+}
+
+#[test]
+fn the_cluster_is_not_ready_between_the_removal_of_a_server_and_its_replacement() {
+    let cluster = &start(3, 3, 3);
+    run(cluster, "leader transfer 1", 0);
+    cluster.kill(3);
+    std::fs::remove_dir_all(cluster.data(3)).expect("remove the directory");
+    // An admission advances only while it is repeated.
+    let mut leader = Connection::open(&cluster.address(1));
+    wait_for("n3 is removed", LEADER_TIMEOUT, || {
+        leader.call("RAFT ADMIT 3 REPLACES 3").contains("removing n3").then_some(())
+    });
+    says(cluster, "status --wait-ready 1", 12, "n3 is being replaced");
+    says(cluster, "member remove 3", 0, "n3 will not be replaced");
+    says(cluster, "status --wait-ready 30", 0, "fewer than 3 voters");
+
+    run(cluster, "member replace 3 --no-wait", 0);
+    run(cluster, "status --wait-ready 0", 12);
+    serve_with(cluster, 3, "--join");
+    assert!(!run(cluster, "status --wait-ready 30", 0).contains("fewer than"));
 }
 
 /// Until their election timeouts pass, all three report that all is well.

@@ -3,28 +3,36 @@
 //! Both only have the leader admit a server to a place. Leaders do the rest by themselves once that
 //! server runs (see `server/roster`), so these commands may be interrupted and repeated.
 
-use std::time::{Duration, Instant};
-
 use crate::kv::roster::Addresses;
 use crate::naming::PLACE_MAX;
 use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::addresses::{self, AddressArguments};
+use super::arrival::{self, APPEARANCE};
 use super::cluster::{Answer, Cluster};
 use super::name::Name;
-use super::view::{Liveness, View, names};
-use super::{Context, Wait};
+use super::view::{Liveness, View};
+use super::{Context, reachability};
 use crate::cli::client::{self};
 use crate::cli::exit::{FAILED, Failure};
+use crate::cli::output;
 use crate::connector::resp::Received;
 
-/// A server that is running connects within this time after its admission.
-const APPEARANCE: Duration = Duration::from_secs(4);
+/// What an admission asks for.
+#[derive(Clone, Copy)]
+enum Newcomer {
+    /// A voter or, in the place of a read replica, its successor.
+    Member {
+        replaces: Option<u32>,
+    },
+    ReadReplica,
+}
 
 /// Returns what to report.
 pub fn add(
     context: &mut Context,
     name: Option<Name>,
+    is_read_replica: bool,
     given: &AddressArguments,
 ) -> Result<String, Failure> {
     if let Some(Name { id, .. }) = name.filter(|name| name.id != name.place()) {
@@ -36,20 +44,19 @@ pub fn add(
     let is_complete = listed.is_some() || name.is_none() || !given.is_empty();
     // Otherwise the leader may know the addresses.
     let mut new = is_complete.then(|| given.or(listed)).transpose()?;
-    let view = context.view_with_roster()?;
+    let view = match is_read_replica {
+        true => context.view_with_read_replicas()?,
+        false => context.view_with_roster()?,
+    };
     let place = match (name, &new) {
         (None, Some(new)) => choose_place(context, &view.report, new)?,
         _ => name.map_or(0, Name::place),
     };
     if let Some(member) = view.report.occupant(place) {
-        let (id, current) = (member.id, addresses::of_member(member));
-        if given.or(current.clone()).ok() != current {
-            return Err(context.cluster.refusal(&format!(
-                "place {place} is taken by n{id}, at other addresses: use `member update {place}` \
-                 to move it, or `member replace {place}` if its data is lost"
-            )));
-        }
+        let id = member.id;
+        check_same(member, is_read_replica, given).map_err(|why| context.cluster.refusal(&why))?;
         if member.state == MemberState::Voter {
+            arrival::warn_if_closed_to_clients(context, member);
             let advice =
                 format!(", but is down; if its data is lost, use `member replace {place}`");
             let advice = if member.connected { "" } else { &advice };
@@ -57,8 +64,29 @@ pub fn add(
         }
         new = None;
     }
-    let id = admit(&mut context.cluster, view, place, None, new.as_ref())?;
-    await_voter(context, id)
+    let newcomer =
+        if is_read_replica { Newcomer::ReadReplica } else { Newcomer::Member { replaces: None } };
+    let id = admit(&mut context.cluster, view, place, newcomer, new.as_ref())?;
+    arrival::wait(context, id)
+}
+
+/// Checks that the place's server is the requested one, so that the command is only repeated.
+fn check_same(
+    member: &MemberReport,
+    is_read_replica: bool,
+    given: &AddressArguments,
+) -> Result<(), String> {
+    let (id, place, current) = (member.id, member.place, addresses::of_member(member));
+    let problem = match (member.read_replica, is_read_replica) {
+        _ if given.or(current.clone()).ok() != current => format!(
+            "at other addresses: use `member update {place}` to move it, or `member replace \
+             {place}` if its data is lost"
+        ),
+        (true, false) => format!("a read replica: `member promote {place}` makes it a voter"),
+        (false, true) => format!("which is not a read replica: `member remove {place}` first"),
+        _ => return Ok(()),
+    };
+    Err(format!("place {place} is taken by n{id}, {problem}"))
 }
 
 /// The place that has these addresses, so that the command can be repeated, or else the lowest that
@@ -90,7 +118,7 @@ pub fn replace(
     let mut view = context.view_with_roster()?;
     let (place, listed) = (name.place(), context.block(name.place()));
     if let Some(next) = name.successor(&view.report) {
-        return await_voter(context, next.id);
+        return arrival::wait(context, next.id);
     }
     // The server is chosen once. Whatever takes its place later is the new one.
     let (former, known) = match name.find(&view.report) {
@@ -106,8 +134,9 @@ pub fn replace(
         }
         view = context.cluster.view()?;
     };
-    let id = admit(&mut context.cluster, view, place, is_lost.then_some(former), new.as_ref())?;
-    await_voter(context, id)
+    let newcomer = Newcomer::Member { replaces: is_lost.then_some(former) };
+    let id = admit(&mut context.cluster, view, place, newcomer, new.as_ref())?;
+    arrival::wait(context, id)
 }
 
 /// Whether the member must be removed, or is itself the new server of an earlier command. `None` if
@@ -115,7 +144,7 @@ pub fn replace(
 fn is_lost(view: &View, member: &MemberReport) -> Result<Option<bool>, String> {
     let is_voter = member.state == MemberState::Voter;
     Ok(match view.liveness(member) {
-        Liveness::Up if is_voter => {
+        Liveness::Up if is_voter || member.read_replica => {
             let id = member.id;
             return Err(format!(
                 "n{id} is running and responding: stop it if it is to be replaced"
@@ -135,15 +164,21 @@ fn admit(
     cluster: &mut Cluster,
     mut view: View,
     place: u32,
-    replaces: Option<u32>,
+    newcomer: Newcomer,
     new: Option<&Addresses>,
 ) -> Result<u32, Failure> {
     if let Some(Err(why)) = new.map(|new| addresses::check_unused(&view.report, place, new)) {
         return Err(cluster.refusal(&why));
     }
-    let (place, replaces) = (place.to_string(), replaces.map(|id| id.to_string()));
-    let mut words = vec!["ADMIT", &place];
-    words.extend(replaces.iter().flat_map(|id| ["REPLACES", id]));
+    if let Some(warning) = new.and_then(|new| reachability::loopback_warning(&view.report, new)) {
+        output::note(&format!("raft-server: warning: {warning}"));
+    }
+    let start = match newcomer {
+        Newcomer::Member { replaces: None } => format!("ADMIT {place}"),
+        Newcomer::Member { replaces: Some(id) } => format!("ADMIT {place} REPLACES {id}"),
+        Newcomer::ReadReplica => format!("ADMIT {place} LEARNER"),
+    };
+    let mut words: Vec<&str> = start.split(' ').collect();
     words.extend(new.into_iter().flat_map(addresses::to_words));
     loop {
         match cluster.request(&view, &words)? {
@@ -156,53 +191,4 @@ fn admit(
         }
         view = cluster.view()?;
     }
-}
-
-/// Waits until the admitted server votes, unless it is not running.
-fn await_voter(context: &mut Context, id: u32) -> Result<String, Failure> {
-    let (start, mut has_appeared, mut promoted_at) = (Instant::now(), false, None);
-    loop {
-        let report = context.cluster.view()?.report;
-        let Some(member) = report.member(id) else {
-            return Err(Failure::new(FAILED, format!("n{id} has been removed again")));
-        };
-        has_appeared |= member.connected;
-        let is_absent =
-            !has_appeared && (start.elapsed() > APPEARANCE || context.cluster.is_overdue());
-        promoted_at = promoted_at.filter(|(term, _)| *term == report.term);
-        let progress = if member.state == MemberState::Voter {
-            let (_, index) = *promoted_at.get_or_insert((report.term, report.last_index));
-            if report.commit >= index {
-                return Ok(format!("n{id} is a voter; the voters are {}", names(report.voters())));
-            }
-            format!("waiting for the promotion of n{id} to commit")
-        } else if context.wait == Wait::No || context.wait == Wait::IfRunning && is_absent {
-            return Ok(how_to_start(context, member));
-        } else {
-            progress(context, &report, member)
-        };
-        context.cluster.wait(&progress)?;
-    }
-}
-
-fn progress(context: &Context, report: &MembersReport, member: &MemberReport) -> String {
-    let id = member.id;
-    match (member.snapshot_percent, member.match_index) {
-        _ if !member.connected => {
-            format!("n{id} is admitted; waiting for `{}`", context.start_command(member.place))
-        }
-        (Some(percent), _) => format!("n{id} has {percent} % of the snapshot"),
-        (_, Some(index)) => format!("n{id} is catching up: at index {index} of {}", report.commit),
-        _ => format!("n{id} is waiting for its turn to catch up"),
-    }
-}
-
-fn how_to_start(context: &Context, member: &MemberReport) -> String {
-    let admitted = format!("admitted n{}; it becomes a voter by itself once it", member.id);
-    if member.connected {
-        return format!("{admitted} has caught up");
-    }
-    let directory = if member.claimed { "its data directory" } else { "an empty data directory" };
-    let command = context.start_command(member.place);
-    format!("{admitted} runs. On its host, with {directory}:\n\n  {command}")
 }

@@ -6,6 +6,7 @@ use crate::config::ClusterConfig;
 use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::cluster::Cluster;
+use super::reachability;
 use super::view::View;
 use crate::cli::exit::Failure;
 use crate::cli::output;
@@ -63,7 +64,12 @@ fn table(view: &View) -> Vec<String> {
         let cells = row.iter().enumerate().map(|(at, cell)| format!("{cell:0$}", width(at)));
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
-    rows.iter().map(line).collect()
+    let replicas = view.report.members.iter().filter(|member| member.read_replica);
+    let notes = replicas.map(|it| format!("n{} is a read replica, and stays a learner", it.id));
+    // A server that is down cannot be reached either, which its row says.
+    let running = view.report.members.iter().filter(|member| member.connected);
+    let problems = running.filter_map(reachability::problem);
+    rows.iter().map(line).chain(notes).chain(problems).collect()
 }
 
 fn row(view: &View, member: &MemberReport) -> [String; 8] {

@@ -5,9 +5,12 @@
 
 mod addresses;
 mod admit;
+mod arrival;
 mod cluster;
 mod list;
 mod name;
+mod promote;
+mod reachability;
 mod remove;
 mod servers;
 mod transfer;
@@ -18,8 +21,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::config::{ClusterConfig, is_standard_stream, parse_duration};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::roster::Addresses;
 use crate::naming::configured_cluster;
+use crate::server::AdmissionError;
 use clap::{Args, Subcommand};
 
 use self::addresses::AddressArguments;
@@ -36,7 +41,11 @@ server. Without a password, run a change on the host of any member.
 
 Exit codes: 0 done, or done before, 1 no server can be reached, 2 usage error, 3 unusable
 configuration, certificate or password file, 9 TLS or authentication failed, or this user or host
-may not make changes, 10 refused, 12 no such member, or begun but not done within --timeout.";
+may not make changes, 10 refused, 12 no such member, or begun but not done: --timeout has passed,
+or the leader cannot reach the new server.";
+
+/// The cluster version rises within this time once all servers support the next one.
+const VERSION_RISE: Duration = Duration::from_secs(2);
 
 /// A week.
 const TIMEOUT_S_MAX: u64 = 7 * 24 * 3600;
@@ -75,8 +84,18 @@ enum MemberCommand {
         /// that was never used]
         #[arg(value_parser = Name::parse)]
         id: Option<Name>,
+        /// Add a read replica: it serves clients, but has no vote until `member promote`
+        #[arg(long)]
+        learner: bool,
         #[command(flatten)]
         addresses: AddressArguments,
+    },
+    /// Make a read replica a voter, once it has caught up
+    #[command(after_help = AFTER_HELP)]
+    Promote {
+        /// The read replica
+        #[arg(value_parser = Name::parse)]
+        id: Name,
     },
     /// Remove a server, running or not. A leader first transfers its leadership
     #[command(after_help = AFTER_HELP)]
@@ -130,7 +149,8 @@ struct Common {
     /// Return as soon as the leader has accepted the change
     #[arg(long, global = true)]
     no_wait: bool,
-    /// With add and replace: keep waiting although the new server is not running yet
+    /// With add and replace: keep waiting although the new server is not running yet, or cannot
+    /// be reached
     #[arg(long, global = true, conflicts_with = "no_wait")]
     wait: bool,
     #[command(flatten)]
@@ -143,7 +163,7 @@ fn seconds(text: &str) -> Result<u64, String> {
     is_valid.then_some(seconds).ok_or_else(|| format!("use 1 to {TIMEOUT_S_MAX} seconds"))
 }
 
-/// Whether to wait until a new server votes.
+/// Whether to wait until a new server has caught up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wait {
     No,
@@ -170,7 +190,10 @@ pub fn run(arguments: &MemberArguments) -> Result<i32, Failure> {
         MemberCommand::List { json } => {
             return list::run(&mut context.cluster, context.file.as_ref(), *json).map(|()| OK);
         }
-        MemberCommand::Add { id, addresses } => admit::add(&mut context, *id, addresses)?,
+        MemberCommand::Add { id, learner, addresses } => {
+            admit::add(&mut context, *id, *learner, addresses)?
+        }
+        MemberCommand::Promote { id } => promote::run(&mut context, *id)?,
         MemberCommand::Replace { id, addresses } => admit::replace(&mut context, *id, addresses)?,
         MemberCommand::Update { id, addresses } => update::run(&mut context, *id, addresses)?,
         MemberCommand::Remove { id } => {
@@ -231,6 +254,22 @@ impl Context {
             )));
         }
         Ok(view)
+    }
+
+    /// The view of a leader that can admit read replicas. A new cluster needs a moment for that.
+    fn view_with_read_replicas(&mut self) -> Result<View, Failure> {
+        loop {
+            let view = self.cluster.view()?;
+            let version = ClusterVersion(view.report.cluster_version);
+            if version >= ClusterVersion::V7 {
+                return Ok(view);
+            }
+            if view.watched > VERSION_RISE {
+                let why = AdmissionError::NoReadReplicas(version);
+                return Err(self.cluster.refusal(&why.to_string()));
+            }
+            self.cluster.wait("waiting for the cluster version to rise")?;
+        }
     }
 
     /// The command that starts a new server, quoted for a shell.

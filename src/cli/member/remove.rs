@@ -22,6 +22,9 @@ pub fn run(
         (_, Some(next)) => return Ok(format!("n{} was already replaced by n{}", name.id, next.id)),
         (Err(unknown), None) => {
             let former = name.former(&view.report, is_listed).ok_or(unknown)?;
+            if view.report.vacated.contains(&former) {
+                return cancel_replacement(cluster, view, former);
+            }
             return Ok(format!("n{former} is not a member; there is nothing to remove"));
         }
     };
@@ -57,6 +60,16 @@ pub fn run(
         view = cluster.view()?;
         removed_at = removed_at.filter(|(term, _)| *term == view.report.term);
     }
+}
+
+/// Records that a server which was removed to be replaced gets no successor.
+fn cancel_replacement(cluster: &mut Cluster, mut view: View, id: u32) -> Result<String, Failure> {
+    while view.report.vacated.contains(&id) {
+        cluster.request(&view, &["REMOVE", &id.to_string(), "RELAY"])?;
+        cluster.wait(&format!("cancelling the replacement of n{id}"))?;
+        view = cluster.view()?;
+    }
+    Ok(format!("n{id} will not be replaced; the voters are {}", names(view.report.voters())))
 }
 
 /// Whether the other voters are known to have a majority among themselves. The leader checks this

@@ -53,7 +53,7 @@ type Answer = (usize, io::Result<Link>);
 
 pub struct Servers {
     pub all: Vec<Server>,
-    connector: Connector,
+    pub connector: Connector,
     answers: (Sender<Answer>, Receiver<Answer>),
 }
 

@@ -75,12 +75,15 @@ fn unlisted(
     let described =
         present.map(|it| (it.place(), format!(" ({}, {})", it.state.name(), it.addresses)));
     let members: BTreeMap<u32, String> = voters.chain(described).collect();
-    let difference = |(at, about)| Difference {
-        text: format!(
+    let difference = |(at, about)| {
+        let is_replica =
+            records.iter().any(|it| it.place() == at && it.state == State::ReadReplica);
+        let flag = if is_replica { " --learner" } else { "" };
+        let text = format!(
             "server {at}{about} has no [[server]] block, and is left out. Stop it, and add it \
-             again with an empty directory and `member add {at}`"
-        ),
-        is_refused: false,
+             again with an empty directory and `member add {at}{flag}`"
+        );
+        Difference { text, is_refused: false }
     };
     members.into_iter().filter(|(at, _)| !blocks.contains_key(at)).map(difference).collect()
 }
@@ -88,8 +91,9 @@ fn unlisted(
 /// The servers that have a block, although they had been removed or were never meant to vote.
 fn new_voters(records: &[&Record], blocks: &BTreeMap<u32, Addresses>) -> Vec<Difference> {
     let listed = records.iter().filter(|it| blocks.contains_key(&it.place()));
-    let others: Vec<_> =
-        listed.filter(|it| !matches!(it.state, State::Member | State::Admitted)).collect();
+    let others: Vec<_> = listed
+        .filter(|it| !matches!(it.state, State::Member | State::Admitted | State::Vacated))
+        .collect();
     let has_majority = 2 * others.len() < blocks.len();
     let difference = |record: &&&Record| Difference {
         text: format!(

@@ -16,6 +16,17 @@ const ROUNDS_MAX: usize = 3;
 /// Queries the current members, in the order of their places. If no server answers, these are the
 /// servers in the file.
 pub fn probe(file: &ClusterConfig, connector: &Connector) -> Vec<Probe> {
+    survey(file, connector).members
+}
+
+/// The answers of the members, and those at the file's other addresses.
+pub struct Survey {
+    pub members: Vec<Probe>,
+    pub others: Vec<Probe>,
+}
+
+/// Like [`probe`], but keeps all answers.
+pub fn survey(file: &ClusterConfig, connector: &Connector) -> Survey {
     let listed = file.members();
     let mut probes = Probe::of_all(listed.iter().map(|it| it.client.as_str()), connector);
     for _ in 1..ROUNDS_MAX {
@@ -27,28 +38,30 @@ pub fn probe(file: &ClusterConfig, connector: &Connector) -> Vec<Probe> {
     }
     let members = members(file, &probes);
     if members.is_empty() {
-        return probes;
+        return Survey { members: probes, others: Vec::new() };
     }
     let take = |(id, address): (u32, String)| {
         let mut probe = probes.remove(probes.iter().position(|it| it.address == address)?);
         probe.member = probe.report.is_none().then_some(id);
         Some(probe)
     };
-    members.into_iter().filter_map(take).collect()
+    let members = members.into_iter().filter_map(take).collect();
+    Survey { members, others: probes }
 }
 
 /// The id and the client address of each member, according to the best informed server.
 fn members(file: &ClusterConfig, probes: &[Probe]) -> Vec<(u32, String)> {
     let answers = || probes.iter().filter_map(|it| Some((it, it.report.as_ref()?)));
-    let best = answers().filter(|(_, report)| report.votes).max_by_key(|(probe, report)| {
+    let informed = answers().filter(|(probe, report)| report.votes || probe.is_read_replica());
+    let best = informed.max_by_key(|(probe, report)| {
         let is_ours = naming::configured_cluster(&report.cluster) == file.cluster.id;
         (is_ours, probe.is_serving_leader(), report.commit)
     });
     let Some((Probe { details: Some(details), .. }, best)) = best else { return Vec::new() };
-    // Besides the voters, a leader tracks only its learner.
+    // Besides the voters, a leader tracks only its learners.
     let peers = best.peers.iter().filter(|peer| peer.votes || peer.match_index.is_some());
     let mut ids: BTreeSet<u32> = peers.map(|peer| peer.id).chain([best.server]).collect();
-    ids.extend(&details.admitted);
+    ids.extend(details.admitted.iter().chain(&details.read_replicas));
     // A server made by `init --join` is shown while it waits to be added.
     let places: BTreeSet<u32> = ids.iter().copied().map(naming::place).collect();
     let waiting = answers().filter(|(_, it)| !it.votes && it.last_index == 0);

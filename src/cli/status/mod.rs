@@ -7,6 +7,7 @@ mod render;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,11 +16,16 @@ use clap::Args;
 use super::connection::{ConnectionArguments, Target};
 use super::exit::{self, Failure};
 use super::output;
+use crate::config::{ClusterConfig, is_standard_stream};
+use members::Survey;
 use probe::{Probe, Unready};
-use readiness::Readiness;
+use readiness::{Readiness, Scope};
 use render::{to_json, to_table};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often `--wait-ready` says what it is waiting for.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -39,9 +45,10 @@ pub struct StatusArguments {
     /// otherwise exit 12
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     wait_leader: Option<u64>,
-    /// Wait up to this long until each of them is a voter that serves reads, has disk space, and
-    /// lags by at most 0.2 s; otherwise exit 12. Give one address for a readiness probe. Give all
-    /// to learn that the next server may be restarted
+    /// Wait up to this long until each of them serves reads, has disk space, and has caught up;
+    /// otherwise exit 12. Give one address for a readiness probe. Give none, or all, to learn that
+    /// the next server may be stopped: a majority would remain, and no member is being added or
+    /// replaced
     #[arg(long, value_name = "SECONDS", value_parser = seconds, conflicts_with = "wait_leader")]
     wait_ready: Option<u64>,
     #[command(flatten)]
@@ -58,40 +65,67 @@ pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
     let Target { addresses, connector, file } = connection.target(addresses, "an ADDRESS")?;
     let start = Instant::now();
     let limit = wait_leader.or(*wait_ready).map(Duration::from_secs);
-    let mut readiness = Readiness::default();
+    let mut readiness = Readiness::new(match (&file, addresses.len()) {
+        (Some(_), _) => Scope::Members,
+        (None, 2) if wait_ready.is_some() => Scope::Given { listed: listed_places(connection) },
+        (None, _) => Scope::Given { listed: None },
+    });
+    let mut reported_at = start;
     let (probes, result) = loop {
-        let probes = match &file {
-            Some(file) => members::probe(file, &connector),
-            None => Probe::of_all(addresses.iter().map(String::as_str), &connector),
+        let survey = match &file {
+            Some(file) => members::survey(file, &connector),
+            None => {
+                let members = Probe::of_all(addresses.iter().map(String::as_str), &connector);
+                Survey { members, others: Vec::new() }
+            }
         };
-        let result = match (wait_leader, wait_ready, denial(&probes)) {
+        let probes = &survey.members;
+        let result = match (wait_leader, wait_ready, denial(probes)) {
             (None, None, _) => Ok(()),
             (Some(_), ..) if probes.iter().any(Probe::is_serving_leader) => Ok(()),
             (.., Some(denial)) => Err(denial),
             (Some(seconds), ..) => {
                 Err(Unready::NotYet(format!("no leader with a committed entry within {seconds} s")))
             }
-            (_, Some(seconds), _) => match readiness.poll(&probes, &connector, start.elapsed()) {
-                Err(Unready::NotYet(why)) => Err(Unready::NotYet(format!(
-                    "not all servers were ready within {seconds} s: {why}"
-                ))),
+            (_, Some(seconds), _) => match readiness.poll(&survey, &connector, start.elapsed()) {
+                Err(Unready::NotYet(why)) => {
+                    report_progress(&why, &mut reported_at);
+                    let text = format!("not all servers were ready within {seconds} s: {why}");
+                    Err(Unready::NotYet(text))
+                }
                 result => result,
             },
         };
         let is_final = !matches!(result, Err(Unready::NotYet(_)));
         if is_final || limit.is_none_or(|limit| start.elapsed() >= limit) {
-            break (probes, result);
+            break (survey.members, result);
         }
         thread::sleep(POLL_INTERVAL);
     };
     let lines = if *json { to_json(&probes) } else { to_table(&probes) };
     output::print_lines(&lines)?;
+    for note in readiness.notes.iter().filter(|_| result.is_ok()) {
+        output::note(&format!("raft-server: note: {note}"));
+    }
     match result {
         _ if limit.is_none() => Ok(probes.iter().map(|it| it.code).max().unwrap_or(exit::OK)),
         Ok(()) => Ok(exit::OK),
         Err(Unready::NotYet(why)) => Err(Failure::new(exit::FALSE, why)),
         Err(Unready::Denied(why)) => Err(Failure::new(exit::DENIED, why)),
     }
+}
+
+fn report_progress(why: &str, reported_at: &mut Instant) {
+    if reported_at.elapsed() >= PROGRESS_INTERVAL {
+        output::note(&format!("raft-server: waiting: {why}"));
+        *reported_at = Instant::now();
+    }
+}
+
+/// The places in the configuration file, if there is one that can be read.
+fn listed_places(connection: &ConnectionArguments) -> Option<BTreeSet<u32>> {
+    let path = connection.config_path().ok()?.filter(|path| !is_standard_stream(path))?;
+    Some(ClusterConfig::load(&path).ok()?.servers.iter().map(|server| server.id).collect())
 }
 
 fn denial(probes: &[Probe]) -> Option<Unready> {

@@ -15,7 +15,7 @@ use crate::connector::resp::Received;
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One server's report, or the reason why there is none.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Probe {
     pub address: String,
     /// The member that should have answered, if it is known and has not.
@@ -30,16 +30,29 @@ pub struct Probe {
     /// The exit code that this result calls for.
     #[serde(skip)]
     pub code: i32,
+    /// Whether a process has accepted the connection.
+    #[serde(skip)]
+    pub is_listening: bool,
 }
 
 impl Probe {
     pub fn of(address: &str, connector: &Connector) -> Probe {
-        match Connection::open(address, connector).and_then(|mut it| query(&mut it)) {
+        let opened = Connection::open(address, connector);
+        let is_listening = opened.is_ok();
+        match opened.and_then(|mut it| query(&mut it)) {
             Ok((report, details)) => Probe::answered(address, report, details),
             Err(error) => {
                 let code = client::exit_code(&error);
                 let (address, error) = (address.to_owned(), Some(error.to_string()));
-                Probe { address, member: None, report: None, details: None, error, code }
+                Probe {
+                    address,
+                    member: None,
+                    report: None,
+                    details: None,
+                    error,
+                    code,
+                    is_listening,
+                }
             }
         }
     }
@@ -49,7 +62,7 @@ impl Probe {
         let is_excluded = matches!(details.health.as_deref(), Some("removed" | "cluster-exists"));
         let code = if is_excluded { exit::REFUSED } else { exit::OK };
         let (address, report, details) = (address.to_owned(), Some(report), Some(details));
-        Probe { address, member: None, report, details, error: None, code }
+        Probe { address, member: None, report, details, error: None, code, is_listening: true }
     }
 
     /// Queries all at once, so that the reports can be compared.
@@ -64,6 +77,12 @@ impl Probe {
     pub fn report(&self) -> Result<&StatusReport, String> {
         let error = self.error.as_deref().unwrap_or_default();
         self.report.as_ref().ok_or_else(|| format!("{} {error}", self.address))
+    }
+
+    /// Whether the server that has answered is a read replica.
+    pub fn is_read_replica(&self) -> bool {
+        let mut both = self.report.iter().zip(&self.details);
+        both.any(|(report, details)| details.read_replicas.contains(&report.server))
     }
 
     /// A leader can serve reads and writes once it has committed an entry of its own term (§8).

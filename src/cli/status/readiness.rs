@@ -2,8 +2,11 @@
 //!
 //! A report alone proves little: a follower does not know how far behind it is, nor a leader that
 //! it has just been cut off. So every report is compared with the leader's, which is queried even
-//! if it was not given, and every server must then complete a linearizable read. The other servers
-//! do not matter, or one that is down would fail the readiness probes of all.
+//! if it was not given, and every server must then complete a linearizable read. For a readiness
+//! probe the other servers do not matter, or one that is down would fail the probes of all. For the
+//! whole cluster they do: see [`majority`].
+
+mod majority;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -11,6 +14,9 @@ use std::time::Duration;
 use crate::connector::Connector;
 use crate::protocol::introspect::{PeerState, RoleName, StatusReport};
 
+pub use self::majority::Scope;
+use self::majority::Voters;
+use super::members::Survey;
 use super::probe::{self, Probe, Unready};
 
 /// A server that lags more is not ready: if another one stops, writes wait until it catches up.
@@ -25,22 +31,50 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// committed while a server catches up.
 #[derive(Default)]
 pub struct Readiness {
+    scope: Scope,
     committed: VecDeque<(Duration, u64)>,
+    /// What the last successful poll does not promise.
+    pub notes: Vec<String>,
 }
 
 impl Readiness {
+    pub fn new(scope: Scope) -> Readiness {
+        Readiness { scope, ..Readiness::default() }
+    }
+
     /// One poll. The error says what is not ready.
     pub fn poll(
         &mut self,
-        given: &[Probe],
+        survey: &Survey,
         connector: &Connector,
         now: Duration,
     ) -> Result<(), Unready> {
-        let found = address_of_missing_leader(given).map(|address| Probe::of(address, connector));
+        let given = self.scope.required(&survey.members);
+        let found = address_of_missing_leader(&given).map(|it| Probe::of(it, connector));
         let read_timeout =
-            self.check_reports(given, found.as_ref(), now).map_err(Unready::NotYet)?;
-        let addresses = given.iter().map(|probe| probe.address.as_str());
-        probe::confirm_all(addresses, connector, read_timeout)
+            self.check_reports(&given, found.as_ref(), now).map_err(Unready::NotYet)?;
+        let mut addresses: Vec<String> = given.iter().map(|it| it.address.clone()).collect();
+
+        let leader = find_leader(&given, found.as_ref()).map_err(Unready::NotYet)?;
+        let is_leader = |it: &&Probe| leader.is_some() && it.report.as_ref() == leader;
+        let voters = Voters::of(given.iter().chain(&found).find(is_leader).unwrap_or(&given[0]));
+        if self.scope.is_whole_cluster(&given, &voters) {
+            let spare = Probe::of_all(voters.addresses_to_ask(&given), connector);
+            let needed = leader.map(|leader| self.needed_index(leader.commit, now));
+            let is_ready = |it: &Probe| {
+                let lag = leader.zip(needed).map(|(leader, needed)| compare(it, leader, needed));
+                voters.is_ours(it) && check_alone(it).and(lag.unwrap_or(Ok(()))).is_ok()
+            };
+            let spare: Vec<Probe> = spare.into_iter().filter(is_ready).collect();
+            let ready = given.iter().chain(&spare);
+            let warning = voters.check(ready, &survey.others).map_err(Unready::NotYet)?;
+            // The members that are not required are read replicas.
+            let problems = survey.members.iter().filter_map(|it| check_alone(it).err());
+            let problems = problems.map(|it| format!("a read replica is not ready: {it}"));
+            self.notes = warning.into_iter().chain(problems).collect();
+            addresses.extend(spare.into_iter().map(|it| it.address));
+        }
+        probe::confirm_all(addresses.iter().map(String::as_str), connector, read_timeout)
             .inspect_err(|_| self.committed.clear())
     }
 
@@ -82,23 +116,25 @@ fn check_alone(probe: &Probe) -> Result<(), String> {
     let health = probe.details.as_ref().and_then(|details| details.health.as_deref());
     let problem = match health {
         Some(health) if health != "ok" => format!("reports the health {health}"),
-        _ if !report.votes => "is not a voter".to_owned(),
+        _ if !report.votes && !probe.is_read_replica() => "is not a voter".to_owned(),
         _ if report.disk_full => "has a full disk".to_owned(),
         _ => return Ok(()),
     };
     Err(format!("{} {problem}", probe.address))
 }
 
-/// Compares a server with its leader. It must have stored and applied the index `needed`.
+/// Compares a server with its leader. A voter must have stored and applied the index `needed`. No
+/// write waits for a read replica, which may be far away, so only its read bounds its lag.
 fn compare(probe: &Probe, leader: &StatusReport, needed: u64) -> Result<(), String> {
     let report = probe.report()?;
     let reached = report.applied.min(report.durable_index);
-    let as_peer = leader.peers.iter().find(|peer| peer.id == report.server && peer.votes);
+    let is_replica = probe.is_read_replica();
+    let as_peer = leader.peers.iter().find(|it| it.id == report.server && (it.votes || is_replica));
     let problem = if report.server != leader.server && as_peer.is_none() {
         "is not a voter".to_owned()
     } else if (report.term, report.leader) != (leader.term, Some(leader.server)) {
         format!("does not follow n{} in term {}", leader.server, leader.term)
-    } else if reached < needed {
+    } else if reached < needed && !is_replica {
         format!("is at index {reached} of {needed}")
     } else if as_peer.is_some_and(|peer| peer.state != PeerState::Stream) {
         "does not get the leader's new entries".to_owned()

@@ -39,7 +39,9 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
              {applied:>digits$}  {}",
             peers.join(", ")
         ));
-        if !report.votes {
+        if details.as_ref().is_some_and(|it| it.read_replicas.contains(&report.server)) {
+            lines.push(format!("{:width$}  {server:6}  read replica (a learner: no vote)", ""));
+        } else if !report.votes {
             lines.push(format!("{:width$}  {server:6}  not a voter", ""));
         }
         let health = details.as_ref().and_then(|details| details.health.as_deref());
@@ -56,16 +58,23 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
             }
         }
     }
-    let details = probes.iter().filter_map(|probe| probe.details.as_ref());
-    for id in details.flat_map(|details| &details.admitted).collect::<BTreeSet<_>>() {
-        lines.push(format!("n{id} is admitted, and votes once it runs and has caught up"));
-    }
+    lines.extend(change_lines(probes));
     if are_all_links_encrypted(probes) {
         lines.push("links between servers: all TLS".to_owned());
     }
     lines.extend(budget_line(probes));
     lines.extend(version_line(probes));
     lines
+}
+
+/// The additions and replacements that are under way.
+fn change_lines(probes: &[Probe]) -> Vec<String> {
+    let details = || probes.iter().filter_map(|probe| probe.details.as_ref());
+    let admitted: BTreeSet<_> = details().flat_map(|details| &details.admitted).collect();
+    let vacated: BTreeSet<_> = details().flat_map(|details| &details.vacated).collect();
+    let votes = |id| format!("n{id} is admitted, and votes once it runs and has caught up");
+    let waits = |id| format!("n{id} was removed to be replaced, and has no successor yet");
+    admitted.into_iter().map(votes).chain(vacated.into_iter().map(waits)).collect()
 }
 
 /// Whether every server has reported, and has only encrypted links. Until then, a cluster that is

@@ -43,6 +43,11 @@ pub enum RosterChange {
     Promote(u32),
     /// This server, which must be the latest of its place, has been removed.
     Remove(u32),
+    /// This server, which must be admitted, is a read replica. It follows the admission in the same
+    /// entry, so that no leader ever starts to promote the server.
+    MarkReadReplica(u32),
+    /// This server, which must be the latest of its place, is being removed to be replaced.
+    Vacate(u32),
 }
 
 impl RosterChange {
@@ -53,7 +58,9 @@ impl RosterChange {
             RosterChange::Admit { server, .. }
             | RosterChange::Describe { server, .. }
             | RosterChange::Promote(server)
-            | RosterChange::Remove(server) => naming::place(server),
+            | RosterChange::Remove(server)
+            | RosterChange::MarkReadReplica(server)
+            | RosterChange::Vacate(server) => naming::place(server),
         }
     }
 }
@@ -84,6 +91,12 @@ impl Roster {
             (RosterChange::Remove(server), Some(old)) if old.server == server => {
                 Record { state: State::Removed, ..old }
             }
+            (RosterChange::MarkReadReplica(server), Some(old)) if self.is_admitted(server) => {
+                Record { state: State::ReadReplica, ..old }
+            }
+            (RosterChange::Vacate(server), Some(old)) if old.server == server => {
+                Record { state: State::Vacated, ..old }
+            }
             _ => return false,
         };
         self.insert(record)
@@ -93,7 +106,7 @@ impl Roster {
 impl Record {
     fn may_admit(&self, server: u32, directory: Option<u64>) -> bool {
         server > self.server
-            || server == self.server && self.state == State::Removed && directory.is_some()
+            || server == self.server && self.state.is_removed() && directory.is_some()
     }
 }
 
@@ -109,6 +122,8 @@ impl fmt::Display for RosterChange {
             RosterChange::Pin { place, addresses } => write!(out, "pin place {place} {addresses}"),
             RosterChange::Promote(server) => write!(out, "n{server} is a member"),
             RosterChange::Remove(server) => write!(out, "n{server} is removed"),
+            RosterChange::MarkReadReplica(server) => write!(out, "n{server} is a read replica"),
+            RosterChange::Vacate(server) => write!(out, "n{server} is to be replaced"),
         }
     }
 }

@@ -6,9 +6,11 @@
 //! [`RosterChange`] (`server/roster`). It follows the membership and never decides a majority.
 //!
 //! ```text
-//!  admit ──▶ Admitted ──▶ Member ──▶ Removed ──▶ admit, under the next id
-//!                └──────────────────────▲
+//!  admit ──▶ Admitted ──────────────▶ Member ──▶ Removed or Vacated ──▶ admit, under the next id
+//!                └──▶ ReadReplica ──────▲
 //! ```
+//!
+//! A server can also be removed before it is a member.
 //!
 //! Invariant: the id in a place never decreases, so a server that was replaced stays replaced.
 
@@ -60,6 +62,11 @@ pub enum State {
     Member,
     /// It was removed. It can be added again until its place gets another server.
     Removed,
+    /// It gets the log, and no vote unless an operator promotes it. From cluster version 7 on.
+    ReadReplica,
+    /// It was removed to be replaced, and its successor has not been admitted yet. From cluster
+    /// version 7 on.
+    Vacated,
 }
 
 impl State {
@@ -69,7 +76,14 @@ impl State {
             State::Admitted => "admitted",
             State::Member => "member",
             State::Removed => "removed",
+            State::ReadReplica => "read-replica",
+            State::Vacated => "vacated",
         }
+    }
+
+    /// Whether the server has been removed, for whatever reason.
+    pub(crate) fn is_removed(self) -> bool {
+        matches!(self, State::Removed | State::Vacated)
     }
 }
 
@@ -124,7 +138,22 @@ impl Roster {
 
     /// Whether this server has been admitted and is not yet recorded as a voter.
     pub fn is_admitted(&self, server: u32) -> bool {
-        self.of_server(server).is_some_and(|record| record.state == State::Admitted)
+        self.state_of(server) == Some(State::Admitted)
+    }
+
+    /// The state of exactly this server.
+    pub(crate) fn state_of(&self, server: u32) -> Option<State> {
+        self.of_server(server).map(|record| record.state)
+    }
+
+    /// Whether this server has its place, and is not recorded as a voter.
+    pub(crate) fn is_non_voter(&self, server: u32) -> bool {
+        matches!(self.state_of(server), Some(State::Admitted | State::ReadReplica))
+    }
+
+    /// The servers that are in this state.
+    pub(crate) fn servers_in(&self, state: State) -> impl Iterator<Item = u32> {
+        self.iter().filter(move |record| record.state == state).map(|record| record.server)
     }
 
     /// Returns whether the record was stored. An invalid one is not, because no server could load a

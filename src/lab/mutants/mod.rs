@@ -14,6 +14,7 @@ const FILES: &[(&str, &str)] = &[
     ("server.diff", include_str!("server.diff")),
     ("identity.diff", include_str!("identity.diff")),
     ("bootstrap.diff", include_str!("bootstrap.diff")),
+    ("read_replicas.diff", include_str!("read_replicas.diff")),
     ("time.diff", include_str!("time.diff")),
     ("clock_offset.diff", include_str!("clock_offset.diff")),
     ("leases.diff", include_str!("leases.diff")),

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cache::{Cache, Entry};
 use crate::config::Addresses;
-use crate::kv::roster::{self, Record, State};
+use crate::kv::roster::{self, Record};
 use crate::naming::place;
 
 /// What the roster, or a server itself, says about a place.
@@ -35,7 +35,7 @@ impl From<&Record> for Listing {
             server: record.server,
             addresses: Addresses::new(client, peer, http),
             is_pinned: record.is_pinned,
-            is_removed: record.state == State::Removed,
+            is_removed: record.state.is_removed(),
         }
     }
 }

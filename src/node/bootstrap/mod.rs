@@ -28,7 +28,7 @@ use super::lifecycle::progress::Progress;
 use super::lifecycle::{host_names, options, recovery, shutdown};
 use super::shared::peers::peer_tls;
 use crate::config::{self, Addresses, ServerConfig};
-use crate::kv::roster::{Record, State};
+use crate::kv::roster::Record;
 use crate::naming;
 use crate::observe::logger::{self, Logger};
 use crate::server::bootstrap::Mode;
@@ -212,7 +212,7 @@ fn join(
 fn listing(record: Record) -> Listing {
     let Record { server, addresses, is_pinned, state } = record;
     let addresses = Addresses::new(addresses.client, addresses.peer, addresses.http);
-    Listing { server, addresses, is_pinned, is_removed: state == State::Removed }
+    Listing { server, addresses, is_pinned, is_removed: state.is_removed() }
 }
 
 /// Starts the program again in this process, because the cluster knows this server by other

@@ -6,6 +6,7 @@ use super::{clients, fault, info, members, relay, settings, slow_log};
 use crate::config::Member;
 use crate::gateway::ClientId;
 use crate::kv::reply::{Refused, Reply};
+use crate::kv::roster::State;
 use crate::node::blocking;
 use crate::node::client::Client;
 use crate::node::context::Node;
@@ -68,6 +69,9 @@ pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
     if let Some(id) = to.filter(|id| member(node, *id).is_none()) {
         return Reply::err(format!("there is no server {}", id.0));
     }
+    if let Some(id) = to.filter(|id| node.server.read(|server| server.is_read_replica(*id))) {
+        return Reply::err(format!("{id} is a read replica, so it cannot lead"));
+    }
     let result = node.server.update(|server| {
         if to == Some(server.raft().id()) && server.raft().is_leader() {
             return Ok("this server leads already");
@@ -121,7 +125,9 @@ pub fn remove(node: &Node, id: ServerId) -> Reply {
     let is_unknown = node.server.read(|server| {
         let raft = server.raft();
         let is_member = raft.membership().contains(id) || raft.learner() == Some(id);
-        raft.is_leader() && !is_member && !server.roster().is_admitted(id.0)
+        let is_recorded = server.roster().is_non_voter(id.0)
+            || server.roster().state_of(id.0) == Some(State::Vacated);
+        raft.is_leader() && !is_member && !is_recorded
     });
     if is_unknown {
         return Reply::err(format!("server {} has no vote", id.0));

@@ -29,9 +29,10 @@ pub fn report(node: &Node) -> String {
             (member.client, member.peer, member.http) = (Some(it.client), Some(it.peer), it.http);
         }
         member.claimed =
-            !cluster.roster().is_admitted(member.id) || cluster.id_use(member.id) != IdUse::Unused;
+            !cluster.roster().is_non_voter(member.id) || cluster.id_use(member.id) != IdUse::Unused;
         let snapshot = progress.iter().find(|peer| peer.id == id).and_then(|peer| peer.snapshot);
         member.snapshot_percent = snapshot.map(|(stored, total)| stored * 100 / total.max(1));
+        member.dial_error = node.links.get(id).and_then(|link| link.dial_error.lock().clone());
     }
     let vacant = cluster.roster().iter().filter(|it| report.occupant(it.place()).is_none());
     report.removed = vacant.map(|record| record.server).collect();
@@ -52,6 +53,13 @@ pub fn execute(node: &Node, request: MemberRequest) -> Outcome {
             admit(node, Admission { addresses, replaces, ..Admission::new(place) })
         }
         MemberRequest::Address { place, addresses } => set_addresses(node, place, addresses),
+        MemberRequest::AdmitReadReplica { place, addresses } => {
+            admit(node, Admission { addresses, is_read_replica: true, ..Admission::new(place) })
+        }
+        MemberRequest::Promote { server } => {
+            let id = admin::resolve(node, server);
+            node.server.update(|server| server.promote(id)).map(outcome_of_step)
+        }
     };
     result.unwrap_or_else(|error| match error {
         AdmissionError::NotLeader { .. } => Outcome::NotLeader,
@@ -71,10 +79,14 @@ fn admit(node: &Node, admission: Admission) -> Result<Outcome, AdmissionError> {
     if let Some(former) = replaces.filter(|former| crate::naming::place(former.0) != place) {
         return Ok(Outcome::Refused(format!("{former} is not a server of place {place}")));
     }
-    Ok(match node.server.update(|server| server.admit(admission))? {
+    node.server.update(|server| server.admit(admission)).map(outcome_of_step)
+}
+
+fn outcome_of_step(step: AdmissionStep) -> Outcome {
+    match step {
         AdmissionStep::Admitted(server) => Outcome::Admitted(server.0),
         step => Outcome::Waiting(step.to_string()),
-    })
+    }
 }
 
 fn set_addresses(node: &Node, place: u32, addresses: Addresses) -> Result<Outcome, AdmissionError> {

@@ -9,12 +9,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{admin, members};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::limits::INQUIRY_ROUND_MS_MAX;
 use crate::naming;
 use crate::node::context::Node;
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest, WAITING};
 use crate::raft::types::ServerId;
+use crate::server::{AdmissionError, Server};
 use crate::transport::dial::{self, DialError};
 use crate::transport::handshake::inquiry::{Party, Request, Topic};
 
@@ -49,6 +51,13 @@ fn ask_leader(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
     let Some(leader) = leader.and_then(|leader| node.peers.member(leader)) else {
         return Ok(Outcome::NotLeader);
     };
+    // An older leader could not decode these.
+    let version = node.server.read(Server::required_version);
+    if matches!(request, MemberRequest::AdmitReadReplica { .. } | MemberRequest::Promote { .. })
+        && version < ClusterVersion::V7
+    {
+        return Ok(Outcome::Refused(AdmissionError::NoReadReplicas(version).to_string()));
+    }
     let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
     let inquiry = Request {
         sender: Party::new(&cluster, sender),

@@ -1,7 +1,10 @@
 //! Collects the report behind STATUS, WHY, EXPLAIN and INFO.
 
+use std::collections::BTreeSet;
+
 use crate::gateway::Level;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::roster::State;
 use crate::limits::TICK_MS;
 use crate::node::context::Node;
 use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusDetails, StatusReport};
@@ -59,6 +62,9 @@ fn details(server: &Server) -> StatusDetails {
         entry_memory_bytes,
         entry_memory_limited_by: if larger.is_empty() { Vec::new() } else { smallest },
         admitted: server.roster().iter().map(|it| it.server).filter(is_admitted).collect(),
+        read_replicas: server.read_replicas().map(|it| it.0).collect(),
+        vacated: server.roster().servers_in(State::Vacated).collect(),
+        member_change_pending: server.has_pending_member_change(),
         cluster_version: version.0,
         cluster_version_max: ClusterVersion::LATEST.0,
         upgrade_waits_for: members.filter(is_awaited).map(|member| member.0).collect(),
@@ -75,9 +81,9 @@ pub(super) fn report(server: &Server, cluster: String, connections: u64) -> Stat
             || raft.is_connected(*peer)
             || raft.learner() == Some(*peer)
     };
-    let mut peers: Vec<PeerReport> =
-        raft.peers().filter(is_listed).map(|peer| peer_report(peer, raft, &status)).collect();
-    peers.sort_unstable_by_key(|peer| peer.id);
+    let replicas = server.read_replicas().filter(|replica| *replica != raft.id());
+    let listed: BTreeSet<ServerId> = raft.peers().filter(is_listed).chain(replicas).collect();
+    let peers = listed.into_iter().map(|peer| peer_report(peer, raft, &status)).collect();
     StatusReport {
         server: status.id.0,
         cluster,

@@ -13,6 +13,10 @@ use crate::server::Server;
 pub fn collect(node: &Node, out: &mut Scrape) {
     let (status, measured) = (status(node), node.server.measurements());
     role(&status, out);
+    let replicas: Vec<u32> = node.server.read(|it| it.read_replicas().map(|id| id.0).collect());
+    let is_replica = replicas.contains(&status.server);
+    out.gauge("is_read_replica", "Whether this server is a read replica.", is_replica.into());
+    out.gauge("read_replicas", "The read replicas of the cluster.", replicas.len() as u64);
     out.gauge("ready", "Whether /readyz succeeds.", node.readiness.check_ready().is_ok().into());
     let version = node.server.read(|server| server.cluster().version().0);
     out.gauge("cluster_version", "The cluster version in force.", version.into());
@@ -22,7 +26,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     let help = "Batches of reads that this server has confirmed by its lease.";
     out.counter("lease_confirmations", help, node.server.read(Server::lease_confirmations));
     log(&status, measured, out);
-    peers(&status, node, out);
+    peers(&status, &replicas, node, out);
     snapshots(&status, measured, out);
 }
 
@@ -56,7 +60,7 @@ fn log(status: &StatusReport, measured: &Measurements, out: &mut Scrape) {
 
 /// A frozen peer stays connected, so its last message must also be recent. That is known only
 /// between a leader and its followers, because other servers exchange no regular messages.
-fn peers(status: &StatusReport, node: &Node, out: &mut Scrape) {
+fn peers(status: &StatusReport, replicas: &[u32], node: &Node, out: &mut Scrape) {
     let timeout_ms = node.config.raft.election_ms[1];
     let is_up = |peer: &PeerReport| {
         peer.state != PeerState::Down && peer.last_contact_ms.is_none_or(|ms| ms <= timeout_ms)
@@ -69,7 +73,9 @@ fn peers(status: &StatusReport, node: &Node, out: &mut Scrape) {
     out.gauge("voters_up", help, up);
 
     // A removed server may still be connected. Only the leader knows the learner.
-    let members = || status.peers.iter().filter(|peer| peer.votes || peer.match_index.is_some());
+    let is_member =
+        |it: &&PeerReport| it.votes || it.match_index.is_some() || replicas.contains(&it.id);
+    let members = || status.peers.iter().filter(is_member);
     let mut per_peer = |name, help, value: &dyn Fn(&PeerReport) -> Option<Value>| {
         let family = out.family(name, help);
         for (id, value) in members().filter_map(|peer| Some((peer.id, value(peer)?))) {

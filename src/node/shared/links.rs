@@ -39,6 +39,8 @@ pub struct Link {
     pub presence: Mutex<Presence>,
     /// How far away the peer is.
     pub round_trip: Mutex<RoundTrip>,
+    /// Why the last attempt to connect has failed, unless it has succeeded.
+    pub dial_error: Mutex<Option<String>>,
     /// The sender has told the peer that this server stops, or cannot reach it.
     pub has_said_goodbye: AtomicBool,
     is_removed: AtomicBool,
@@ -115,6 +117,7 @@ impl Link {
             encryption,
             presence,
             round_trip: Mutex::new(RoundTrip::new(Instant::now())),
+            dial_error: Mutex::default(),
             has_said_goodbye,
             is_removed,
             send,

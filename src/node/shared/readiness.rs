@@ -1,9 +1,9 @@
 //! Whether this server is live, and whether it is ready for clients.
 //!
-//! A server is *ready* if it is a voter, is in touch with a leader, has caught up, and is not
-//! stopping. It stays ready through an ordinary election, or a load balancer would drop all servers
-//! at once. The timeout is shorter than that of [`Server::health`], which ends feeds, and a server
-//! that has just started is not given the benefit of the doubt.
+//! A server is *ready* if it is a voter or a read replica, is in touch with a leader, has caught
+//! up, and is not stopping. It stays ready through an ordinary election, or a load balancer would
+//! drop all servers at once. The timeout is shorter than that of [`Server::health`], which ends
+//! feeds, and a server that has just started is not given the benefit of the doubt.
 //!
 //! Readiness is about one server. All servers execute a slow entry at the same time, and a client
 //! gains nothing by moving. So once a server has caught up, its state machine is compared with
@@ -43,7 +43,7 @@ pub enum Unready {
     #[error("not a member: {}", .0.explanation())]
     Excluded(Exclusion),
     #[error("not a member: this server is a learner, or waits to be added")]
-    NotVoter,
+    NotJoined,
     #[error("no leader: this server is not in touch with a leader that has a majority")]
     NoLeader,
     #[error("catching up: this server has not applied all committed entries")]
@@ -56,7 +56,7 @@ pub enum Unready {
 #[derive(Clone, Copy, Debug)]
 pub struct Observation {
     exclusion: Option<Exclusion>,
-    is_voter: bool,
+    has_joined: bool,
     /// Ticks since a leader was last heard or, on a leader, a majority.
     contact_ticks: Option<u32>,
     /// The highest index known to be committed, whether or not this server has the entry.
@@ -77,7 +77,7 @@ impl Observation {
         let incoming = raft.snapshots().incoming().map(|(snapshot, ..)| snapshot.last.index);
         Observation {
             exclusion: server.exclusion(),
-            is_voter: raft.membership().contains(raft.id()),
+            has_joined: server.has_joined(),
             contact_ticks: match status.role {
                 RoleName::Leader => majority_contact_ticks(raft, &status),
                 _ => status.leader_heard_ago_ticks,
@@ -133,7 +133,7 @@ impl Tracker {
         }
         match seen.exclusion {
             Some(exclusion) => Err(Unready::Excluded(exclusion)),
-            None if !seen.is_voter => Err(Unready::NotVoter),
+            None if !seen.has_joined => Err(Unready::NotJoined),
             None if !is_in_touch => Err(Unready::NoLeader),
             None if !self.is_caught_up => Err(Unready::Behind),
             None => Ok(()),
@@ -249,7 +249,7 @@ mod tests {
 
     const CAUGHT_UP: Observation = Observation {
         exclusion: None,
-        is_voter: true,
+        has_joined: true,
         contact_ticks: Some(0),
         committed: Index(9),
         has_committed_in_term: true,
@@ -276,8 +276,8 @@ mod tests {
         let replaying = Observation { applied: Index(8), applied_elsewhere: Index(0), ..CAUGHT_UP };
         assert_eq!(after(tracker, 2, replaying), Err(Unready::Behind));
         assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
-        let learner = Observation { is_voter: false, ..CAUGHT_UP };
-        assert_eq!(after(tracker, 1, learner), Err(Unready::NotVoter));
+        let learner = Observation { has_joined: false, ..CAUGHT_UP };
+        assert_eq!(after(tracker, 1, learner), Err(Unready::NotJoined));
     }
 
     #[test]

@@ -161,12 +161,11 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
 /// A Unix time, and an index that no write acknowledged before that time exceeds.
 fn read_index(node: &Node) -> io::Result<(u64, Index)> {
     let deadline = Instant::now() + Duration::from_secs(BACKUP_READ_WAIT_S_MAX);
-    // A learner may be unable to take a snapshot.
-    let is_voter = |server: &Server| server.raft().membership().contains(server.raft().id());
+    // A server that is still joining may be unable to take a snapshot.
     while Instant::now() < deadline {
         let unix_s = unix_time().as_secs();
         if users::has_leader(node)
-            && node.server.read(|server| is_voter(server) && server.health().is_ok())
+            && node.server.read(|server| server.has_joined() && server.health().is_ok())
             && let Answer::Done(_) = users::catch_up(node, users::gateway_timeout(node))
         {
             // The reply is an index as clients see it, which is no log index after a restore.
@@ -174,7 +173,7 @@ fn read_index(node: &Node) -> io::Result<(u64, Index)> {
         }
         thread::sleep(POLL_INTERVAL);
     }
-    Err(io::Error::other("this server is not an up-to-date voter in touch with a leader"))
+    Err(io::Error::other("this server is not an up-to-date member in touch with a leader"))
 }
 
 /// Returns early if it is woken or the clock is set back, which both change what is due.

@@ -198,9 +198,11 @@ impl PeerSender {
                         (None, None) => "",
                     };
                     log::info!("connected to peer={peer} incarnation={run} version={version}{tls}");
+                    *self.link.dial_error.lock() = None;
                     return Some((connection, session));
                 }
                 Err(error) => {
+                    *self.link.dial_error.lock() = Some(error.to_string());
                     outage.report(self, &error);
                     self.back_off(&mut history.backoff, &error);
                 }

@@ -11,7 +11,7 @@ use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, MemberRequest}
 pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Server;
     "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT|MEMBERS|\
-        ADMIT ...|ADDRESS ...", at_least(1), Server(raft),
+        ADMIT ...|ADDRESS ...|PROMOTE server", at_least(1), Server(raft),
         [Admin Slow Dangerous] [Keyless],
         "transfers leadership, changes membership or takes a snapshot",
         "TRANSFER" at_least(0) [Admin Slow Dangerous],
@@ -22,6 +22,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "MEMBERS" at_least(0) [Admin Slow Dangerous],
         "ADMIT" at_least(1) [Admin Slow Dangerous],
         "ADDRESS" at_least(1) [Admin Slow Dangerous],
+        "PROMOTE" exactly(1) [Admin Slow Dangerous],
         help: &[
             "RAFT TRANSFER transfers leadership to the given server, or the most up-to-date one.",
             "RAFT STEPDOWN makes this leader step down as if it had crashed: there is no leader",
@@ -33,8 +34,8 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "receives the snapshot.",
             "Each command starts an operation and returns immediately; STATUS shows its progress.",
             "RAFT MEMBERS returns the members and their addresses as JSON.",
-            "RAFT ADMIT and RAFT ADDRESS are for `raft-server member`, which is the easier way to",
-            "add, replace, move and remove servers.",
+            "RAFT ADMIT, RAFT ADDRESS and RAFT PROMOTE are for `raft-server member`, which is the",
+            "easier way to add, replace, move and remove servers, and to promote read replicas.",
         ];
 };
 
@@ -70,6 +71,9 @@ fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
             }
         }
         "ADD" => AdminCommand::Add { server: one("RAFT ADD", all)? },
+        "PROMOTE" => {
+            AdminCommand::Member(MemberRequest::Promote { server: one("RAFT PROMOTE", all)? })
+        }
         "STEPDOWN" => AdminCommand::StepDown,
         "SNAPSHOT" => AdminCommand::Snapshot,
         "ADMIT" => AdminCommand::Member(place_request("RAFT ADMIT", true, arguments)?),
@@ -99,7 +103,7 @@ fn optional(command: &'static str, words: &[Bytes]) -> Result<Option<u32>, Inval
     }
 }
 
-/// place [REPLACES server] [CLIENT address PEER address [HTTP address]]
+/// place [REPLACES server | LEARNER] [CLIENT address PEER address [HTTP address]]
 fn place_request(
     command: &'static str,
     is_admission: bool,
@@ -109,11 +113,16 @@ fn place_request(
     let place = id(arguments.word()?)?;
     let mut values = [("CLIENT", None), ("PEER", None), ("HTTP", None), ("REPLACES", None)];
     let options = &mut values[..3 + usize::from(is_admission)];
+    let mut is_learner = false;
     while let Some(word) = arguments.optional() {
+        if is_admission && !is_learner && is(word, "LEARNER") {
+            is_learner = true;
+            continue;
+        }
         let option = options.iter_mut().find(|(name, value)| is(word, name) && value.is_none());
         let Some((name, value)) = option else {
             let expected = if is_admission {
-                "REPLACES, CLIENT, PEER or HTTP"
+                "REPLACES, LEARNER, CLIENT, PEER or HTTP"
             } else {
                 "CLIENT, PEER or HTTP"
             };
@@ -131,6 +140,11 @@ fn place_request(
     addresses.iter().try_for_each(Addresses::check).map_err(InvalidRequest::Other)?;
     Ok(match addresses {
         Some(addresses) if !is_admission => MemberRequest::Address { place, addresses },
+        _ if is_learner && replaces.is_some() => {
+            let text = "give REPLACES without LEARNER: a read replica's successor is one too";
+            return Err(InvalidRequest::Syntax(format!("{command}: {text}")));
+        }
+        _ if is_learner => MemberRequest::AdmitReadReplica { place, addresses },
         _ => MemberRequest::Admit { place, replaces: replaces.map(id).transpose()?, addresses },
     })
 }

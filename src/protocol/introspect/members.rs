@@ -30,10 +30,14 @@ pub struct MembersReport {
     pub committed_in_term: bool,
     /// Its longest election timeout; `None` if it is too old to report that.
     pub election_timeout_ms: Option<u64>,
-    /// The voters and the servers that are to join them, in the order of their places.
+    /// The voters, the servers that are to join them and the read replicas, in the order of their
+    /// places.
     pub members: Vec<MemberReport>,
     /// The last server of each place that is vacant. Empty below cluster version 6.
     pub removed: Vec<u32>,
+    /// Those of them that were removed to be replaced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vacated: Vec<u32>,
 }
 
 /// One member.
@@ -62,6 +66,12 @@ pub struct MemberReport {
     pub match_index: Option<u64>,
     /// On a leader: how much it has of the snapshot that it is being sent.
     pub snapshot_percent: Option<u64>,
+    /// Whether it is a learner that stays one until an operator promotes it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_replica: bool,
+    /// Why the reporting server cannot connect to its peer address, if it cannot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dial_error: Option<String>,
 }
 
 /// The stages of joining a cluster.
@@ -71,7 +81,7 @@ pub struct MemberReport {
 pub enum MemberState {
     /// It may join, and is not running or waits for its turn.
     Admitted,
-    /// It is catching up.
+    /// It is catching up, or is a read replica.
     Learner,
     /// It votes.
     Voter,
@@ -108,18 +118,21 @@ impl MembersReport {
                 last_contact_ms: peer.and_then(|it| it.last_contact_ms).or(is_leader.then_some(0)),
                 match_index: peer.and_then(|it| it.match_index).or(own_index),
                 snapshot_percent: None,
+                read_replica: details.read_replicas.contains(&id),
+                dial_error: None,
             }
         };
         let own = status.votes.then(|| member(status.server, MemberState::Voter));
-        // Besides the voters, a leader tracks only its learner.
+        // Besides the voters, a leader tracks only its learners.
         let peers = status.peers.iter().filter(|it| it.votes || it.match_index.is_some());
         let peers = peers.map(|it| {
             member(it.id, if it.votes { MemberState::Voter } else { MemberState::Learner })
         });
         let admitted = details.admitted.iter().map(|id| member(*id, MemberState::Admitted));
-        let mut members: Vec<MemberReport> = peers.chain(own).chain(admitted).collect();
+        let replicas = details.read_replicas.iter().map(|id| member(*id, MemberState::Learner));
+        let mut members: Vec<_> = peers.chain(own).chain(admitted).chain(replicas).collect();
         members.sort_by_key(|member| (member.place, member.id));
-        members.dedup_by_key(|member| member.id); // the learner has been admitted too
+        members.dedup_by_key(|member| member.id); // the roster has the learners too
         MembersReport {
             cluster: status.cluster.clone(),
             cluster_version: details.cluster_version,
@@ -132,6 +145,7 @@ impl MembersReport {
             election_timeout_ms: None,
             members,
             removed: Vec::new(),
+            vacated: details.vacated.clone(),
         }
     }
 

@@ -14,7 +14,7 @@ pub fn why(report: &StatusReport, election_ms: u64) -> Vec<String> {
     if !report.votes {
         lines.push(
             "it is not a voter: RAFT ADD on the leader adds it as a learner, and it votes once it \
-             has caught up (§6)"
+             has caught up (§6). A read replica stays a learner until RAFT PROMOTE"
                 .to_owned(),
         );
     }

@@ -40,6 +40,18 @@ pub enum MemberRequest {
         /// The new addresses.
         addresses: Addresses,
     },
+    /// RAFT ADMIT place LEARNER \[addresses\]: gives a place to a new read replica.
+    AdmitReadReplica {
+        /// The place.
+        place: u32,
+        /// `None` keeps the known addresses.
+        addresses: Option<Addresses>,
+    },
+    /// RAFT PROMOTE id: makes a read replica a voter.
+    Promote {
+        /// The read replica.
+        server: u32,
+    },
 }
 
 /// The result of a [`MemberRequest`]. It is sent between servers: add variants at the end.
@@ -69,9 +81,13 @@ mod tests {
             MemberRequest::Remove { server: 7 },
             MemberRequest::Admit { place: 7, replaces: Some(8), addresses: None },
             MemberRequest::Address { place: 7, addresses },
+            MemberRequest::AdmitReadReplica { place: 7, addresses: None },
+            MemberRequest::Promote { server: 7 },
         ];
         let bytes = postcard::to_stdvec(&requests).expect("it is in memory");
-        assert_eq!(bytes, [0, 1, 1, 7, 2, 7, 3, 7, 1, 8, 0, 4, 7, 1, b'a', 1, b'b', 0]);
+        let (released, version_7) = bytes.split_at(18);
+        assert_eq!(released, [0, 1, 1, 7, 2, 7, 3, 7, 1, 8, 0, 4, 7, 1, b'a', 1, b'b', 0]);
+        assert_eq!(version_7, [5, 7, 0, 6, 7]);
         let outcomes = [
             MemberOutcome::Done(String::new()),
             MemberOutcome::Admitted(7),

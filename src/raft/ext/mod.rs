@@ -26,6 +26,7 @@
 //! | `commit_notice` | the commit index is sent lazily |
 //! | `idle_heartbeat` | an idle leader sends fewer heartbeats |
 //! | **For the caller** | |
+//! | `read_replicas` | learners that are not promoted |
 //! | `log_time` | timestamps in entries |
 //! | `postponed_candidacy` | no campaign while another server may hold a lease |
 //! | `next_tick` | how many ticks can pass without effect |
@@ -44,6 +45,7 @@ mod next_tick;
 mod postponed_candidacy;
 pub(super) mod pre_vote;
 pub(super) mod read_fanout;
+mod read_replicas;
 pub(super) mod stalled_disk;
 mod sticky_leader;
 pub(super) mod thrifty;

@@ -54,6 +54,9 @@ impl Raft {
 
     /// Whether the leader and the followers that outrank this one are a majority without it.
     pub(in crate::raft) fn reads_skip(&self, leader: &Leader, follower: ServerId) -> bool {
+        if leader.read_replicas.contains(&follower) {
+            return true; // its ack confirms nothing
+        }
         // Connected followers rank first, then those with the newest ack, the fastest, those that
         // are streaming, and the lowest id.
         let rank = |server: ServerId| {

@@ -7,11 +7,14 @@
 //! Only the leader knows what is fully replicated, and it sends that index with its heartbeats. A
 //! follower that guessed could later lead a cluster with one server down and another in need of
 //! dropped entries. Nothing would commit until it had written and sent a new snapshot.
+//!
+//! No commit waits for a read replica, so a silent one does not count. It gets a snapshot later.
 
 use super::Snapshots;
 use crate::raft::message::FullyReplicated;
+use crate::raft::progress::Progress;
 use crate::raft::types::{Index, ServerId};
-use crate::raft::{Raft, Role};
+use crate::raft::{Leader, Raft, Role};
 
 impl Snapshots {
     /// Keeps the entries after the newest snapshot, because a new learner needs them.
@@ -47,7 +50,13 @@ impl Raft {
     /// and need the log after a snapshot.
     fn has_follower_catching_up(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        leader.learner.is_some() || leader.progress.values().any(|it| it.snapshots_in_a_row > 0)
+        leader.learner.is_some() || self.awaited(leader).any(|it| it.snapshots_in_a_row > 0)
+    }
+
+    /// The followers for which entries are kept.
+    fn awaited<'a>(&'a self, leader: &'a Leader) -> impl Iterator<Item = &'a Progress> {
+        let is_ignored = |server| leader.read_replicas.contains(&server) && self.is_silent(server);
+        leader.progress.iter().filter(move |(server, _)| !is_ignored(**server)).map(|(_, it)| it)
     }
 
     fn fully_replicated_index(&self) -> Index {
@@ -60,7 +69,7 @@ impl Raft {
         }
         // The leader's own disk counts too: after a crash it would need whatever is missing there.
         let on_leader = self.durable.index().min(self.commit_index);
-        let on_followers = leader.progress.values().map(|progress| progress.match_index);
+        let on_followers = self.awaited(leader).map(|progress| progress.match_index);
         known.max(on_followers.fold(on_leader, Index::min))
     }
 

@@ -88,10 +88,12 @@ impl Raft {
                 progress.send_snapshot(snapshot, bytes);
                 self.events.push(Event::SendsSnapshot { follower, snapshot, bytes });
             } else {
-                // The log was compacted early, so every server had these entries. If this one has
-                // lost them, it rejects the probe and `ext::lost_log` takes over.
+                // The log was compacted early, so every voter had these entries. If this server
+                // lacks them, it rejects the probe and `ext::lost_log` takes over.
                 progress.probe_forward(base.next());
-                self.events.push(Event::LacksSettled { follower, last: base });
+                if !leader.read_replicas.contains(&follower) {
+                    self.events.push(Event::LacksSettled { follower, last: base });
+                }
             }
         }
     }

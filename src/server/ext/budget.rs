@@ -1,7 +1,8 @@
 //! Keeps the [budget of an entry](crate::kv::budget) within what every member can afford.
 //!
 //! The log records each member's own budget, and entries get the smallest. Because the record is
-//! replicated, a member counts while it is down, whoever leads.
+//! replicated, a member counts while it is down, whoever leads. A read replica counts too, because
+//! it executes every entry.
 //!
 //! A server whose applied record is missing or wrong attaches its budget to every batch of Raft
 //! messages. So its first vote or acknowledgement carries the report, a lost report is repeated
@@ -131,15 +132,17 @@ impl Server {
             Some((server.0, record.or(self.raft.membership().contains(server).then_some(unknown))?))
         };
         let members = self.raft.membership().servers().chain(self.raft.learner());
-        let others = logged.servers().map(ServerId).filter(|it| self.may_become_voter(*it));
-        let right: MemberBudgets = members.chain(others).filter_map(record_of).collect();
+        let others = logged.servers().map(ServerId).filter(|it| self.may_get_entries(*it));
+        let all = members.chain(self.raft.read_replicas()).chain(others);
+        let right: MemberBudgets = all.filter_map(record_of).collect();
         (right != *logged).then_some(right)
     }
 
-    /// An admitted server is the learner only at times, and a removal may be undone until it is
-    /// committed.
-    fn may_become_voter(&self, server: ServerId) -> bool {
-        self.roster().is_admitted(server.0)
+    /// An admitted server is the learner only at times, a read replica may be down, and a removal
+    /// may be undone until it is committed. An outdated roster may lack either kind of server.
+    fn may_get_entries(&self, server: ServerId) -> bool {
+        self.roster().is_non_voter(server.0)
+            || !self.is_roster_current()
             || self.raft.log().membership_index() > self.raft.commit_index()
     }
 }

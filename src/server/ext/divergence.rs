@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId};
+use crate::server::Server;
 
 /// The number of indexes for which hashes are kept. Servers are normally closer together than this.
 const INDEXES_MAX: usize = 64;
@@ -76,6 +77,12 @@ impl Divergence {
         }
     }
 
+    /// Queues our latest hash for these servers too. Read replicas compare theirs with the voters'.
+    fn announce_to(&mut self, servers: Vec<ServerId>) {
+        self.unsent.retain(|server| !servers.contains(server));
+        self.unsent.extend(servers);
+    }
+
     /// Records the hash of the state of peer `from`. `id` is this server.
     pub fn record_peer(
         &mut self,
@@ -134,6 +141,16 @@ impl Divergence {
             self.found = Some(Difference::Ours { at, theirs });
         } else if !agree(ours) && self.found.is_none() {
             self.found = Some(Difference::Theirs { server, at, theirs });
+        }
+    }
+}
+
+impl Server {
+    /// Must follow each new hash of this server's state.
+    pub(in crate::server) fn announce_to_read_replicas(&mut self) {
+        if self.raft.membership().contains(self.raft.id()) {
+            let replicas = self.read_replicas().collect();
+            self.divergence.announce_to(replicas);
         }
     }
 }

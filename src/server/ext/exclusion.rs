@@ -8,6 +8,8 @@
 //! A notice affects only what the server tells its clients. Its Raft core carries on, so a notice
 //! that has become outdated cannot cost the cluster a vote, and the server can be added again.
 
+use crate::kv::cluster::ClusterVersion;
+use crate::naming;
 use crate::raft::Raft;
 use crate::raft::message::Message;
 use crate::raft::types::{EntryId, ServerId, Term};
@@ -97,9 +99,18 @@ impl Server {
         let is_member = committed.contains(peer)
             || log.membership().contains(peer)
             || self.raft.learner() == Some(peer)
-            || self.roster().is_admitted(peer.0);
+            || self.roster().is_non_voter(peer.0)
+            || self.may_be_unapplied_replica(peer);
         let is_known = !committed.is_unknown() && self.exclusion().is_none();
         (is_known && !is_member).then(|| RemovalNotice { committed: log.id_at(commit_index) })
+    }
+
+    /// Only the roster lists the read replicas, and it lags behind the commit index, for a long
+    /// time after a restart.
+    fn may_be_unapplied_replica(&self, peer: ServerId) -> bool {
+        self.required_version() >= ClusterVersion::V7
+            && self.executed_index() < self.raft.commit_index()
+            && self.roster().get(naming::place(peer.0)).is_none_or(|it| it.server < peer.0)
     }
 
     /// Processes a peer's [`removal_notice`](Self::removal_notice).

@@ -129,6 +129,7 @@ impl Server {
     /// Sends the peers a hash outside the usual periods, to show them how far this server is.
     pub(crate) fn announce_state(&mut self, state: StateHash) {
         self.divergence.announce(self.raft.id(), state, self.raft.membership());
+        self.announce_to_read_replicas();
     }
 
     /// A listening client is told about as soon as a request would time out.

@@ -25,6 +25,7 @@ pub(crate) mod stream {
     pub(crate) const WAITERS: u64 = 34;
     pub(crate) const MODE: u64 = 35;
     pub(crate) const BUDGETS: u64 = 2_214;
+    pub(crate) const READ_REPLICAS: u64 = 4_210;
     pub(crate) const STRIKES: u64 = 36;
     pub(crate) const RESPITE: u64 = 37;
     pub(crate) const DAMAGE: u64 = 4_113_475;

@@ -12,7 +12,7 @@ use crate::kv::roster::{RosterChange, State};
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Entry, Payload, ServerId};
 use crate::server::bootstrap::Answer;
-use crate::sim::base::{CheckResult, HostId, ensure};
+use crate::sim::base::{CheckResult, HostId, HostSet, ensure, host_of};
 
 const VERDICT_IS_RIGHT: &str = "A majority is reported lost only if it is";
 
@@ -93,17 +93,19 @@ impl BootstrapChecker {
     }
 }
 
-/// Whether the voters are the running servers, one in each place, and the roster says so.
-pub(crate) fn has_one_voter_per_place(view: &ClusterView) -> bool {
+/// Whether each place has a running server, and the roster says so. The servers on the hosts in
+/// `replicas` must be read replicas, and the others must be the voters.
+pub(crate) fn has_one_member_per_place(view: &ClusterView, replicas: HostSet) -> bool {
     let Some(leader) = view.leader_with_quorum().and_then(|(host, _)| view.server(host)) else {
         return false;
     };
     let (voters, roster) = (leader.raft().membership(), leader.server.roster());
-    let is_member = |id: ServerId| {
-        voters.contains(id) && roster.of_server(id.0).is_some_and(|it| it.state == State::Member)
+    let is_member = |id: ServerId| match replicas & 1 << host_of(id) {
+        0 => voters.contains(id) && roster.state_of(id.0) == Some(State::Member),
+        _ => leader.server.is_read_replica(id),
     };
     let has_member = |host| view.server(host).is_some_and(|it| is_member(it.raft().id()));
-    voters.servers().count() == view.plan.servers
+    voters.servers().count() + replicas.count_ones() as usize == view.plan.servers
         && (0..view.plan.servers as HostId).all(has_member)
 }
 

@@ -43,9 +43,9 @@ pub(crate) fn check_identities(view: &ClusterView) -> CheckResult {
     for (_, it) in view.running().filter(|(_, it)| it.state.applied_index() == index) {
         let (server, id) = (it.server, it.raft().id());
         let is_promoted = it.raft().log().membership_index() <= it.raft().commit_index();
-        let is_in = members.contains(id) && is_promoted;
+        let is_in = members.contains(id) && is_promoted || leader.server.is_read_replica(id);
         ensure(!is_in || !server.is_removed(), "A member serves its clients", || {
-            format!("{id} is a voter, but believes that it was removed")
+            format!("{id} is a member, but believes that it was removed")
         })?;
         for member in members.servers().filter(|member| leader.raft().is_connected(*member)) {
             let directory = view.directories[usize::from(host_of(member))];

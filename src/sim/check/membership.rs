@@ -143,7 +143,8 @@ fn check_change(
     let (id, commit_index) = (leader.id(), leader.commit_index());
     let added = next.servers().filter(|it| !previous.contains(*it)).count();
     let removed = previous.servers().filter(|it| !next.contains(*it)).count();
-    ensure(added + removed == 1 && *previous_index <= commit_index, ONE_AT_A_TIME, || {
+    // A leader repeats the membership unchanged for a new read replica.
+    ensure(added + removed <= 1 && *previous_index <= commit_index, ONE_AT_A_TIME, || {
         format!(
             "{id} appends [{next}] at {entry}, after [{previous}] at {previous_index}; its commit \
              index is {commit_index}"

@@ -29,6 +29,7 @@ pub(super) mod liveness;
 mod membership;
 mod outcomes;
 mod read_index;
+pub(super) mod read_replicas;
 mod safety;
 mod server;
 mod true_time;

@@ -34,6 +34,7 @@ impl World {
         self.send_removal_notices(host)?;
         self.run_operator(host);
         self.admit_joiners(host);
+        self.run_read_replicas(host)?;
         self.run_users(host);
         self.run_consumers(host, now_ms)?;
         self.finish_step(host)

@@ -5,7 +5,7 @@
 
 use super::World;
 use crate::sim::base::{CheckResult, Micros, Violation, hosts_in};
-use crate::sim::check::{ExpiryChecker, identity, liveness};
+use crate::sim::check::{ExpiryChecker, identity, liveness, read_replicas};
 use crate::sim::nemesis::Outage;
 
 const POLL_INTERVAL: Micros = 20_000;
@@ -98,6 +98,8 @@ impl World {
             let is_settled = self.clients.quiet && is_calm && self.is_complete();
             if is_settled && liveness::has_converged(&self.view()) {
                 identity::check_identities(&self.view())?;
+                read_replicas::check_membership_precedes(&self.safety)?;
+                read_replicas::check_converged(&self.view(), self.read_replica_hosts())?;
                 return self.check_states();
             }
             if self.has_lost_majority() {

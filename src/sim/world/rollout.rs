@@ -221,6 +221,9 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
         Some(Control::RecordBudgets(_)) => ClusterVersion::V7,
+        Some(Control::Roster(changes)) => {
+            changes.iter().map(|it| it.version_needed()).fold(ClusterVersion::V6, Ord::max)
+        }
         Some(_) => ClusterVersion::V6,
         None => version_of_proposal(&command.0).max(encoding::version_needed(&command.0)),
     }

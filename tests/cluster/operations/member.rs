@@ -26,7 +26,7 @@ pub fn says(cluster: &Cluster, line: &str, code: i32, expected: &str) {
 }
 
 #[track_caller]
-fn json(cluster: &Cluster, line: &str, code: i32) -> Value {
+pub fn json(cluster: &Cluster, line: &str, code: i32) -> Value {
     let output = run(cluster, line, code);
     let (_status, stdout) = output.split_once('\n').expect("a status line");
     let mut values = serde_json::Deserializer::from_str(stdout).into_iter();
@@ -34,7 +34,7 @@ fn json(cluster: &Cluster, line: &str, code: i32) -> Value {
 }
 
 /// For example `1 voter, 1002 admitted`.
-fn members(cluster: &Cluster) -> String {
+pub fn members(cluster: &Cluster) -> String {
     let list = json(cluster, "member list --json", 0);
     let members = list["members"].as_array().expect("an array").iter();
     let member = |it: &Value| format!("{} {}", it["id"], it["state"].as_str().expect("a state"));
@@ -52,7 +52,7 @@ pub fn serve_with(cluster: &Cluster, id: usize, flag: &str) {
 }
 
 /// Starts `running` servers. The file has `listed` ones, and the test has addresses for `count`.
-fn start(running: usize, listed: usize, count: usize) -> Cluster {
+pub fn start(running: usize, listed: usize, count: usize) -> Cluster {
     let cluster = Cluster::prepare(count);
     let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     let list = |count: usize| {
@@ -67,7 +67,7 @@ fn start(running: usize, listed: usize, count: usize) -> Cluster {
     cluster
 }
 
-fn addresses(cluster: &Cluster, id: usize) -> String {
+pub fn addresses(cluster: &Cluster, id: usize) -> String {
     format!("--client {} --peer {}", cluster.address(id), cluster.peer_address(id))
 }
 
@@ -193,4 +193,31 @@ fn a_command_that_reaches_no_server_says_so_at_once() {
     for line in ["member list", "status", "backup --to backup"] {
         says(cluster, line, 2, "no cluster.toml");
     }
+}
+
+/// It listens elsewhere than at its peer address, as if its name were loopback on its own host.
+#[test]
+fn a_new_server_that_cannot_be_reached_is_reported_and_joins_once_it_can_be() {
+    let cluster = &start(1, 1, 3);
+    let mut command = cluster.command("serve", 2, &cluster.data(2));
+    command.args(["--join", "--peer-listen", &cluster.peer_address(3)]);
+    cluster.spawn(2, command);
+    let add = format!("member add 2 {}", addresses(cluster, 2));
+    let problem = format!("the leader cannot reach n2 at {}", cluster.peer_address(2));
+    run(cluster, &format!("{add} --no-wait"), 0);
+    wait_for("n2 connects to the leader", LEADER_TIMEOUT, || {
+        (json(cluster, "member list --json", 0)["members"][1]["connected"] == true).then_some(())
+    });
+    let output = run(cluster, &add, 12);
+    assert!(output.contains(&problem) && output.contains("--peer-listen"), "{output}");
+    says(cluster, "member list", 0, &problem);
+    assert_eq!(cluster.client(1).retry("SET k v"), "+OK", "it has no vote");
+
+    cluster.kill(2);
+    let mut command = cluster.command("serve", 2, &cluster.data(2));
+    command.args(["--join", "--client-listen", &cluster.address(3)]);
+    cluster.spawn(2, command);
+    let output = run(cluster, &format!("{add} --wait"), 0);
+    assert!(output.contains("clients on this host cannot use n2"), "{output}");
+    assert_eq!(members(cluster), "1 voter, 2 voter");
 }

@@ -13,6 +13,7 @@ mod metrics;
 mod namespaces;
 mod point_in_time;
 mod quiet;
+mod read_replicas;
 mod restore;
 mod scheduled_backups;
 mod sentinel;

@@ -160,7 +160,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "ACL GETUSER reader", "ACL LIST", "ACL USERS", "ACL DRYRUN reader PING", "ACL LOG",
             "FAULT HEAL", "EXPLAIN RAFT SNAPSHOT", "RAFT SNAPSHOT", "RAFT ADD 9", "RAFT REMOVE 9",
             "RAFT TRANSFER 9", "RAFT STEPDOWN", "RAFT MEMBERS", "RAFT ADMIT 9",
-            "RAFT ADDRESS 9 CLIENT a:1 PEER a:2",
+            "RAFT ADDRESS 9 CLIENT a:1 PEER a:2", "RAFT PROMOTE 9",
         ],
     ),
 ];

@@ -138,3 +138,60 @@ fn without_the_leaders_report_the_read_must_be_as_quick_as_the_allowed_lag() {
     let foreign = StatusReport { cluster: "other".to_owned(), ..all[0].clone() };
     assert_eq!(read_timeout(Some(&probe(&foreign))), Ok(LAG_MAX));
 }
+
+/// The verdict on the whole cluster if its first `ready` servers are ready.
+fn gate(all: &[Probe], ready: usize) -> Result<Option<String>, String> {
+    Voters::of(&all[0]).check(&all[..ready], &[])
+}
+
+fn probes(size: u32) -> Vec<Probe> {
+    cluster(size, 7).iter().map(probe).collect()
+}
+
+#[test]
+fn the_whole_cluster_needs_a_voter_to_spare_unless_it_is_too_small_to_have_one() {
+    for (size, needed) in [(1, 1), (2, 2), (3, 3), (4, 4), (5, 4), (6, 5), (7, 5)] {
+        let all = probes(size);
+        assert_eq!(gate(&all, needed).map(|warning| warning.is_some()), Ok(size < 3), "{size}");
+        let why = gate(&all, needed - 1).expect_err("too few are ready");
+        assert!(why.contains(&format!("n{size}")), "{why}");
+    }
+}
+
+#[test]
+fn the_whole_cluster_is_not_ready_at_any_step_of_a_replacement() {
+    let steps: [fn(&mut StatusReport, &mut StatusDetails); 4] = [
+        |_, details| details.member_change_pending = true,
+        |_, details| details.vacated = vec![9],
+        |_, details| details.admitted = vec![1009],
+        |report, _| {
+            report.peers.push(PeerReport { id: 9, votes: false, ..report.peers[0].clone() })
+        },
+    ];
+    for (size, step) in [2, 4].into_iter().flat_map(|size| steps.map(|step| (size, step))) {
+        let mut all = probes(size);
+        let Probe { report: Some(report), details: Some(details), .. } = &mut all[0] else {
+            unreachable!("it has answered")
+        };
+        step(report, details);
+        assert!(gate(&all, size as usize).is_err());
+    }
+}
+
+#[test]
+fn an_older_cluster_of_two_is_not_ready_while_a_third_listed_server_is_starting() {
+    let all = probes(2);
+    let third = |is_listening| [Probe { report: None, is_listening, ..all[0].clone() }];
+    assert!(Voters::of(&all[0]).check(&all, &third(true)).is_err());
+    assert!(Voters::of(&all[0]).check(&all, &third(false)).is_ok());
+}
+
+#[test]
+fn two_addresses_are_the_whole_cluster_only_if_they_are_all_voters_or_all_listed() {
+    let is_whole = |size, given: usize, listed: &[u32]| {
+        let (all, listed) = (probes(size), Some(listed.iter().copied().collect()));
+        Scope::Given { listed }.is_whole_cluster(&all[..given], &Voters::of(&all[0]))
+    };
+    assert!(!is_whole(1, 1, &[1]) && !is_whole(3, 2, &[1, 2, 3]));
+    assert!(is_whole(2, 2, &[]) && is_whole(3, 2, &[1, 2]) && is_whole(5, 3, &[]));
+}

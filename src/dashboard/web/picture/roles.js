@@ -45,7 +45,19 @@ export function statusOf({ id, condition, state }, servers) {
   if (state.role !== 'follower') return state.role;
   const authority = highestLeader(servers) ?? state;
   if (authority.learner === id) return 'learner';
-  return authority.voters.includes(id) ? 'follower' : 'non-member';
+  if (authority.voters.includes(id)) return 'follower';
+  return isReadReplica(id, servers) ? 'learner' : 'non-member';
+}
+
+/**
+ * @param {number} id
+ * @param {ServerView[]} servers
+ * @returns {boolean} The leader sends this server the log, and is not about to promote it.
+ */
+function isReadReplica(id, servers) {
+  const leader = highestLeader(servers);
+  if (!leader || leader.learner === id || leader.voters.includes(id)) return false;
+  return leader.followers.some((it) => it.id === id);
 }
 
 /**
@@ -76,6 +88,7 @@ export function detailOf({ id, condition, state, age_ms }, servers) {
   // Its vote is that of its old term, and would read as a vote in the coming election.
   if (state.role === 'pre-candidate') return 'asks for pre-votes';
   if (state.role === 'candidate') return tally(votesFor(state, servers), state.voters.length);
+  if (isReadReplica(id, servers)) return 'read replica';
   if (state.voted_for === null) return isNoVoter(id, servers) ? 'not a voter' : 'has not voted';
   return state.voted_for === state.id ? 'voted for itself' : `voted for n${state.voted_for}`;
 }

@@ -90,5 +90,6 @@ fn is_member(sender: &PeerSender) -> bool {
         raft.membership().is_unknown()
             || raft.membership().contains(peer)
             || raft.learner() == Some(peer)
+            || raft.read_replicas().any(|replica| replica == peer)
     })
 }

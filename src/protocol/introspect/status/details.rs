@@ -33,6 +33,15 @@ pub struct StatusDetails {
     /// The servers that have been admitted, but are not voters yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<u32>,
+    /// The read replicas, running or not.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_replicas: Vec<u32>,
+    /// The servers that were removed to be replaced, and have no admitted successor yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vacated: Vec<u32>,
+    /// On a leader: its log may have a change to the members that is not yet committed and applied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub member_change_pending: bool,
     /// The nominal time that one entry may take, once the log has set a budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry_time_ms: Option<u32>,
@@ -55,6 +64,9 @@ impl Default for StatusDetails {
             peer_links: BTreeMap::new(),
             authentication: false,
             admitted: Vec::new(),
+            read_replicas: Vec::new(),
+            vacated: Vec::new(),
+            member_change_pending: false,
             entry_time_ms: None,
             entry_memory_bytes: None,
             entry_memory_limited_by: Vec::new(),
@@ -75,11 +87,14 @@ impl StatusDetails {
             ("entry_memory_limited_by", &self.entry_memory_limited_by),
             ("upgrade_waits_for", &self.upgrade_waits_for),
             ("admitted", &self.admitted),
+            ("read_replicas", &self.read_replicas),
+            ("vacated", &self.vacated),
         ];
         for (key, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
             let servers: Vec<String> = list.iter().map(u32::to_string).collect();
             lines.push(format!("{key}: {}", servers.join(" ")));
         }
+        lines.extend(self.member_change_pending.then(|| "member_change_pending: yes".to_owned()));
         lines.extend(self.health.iter().map(|health| format!("health: {health}")));
         lines.extend(self.authentication.then(|| "authentication: on".to_owned()));
         let maps = [("client_addresses", &self.client_addresses), ("peer_links", &self.peer_links)];
@@ -109,6 +124,9 @@ impl StatusDetails {
             peer_links: fields.or("peer_links", BTreeMap::new(), pairs)?,
             authentication: fields.text("authentication").is_ok_and(|text| text == "on"),
             admitted: fields.or("admitted", Vec::new(), numbers)?,
+            read_replicas: fields.or("read_replicas", Vec::new(), numbers)?,
+            vacated: fields.or("vacated", Vec::new(), numbers)?,
+            member_change_pending: fields.text("member_change_pending").is_ok_and(|it| it == "yes"),
             entry_time_ms: fields.or("entry_time_ms", None, |it| it.parse().ok().map(Some))?,
             entry_memory_bytes: fields
                 .or("entry_memory_bytes", None, |it| it.parse().ok().map(Some))?,
@@ -131,6 +149,8 @@ mod tests {
         (details.authentication, details.admitted) = (true, vec![1002]);
         (details.entry_time_ms, details.entry_memory_bytes) = (Some(500), Some(1 << 30));
         details.entry_memory_limited_by = vec![3];
+        (details.read_replicas, details.vacated) = (vec![4, 1005], vec![6]);
+        details.member_change_pending = true;
         details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }

@@ -33,6 +33,14 @@ impl Server {
             return Ok(AdmissionStep::Committing);
         }
         let occupant = self.occupant(request.place);
+        if request.is_read_replica {
+            if !self.log_has_version(ClusterVersion::V7) {
+                return Err(AdmissionError::NoReadReplicas(self.cluster.version()));
+            }
+            if let Some(other) = occupant.filter(|it| !self.is_read_replica(*it)) {
+                return Err(AdmissionError::NotReadReplica(other));
+            }
+        }
         if let Some(occupant) = occupant
             && let Some(step) = self.step_if_requested(request, occupant)?
         {
@@ -65,8 +73,12 @@ impl Server {
         }
         self.check_space()?;
         match occupant {
+            Some(former) if self.is_read_replica(former) => {
+                self.replace_replica_if_silent(former, admit)
+            }
             Some(former) => self.remove_if_silent(former),
             None if !self.has_roster() => Ok(AdmissionStep::RaisingVersion),
+            None if request.is_read_replica => self.add_replica(admit),
             None => self.commit(Control::Roster(vec![admit])),
         }
     }
@@ -79,9 +91,10 @@ impl Server {
         occupant: ServerId,
     ) -> Result<Option<AdmissionStep>, AdmissionError> {
         let bound_to = self.cluster.id_use(occupant.0);
-        let is_waiting = self.roster().is_admitted(occupant.0)
+        let is_waiting = self.roster().is_non_voter(occupant.0)
             && !self.raft.membership().contains(occupant)
-            && self.raft.learner() != Some(occupant);
+            && self.raft.learner() != Some(occupant)
+            && !(self.is_read_replica(occupant) && self.has_replica_run(occupant));
         let is_unclaimed = is_waiting && bound_to == IdUse::Unused;
         let step = match request.directory {
             Some(directory) if bound_to == IdUse::Directory(directory) => match is_waiting {
@@ -200,7 +213,15 @@ impl Server {
             return Ok(AdmissionStep::Committing);
         }
         self.check_removal(former)?;
-        self.remove_member(former)?;
+        if self.log_has_version(ClusterVersion::V7) {
+            // The record precedes the removal in the log, so whoever sees the smaller membership
+            // can tell that it is not final. If the removal is lost, `reconcile` corrects it.
+            self.propose_roster(vec![RosterChange::Vacate(former.0)])?;
+            self.raft.remove_server(former)?;
+            self.report_used_id(former);
+        } else {
+            self.remove_member(former)?;
+        }
         coverage::reached(Branch::FormerRemoved);
         Ok(AdmissionStep::Removing(former))
     }

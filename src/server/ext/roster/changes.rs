@@ -4,7 +4,7 @@ use super::admit::is_transient;
 use super::{AdmissionError, AdmissionStep};
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
-use crate::kv::roster::{Addresses, RosterChange};
+use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::naming;
 use crate::raft::Refused;
 use crate::raft::types::{Index, Payload, ServerId};
@@ -66,8 +66,8 @@ impl Server {
         Ok(())
     }
 
-    /// Makes sure that the roster does not show the removed server as admitted. A leader would
-    /// otherwise add it again.
+    /// Makes sure that the roster does not show the removed server as admitted or as a read
+    /// replica, because a leader would add it again, nor as about to be replaced.
     fn prepare_removal(&mut self, server: ServerId, is_voter: bool) -> Result<(), Refused> {
         if is_voter && !self.raft.can_change_membership() {
             return Err(Refused::ChangeUnderWay);
@@ -75,7 +75,9 @@ impl Server {
         if self.check_removal(server).is_err() {
             return Err(Refused::NoMajorityLeft);
         }
-        if self.is_roster_current() && !self.roster().is_admitted(server.0) {
+        let state = self.roster().state_of(server.0);
+        if self.is_roster_current() && matches!(state, None | Some(State::Member | State::Removed))
+        {
             return Ok(());
         }
         // A voter's removal may still be refused or lost, so `reconcile` records it afterwards.

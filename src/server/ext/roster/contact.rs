@@ -31,8 +31,7 @@ pub(super) struct Joiner {
 }
 
 impl Server {
-    /// On the leader, whether a voter, the learner or an admitted server is running. Otherwise
-    /// `None`.
+    /// On the leader, whether a server that has a place is running. Otherwise `None`.
     pub fn contact(&self, server: ServerId) -> Option<Contact> {
         if !self.raft.is_leader() {
             return None;
@@ -45,7 +44,7 @@ impl Server {
         let silent_ticks = match (joiner, self.raft.heard_ago_ticks(server)) {
             (Some(joiner), _) => leadership.elapsed_ticks - joiner.seen_at,
             (None, Some(ticks)) => u64::from(ticks),
-            (None, None) if self.roster().is_admitted(server.0) => 0,
+            (None, None) if self.roster().is_non_voter(server.0) => 0,
             (None, None) => return None,
         };
         // A new leader starts by assuming that it has just heard from everyone.

@@ -5,7 +5,7 @@
 //!
 //! | step | recorded in | file |
 //! |---|---|---|
-//! | 1. remove the former server, if it is silent | the membership | `admit` |
+//! | 1. remove the former server, if it is silent | the roster, and the membership | `admit` |
 //! | 2. give the place a new id, bound to one data directory | the roster | `admit` |
 //! | 3. make the new server the learner | the leader's memory | `reconcile` |
 //! | 4. promote it once it has caught up | the membership | `raft/membership` |
@@ -13,7 +13,8 @@
 //!
 //! No step remembers the one before it. Each is derived from the replicated state, so any leader
 //! can continue. The removal comes first, because with a dead voter and a new one, a cluster of
-//! three would need three of four.
+//! three would need three of four. A server that is not to vote takes only step 2: see
+//! `read_replicas`.
 //!
 //! Invariants:
 //!
@@ -25,6 +26,7 @@ mod admit;
 mod changes;
 mod contact;
 mod directories;
+mod read_replicas;
 mod reconcile;
 mod request;
 
@@ -62,8 +64,12 @@ struct Leadership {
     elapsed_ticks: u64,
     /// No later entry changes the roster.
     last_change_index: Index,
-    /// The admitted servers that do not vote yet.
+    /// The admitted servers that do not vote yet, and the read replicas that get no log yet.
     joiners: BTreeMap<ServerId, Joiner>,
+    /// For how long a read replica has been the learner.
+    promotion_ticks: u64,
+    /// This leader has appended the membership for the read replicas that it admits.
+    has_repeated_membership: bool,
 }
 
 impl Server {
@@ -94,10 +100,11 @@ impl Server {
         }
     }
 
-    /// The server that has a place: a voter, the leader's learner, or an admitted server.
+    /// The server that has a place: a voter, the leader's learner, an admitted server or a read
+    /// replica.
     pub fn occupant(&self, place: u32) -> Option<ServerId> {
         let servers = self.raft.membership().servers().chain(self.raft.learner());
-        let admitted = self.roster().get(place).filter(|it| self.roster().is_admitted(it.server));
+        let admitted = self.roster().get(place).filter(|it| self.roster().is_non_voter(it.server));
         let active = servers.filter(|server| naming::place(server.0) == place).max();
         active.or(admitted.map(|record| ServerId(record.server)))
     }
@@ -113,11 +120,17 @@ impl Server {
     }
 
     /// Whether this server leads, and has applied all changes to the roster that are in its log.
-    fn is_roster_current(&self) -> bool {
+    pub(in crate::server) fn is_roster_current(&self) -> bool {
         let Places { leadership, applied_index, .. } = &self.places;
         self.raft.is_leader()
             && leadership.term == self.raft.current_term()
             && *applied_index >= leadership.last_change_index
+    }
+
+    /// Whether this server leads, and a change to the membership or the roster is in its log but
+    /// not yet committed and applied.
+    pub(crate) fn has_pending_member_change(&self) -> bool {
+        self.raft.is_leader() && !(self.raft.can_change_membership() && self.is_roster_current())
     }
 
     fn has_roster(&self) -> bool {

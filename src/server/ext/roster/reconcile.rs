@@ -21,6 +21,9 @@ impl Server {
         if !self.has_roster() {
             return;
         }
+        if self.is_roster_current() {
+            self.reconcile_read_replicas();
+        }
         self.watch_joiners();
         if !self.is_roster_current() || !self.majority_can_write() {
             return;
@@ -39,7 +42,7 @@ impl Server {
     pub(in crate::server) fn has_roster_work(&self) -> bool {
         self.raft.is_leader()
             && self.has_roster()
-            && (self.roster().iter().any(|record| record.state == State::Admitted)
+            && (self.roster().iter().any(|record| self.roster().is_non_voter(record.server))
                 || !self.unrecorded_changes().is_empty())
     }
 
@@ -72,11 +75,16 @@ impl Server {
         changes
     }
 
-    /// Keeps a [`Joiner`] for each admitted server that does not vote yet.
+    /// Keeps a [`Joiner`] for each admitted server that does not vote yet, and for each read
+    /// replica whose replies the core does not time.
     fn watch_joiners(&mut self) {
         let (roster, raft) = (self.cluster.roster(), &self.raft);
         let Leadership { joiners, elapsed_ticks, .. } = &mut self.places.leadership;
-        let is_joiner = |id: ServerId| roster.is_admitted(id.0) && !raft.membership().contains(id);
+        let is_joiner = |id: ServerId| match roster.state_of(id.0) {
+            _ if raft.membership().contains(id) => false,
+            Some(State::ReadReplica) => raft.heard_ago_ticks(id).is_none(),
+            state => state == Some(State::Admitted),
+        };
         joiners.retain(|&server, _| is_joiner(server));
         for server in roster.iter().map(|it| ServerId(it.server)).filter(|&it| is_joiner(it)) {
             let new = Joiner { seen_at: *elapsed_ticks, ..Joiner::default() };
@@ -115,22 +123,29 @@ impl Server {
         let None = self.raft.learner() else { return };
         let Some(server) = self.next_learner() else { return };
         self.is_upkeep_due = true;
-        // A server made with `init --join` has not claimed its id, and another directory may be
-        // doing so. It gets no entries until the log has decided between them.
-        let _ = match (self.cluster.id_use(server.0), self.reported_directory(server)) {
-            (IdUse::Unused, Some(directory)) => {
-                let claim = Control::RecordDirectories(vec![(server.0, directory)]);
-                self.propose_roster_control(&claim)
-            }
-            _ => self.raft.add_server(server),
+        if !self.claim_reported_directory(server) {
+            let _ = self.raft.add_server(server);
+        }
+    }
+
+    /// A server made with `init --join` has not claimed its id, and another directory may be doing
+    /// so. It gets no entries until the log has decided between them. Returns whether it must wait.
+    pub(super) fn claim_reported_directory(&mut self, server: ServerId) -> bool {
+        let is_unused = self.cluster.id_use(server.0) == IdUse::Unused;
+        let Some(directory) = self.reported_directory(server).filter(|_| is_unused) else {
+            return false;
         };
+        let claim = Control::RecordDirectories(vec![(server.0, directory)]);
+        let _retried_at_the_next_tick = self.propose_roster_control(&claim);
+        true
     }
 
     /// Of the admitted servers that are ready to catch up, the one that was dropped least often.
-    fn next_learner(&self) -> Option<ServerId> {
+    pub(super) fn next_learner(&self) -> Option<ServerId> {
         let Leadership { joiners, elapsed_ticks, .. } = &self.places.leadership;
         let ready = joiners.iter().filter(|&(&server, joiner)| {
             joiner.retry_at <= *elapsed_ticks
+                && self.roster().is_admitted(server.0)
                 && self.raft.is_connected(server)
                 && self.raft.learner() != Some(server)
                 && self.occupant(naming::place(server.0)) == Some(server)

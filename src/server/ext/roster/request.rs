@@ -32,6 +32,8 @@ pub struct Admission {
     pub replaces: Option<ServerId>,
     /// Only take an id that an operator has had admitted.
     pub is_claim_only: bool,
+    /// Admit a read replica. The successor of a read replica is one in any case.
+    pub(crate) is_read_replica: bool,
 }
 
 impl Admission {
@@ -57,6 +59,8 @@ pub enum AdmissionStep {
     Committing,
     /// The request only claims an id, and the place has none to claim.
     NotAdmitted,
+    /// This read replica must catch up before it is promoted.
+    CatchingUp(ServerId),
 }
 
 impl fmt::Display for AdmissionStep {
@@ -67,6 +71,7 @@ impl fmt::Display for AdmissionStep {
                 write!(out, "waiting to see whether {server} responds")
             }
             AdmissionStep::Removing(server) => write!(out, "removing {server}"),
+            AdmissionStep::CatchingUp(server) => write!(out, "waiting for {server} to catch up"),
             AdmissionStep::RaisingVersion => {
                 out.write_str("waiting for the cluster version to rise")
             }
@@ -153,6 +158,18 @@ pub enum AdmissionError {
     /// The core has refused the change.
     #[error("{0}")]
     Refused(Refused),
+    /// The cluster version has no read replicas.
+    #[error(
+        "a read replica needs cluster version 7, and the cluster has {0}; upgrade and start all \
+         servers first"
+    )]
+    NoReadReplicas(ClusterVersion),
+    /// The request is for a read replica, and this server is not one.
+    #[error("{0} is not a read replica; see `raft-server member list`")]
+    NotReadReplica(ServerId),
+    /// The read replica could not help to commit entries.
+    #[error("{0} does not respond or has a full disk, so it cannot become a voter")]
+    ReplicaUnfit(ServerId),
 }
 
 impl From<Refused> for AdmissionError {

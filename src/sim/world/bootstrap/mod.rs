@@ -10,8 +10,10 @@
 //! | `mod.rs` | starts empty servers, and creates their data directories |
 //! | `rounds.rs` | carries inquiries and answers |
 //! | `wipes.rs` | replaces disks with empty ones, or damages them |
+//! | `read_replicas.rs` | makes some of the hosts read replicas |
 //! | `recovery.rs` | the operator, and how such a run ends |
 
+mod read_replicas;
 mod recovery;
 mod rounds;
 #[cfg(test)]
@@ -20,6 +22,7 @@ mod wipes;
 
 use std::collections::BTreeMap;
 
+use self::read_replicas::ReadReplicas;
 use super::queue::Event;
 use super::{CLUSTER, World};
 use crate::coverage::{self, Branch};
@@ -43,6 +46,7 @@ use crate::sim::plan::{BootstrapPlan, Plan};
 pub(super) struct BootstrapRun {
     plan: BootstrapPlan,
     wipes: Wipes,
+    replicas: ReadReplicas,
     random: Random,
     /// The probability that a disk with data is damaged instead of lost.
     damage_rate: PerTenThousand,
@@ -113,8 +117,10 @@ impl BootstrapRun {
         let mut random = Random::stream(world.seed, stream::BOOTSTRAP);
         let mut wipes = Wipes::draw(&mut random);
         wipes.left *= u32::from(world.members.loses_disks());
+        let replicas = ReadReplicas::draw(world.seed, plan.founders, world.servers);
         let place = |host| match host < plan.founders {
             true => Place::empty(plan.founders, Mode::Bootstrap),
+            false if replicas.contains(host as HostId) => Place::empty(world.servers, Mode::Join),
             false => Place::empty(world.servers, draw_mode(&mut random, &plan)),
         };
         let places = (0..world.servers).map(place).collect();
@@ -124,6 +130,7 @@ impl BootstrapRun {
         Some(BootstrapRun {
             plan,
             wipes,
+            replicas,
             random,
             damage_rate,
             damage_random,

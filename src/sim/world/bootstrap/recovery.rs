@@ -1,4 +1,4 @@
-//! How a run that starts from empty disks ends: every place has a voter, or every empty server has
+//! How a run that starts from empty disks ends: every place has a member, or every empty server has
 //! reported that the majority is lost. Without a majority, a damaged server waits for ever, and so
 //! do the empty servers beside it.
 
@@ -8,7 +8,7 @@ use crate::raft::types::ServerId;
 use crate::server::Admission;
 use crate::server::bootstrap::Mode;
 use crate::sim::base::{CheckResult, HostId, Micros, id_of};
-use crate::sim::check::bootstrap::has_one_voter_per_place;
+use crate::sim::check::bootstrap::has_one_member_per_place;
 use crate::sim::check::liveness;
 use crate::sim::world::World;
 
@@ -28,16 +28,23 @@ impl World {
                 continue;
             }
             let (place, token) = (id_of(joiner).0, self.host(joiner).directory);
+            let is_replica = self.run().replicas.contains(joiner);
             let leader = self.server(host);
             let latest = leader.roster().get(place).map(|record| ServerId(record.server));
             let replaces = leader.occupant(place).or(latest);
             let is_admitted = replaces.is_some_and(|server| {
-                leader.roster().is_admitted(server.0) && !leader.is_other_directory(server, token)
+                leader.roster().is_non_voter(server.0) && !leader.is_other_directory(server, token)
             });
             if !is_admitted {
                 let addresses = Some(addresses_of(place));
-                let _step =
-                    leader.admit(Admission { addresses, replaces, ..Admission::new(place) });
+                // `member replace` does not say that the successor is a read replica too.
+                let is_read_replica = is_replica && leader.occupant(place).is_none();
+                let _step = leader.admit(Admission {
+                    addresses,
+                    replaces,
+                    is_read_replica,
+                    ..Admission::new(place)
+                });
             }
         }
     }
@@ -53,7 +60,8 @@ impl World {
 
     /// Whether no server is missing from the cluster.
     pub(in crate::sim::world) fn is_complete(&self) -> bool {
-        self.bootstrap.is_none() || has_one_voter_per_place(&self.view())
+        self.bootstrap.is_none()
+            || has_one_member_per_place(&self.view(), self.read_replica_hosts())
     }
 
     /// Call when the faults stop.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::naming;
-use crate::sim::base::Trace;
+use crate::sim::base::{Trace, hosts_in};
 use crate::sim::nemesis::Kinds;
 use crate::sim::plan::bootstrap_seed;
 
@@ -8,6 +8,7 @@ use crate::sim::plan::bootstrap_seed;
 #[test]
 fn runs_replace_servers_grow_and_lose_majorities() {
     let (mut replaced, mut replaced_twice, mut grown, mut lost) = (0, 0, 0, 0);
+    let mut replicas_replaced = 0;
     for seed in (0..40).map(bootstrap_seed) {
         let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off());
         while world.stats.steps < 4_000 {
@@ -19,8 +20,11 @@ fn runs_replace_servers_grow_and_lose_majorities() {
         replaced_twice += u32::from(generation >= Some(2));
         lost += u32::from(world.has_lost_majority() && !world.run().may_wait_forever);
         grown += u32::from(world.run().plan.founders < world.plan.servers && world.is_complete());
+        let is_successor = |host: &HostId| naming::generation(world.id(*host).0) > 0;
+        replicas_replaced +=
+            hosts_in(world.read_replica_hosts()).filter(is_successor).count() as u32;
     }
-    let counts = [replaced, replaced_twice, grown, lost];
+    let counts = [replaced, replaced_twice, grown, lost, replicas_replaced];
     assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
 }
 

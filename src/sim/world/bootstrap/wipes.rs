@@ -79,6 +79,10 @@ impl World {
         let Some(run) = self.bootstrap.as_ref().filter(|run| run.wipes.left > 0) else {
             return false;
         };
+        // Only a server that runs with `--bootstrap` heals.
+        if is_damage && run.replicas.must_only_join(victim, !self.is_empty(victim)) {
+            return false;
+        }
         // With no history left, a new cluster would be founded, and the checkers know only one.
         let is_last = self.host_ids().all(|host| host == victim || self.is_empty(host));
         if is_last && self.stats.leaders > 0 && !is_damage {
@@ -131,8 +135,12 @@ impl World {
         let (servers, has_run) = (self.plan.servers, self.stats.leaders > 0);
         let has_roster = (self.view().running())
             .any(|(_, it)| it.server.cluster().version() >= ClusterVersion::V6);
-        let run = self.run();
-        let mode = if has_roster { draw_mode(&mut run.random, &run.plan) } else { Mode::Bootstrap };
+        let (has_joined, run) = (!self.is_empty(host), self.run());
+        let mode = match has_roster {
+            _ if run.replicas.must_only_join(host, has_joined) => Mode::Join,
+            true => draw_mode(&mut run.random, &run.plan),
+            false => Mode::Bootstrap,
+        };
         let file_places = if has_run { servers } else { run.places[usize::from(host)].file_places };
         Place::empty(file_places, mode)
     }

@@ -1,0 +1,98 @@
+//! Waits for an admitted server, and says what it is waiting for.
+
+use std::time::{Duration, Instant};
+
+use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
+
+use super::view::names;
+use super::{Context, Wait, reachability};
+use crate::cli::exit::{FAILED, FALSE, Failure};
+use crate::cli::output;
+
+/// A server that is running connects within this time after its admission, and the leader connects
+/// to it within this time after that.
+pub const APPEARANCE: Duration = Duration::from_secs(4);
+
+/// Waits until the server votes or, as a read replica, has caught up, unless it is not running or
+/// cannot be reached. Returns what to report.
+pub fn wait(context: &mut Context, id: u32) -> Result<String, Failure> {
+    let (start, mut has_appeared, mut promoted_at) = (Instant::now(), false, None);
+    let (mut unreachable_since, mut earlier_commit) = (None, None);
+    loop {
+        let report = context.cluster.view()?.report;
+        let Some(member) = report.member(id) else {
+            return Err(Failure::new(FAILED, format!("n{id} has been removed again")));
+        };
+        has_appeared |= member.connected;
+        let is_overdue = context.cluster.is_overdue();
+        let is_absent = !has_appeared && (start.elapsed() > APPEARANCE || is_overdue);
+        promoted_at = promoted_at.filter(|(term, _)| *term == report.term);
+        let problem = reachability::problem(member).filter(|_| member.connected);
+        unreachable_since = problem.as_ref().and(unreachable_since.or(Some(Instant::now())));
+        // Under load, a distant replica never has the latest commit index.
+        let target = *earlier_commit.get_or_insert(report.commit);
+        let progress = if member.state == MemberState::Voter {
+            let (_, index) = *promoted_at.get_or_insert((report.term, report.last_index));
+            if report.commit >= index {
+                warn_if_closed_to_clients(context, member);
+                return Ok(format!("n{id} is a voter; the voters are {}", names(report.voters())));
+            }
+            format!("waiting for the promotion of n{id} to commit")
+        } else if member.read_replica && member.connected && member.match_index >= Some(target) {
+            warn_if_closed_to_clients(context, member);
+            let voters = names(report.voters());
+            return Ok(format!(
+                "n{id} is a read replica and has caught up; the voters are {voters}"
+            ));
+        } else if context.wait == Wait::No || context.wait == Wait::IfRunning && is_absent {
+            return Ok(how_to_start(context, member));
+        } else if let Some(problem) = problem {
+            let has_lasted = unreachable_since.is_some_and(|it| it.elapsed() > APPEARANCE);
+            if is_overdue || has_lasted && context.wait != Wait::Yes {
+                let advice = reachability::advice(member);
+                return Err(Failure::new(FALSE, format!("n{id} runs, but {problem}. {advice}")));
+            }
+            problem
+        } else {
+            progress(context, &report, member)
+        };
+        context.cluster.wait(&progress)?;
+    }
+}
+
+/// The leader uses only the peer address, so it cannot tell.
+pub fn warn_if_closed_to_clients(context: &Context, member: &MemberReport) {
+    if let Some(warning) = reachability::client_warning(member, &context.cluster.servers.connector)
+    {
+        output::note(&format!("raft-server: warning: {warning}"));
+    }
+}
+
+fn progress(context: &Context, report: &MembersReport, member: &MemberReport) -> String {
+    let id = member.id;
+    match (member.snapshot_percent, member.match_index) {
+        _ if !member.connected => {
+            let command = context.start_command(member.place);
+            let problem = reachability::problem(member).map(|it| format!(" ({it})"));
+            format!("n{id} is admitted; waiting for `{command}`{}", problem.unwrap_or_default())
+        }
+        (Some(percent), _) => format!("n{id} has {percent} % of the snapshot"),
+        (_, Some(index)) => format!("n{id} is catching up: at index {index} of {}", report.commit),
+        _ => format!("n{id} is waiting for its turn to catch up"),
+    }
+}
+
+fn how_to_start(context: &Context, member: &MemberReport) -> String {
+    let outcome =
+        if member.read_replica { "serves as a read replica" } else { "becomes a voter by itself" };
+    let admitted = format!("admitted n{}; it {outcome} once it", member.id);
+    if member.connected {
+        return format!("{admitted} has caught up");
+    }
+    let directory = if member.claimed { "its data directory" } else { "an empty data directory" };
+    let command = context.start_command(member.place);
+    if let Some(problem) = reachability::problem(member) {
+        output::note(&format!("raft-server: so far, {problem}"));
+    }
+    format!("{admitted} runs. On its host, with {directory}:\n\n  {command}")
+}

@@ -1,0 +1,30 @@
+//! `member promote`.
+
+use crate::protocol::introspect::MemberState;
+
+use super::cluster::Answer;
+use super::name::Name;
+use super::view::names;
+use super::{Context, Wait};
+use crate::cli::exit::Failure;
+
+/// Returns what to report.
+pub fn run(context: &mut Context, name: Name) -> Result<String, Failure> {
+    let mut view = context.view_with_read_replicas()?;
+    let member = name.find(&view.report)?;
+    let (id, was_voter) = (member.id, member.state == MemberState::Voter);
+    if context.wait == Wait::No {
+        return Err(Failure::usage("a promotion ends with its command, so omit --no-wait"));
+    }
+    let cluster = &mut context.cluster;
+    // Only the leader knows of a promotion, so the request is repeated until it has committed.
+    while let Answer::Waiting(step) = cluster.request(&view, &["PROMOTE", &id.to_string()])? {
+        cluster.wait(&step)?;
+        view = cluster.view()?;
+    }
+    let already = if was_voter { "already " } else { "" };
+    Ok(format!(
+        "n{id} is {already}a voter; the voters are {}",
+        names(cluster.view()?.report.voters())
+    ))
+}
