@@ -2,6 +2,7 @@
 """Tests `raft-server import` and `export` against a real Redis."""
 
 import contextlib
+import itertools
 import json
 import socket
 import subprocess
@@ -112,23 +113,43 @@ def fill(client):
     assert all(kind != "-" for kind, _ in client.pipeline(commands))
 
 
-def start_proxy(port, before_scan):
-    """Forwards one connection, and calls `before_scan` whenever a pass starts. Returns its port."""
+def start_proxy(port, action, before=b"\r\nSCAN\r\n$1\r\n0\r\n"):
+    """Calls `action` before it forwards a request with these bytes, and returns its port.
+
+    A scan of the source starts a pass, and a scan of the target ends it.
+    """
     listener = socket.create_server(("127.0.0.1", 0))
 
     def forward(source, sink):
         while data := source.recv(65536):
-            if b"\r\nSCAN\r\n$1\r\n0\r\n" in data:
-                before_scan()
+            if before in data:
+                action()
             sink.sendall(data)
 
     def serve():
-        client, server = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
-        threading.Thread(target=forward, args=(server, client), daemon=True).start()
-        forward(client, server)
+        while True:
+            client, server = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
+            for ends in ((server, client), (client, server)):
+                threading.Thread(target=forward, args=ends, daemon=True).start()
 
     threading.Thread(target=serve, daemon=True).start()
     return listener.getsockname()[1]
+
+
+def on_calls(numbers, *requests):
+    """An action that acts only on these calls. Each request is a client and its commands."""
+    calls = itertools.count(1)
+
+    def action():
+        if next(calls) in numbers:
+            for client, *commands in requests:
+                assert all(kind != "-" for kind, _ in client.pipeline(commands))
+
+    return action
+
+
+def strings(client, *keys):
+    return [value for _, value in client.call("MGET", *keys)[1]]
 
 
 class Import(unittest.TestCase):
@@ -187,15 +208,78 @@ class Import(unittest.TestCase):
             source = servers.Client(port)
             source.pipeline([("MSET", "gone", 1, "retyped", 1, "timed", 1), ("RPUSH", "list", 1)])
 
+            source.pipeline([("ZADD", "scores", "-0", "a"), ("XADD", "events", "1-1", "a", 1)])
+            source.call("XGROUP", "CREATE", "events", "group", 0)
+
             def change():
                 if source.call("INCR", "busy") == (":", 2):
                     source.pipeline([("DEL", "gone", "retyped"), ("SADD", "retyped", 1)])
                     source.pipeline([("LSET", "list", 0, 2), ("PEXPIREAT", "timed", DEADLINE_MS)])
+                    source.call("ZADD", "scores", 1, "b")
+                    source.call("XREADGROUP", "GROUP", "group", "ana", "STREAMS", "events", ">")
 
             code, report, _ = run_import(f"redis://127.0.0.1:{start_proxy(port, change)}", cluster)
             self.assertEqual((code, [it["key"] for it in report["not_copied"]]), (12, ["busy"]))
             source.call("DECR", "busy")
             self.assertEqual(servers.contents(port), servers.contents(cluster.ports[0]))
+
+    def test_a_write_to_the_target_during_a_run_from_a_stored_source_is_kept(self):
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            theirs, ours = servers.Client(port), servers.Client(cluster.ports[0])
+            file, keys = cluster.config.parent / "keys.jsonl", ["created", "deleted", "equal"]
+            ours.call("MSET", "created", 5, "deleted", 5, "equal", 5)
+            self.assertEqual(run(cluster, "export", "--to", file)[0], 0)
+            writes = [("INCRBY", "created", 100), ("DEL", "deleted"), ("INCRBY", "equal", 100)]
+            for target, target_port, command in (
+                (theirs, port, lambda it: ("export", "--to", url_of(it))),
+                (ours, cluster.ports[0], lambda it: ("import", file, f"127.0.0.1:{it}")),
+            ):
+                target.pipeline([("FLUSHALL",), ("SET", "equal", 5)])
+                proxy = start_proxy(target_port, on_calls([1], (target, *writes)))
+                code, report, _ = run(cluster, *command(proxy))
+                self.assertEqual(strings(target, *keys), [b"105", None, b"105"])
+                self.assertEqual((code, keys_in(report["not_copied"])), (12, keys))
+                self.assertEqual(run(cluster, *command(target_port), "--replace")[0], 0)
+
+    def test_a_change_in_redis_is_followed_only_if_no_client_has_written_the_key(self):
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            source, ours = servers.Client(port), servers.Client(cluster.ports[0])
+            keys = ["both", "expiring", "followed", "gone", "kept"]
+            for options, extra in (((), ["kept"]), (("--merge",), [])):
+                source.call("MSET", *(word for key in keys for word in (key, 1)))
+                ours.call("FLUSHALL")
+                change = on_calls(
+                    [2],
+                    (source, ("MSET", "both", 2, "followed", 2), ("DEL", "gone", "kept")),
+                    (ours, ("MSET", "both", 3, "kept", 3), ("PEXPIREAT", "expiring", DEADLINE_MS)),
+                )
+                code, report, _ = run_import(url_of(start_proxy(port, change)), cluster, *options)
+                self.assertEqual(strings(ours, *keys), [b"3", b"1", b"2", None, b"3"])
+                listed = keys_in(report["not_copied"]), keys_in(report["extra"])
+                self.assertEqual((code, listed), (12, (["both", "expiring"], extra)))
+
+    def test_a_change_after_the_comparison_is_noticed_in_a_limited_scope(self):
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            source, ours = servers.Client(port), servers.Client(cluster.ports[0])
+            other = servers.Client(port)
+            other.call("SELECT", 1)
+
+            def run_with(calls, request, path, *options):
+                source.call("SET", "a", 1)
+                ours.call("SET", "a", 1)
+                # DBSIZE precedes and follows the comparison of a database's keys.
+                proxy = start_proxy(port, on_calls(calls, request), b"DBSIZE")
+                code, report, _ = run_import(url_of(proxy) + path, cluster, *options)
+                return code, len(report["not_checked"]), *strings(ours, "a")
+
+            change, always = (source, ("INCR", "a")), range(100)
+            self.assertEqual(run_with([2], change, "/0"), (0, 0, b"2"))
+            self.assertEqual(run_with(always, (source, ("SET", "a", 1)), "/0"), (12, 1, b"1"))
+            other.call("SET", "busy", 0)
+            self.assertEqual(run_with([2], change, "", "--database", "0"), (0, 0, b"2"))
+            self.assertEqual(run_with([2], change, "/0", "--match", "a*"), (0, 0, b"2"))
+            self.assertEqual(run_with([2], change, "/0", "--dry-run"), (12, 0, b"1"))
+            self.assertEqual(run_with(always, (other, ("INCR", "busy")), "/0"), (0, 0, b"1"))
 
     def test_a_password_is_used_and_never_shown_and_one_database_can_be_chosen(self):
         with servers.redis() as port, servers.Cluster(1) as cluster:
@@ -295,6 +379,64 @@ class Import(unittest.TestCase):
                 for complete in (command, [f"unix://{directory}/socket", cluster, *login]):
                     code, report, message = run_import(*complete)
                     self.assertEqual((code, report and report["keys"]), (0, 1), (report, message))
+
+
+class Export(unittest.TestCase):
+    def test_an_empty_cluster_or_backup_deletes_nothing(self):
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            target, backup = servers.Client(port), cluster.config.parent / "empty.snap"
+            target.call("SET", "precious", 1)
+            self.assertEqual(run(cluster, "backup", "--to", backup)[0], 0)
+            for source in ((), ("--from", backup)):
+                code, _, message = run(cluster, "export", *source, "--to", url_of(port), "--delete")
+                self.assertEqual((code, target.call("DBSIZE")), (2, (":", 1)), message)
+                self.assertIn("has no keys", message)
+
+    def test_the_counters_of_a_stream_stop_at_the_greatest_value_of_redis(self):
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            theirs, ours = servers.Client(port), servers.Client(cluster.ports[0])
+            greatest = 2**63 - 1
+            commands = [
+                ("XADD", "s", "1-1", "a", 1),
+                ("XSETID", "s", "1-1", "ENTRIESADDED", greatest),
+                ("XADD", "s", "2-1", "a", 1),
+                ("XGROUP", "CREATE", "s", "g", 0, "ENTRIESREAD", greatest),
+                ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"),
+                ("XCLAIM", "s", "g", "c", 0, "1-1", "RETRYCOUNT", greatest),
+                ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", 0),
+            ]
+            self.assertTrue(all(kind != "-" for kind, _ in ours.pipeline(commands)))
+            for target in (cluster.config.parent / "dump.rdb", url_of(port)):
+                code, report, message = run(cluster, "export", "--to", target)
+                self.assertEqual(code, 0, (report, message))
+            exported = servers.contents(port)
+            restore = ("RESTORE", "s", 0, ours.call("DUMP", "s")[1], "REPLACE")
+            self.assertEqual(theirs.call(*restore), ("+", b"OK"))
+            self.assertEqual(servers.contents(port), exported)
+
+    def test_tls_and_a_login(self):
+        with servers.Cluster(1) as cluster:
+            directory, [tls_port] = cluster.config.parent, servers.free_ports(1)
+            ca, cert, key = make_certificates(directory)
+            options = ["--tls-port", str(tls_port), "--tls-ca-cert-file", ca]
+            with servers.redis(*options, "--tls-cert-file", cert, "--tls-key-file", key) as port:
+                target, password = servers.Client(port), directory / "password"
+                target.call("ACL", "SETUSER", "writer", "on", ">secret", "+@all", "~*")
+                target.call("ACL", "SETUSER", "default", "off")
+                password.write_text("secret\n")
+                servers.Client(cluster.ports[0]).call("SET", "a", 1)
+                command = ["export", "--to", f"rediss://127.0.0.1:{tls_port}"]
+                for more in (
+                    ["--target-cacert", ca],
+                    ["--target-sni", "cache.example"],
+                    ["--target-cert", cert, "--target-key", key],
+                    ["--target-password-file", password, "--target-user", "writer"],
+                ):
+                    code, _, message = run(cluster, *command)
+                    self.assertTrue(code != 0 and more[0] in message, message)
+                    command += more
+                code, _, message = run(cluster, *command)
+                self.assertEqual((code, strings(target, "a")), (0, [b"1"]), message)
 
 
 class RoundTrip(unittest.TestCase):

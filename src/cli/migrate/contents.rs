@@ -11,7 +11,7 @@ use crate::rdb::{Group, Stream, StreamId, Value};
 pub type Key = Vec<u8>;
 
 /// How far deadlines may differ if one is computed from a time to live.
-const TOLERANCE_MS: u64 = 1000;
+pub const TOLERANCE_MS: u64 = 1000;
 
 /// What a server has said about a key.
 pub enum Found {

@@ -88,6 +88,8 @@ impl ExportArguments {
         // A wrong password shows before the download, during which Redis may close an idle link.
         drop(endpoint.connect()?);
         let mut source = FileSource::of_state(self.state()?);
+        let name = if self.from.is_some() { "the backup" } else { "the cluster" };
+        source.check_deletion(self.policy, name)?;
         let mut target = Target::redis(&endpoint, &mut scope, &mut report)?;
         passes::run(&mut source, &mut target, &scope, self.policy, report)?.print(self.json)
     }

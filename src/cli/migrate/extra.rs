@@ -1,11 +1,11 @@
 //! The second half of a pass: the keys that only the target has.
 //!
-//! Such a key is listed. It is deleted only with `--delete`, or if this run has created it and the
-//! source has lost it since. Nothing is deleted while there is any doubt that the scan has shown
-//! all of the source.
+//! Such a key is listed. It is deleted only with `--delete`, or if this run has created it, no
+//! other client has changed it, and the source has lost it since. Nothing is deleted while there is
+//! any doubt that the scan has shown all of the source.
 
 use super::contents::{Found, Key, unix_ms};
-use super::passes::{Claim, Migration};
+use super::passes::Migration;
 use super::report::Remark;
 use super::source::{Caveats, Source, batches};
 use crate::cli::exit::Failure;
@@ -26,7 +26,7 @@ impl Migration<'_> {
                 caveats.has_changed |= gained.contains(&true);
                 let mut deletions = Vec::new();
                 for ((key, present), is_gained) in keys.iter().zip(present).zip(gained) {
-                    let is_gone = match present {
+                    let is_gone = match &present {
                         Found::Absent => true,
                         // The target's clock may be behind.
                         Found::Key(contents) => contents.has_expired(now_ms),
@@ -35,7 +35,14 @@ impl Migration<'_> {
                     if is_gone || is_gained {
                         continue;
                     }
-                    match self.reason_to_keep(&(database, key.clone()), is_source_complete) {
+                    let name = (database, key.clone());
+                    if self.claims.get(&name).is_some_and(|it| !it.is_intact(&present)) {
+                        self.claims.remove(&name);
+                        if self.policy.merge {
+                            continue;
+                        }
+                    }
+                    match self.reason_to_keep(&name, is_source_complete) {
                         Some(why) => self.pass.extra.push(Remark::on_key(database, key, &why)),
                         None => deletions.push(key),
                     }
@@ -53,7 +60,7 @@ impl Migration<'_> {
             !is_unread && !self.pass.outcomes.contains_key(name)
         };
         if self.policy.merge {
-            let created = self.claims.iter().filter(|(_, claim)| **claim == Claim::Created);
+            let created = self.claims.iter().filter(|(_, claim)| claim.is_created);
             let created = created.map(|(name, _)| name).filter(|name| is_candidate(name));
             let mut created = Vec::from_iter(created.cloned());
             created.sort_unstable();
@@ -65,7 +72,8 @@ impl Migration<'_> {
     }
 
     fn reason_to_keep(&self, name: &(u64, Key), is_source_complete: bool) -> Option<String> {
-        let may_delete = self.policy.delete || self.claims.get(name) == Some(&Claim::Created);
+        let may_delete =
+            self.policy.delete || self.claims.get(name).is_some_and(|it| it.is_created);
         let why = match self.refused.get(name) {
             _ if !is_source_complete => "it is kept, because the source may be incomplete",
             _ if !may_delete => "--delete removes it, and --merge accepts it",
@@ -79,11 +87,12 @@ impl Migration<'_> {
 
     fn delete(&mut self, database: u64, keys: &[&Key]) -> Result<(), Failure> {
         self.write(database, &Vec::from_iter(keys.iter().map(|key| (&key[..], None))))?;
-        let names = keys.iter().map(|key| (database, key.to_vec()));
-        let deleted = names.filter(|name| {
-            !self.refused.contains_key(name) && self.claims.get(name) != Some(&Claim::Created)
-        });
-        self.report.deleted += deleted.count() as u64;
+        for name in keys.iter().map(|key| (database, key.to_vec())) {
+            if !self.refused.contains_key(&name) {
+                let is_created = self.claims.remove(&name).is_some_and(|it| it.is_created);
+                self.report.deleted += u64::from(!is_created);
+            }
+        }
         Ok(())
     }
 }

@@ -60,12 +60,7 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
         None => {
             let path = expand_home(Path::new(source));
             let file = FileSource::open(&path.map_err(|it| Failure::usage(it.to_string()))?)?;
-            if policy.delete && file.is_empty() {
-                return Err(Failure::usage(
-                    "the file has no keys, as when the command that writes it has failed, so \
-                     --delete is refused; to delete all keys, use FLUSHALL",
-                ));
-            }
+            file.check_deletion(*policy, "the file")?;
             Box::new(file)
         }
     };

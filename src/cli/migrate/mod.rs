@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `import`, `export` | the two commands |
 //! | `passes`, `extra` | compare both sides and correct the target, until nothing differs |
+//! | `claim` | which keys of the target a run may change without being asked to |
 //! | `scope` | which keys take part |
 //! | `contents` | what a key holds, and when two keys are equal |
 //! | `source` | what the passes need from a source |
@@ -19,6 +20,7 @@
 //! | `file` | RDB files, JSON lines and backups |
 //! | `report` | progress and the result |
 
+mod claim;
 mod contents;
 pub mod export;
 mod extra;

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use clap::Args;
 
+use super::claim::Claim;
 use super::contents::{Contents, Found, Key, unix_ms};
 use super::report::{Progress, Remark, Report};
 use super::scope::Scope;
@@ -20,6 +21,7 @@ const PASSES_MAX: u32 = 4;
 
 const HYPERLOGLOG: &str = "a HyperLogLog: its bytes are copied, but PFCOUNT is not supported";
 const FIELD_DEADLINES: &str = "the deadlines of hash fields; the fields are copied";
+const CHANGED_IN_TARGET: &str = "another client has changed it during this run";
 const STILL_WRITTEN: &str = "the source was written to during the last comparison: stop the \
                              writers, and run again with --replace --delete";
 
@@ -39,15 +41,6 @@ pub struct Policy {
     /// Change nothing; only compare, and list what differs
     #[arg(long)]
     pub dry_run: bool,
-}
-
-/// Why this run may overwrite a key of the target.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Claim {
-    /// The target did not have it before, so deleting it only undoes this run's own write.
-    Created,
-    /// It was equal to the source's, or was replaced.
-    Adopted,
 }
 
 /// What a pass has made of a key of the source.
@@ -93,14 +86,18 @@ pub fn run(
 ) -> Result<Report, Failure> {
     let (claims, refused, pass) = Default::default();
     let mut migration = Migration { target, scope, policy, report, claims, refused, pass };
-    let mut number = 1;
+    let (mut number, mut follows_clean_pass) = (1, false);
     loop {
-        let caveats = migration.run_pass(source, number)?;
-        let pass = &migration.pass;
-        if pass.is_last || pass.writes == 0 && !caveats.has_changed {
+        let mut caveats = migration.run_pass(source, number)?;
+        let is_clean = migration.pass.writes == 0 && !caveats.has_changed;
+        // A key that changed after its comparison shows only in the next pass.
+        let needs_confirmation = caveats.may_have_changed && !follows_clean_pass;
+        let is_done = if is_clean { !needs_confirmation } else { policy.dry_run };
+        if is_done || number == PASSES_MAX {
+            caveats.has_changed |= needs_confirmation;
             return Ok(migration.finish(caveats));
         }
-        number += 1;
+        (number, follows_clean_pass) = (number + 1, is_clean);
     }
 }
 
@@ -154,38 +151,37 @@ impl Migration<'_> {
 
     fn decide(&mut self, name: &(u64, Key), wanted: &Contents, present: &Found) -> Outcome {
         let target = self.target.name();
-        let (claim, difference) = match present {
-            Found::Absent => (Claim::Created, format!("{target} lacks this key")),
+        let claim = self.claims.get(name).copied();
+        let intact = claim.filter(|it| it.is_intact(present));
+        let is_absent = matches!(present, Found::Absent);
+        let is_created = is_absent || intact.is_some_and(|it| it.is_created);
+        let difference = match present {
+            Found::Absent => format!("{target} lacks this key"),
             Found::Unreadable(why) => return Outcome::Listed(format!("in {target}: {why}")),
             Found::Key(present) => match wanted.difference(present) {
-                Some(what) => {
-                    (Claim::Adopted, format!("{target} has this key with other contents ({what})"))
-                }
+                Some(what) => format!("{target} has this key with other contents ({what})"),
                 None => {
-                    self.claim(name, Claim::Adopted);
+                    self.claims.insert(name.clone(), Claim::new(present, is_created));
                     return Outcome::Equal(wanted.value.type_name(), self.shortcoming(wanted));
                 }
             },
         };
-        let may_write =
-            claim == Claim::Created || self.policy.replace || self.claims.contains_key(name);
+        let may_write = self.policy.replace || intact.is_some() || is_absent && claim.is_none();
         Outcome::Listed(match self.refused.get(name) {
             Some(error) => error.clone(),
+            None if !may_write && claim.is_some() => {
+                format!("{difference}: {CHANGED_IN_TARGET}; --replace overwrites it")
+            }
             None if !may_write => format!("{difference}; --replace overwrites it"),
             None if self.policy.dry_run => difference,
             None if self.pass.is_last => format!(
                 "it keeps changing; stop the writers, and run again with --replace: {difference}"
             ),
             None => {
-                self.claim(name, claim);
+                self.claims.insert(name.clone(), Claim::new(wanted, is_created));
                 return Outcome::Written;
             }
         })
-    }
-
-    /// The first claim counts.
-    fn claim(&mut self, name: &(u64, Key), claim: Claim) {
-        self.claims.entry(name.clone()).or_insert(claim);
     }
 
     fn shortcoming(&self, wanted: &Contents) -> Option<&'static str> {

@@ -57,8 +57,8 @@ impl Scope {
             && self.slots.as_ref().is_none_or(|slots| slots.0[usize::from(hash_slot(key))])
     }
 
-    pub fn is_everything(&self) -> bool {
-        self.database.is_none() && self.pattern.is_none() && self.slots.is_none()
+    pub fn has_pattern(&self) -> bool {
+        self.pattern.is_some()
     }
 
     /// What every key within the scope starts with, unless that is nothing.

@@ -40,6 +40,8 @@ pub struct Caveats {
     pub unread: Vec<Remark>,
     /// The source was written to during the scan.
     pub has_changed: bool,
+    /// It cannot tell whether a key within the scope was written to during the scan.
+    pub may_have_changed: bool,
 }
 
 impl Caveats {

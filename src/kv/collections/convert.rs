@@ -33,7 +33,7 @@ fn stream(stream: &Stream) -> rdb::Stream {
     rdb::Stream {
         entries: stream.range(StreamId::ALL).map(entry).collect(),
         last_id: id(counters.last_id),
-        entries_added: counters.entries_added,
+        entries_added: counter(counters.entries_added),
         max_deleted_id: id(counters.max_deleted_id),
         groups: stream.groups().map(|(name, it)| group(name, it)).collect(),
     }
@@ -49,15 +49,21 @@ fn group(name: &[u8], group: &Group) -> rdb::Group {
         id: id(at),
         consumer: it.consumer.to_vec(),
         delivered_ms: it.delivery.at_ms,
-        deliveries: it.delivery.count,
+        deliveries: counter(it.delivery.count),
     });
     rdb::Group {
         name: name.to_vec(),
         last_id: id(group.cursor.last_id),
-        entries_read: group.cursor.entries_read,
+        entries_read: group.cursor.entries_read.map(counter),
         consumers: group.consumers().map(consumer).collect(),
         pending: pending.collect(),
     }
+}
+
+/// A counter that was set to the greatest value can grow further, but in Redis it is signed. XINFO
+/// and XPENDING report the same clamped value.
+fn counter(count: u64) -> u64 {
+    count.min(i64::MAX.cast_unsigned())
 }
 
 fn id(StreamId { ms, sequence }: StreamId) -> rdb::StreamId {

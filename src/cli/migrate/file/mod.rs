@@ -54,16 +54,24 @@ pub fn write(
     let (mut reader, mut report) = (Reader::new(file, format)?, Report::default());
     let mut records = records();
     loop {
-        let kind = match (records.next(), reader.next_item()?) {
+        let (written, read) = match (records.next(), reader.next_item()?) {
             (None, None) => return Ok(report),
-            (Some(written), Some(Item::Record(read))) => {
-                Some(written.value.type_name()).filter(|_| is_copy(written, read))
-            }
-            _ => None,
+            (None, Some(_)) => return Err(differs(file, "it has more keys")),
+            (Some(written), read) => (written, read),
         };
-        let text = || format!("{} does not hold what was written to it", file.name().display());
-        report.count(kind.ok_or_else(|| Failure::new(DAMAGED, text()))?);
+        let (database, key, kind) =
+            (written.database, written.key.clone(), written.value.type_name());
+        if let Some(what) = difference(written, read) {
+            let key = key.escape_ascii();
+            return Err(differs(file, &format!("database {database}: \"{key}\" differs ({what})")));
+        }
+        report.count(kind);
     }
+}
+
+fn differs(file: &Spool, how: &str) -> Failure {
+    let name = file.name().display();
+    Failure::new(DAMAGED, format!("{name} does not hold what was written to it: {how}"))
 }
 
 fn encode(
@@ -91,8 +99,14 @@ fn encode(
     writer.finish().map(drop)
 }
 
-fn is_copy(one: Record, other: Record) -> bool {
+fn difference(written: Record, read: Option<Item>) -> Option<&'static str> {
     let contents = |it: Record| Contents::new(it.value, it.expires_at_ms);
-    (one.database, &one.key) == (other.database, &other.key)
-        && contents(one).difference(&contents(other)).is_none()
+    match read {
+        Some(Item::Record(read))
+            if (read.database, &read.key) == (written.database, &written.key) =>
+        {
+            contents(written).difference(&contents(read))
+        }
+        _ => Some("missing"),
+    }
 }

@@ -13,6 +13,7 @@ use super::reader::{Reader, unusable};
 use super::{Format, read_state};
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Contents, Found, Key};
+use crate::cli::migrate::passes::Policy;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::{BATCH_KEYS, Batch, Caveats, Source, Visit, batches};
@@ -57,8 +58,16 @@ impl FileSource {
         FileSource { stored: Stored::State(Box::new(state)), keys_by_database }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.keys_by_database.is_empty()
+    /// Refuses `--delete` if there are no keys, as when the command that writes a file has failed,
+    /// or the wrong cluster was named. `name` is what the message calls the source.
+    pub fn check_deletion(&self, policy: Policy, name: &str) -> Result<(), Failure> {
+        if policy.delete && self.keys_by_database.is_empty() {
+            return Err(Failure::usage(format!(
+                "{name} has no keys, so --delete is refused; check that it is the right source, \
+                 or use FLUSHALL to delete all keys of the target"
+            )));
+        }
+        Ok(())
     }
 
     /// Returns whether the file has more than these items.

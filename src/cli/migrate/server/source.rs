@@ -15,8 +15,6 @@ use crate::cli::migrate::source::{Batch, Caveats, Source, Visit, batches};
 pub struct ServerSource {
     link: Link,
     sharding: Sharding,
-    /// The scope is all that the server holds, so any write to the server concerns it.
-    is_whole: bool,
 }
 
 impl ServerSource {
@@ -34,7 +32,7 @@ impl ServerSource {
         {
             report.not_copied.push(Remark::new("Redis Functions are not supported"));
         }
-        let (sharding, is_whole) = (Sharding::read(&mut link, &info)?, scope.is_everything());
+        let sharding = Sharding::read(&mut link, &info)?;
         // Without it, the replica of a shard redirects every read. Other servers refuse it.
         let reply = link.call(&[b"READONLY"])?;
         if let Some(error) = reply.error()
@@ -46,7 +44,7 @@ impl ServerSource {
         if let Sharding::Shard(slots) = &sharding {
             report.not_copied.extend(scope.limit_to_shard(slots, "import"));
         }
-        Ok(ServerSource { link, sharding, is_whole })
+        Ok(ServerSource { link, sharding })
     }
 
     /// Reads INFO, and notes any reason not to rely on the server.
@@ -78,7 +76,9 @@ impl Source for ServerSource {
             caveats.doubts.extend(scan.hidden(link, &before, keys_expected)?);
         }
         let after = self.examine(&mut caveats)?;
-        caveats.has_changed = self.is_whole && before.change_marker() != after.change_marker();
+        let has_moved = before.change_marker() != after.change_marker();
+        caveats.has_changed = has_moved && before.is_within(scope) && after.is_within(scope);
+        caveats.may_have_changed = has_moved || after.change_marker().is_none();
         Ok(caveats)
     }
 

@@ -81,8 +81,16 @@ impl Info {
     }
 
     /// Differs between two readings if the server was written to, restarted or saved in between.
-    pub fn change_marker(&self) -> [Option<&str>; 3] {
-        ["run_id", "rdb_changes_since_last_save", "rdb_last_save_time"].map(|name| self.get(name))
+    pub fn change_marker(&self) -> Option<[Option<&str>; 3]> {
+        let changes = self.get("rdb_changes_since_last_save")?;
+        Some([self.get("run_id"), Some(changes), self.get("rdb_last_save_time")])
+    }
+
+    /// Whether the scope covers all keys of the server, so that any write to it concerns the scope.
+    /// A shard has no keys outside its hash slots.
+    pub fn is_within(&self, scope: &Scope) -> bool {
+        let is_only = |only| self.has_keyspace && self.databases().all(|it| it == only);
+        !scope.has_pattern() && scope.database.is_none_or(is_only)
     }
 
     /// The databases that have keys.
