@@ -44,6 +44,8 @@ mod read_ahead;
 mod readiness;
 mod repeated_restores;
 mod restore_crashes;
+#[cfg(target_os = "linux")]
+mod runbooks;
 mod security;
 mod shutdown;
 mod slow_writes;

@@ -1,0 +1,90 @@
+//! The manual's runbooks, with their commands taken from the pages.
+//!
+//! These tests need root, iproute2, openssl and redis-cli:
+//! `cargo test --test cluster -- --ignored runbooks::`.
+
+mod backups;
+mod hosts;
+mod members;
+mod page;
+mod recovery;
+mod security;
+mod site;
+mod systemd;
+
+use std::fs;
+
+use page::{Heading, sections};
+
+const OPERATE: &str = "src/docs/operate";
+const README: &str = "README.md";
+const OPERATIONS: &str = "src/docs/operate/operations.md";
+const BACKUPS: &str = "src/docs/operate/backups.md";
+const DEPLOYMENT: &str = "src/docs/operate/deployment.md";
+const SECURITY: &str = "src/docs/operate/security.md";
+const TROUBLESHOOTING: &str = "src/docs/operate/troubleshooting.md";
+const UPGRADING: &str = "src/docs/operate/upgrading.md";
+const USERS: &str = "src/docs/operate/users.md";
+
+/// Declares the sections that the tests follow. A constant that no test uses is a warning.
+macro_rules! runbooks {
+    ($($name:ident = $page:expr, $title:expr;)*) => {
+        $(const $name: Heading = ($page, $title);)*
+        const TITLES_RUN: &[(&str, &str)] = &[$(($page, $title)),*];
+    };
+}
+
+runbooks! {
+    DEPLOY_BRIEFLY = README, "Deploy it";
+    DEPLOY = OPERATIONS, "Deploy on three hosts";
+    CHECK = OPERATIONS, "Check a cluster";
+    REPLACE_DISK = OPERATIONS, "Replace a lost disk";
+    ADD_OR_REMOVE = OPERATIONS, "Add or remove a server";
+    ADD_REPLICA = OPERATIONS, "Add a read replica";
+    PROMOTE = OPERATIONS, "Promote a read replica";
+    MOVE_LEADER = OPERATIONS, "Move the leader";
+    CHANGE_ADDRESS = OPERATIONS, "Change a server's address";
+    BENCHMARK = OPERATIONS, "Benchmark a cluster";
+    RESTART = UPGRADING, "Upgrade or restart";
+    BACK_UP = BACKUPS, "Back up";
+    SCHEDULE = BACKUPS, "On a schedule";
+    UNDO = BACKUPS, "Undo a mistake";
+    UNDO_WITHOUT_BACKUP = BACKUPS, "Without a backup directory";
+    RESTORE = BACKUPS, "Restore";
+    PIPES = BACKUPS, "Use pipes";
+    SECURE = SECURITY, "Set up a cluster";
+    OTHER_CA = SECURITY, "From another CA";
+    RENEW = SECURITY, "Renew and rotate";
+    LOST_PASSWORD = USERS, "A lost password";
+    LOST_MAJORITY = TROUBLESHOOTING, "A lost majority";
+    SKIP_ENTRY = TROUBLESHOOTING, "An entry that kills every server";
+    SYSTEMD = DEPLOYMENT, "systemd";
+}
+
+/// The sections whose commands cannot run on these hosts.
+const TITLES_NOT_RUN: &[Heading] = &[
+    // They build the binary. `tests/cli` runs `dev`, and `.ci/soak package` installs the package.
+    (README, "Run a cluster"),
+    (SECURITY, "Try it"),
+    (DEPLOYMENT, "Deployment"),
+    // They need Kubernetes. `operations::namespaces` runs the StatefulSet's command.
+    (DEPLOYMENT, "Kubernetes"),
+    (UPGRADING, "Upgrade on Kubernetes"),
+];
+
+#[test]
+fn every_section_with_commands_is_run_or_has_a_reason() {
+    let directory = fs::read_dir(format!("{}/{OPERATE}", env!("CARGO_MANIFEST_DIR")));
+    let names = directory.expect("the manual").map(|entry| entry.expect("a page").file_name());
+    let pages = names.map(|name| format!("{OPERATE}/{}", name.to_string_lossy()));
+    let mut listed = [TITLES_RUN, TITLES_NOT_RUN].concat();
+    for page in pages.chain([README.to_owned()]) {
+        for section in sections(&page) {
+            let count = listed.len();
+            listed.retain(|it| *it != (page.as_str(), section.title.as_str()));
+            let is_covered = section.commands.is_empty() || listed.len() < count;
+            assert!(is_covered, "no test runs the commands of {:?} in {page}", section.title);
+        }
+    }
+    assert_eq!(listed, [], "these headings no longer exist");
+}

@@ -1,0 +1,34 @@
+//! The steps for systemd. There is no systemd on these hosts, so the test starts the unit's command
+//! as the unit's user.
+
+use super::page::Runbook;
+use super::site::{ALL, Site};
+use super::{BENCHMARK, SYSTEMD};
+
+/// Checks that the unit exists, and starts nothing.
+const SYSTEMCTL: &str = "#!/bin/bash\ntest -f \"/etc/systemd/system/${*: -1}.service\"\n";
+
+#[test]
+#[ignore = "needs root"]
+fn the_servers_run_as_their_own_user_and_cannot_change_their_files() {
+    let site = Site::prepare(3, 14);
+    (2..=3).for_each(|host| site.give_files(host));
+    for host in ALL {
+        site.provide(host, "systemctl", SYSTEMCTL);
+        site.run(host, "mkdir -p /etc/systemd/system");
+        site.run_all(host, Runbook::open(SYSTEMD).rest());
+        let unit = site.run(host, "cat /etc/systemd/system/raft-server.service");
+        let value = |key| unit.lines().find_map(|line| line.strip_prefix(key)).expect(key);
+        let user = value("User=");
+        let as_user = format!("setpriv --reuid {user} --regid {user} --init-groups");
+        site.start(host, &format!("{as_user} {}", value("ExecStart=")));
+        let writable = site.run(host, &format!("{as_user} find /etc/raft-server -writable"));
+        assert_eq!(writable, "");
+        let as_other = "setpriv --reuid 65534 --regid 65534 --clear-groups";
+        assert!(!site.try_run(host, &format!("{as_other} ls /etc/raft-server")).status.success());
+    }
+    site.wait_ready(1);
+    assert_eq!(site.ask(1, "SET first write"), "OK");
+    site.assert_serves(&ALL);
+    site.run_all(1, Runbook::open(BENCHMARK).rest());
+}
