@@ -3,7 +3,7 @@
 use super::hosts::TIMEOUT;
 use super::page::Runbook;
 use super::site::{ALL, Site};
-use super::{BACK_UP, PIPES, RESTORE, SCHEDULE, UNDO, UNDO_WITHOUT_BACKUP};
+use super::{BACK_UP, PIPES, RESTORE, SCHEDULE, SEARCH, UNDO, UNDO_WITHOUT_BACKUP};
 use crate::support::wait_for;
 
 #[test]
@@ -51,12 +51,15 @@ fn a_flushall_is_undone_with_and_without_the_disks() {
 
     let mut runbook = Runbook::open(UNDO);
     let search = runbook.next("log dump");
+    assert_eq!(site.ask(1, "SET user:1 ana"), "OK");
     assert_eq!(site.ask(2, "SET last write"), "OK");
     assert_eq!(site.ask(3, "FLUSHALL"), "OK");
     let index = wait_for("the archive has the mistake", TIMEOUT, || {
         index_before_mistake(&String::from_utf8_lossy(&site.try_run(1, &search).stdout))
     });
     ALL.into_iter().for_each(|host| site.lose_disk(host));
+    let found = site.run(1, &Runbook::open(SEARCH).next("--key 'user:*'"));
+    assert!(found.contains("SET user:1 ana") && !found.contains("SET last"), "{found}");
     let restore = runbook.next("--until 20516").replace("20516", &index);
     ALL.into_iter().for_each(|host| site.start(host, &restore));
     site.run(1, &runbook.next("--wait-ready"));

@@ -100,10 +100,16 @@ fn add_and_promote_a_replica(site: &Site, list: &str) {
     site.run(1, "raft-server certs --id 5 --host host5");
     site.give_files(5);
     site.run(1, &runbook.next("--learner"));
-    site.start(5, &runbook.next("serve --join"));
+    let serve = runbook.next("serve --join");
+    site.start(5, &serve);
     site.run(1, &runbook.next("--wait-ready"));
     site.assert_serves(&[1, 5]);
-    assert!(site.run(1, list).contains("learner"));
+    site.lose_disk(5);
+    site.run(1, &format!("raft-server {}", runbook.inline("member replace")));
+    site.start(5, &serve);
+    site.assert_serves(&[1, 5]);
+    let members = site.run(1, list);
+    assert!(members.contains("n1005") && members.contains("learner"), "{members}");
     site.run(1, &Runbook::open(PROMOTE).next("member promote 5"));
     assert!(!site.run(1, list).contains("learner"));
     site.assert_serves(&[1, 2, 4, 5]);

@@ -21,6 +21,7 @@ const README: &str = "README.md";
 const OPERATIONS: &str = "src/docs/operate/operations.md";
 const BACKUPS: &str = "src/docs/operate/backups.md";
 const DEPLOYMENT: &str = "src/docs/operate/deployment.md";
+const INSPECTING: &str = "src/docs/operate/inspecting.md";
 const SECURITY: &str = "src/docs/operate/security.md";
 const TROUBLESHOOTING: &str = "src/docs/operate/troubleshooting.md";
 const UPGRADING: &str = "src/docs/operate/upgrading.md";
@@ -50,6 +51,7 @@ runbooks! {
     SCHEDULE = BACKUPS, "On a schedule";
     UNDO = BACKUPS, "Undo a mistake";
     UNDO_WITHOUT_BACKUP = BACKUPS, "Without a backup directory";
+    SEARCH = INSPECTING, "Search the log";
     RESTORE = BACKUPS, "Restore";
     PIPES = BACKUPS, "Use pipes";
     SECURE = SECURITY, "Set up a cluster";
