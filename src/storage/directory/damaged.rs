@@ -197,7 +197,9 @@ mod tests {
     fn unreadable_later_and_foreign_files_are_not_damage() {
         let root = TempDir::new().expect("a temporary directory");
         let path = root.path();
-        let verdict = || is_damage(&DataDirectory::open(path, &expected(1)).unwrap_err(), path);
+        let verdict = || {
+            is_damage(&DataDirectory::open(path, &expected(1)).expect_err("it is refused"), path)
+        };
         let write = |text| fs::write(path.join(IDENTITY), text).expect("a writable directory");
         write("{}");
         assert!(!verdict(), "another program's file");
