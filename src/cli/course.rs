@@ -1,13 +1,13 @@
 //! `raft-server lab exercise` and `lab grade`: the exercises of the course.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::lab::Rule;
 use crate::lab::course::{self, CourseError, DEBUG, Exercise, Scope};
 use clap::Args;
 
 use super::exit::{FAILED, Failure, OK};
-use super::output::{self, Stdout};
+use super::output::{self, Stdout, shell_word};
 
 /// A random seed stays below this, so that it is easy to write down.
 const RANDOM_SEEDS: u64 = 1_000_000;
@@ -120,17 +120,6 @@ fn print_answer(rule: Rule) -> Result<i32, Failure> {
     let (lesson, diff) = (rule.lesson(), rule.diff());
     let (name, rule, source) = (lesson.name, lesson.rule, lesson.source);
     super::print(&[format!("{name}\nrule  {rule}\nwhy   {source}\n{}", diff.trim_end())])
-}
-
-/// A path as it is typed into a shell.
-fn shell_word(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let start = if text.starts_with('-') { "./" } else { "" };
-    if text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
-        format!("{start}{text}")
-    } else {
-        format!("'{start}{}'", text.replace('\'', r"'\''"))
-    }
 }
 
 impl From<CourseError> for Failure {

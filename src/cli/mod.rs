@@ -101,6 +101,8 @@ enum Command {
     /// another file. Keys, values, versions, log time and the replies remembered for ONCE are
     /// preserved. The new log starts at a much higher index, so no old index is reused.
     ///
+    /// From the backup directory, restore one host first: it prints the command for the others.
+    ///
     /// If a majority of servers is permanently lost, pass the data directory of a survivor, or a
     /// copy of it, instead of a file. That server must be stopped. Its whole log is applied,
     /// committed or not.

@@ -1,6 +1,7 @@
 //! Printing without `println!`, which panics when the reader has closed the pipe.
 
 use std::io::{self, Write};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::observe::logger;
@@ -72,4 +73,15 @@ pub fn note(line: &str) {
 pub fn write_json(value: &impl Serialize, output: &mut impl Write) -> io::Result<()> {
     let text = serde_json::to_string(value).expect("the value serializes to JSON");
     writeln!(output, "{text}")
+}
+
+/// A path as it is typed into a shell.
+pub fn shell_word(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let start = if text.starts_with('-') { "./" } else { "" };
+    if text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        format!("{start}{text}")
+    } else {
+        format!("'{start}{}'", text.replace('\'', r"'\''"))
+    }
 }

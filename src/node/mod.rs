@@ -39,6 +39,7 @@
 pub(crate) mod addresses;
 mod apply;
 mod auth;
+mod backup_space;
 mod blocking;
 mod bootstrap;
 mod client;

@@ -302,3 +302,29 @@ fn full_file_systems_stop_no_server() {
         assert!(cluster.exited(id).is_none(), "server {id} has exited");
     }
 }
+
+/// The log of the overwrites is larger than the volume, and the store grows after it has filled it.
+#[test]
+#[ignore = "needs root, to mount a tmpfs"]
+fn the_log_archive_does_not_take_the_space_of_the_backups() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("backup", "directory = 'backups'\ninterval_s = 2\nkeep = 1000");
+    cluster.enable_http();
+    let _disk = SmallDisk::mounted(cluster.path().join("backups"), 8 * 1024 * 1024);
+    cluster.start_all();
+    let mut client = cluster.client(1);
+    let mut set = |key: usize| {
+        assert_eq!(client.retry(&format!("SET k{key} {}", value(key).repeat(10))), "+OK");
+    };
+    (0..300).for_each(|_| set(0));
+    cluster.wait_for_log(1, "the archive leaves reserved_bytes=");
+    cluster.wait_for_metrics(1, "a lag", |it| it.get("archive_lag_seconds") > 0.0);
+
+    (0..25).for_each(&mut set);
+    wait_for("backups displace the log", 2 * DETECTION_TIMEOUT, || {
+        let log = cluster.log_text(1);
+        let (_, later) = log.split_once("to make space for a backup")?;
+        later.contains("keys=25").then_some(())
+    });
+    assert!(!cluster.log_text(1).contains("no scheduled backup"), "{}", cluster.log_text(1));
+}

@@ -1,11 +1,14 @@
 //! Restores from the backup directory: loads a backup, and applies the archived log after it.
+//!
+//! The hosts restore one after another, and the first ones may already be archiving the new
+//! cluster's log when the last one looks. So "the newest" is never a reason to choose a history.
 
 use std::collections::BTreeSet;
 use std::slice;
 
 use crate::archive::{Catalog, History, Point};
-use crate::naming::{configured_cluster, replaces_cluster};
-use crate::raft::types::Index;
+use crate::naming::configured_cluster;
+use crate::raft::types::{EntryId, Index};
 use crate::state_file;
 
 use super::source::{self, Check, INDEX_OR_VERSION, Kind, Request, Source};
@@ -15,12 +18,22 @@ use crate::cli::{files, output};
 const SEVERAL_CLUSTERS: &str = "the directory has the logs of several clusters. Instead of the \
     directory, name the backup in it to start with, and add --until";
 
+const SEVERAL_HISTORIES: &str = "the directory has the logs of several clusters, for example from \
+    before and after a restore. If another host has been restored, run the command that it has \
+    printed. Otherwise choose one of the commands below, for all hosts";
+
+const OTHER_CLUSTER: &str = "the directory has nothing of the cluster in cluster.toml. Check the \
+    path. To replace this cluster's data with another's, name the backup instead of the directory";
+
 /// The request's path is the directory, or the backup in it to start with.
 pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     let mut catalog = files::read_catalog(request.path)?;
-    keep_own_cluster(&mut catalog, request.cluster);
-    let chosen = choose(&catalog, request.until);
-    let (at, point) = chosen.map_err(|reason| refusal(&mut catalog, request.until, reason))?;
+    let is_foreign = !keep_own_cluster(&mut catalog, request.cluster);
+    let chosen = match is_foreign && request.is_replacing && request.path.is_dir() {
+        true if !catalog.histories.is_empty() => Err(OTHER_CLUSTER),
+        _ => choose(&catalog, request.until),
+    };
+    let (at, point) = chosen.map_err(|reason| refusal(&mut catalog, request, reason))?;
     let history = &mut catalog.histories[at];
     check(&history.cluster_id)?;
     let index = match point {
@@ -28,7 +41,7 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
         Point::Time { unix_ms } => history.index_at(unix_ms),
     };
     let Some(mut source) = load_base(history, index) else {
-        return Err(refusal(&mut catalog, request.until, "no intact backup is that old"));
+        return Err(refusal(&mut catalog, request, "no intact backup is that old"));
     };
     let last = history.read(source.position(), index, &mut |entry, _, file| {
         state_file::check_log_versions(file, slice::from_ref(&entry)).map_err(failure)?;
@@ -38,20 +51,36 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     if last.index() < index {
         history.verify_files();
         let reason = history.gap_after(last.index()).to_string();
-        return Err(refusal(&mut catalog, request.until, &reason));
+        return Err(refusal(&mut catalog, request, &reason));
     }
     for problem in catalog.problems() {
         output::note(&format!("raft-server: warning: {problem}; the restore does not need it"));
     }
+    source.command = Some(command(&catalog, at, last.id.last, request));
     source.finish(Kind::Point, request.until)
 }
 
-/// Clusters may share a directory. Only a copy under a new id is restored from another cluster.
-fn keep_own_cluster(catalog: &mut Catalog, cluster: &str) {
+/// Clusters may share a directory. Returns `false`, and keeps all, if `cluster` is not among them.
+fn keep_own_cluster(catalog: &mut Catalog, cluster: &str) -> bool {
     let is_own = |history: &History| configured_cluster(&history.cluster_id) == cluster;
-    if catalog.histories.iter().any(is_own) {
+    let has_own = catalog.histories.iter().any(is_own);
+    if has_own {
         catalog.histories.retain(is_own);
     }
+    has_own
+}
+
+/// The command that restores the history `at` up to `last`, whatever is archived in the meantime.
+/// It names a backup if the directory would not do.
+fn command(catalog: &Catalog, at: usize, last: EntryId, request: Request) -> String {
+    let history = &catalog.histories[at];
+    let is_clear = configured_cluster(&history.cluster_id) == request.cluster
+        && choose(catalog, Some(Point::Entry(last.index, Some(last.term)))).is_ok();
+    let base = history.bases.iter().rfind(|base| base.position.index() <= last.index);
+    let path = base.filter(|_| !is_clear).map_or(request.path, |base| base.path.as_path());
+    let replace = if request.is_replacing { " --replace" } else { "" };
+    let (path, EntryId { index, term }) = (output::shell_word(path), last);
+    format!("raft-server restore {path} --until {index}@{term}{replace}")
 }
 
 /// The history to restore, and what `until` means in it. It never guesses between two.
@@ -64,13 +93,12 @@ fn choose(catalog: &Catalog, until: Option<Point>) -> Result<(usize, Point), &'s
         return Err(SEVERAL_CLUSTERS);
     }
     let Some(until) = until else {
-        // A cluster that has lost all its disks may have been founded again, with no keys.
-        return if histories.len() > 1 && !replaces_cluster(&newest.cluster_id) {
-            Err(SEVERAL_CLUSTERS)
+        return if histories.len() > 1 {
+            Err(SEVERAL_HISTORIES)
         } else if !catalog.unreadable.is_empty() {
             Err("a file that cannot be read may have later entries. Choose a point with --until")
         } else {
-            Ok((histories.len() - 1, Point::Entry(newest.end.index(), None)))
+            Ok((0, Point::Entry(newest.end.index(), None)))
         };
     };
     let mut found = Vec::new();
@@ -101,12 +129,18 @@ fn load_base(history: &mut History, index: Index) -> Option<Source> {
 }
 
 /// Says what can be restored instead. It reads every archived file, so that this is true.
-fn refusal(catalog: &mut Catalog, until: Option<Point>, reason: &str) -> Failure {
+fn refusal(catalog: &mut Catalog, request: Request, reason: &str) -> Failure {
     catalog.histories.iter_mut().for_each(History::verify_files);
-    let point = until.map_or("the end of the archive".to_owned(), |point| point.to_string());
+    let point =
+        request.until.map_or("the end of the archive".to_owned(), |point| point.to_string());
     let mut lines = vec![format!("cannot restore to {point}: {reason}; nothing was changed")];
     lines.extend(catalog.problems().cloned());
     let code = if lines.len() > 1 { DAMAGED } else { FALSE };
-    lines.extend(catalog.histories.iter().flat_map(History::describe));
+    for (at, history) in catalog.histories.iter().enumerate() {
+        lines.extend(history.describe());
+        if let Some(range) = history.ranges().pop().filter(|_| reason == SEVERAL_HISTORIES) {
+            lines.push(format!("  `{}`", command(catalog, at, range.last.id.last, request)));
+        }
+    }
     Failure::new(code, lines.join("\n  "))
 }

@@ -57,7 +57,7 @@ fn newest_snapshot(directory: &Path, owner: &Identity) -> Result<Source, Failure
     }
     let Some(file) = found.newest else { return Ok(empty()) };
     let state = state_file::load(&file).map_err(failure)?;
-    Ok(Source { header: file.header().clone(), state, kind: Kind::Directory })
+    Ok(Source { header: file.header().clone(), state, kind: Kind::Directory, command: None })
 }
 
 /// Returns the state to start from, and the log from there up to `point`.

@@ -78,7 +78,13 @@ pub fn run(arguments: RestoreArguments) -> Result<i32, Failure> {
     }
     let server = if replace { server.on_this_host()? } else { server };
     let config = server.effective(false)?;
-    let request = Request { path: &source, until, assume_committed, cluster: &config.cluster };
+    let request = Request {
+        path: &source,
+        until,
+        assume_committed,
+        cluster: &config.cluster,
+        is_replacing: replace,
+    };
     match replace {
         true => replace::run(request, &config, name, alone, new_members)?,
         false => into_empty_directory(request, &config)?,
@@ -97,7 +103,8 @@ fn into_empty_directory(request: Request, config: &ServerConfig) -> Result<(), F
         Kind::Directory => "restore all other servers from the same directory",
         Kind::Point => "restore all other servers up to the same index",
     };
-    create::confirm(config, &config.cluster, &source, last, next);
+    let exact = source.command.as_ref().map(|it| format!("for the other servers, run `{it}`"));
+    create::confirm(config, &config.cluster, &source, last, exact.as_deref().unwrap_or(next));
     Ok(())
 }
 

@@ -65,6 +65,7 @@ pub fn run(
     check_owner(config, &source.header)?;
     members::check(config, &source, is_alone, has_new_members)?;
     let is_named = name.is_some();
+    let next = &next_step(&source, name.as_deref(), is_alone, has_new_members);
     let mut expected = node::lifecycle::options::expected(config);
     expected.cluster_id = new_id(config, name, is_alone, &source.header)?;
     if is_alone {
@@ -81,7 +82,6 @@ pub fn run(
             && has_id
             && it.restored.as_ref().is_some_and(|origin| is_from_source(origin.state_hash))
     };
-    let next = if is_alone { NEXT_STEP_ALONE } else { NEXT_STEP };
     if let Some(earlier) = replacement.unused_identity().filter(is_same) {
         let (data, cluster) = (config.data.display(), earlier.cluster_id);
         output::confirm(&format!("{data} is already restored, as cluster {cluster}; {next}"));
@@ -91,6 +91,18 @@ pub fn run(
     }
     report_aside(&replacement);
     Ok(())
+}
+
+fn next_step(source: &Source, name: Option<&str>, is_alone: bool, has_new_members: bool) -> String {
+    match &source.command {
+        _ if is_alone => NEXT_STEP_ALONE.to_owned(),
+        None => NEXT_STEP.to_owned(),
+        Some(command) => {
+            let name = name.map(|name| format!(" --name={name}")).unwrap_or_default();
+            let members = if has_new_members { " --new-members" } else { "" };
+            format!("on the other hosts, run `{command}{name}{members}`")
+        }
+    }
 }
 
 fn replace(

@@ -23,6 +23,7 @@ pub struct Request<'a> {
     pub assume_committed: bool,
     /// The `[cluster] id` in the configuration.
     pub cluster: &'a str,
+    pub is_replacing: bool,
 }
 
 /// A verified state, and where it is from.
@@ -30,6 +31,8 @@ pub struct Source {
     pub header: Header,
     pub state: StateMachine,
     pub kind: Kind,
+    /// For a backup directory, which changes: the command that gives this state on every host.
+    pub command: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,7 +81,7 @@ pub fn read_backup(file: &Path, check: Check) -> Result<Source, Failure> {
     let reader = spool.reader().map_err(failure)?;
     check(&reader.header().cluster_id)?;
     let (header, state) = state_file::read_backup(reader).map_err(failure)?;
-    Ok(Source { header, state, kind: Kind::File })
+    Ok(Source { header, state, kind: Kind::File, command: None })
 }
 
 /// The data directory that `file` is a snapshot of, if any.
@@ -95,7 +98,7 @@ impl Source {
         let (cluster_id, state) = (cluster_id.to_owned(), StateMachine::default());
         let (id, state_hash) = (SnapshotId::NONE, state.state_hash());
         let header = Header { cluster_id, membership, id, state_hash, keys: 0 };
-        Source { header, state, kind: Kind::Directory }
+        Source { header, state, kind: Kind::Directory, command: None }
     }
 
     pub fn position(&self) -> Position {

@@ -32,6 +32,10 @@ impl BackupDirectory {
         BackupDirectory { path: path.to_owned(), names, server, log }
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// This place's files up to a time, oldest first. Creates the directory if it is missing.
     ///
     /// Later files were written before the clock was set back. They must not suspend the backups
@@ -58,9 +62,6 @@ impl BackupDirectory {
 
     /// Copies a snapshot, verifies the copy, and only then gives it its name, durably.
     pub fn write(&self, unix_s: u64, source: &SnapshotFile<RealDisk>) -> io::Result<PathBuf> {
-        for name in self.file_names()?.iter().filter(|name| self.names.is_partial(name)) {
-            fs::remove_file(self.path.join(name))?;
-        }
         let name = self.names.partial(self.server);
         let partial = self.path.join(&name);
         let path = self.path_of(Entry { unix_s, kind: Kind::Backup(source.id().last.index.0) });
@@ -70,6 +71,51 @@ impl BackupDirectory {
             .inspect_err(|_| drop(fs::remove_file(&partial)))?;
         self.sync()?;
         Ok(path)
+    }
+
+    /// Removes what an interrupted backup has left.
+    pub fn remove_partial_files(&self) -> io::Result<()> {
+        for name in self.file_names()?.iter().filter(|name| self.names.is_partial(name)) {
+            fs::remove_file(self.path.join(name))?;
+        }
+        Ok(())
+    }
+
+    /// Frees space for a backup of `bytes`, and returns how many files that has cost.
+    ///
+    /// The oldest log goes first, until all `servers` can back up at once. If this server still
+    /// cannot, so do the backups beyond `keep`. Nothing is removed unless the backup then fits.
+    pub fn make_space(
+        &self,
+        mut free_bytes: u64,
+        bytes: u64,
+        servers: u64,
+        keep: usize,
+    ) -> io::Result<usize> {
+        if free_bytes >= bytes * servers {
+            return Ok(0);
+        }
+        let entries = self.list(u64::MAX)?;
+        let founded = entries.iter().rfind(|it| it.kind == Kind::Founded).copied();
+        let log = self.log.files_since(founded.map(|it| it.unix_s));
+        let mut files: Vec<_> = log.into_iter().map(|file| (file, bytes * servers)).collect();
+        let backups: Vec<_> = entries.into_iter().filter(|it| Some(*it) > founded).collect();
+        for entry in &backups[..backups.len().saturating_sub(keep)] {
+            let path = self.path_of(*entry);
+            let size_bytes = fs::metadata(&path)?.len();
+            files.push(((path, size_bytes), bytes));
+        }
+        if free_bytes + files.iter().map(|((_, size_bytes), _)| size_bytes).sum::<u64>() < bytes {
+            return Ok(0);
+        }
+        let mut removed = 0;
+        for ((path, size_bytes), goal_bytes) in files {
+            if free_bytes < goal_bytes {
+                fs::remove_file(path)?;
+                (free_bytes, removed) = (free_bytes + size_bytes, removed + 1);
+            }
+        }
+        Ok(removed)
     }
 
     /// Checks every checksum. The state's hash was checked when the snapshot was written; to check
@@ -235,6 +281,27 @@ mod tests {
         assert_eq!(after_pruning(45, &future), [&[35, 45, 15], &all[1..]]);
         let refounded = [at(5), (20, Kind::Founded), at(35), at(45), at(55)];
         assert_eq!(after_pruning(55, &refounded), [vec![5, 45, 55], vec![1, 11, 41, 51]]);
+    }
+
+    #[test]
+    fn a_backup_displaces_the_oldest_log_and_then_extra_backups_but_only_if_it_then_fits() {
+        let path = tempfile::tempdir().expect("a directory");
+        let backups = [5, 15, 25].map(|index| (index, Kind::Backup(index)));
+        let directory = with_log(path.path(), 3, &backups);
+        for entry in directory.list(u64::MAX).expect("readable") {
+            fs::write(directory.path_of(entry), [0; 10_000]).expect("a writable file");
+        }
+        let left_after = |free_bytes, bytes| -> (usize, Vec<u64>) {
+            directory.make_space(free_bytes, bytes, 1, 2).expect("a writable directory");
+            let log = file::list(directory.log.path()).expect("readable");
+            let backups = directory.list(u64::MAX).expect("readable");
+            (backups.len(), log.iter().map(|it| it.index.0).collect())
+        };
+        assert_eq!(left_after(100, 100), (3, vec![1, 11, 21]));
+        assert_eq!(left_after(0, 20_000), (3, vec![1, 11, 21]));
+        assert_eq!(left_after(99, 100), (3, vec![11, 21]));
+        assert_eq!(left_after(0, 10_000), (2, vec![]));
+        assert_eq!(left_after(0, 1), (2, vec![]));
     }
 
     #[test]

@@ -76,8 +76,7 @@ impl LogDirectory {
         };
         names.pop();
         let is_obsolete = |header: Header| {
-            header.last.index() <= oldest_base
-                && founded_unix_s.is_none_or(|founded| header.first.unix_ms() / 1000 > founded)
+            header.last.index() <= oldest_base && is_after(&header, founded_unix_s)
         };
         let paths = names.iter().filter(|it| it.index <= oldest_base);
         let paths = paths.map(|name| name.path_in(&self.path));
@@ -85,6 +84,20 @@ impl LogDirectory {
         // One that cannot be removed must not shield the others.
         obsolete.map(|path| remove_if_present(&path)).fold(Ok(()), Result::and)
     }
+
+    /// The files since `founded_unix_s`, oldest first, each with its size.
+    pub(super) fn files_since(&self, founded_unix_s: Option<u64>) -> Vec<(PathBuf, u64)> {
+        let names = file::list(&self.path).unwrap_or_default();
+        let paths = names.iter().map(|name| name.path_in(&self.path));
+        let is_current =
+            |path: &PathBuf| file::read_header(path).is_ok_and(|it| is_after(&it, founded_unix_s));
+        let with_size = |path: PathBuf| fs::metadata(&path).ok().map(|it| (path, it.len()));
+        paths.filter(is_current).filter_map(with_size).collect()
+    }
+}
+
+fn is_after(header: &Header, founded_unix_s: Option<u64>) -> bool {
+    founded_unix_s.is_none_or(|founded| header.first.unix_ms() / 1000 > founded)
 }
 
 fn remove_if_present(path: &Path) -> io::Result<()> {

@@ -4,19 +4,22 @@
 //! So a backup holds every write that was acknowledged before it began, and a server that is behind
 //! or cut off writes none.
 
-use std::io;
-use std::path::Path;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::gateway::answer::Answer;
+use crate::node::backup_space::{self, Volume};
 use crate::node::context::Node;
-use crate::node::scheduled_backups::{BackupDirectory, Entry, Kind};
+use crate::node::scheduled_backups::{ArchiveStatus, BackupDirectory, Entry, Kind};
 use crate::node::shared::notifier::Wakeups;
 use crate::node::shared::snapshot_files::NoSnapshot;
 use crate::node::users;
 use crate::raft::types::Index;
 use crate::server::{Server, Unhealthy};
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::SnapshotFile;
 
 /// How long a scheduled backup waits for a linearizable read before it counts as failed. Elections
 /// and most starts take less.
@@ -36,6 +39,9 @@ const SLEEP_MAX: Duration = Duration::from_secs(60);
 
 /// The shortest time between two backups that are taken early, because of gaps in the archive.
 const EARLY_BACKUP_INTERVAL_S: u64 = 10;
+
+/// What a file system may need for a backup beyond its length.
+const BACKUP_OVERHEAD_BYTES: u64 = 64 << 10;
 
 /// How the newest backup relates to this server's log.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -96,7 +102,14 @@ fn back_up_if_due(
             );
             Ok(now_unix_s + 1)
         }
-        Some((Kind::Backup(_), _)) if relation == Some(Relation::BeforeGap) => {
+        Some((Kind::Backup(_), unix_s)) if relation == Some(Relation::BeforeGap) => {
+            // An early backup would take the space of a scheduled one, and no log could follow it.
+            let due_unix_s = unix_s + interval_s;
+            if now_unix_s < due_unix_s
+                && backup_space::check_archive_fits(node, directory.path(), 0).is_err()
+            {
+                return Ok(due_unix_s.min(now_unix_s + EARLY_BACKUP_INTERVAL_S));
+            }
             if now_unix_s.abs_diff(*early_unix_s) < EARLY_BACKUP_INTERVAL_S.min(interval_s) {
                 return Ok(now_unix_s + 1);
             }
@@ -146,7 +159,7 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
         NoSnapshot::Failed => io::Error::other("this server could not write a snapshot"),
         NoSnapshot::TimedOut => io::Error::other("this server's snapshot is taking too long"),
     })?;
-    let file = directory.write(unix_s, &snapshot)?;
+    let file = write(node, directory, unix_s, &snapshot)?;
     node.backup_stats.record_success(unix_s);
     if let Err(error) = directory.prune(unix_s, &node.config.backup) {
         node.backup_stats.record_failure();
@@ -156,6 +169,35 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
     let (bytes, ms) = (snapshot.length_bytes(), start.elapsed().as_millis());
     log::info!("wrote backup={file:?} index={index} keys={keys} bytes={bytes} ms={ms}");
     Ok(())
+}
+
+/// Writes a backup, at the cost of the oldest archived log if the volume is too small for both.
+fn write(
+    node: &Node,
+    directory: &BackupDirectory,
+    unix_s: u64,
+    snapshot: &SnapshotFile<RealDisk>,
+) -> io::Result<PathBuf> {
+    let (path, servers, keep) =
+        (directory.path(), backup_space::servers(node), node.config.backup.keep);
+    let bytes = snapshot.length_bytes() + BACKUP_OVERHEAD_BYTES;
+    let attempt = |free_bytes| {
+        let files = directory.make_space(free_bytes, bytes, servers, keep)?;
+        if files > 0 {
+            ArchiveStatus::count(&node.archive.gaps);
+            log::warn!(
+                "removed the oldest files={files} of the archive in {path:?} to make space for a \
+                 backup. Enlarge the volume, or lower [backup] keep or interval_s"
+            );
+        }
+        directory.write(unix_s, snapshot)
+    };
+    directory.remove_partial_files()?;
+    match attempt(Volume::measure(path, &node.config.data)?.free_bytes) {
+        // A user's quota does not show in the free space.
+        Err(error) if error.kind() == ErrorKind::QuotaExceeded => attempt(0),
+        result => result,
+    }
 }
 
 /// A Unix time, and an index that no write acknowledged before that time exceeds.

@@ -4,7 +4,8 @@
 //! them there until they are archived, but only up to a limit: a backup directory that hangs or is
 //! full must not exhaust the memory. Beyond that limit, and when the leader sends a snapshot in
 //! place of entries, the archive gets a gap. The archiver then begins a new *chain* of files, and
-//! the backup writer takes a backup as its base.
+//! the backup writer takes a backup as its base. The directory counts as full once only the
+//! [space for the next backups](backup_space) is left.
 //!
 //! An executed entry is committed. It has also not killed the server, so it is never one that an
 //! operator will have to skip.
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use crate::archive::Position;
 use crate::archive::file::{Header, Name, Start};
+use crate::node::backup_space;
 use crate::node::context::Node;
 use crate::node::scheduled_backups::{ArchiveStatus, LogDirectory};
 use crate::node::shared::notifier::Notifier;
@@ -191,9 +193,10 @@ impl LogArchiver {
         entries.extend(new_entries);
         let chain = self.newest.as_ref().map(|it| it.header.chain);
         let header = Header::new(&node.config.cluster, chain, previous, &entries);
+        let bytes: usize = entries.iter().map(Entry::bytes).sum();
+        backup_space::check_archive_fits(node, self.directory.path(), bytes as u64)?;
         self.directory.write(name, &header, &entries)?;
 
-        let bytes: usize = entries.iter().map(Entry::bytes).sum();
         if bytes > EXTENDED_FILE_BYTES_MAX || extensions >= EXTENSIONS_MAX {
             entries = Vec::new();
         }

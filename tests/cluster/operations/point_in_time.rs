@@ -93,6 +93,55 @@ fn a_flushall_is_undone_after_all_disks_are_lost_and_again_in_the_restored_clust
     }
 }
 
+/// The arguments of the first command that `restore` has printed.
+fn printed_command(output: &str) -> &str {
+    let command = output.split('`').find_map(|it| it.strip_prefix("raft-server "));
+    command.unwrap_or_else(|| panic!("no command in {output}"))
+}
+
+#[test]
+fn a_host_that_is_restored_after_the_others_have_started_gets_the_same_cluster() {
+    let cluster = &start(3, "backups");
+    write(cluster, "SET key old");
+    wait_until_archived(cluster, 1);
+    (1..=3).for_each(|id| cluster.kill(id));
+    let on_host = |id: usize, command: &str| format!("{command} --id {id} --data data-{id}");
+    let to_the_end = "restore backups --replace";
+    let output = run(cluster, &on_host(1, to_the_end), 0);
+    let exact = printed_command(&output);
+    run(cluster, &on_host(2, exact), 0);
+    (1..=2).for_each(|id| cluster.serve(id));
+    write(cluster, "SET key new");
+    wait_until_archived(cluster, 1);
+
+    let refusal = run(cluster, &on_host(3, to_the_end), 12);
+    assert_eq!(printed_command(&refusal), exact);
+    assert!(!cluster.data(3).join(".replaced-1").exists());
+    // The runbook gives the index without a term.
+    let (until, _) = exact.split_once('@').expect("an entry");
+    run(cluster, &on_host(3, &format!("{until} --replace")), 0);
+    says(cluster, &on_host(3, exact), 0, "already restored");
+    cluster.serve(3);
+    assert_eq!(cluster.client(3).retry("GET key"), "+new");
+}
+
+#[test]
+fn another_clusters_log_replaces_the_data_only_if_its_backup_is_named() {
+    let blue = &start(1, "backups");
+    let index = write(blue, "SET key blue");
+    stop(blue, 1);
+    let file = fs::read_to_string(blue.config()).expect("read cluster.toml");
+    let file = file.replace(&format!("id = \"{}\"", blue.id), "id = \"green\"");
+    fs::write(blue.config(), file).expect("a writable directory");
+    says(blue, "restore backups --replace --id 1 --data data-1", 12, "name the backup");
+    says(blue, &restore("backups", 1, index), 12, "name the backup");
+    assert!(!blue.data(1).join(".replaced-1").exists());
+
+    let copied = run(blue, "restore backups --id 1 --data copy", 0);
+    let named = printed_command(&copied);
+    says(blue, &format!("{named} --replace --id 1 --data data-1"), 0, "keys=1");
+}
+
 #[test]
 fn a_server_that_has_installed_a_snapshot_reports_its_gap_and_takes_a_backup() {
     let cluster = &start(3, "backups-{id}");

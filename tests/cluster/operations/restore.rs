@@ -5,7 +5,7 @@ use std::path::Path;
 
 use raft_server::storage::directory::read_identity;
 
-use super::member::{run, says, serve_with};
+use super::member::{addresses, run, says, serve_with, start};
 use crate::support::{Cluster, LEADER_TIMEOUT, free_ports, wait_for};
 
 fn cluster_of(directory: &Path) -> String {
@@ -104,6 +104,30 @@ fn a_file_that_has_not_followed_the_members_is_noticed_before_anything_is_moved(
     says(cluster, &format!("{} --new-members", restore("shrunk", 1)), 0, "was no voter");
     list(cluster, &file, 1);
     says(cluster, &restore("grown", 1), 0, "member add 2");
+}
+
+#[test]
+fn a_read_replica_with_a_block_is_not_made_a_voter_unasked() {
+    let cluster = &start(1, 1, 2);
+    serve_with(cluster, 2, "--join");
+    run(cluster, &format!("member add --learner {} --wait", addresses(cluster, 2)), 0);
+    run(cluster, "backup --to backup", 0);
+    (1..=2).for_each(|id| cluster.kill(id));
+    let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
+    let block = |id: u32, client: &str, peer: &str| {
+        format!("[[server]]\nid = {id}\nclient = '{client}'\npeer = '{peer}'\ndata = 'data-{id}'\n")
+    };
+    // With a third block, the others have a majority, so only the replica is a reason to refuse.
+    let [client, peer] = [0, 1].map(|_| format!("127.0.0.1:{}", free_ports(1)[0]));
+    let blocks =
+        block(2, &cluster.address(2), &cluster.peer_address(2)) + &block(3, &client, &peer);
+    fs::write(cluster.config(), format!("{file}\n{blocks}")).expect("a writable directory");
+    let restore = "restore backup --replace --id 1 --data data-1";
+    says(cluster, restore, 3, "server 2 was no voter");
+    assert!(!cluster.data(1).join(".replaced-1").exists());
+    says(cluster, &format!("{restore} --new-members"), 0, "server 2 was no voter");
+    fs::write(cluster.config(), file).expect("a writable directory");
+    says(cluster, restore, 0, "member add 2 --learner");
 }
 
 #[test]
