@@ -10,7 +10,9 @@ use crate::server::ApplyLimits;
 use crate::server::apply::{Task, run_tasks};
 use crate::server::executed::Finished;
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
-use crate::sim::check::{check_forwarded, check_read, check_well_formed, forwarded_requests};
+use crate::sim::check::{
+    check_forwarded, check_no_divergence, check_read, check_well_formed, forwarded_requests,
+};
 
 /// State machines are compared at indexes that are multiples of this, and after recovery. Hashing a
 /// state takes longer than most steps.
@@ -62,6 +64,8 @@ impl World {
             process.checker.before_receive(process.server.raft(), sender, &batch, &self.plan.raft);
         notice_incoming(&process.server, &batch);
         process.server.receive(sender, batch);
+        // First, because a server that has found a loss does not reply.
+        check_no_divergence(&process.server)?;
         expected.check(process.server.raft())?;
         self.finish_step(to)?;
         let (Some(sender), Some(receiver)) = (&self.host(from).process, &self.host(to).process)
