@@ -10,7 +10,7 @@ use crate::config::{Member, check_address};
 use crate::kv::roster::{Addresses, Record, State};
 use crate::naming::place;
 use crate::raft::types::ServerId;
-use crate::server::bootstrap::{AdmissionReply, Answer, FoundingRecord, Inquiry, Profile};
+use crate::server::bootstrap::{AdmissionReply, Answer, Former, FoundingRecord, Inquiry, Profile};
 use crate::transport::handshake::inquiry::{Origin, PAUSED, Request, Topic};
 
 /// What an empty server receives. The field order is the wire format.
@@ -27,7 +27,9 @@ pub fn answer(node: &Node, request: Request, origin: Origin) -> Result<Vec<u8>, 
     match request.topic {
         // An empty server keeps asking, and each inquiry would leave a blocked thread.
         Topic::Bootstrap if node.faults.is_paused() => Err(PAUSED.to_owned()),
-        Topic::Bootstrap => Ok(encode(&answer_empty_server(node, &decode(&request)?))),
+        Topic::Bootstrap => {
+            Ok(encode(&answer_empty_server(node, &decode(&request)?, decode_former(&request))))
+        }
         Topic::Relay => relay::answer(node, &request),
         Topic::Report => dashboard::answer_peer(node, &request, origin),
     }
@@ -56,16 +58,25 @@ pub fn decode(request: &Request) -> Result<Inquiry, String> {
     Ok(inquiry)
 }
 
-fn answer_empty_server(node: &Node, inquiry: &Inquiry) -> InquiryReply {
+/// What a damaged server has appended to its inquiry.
+fn decode_former(request: &Request) -> Option<Former> {
+    postcard::from_bytes::<(Inquiry, Former)>(&request.body).ok().map(|(_, former)| former)
+}
+
+fn answer_empty_server(node: &Node, inquiry: &Inquiry, former: Option<Former>) -> InquiryReply {
     let known = known_servers(node);
     let profile = Profile {
         cluster: node.config.cluster.clone(),
         founding: node.peers.founding().founders().map(|tokens| FoundingRecord { tokens }),
         peer_addresses: known.iter().map(|it| (it.place(), it.addresses.peer.clone())).collect(),
     };
-    let (answer, roster) = node
-        .server
-        .update(|server| (server.answer_inquiry(inquiry, &profile), server.roster().clone()));
+    let (answer, roster) = node.server.update(|server| {
+        let answer = match &former {
+            Some(former) => server.answer_damaged(inquiry, former, &profile),
+            None => server.answer_inquiry(inquiry, &profile),
+        };
+        (answer, server.roster().clone())
+    });
     let is_admitted = matches!(&answer, Answer::Initialized(it)
         if matches!(it.admission, Some(AdmissionReply::Admitted { .. })));
     let unrecorded = known.into_iter().filter(|it| roster.get(place(it.server)).is_none());
@@ -113,6 +124,7 @@ mod tests {
         check::<Request>("inquiry-request");
         check::<Mode>("Mode");
         check::<Inquiry>("Inquiry");
+        check::<Former>("inquiry-former");
         check::<Answer>("Answer");
         check::<AdmissionReply>("AdmissionReply");
         check::<InquiryReply>("inquiry-reply");

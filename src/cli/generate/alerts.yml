@@ -115,8 +115,9 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            A file of {{ $labels.instance }} is damaged. Its log says which. Check the disk. While
-            the other servers are healthy, restart it with `serve --bootstrap`, and it rejoins.
+            A file of {{ $labels.instance }} is damaged. Its log says which. If the file "cannot be
+            read", replace the disk, because a restart would fail. Otherwise check the disk and,
+            while the other servers are healthy, restart it with `serve --bootstrap`: it rejoins.
 
       - alert: RaftServerStoreMemoryNearLimit
         expr: raft_server_store_memory_bytes / raft_server_store_memory_limit_bytes > 0.8

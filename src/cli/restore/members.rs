@@ -63,6 +63,11 @@ pub fn check(
     Ok(())
 }
 
+/// Whether the server was removed, and not to be replaced.
+fn is_gone(record: &Record) -> bool {
+    matches!(record.state, State::Removed | State::RemovedReplica)
+}
+
 /// The members without a block. The cluster works without them, and they can be added again.
 fn unlisted(
     source: &Source,
@@ -71,7 +76,7 @@ fn unlisted(
 ) -> Vec<Difference> {
     // There is no roster at cluster version 1.
     let voters = source.header.membership.iter().map(|it| (place(it.0), String::new()));
-    let present = records.iter().filter(|it| it.state != State::Removed);
+    let present = records.iter().filter(|it| !is_gone(it));
     let described =
         present.map(|it| (it.place(), format!(" ({}, {})", it.state.name(), it.addresses)));
     let members: BTreeMap<u32, String> = voters.chain(described).collect();
@@ -102,7 +107,7 @@ fn new_voters(records: &[&Record], blocks: &BTreeMap<u32, Addresses>) -> Vec<Dif
             record.state.name(),
             blocks.len()
         ),
-        is_refused: !has_majority || record.state != State::Removed,
+        is_refused: !has_majority || !is_gone(record),
     };
     others.iter().map(difference).collect()
 }

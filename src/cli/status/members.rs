@@ -23,12 +23,15 @@ pub fn probe(file: &ClusterConfig, connector: &Connector) -> Vec<Probe> {
 pub struct Survey {
     pub members: Vec<Probe>,
     pub others: Vec<Probe>,
+    /// The places in the file, if the members were found through it.
+    pub places: Vec<u32>,
 }
 
 /// Like [`probe`], but keeps all answers.
 pub fn survey(file: &ClusterConfig, connector: &Connector) -> Survey {
     let listed = file.members();
     let mut probes = Probe::of_all(listed.iter().map(|it| it.client.as_str()), connector);
+    let places = listed.iter().map(|it| naming::place(it.id)).collect();
     for _ in 1..ROUNDS_MAX {
         let members = members(file, &probes);
         let addresses = members.iter().map(|(_, address)| address.as_str());
@@ -38,7 +41,7 @@ pub fn survey(file: &ClusterConfig, connector: &Connector) -> Survey {
     }
     let members = members(file, &probes);
     if members.is_empty() {
-        return Survey { members: probes, others: Vec::new() };
+        return Survey { members: probes, others: Vec::new(), places };
     }
     let take = |(id, address): (u32, String)| {
         let mut probe = probes.remove(probes.iter().position(|it| it.address == address)?);
@@ -46,7 +49,7 @@ pub fn survey(file: &ClusterConfig, connector: &Connector) -> Survey {
         Some(probe)
     };
     let members = members.into_iter().filter_map(take).collect();
-    Survey { members, others: probes }
+    Survey { members, others: probes, places }
 }
 
 /// The id and the client address of each member, according to the best informed server.

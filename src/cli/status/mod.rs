@@ -76,7 +76,7 @@ pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
             Some(file) => members::survey(file, &connector),
             None => {
                 let members = Probe::of_all(addresses.iter().map(String::as_str), &connector);
-                Survey { members, others: Vec::new() }
+                Survey { members, others: Vec::new(), places: Vec::new() }
             }
         };
         let probes = &survey.members;

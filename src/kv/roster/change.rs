@@ -89,7 +89,11 @@ impl Roster {
                 Record { server, state: State::Member, ..old }
             }
             (RosterChange::Remove(server), Some(old)) if old.server == server => {
-                Record { state: State::Removed, ..old }
+                let state = match old.state {
+                    State::ReadReplica | State::RemovedReplica => State::RemovedReplica,
+                    _ => State::Removed,
+                };
+                Record { state, ..old }
             }
             (RosterChange::MarkReadReplica(server), Some(old)) if self.is_admitted(server) => {
                 Record { state: State::ReadReplica, ..old }

@@ -10,7 +10,7 @@
 //!                └──▶ ReadReplica ──────▲
 //! ```
 //!
-//! A server can also be removed before it is a member.
+//! A server can also be removed before it is a member. A read replica is then a `RemovedReplica`.
 //!
 //! Invariant: the id in a place never decreases, so a server that was replaced stays replaced.
 
@@ -67,6 +67,8 @@ pub enum State {
     /// It was removed to be replaced, and its successor has not been admitted yet. From cluster
     /// version 7 on.
     Vacated,
+    /// Like `Removed`, for a read replica. From cluster version 7 on.
+    RemovedReplica,
 }
 
 impl State {
@@ -75,7 +77,7 @@ impl State {
         match self {
             State::Admitted => "admitted",
             State::Member => "member",
-            State::Removed => "removed",
+            State::Removed | State::RemovedReplica => "removed",
             State::ReadReplica => "read-replica",
             State::Vacated => "vacated",
         }
@@ -83,7 +85,7 @@ impl State {
 
     /// Whether the server has been removed, for whatever reason.
     pub(crate) fn is_removed(self) -> bool {
-        matches!(self, State::Removed | State::Vacated)
+        matches!(self, State::Removed | State::Vacated | State::RemovedReplica)
     }
 }
 

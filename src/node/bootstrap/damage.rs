@@ -11,8 +11,12 @@ use crate::kv::snapshot::RestoreError;
 use crate::node::addresses;
 use crate::node::error::{RolledBack, ServeError};
 use crate::node::lifecycle::recovery::wait_for_lock;
+use crate::server::bootstrap::{Answer, Former};
 use crate::state_file::StateFileError;
-use crate::storage::directory::{self, DamagedDirectory, read_rollback};
+use crate::storage::directory::{
+    self, CommittedFile, DamagedDirectory, DirectoryError, read_identity, read_rollback,
+    write_rollback,
+};
 use crate::storage::journal::{Damage, JournalError};
 use crate::storage::snapshot::SnapshotError;
 
@@ -36,7 +40,7 @@ pub(super) fn accept(
     }
     // What is left may be the only copy of entries that the cluster has lost.
     if let Some((file, evidence)) = read_rollback(&config.data)? {
-        log::error!("{error}");
+        log::error!("{}", finding(&error));
         return Err(RolledBack { evidence, file }.into());
     }
     if config.members.len() < 2 {
@@ -52,7 +56,7 @@ pub(super) fn accept(
         return Err(error);
     }
     let directory = wait_for_lock(|| DamagedDirectory::open(&config.data))?;
-    log::error!("{error}");
+    log::error!("{}", finding(&error));
     log::warn!(
         "the data directory is damaged: asking the other servers to admit a replacement. The files \
          stay where they are until the others have done so"
@@ -60,10 +64,57 @@ pub(super) fn accept(
     Ok(Unnamed::Damaged(directory))
 }
 
+/// What is damaged, without the error's advice, which is for a server that exits.
+fn finding(error: &ServeError) -> String {
+    match error {
+        ServeError::Journal(JournalError::Damaged { file, offset_bytes, damage }) => {
+            format!("{} is damaged at byte {offset_bytes}: {damage}", file.display())
+        }
+        ServeError::Directory(DirectoryError::Damaged { file, source }) => {
+            format!("{} is missing or damaged: {source}", file.display())
+        }
+        ServeError::Directory(DirectoryError::NotInitialized { directory, found }) => {
+            format!("{} {found}", directory.display())
+        }
+        other => other.to_string(),
+    }
+}
+
+/// What the damaged directory still says about its server.
+pub(super) fn former(config: &ServerConfig) -> Former {
+    Former {
+        cluster: config.cluster.clone(),
+        server: read_identity(&config.data).ok().map(|identity| identity.server_id),
+        committed: CommittedFile::in_directory(&config.data).read(),
+        was_voter: false,
+    }
+}
+
+/// Fails, and keeps the server from starting again, if the cluster has lost a committed entry.
+pub(super) fn check_answer(
+    config: &ServerConfig,
+    former: &mut Former,
+    answer: &Answer,
+) -> Result<(), ServeError> {
+    let Some(((leader, theirs), committed)) = former.observe(answer).zip(former.committed) else {
+        return Ok(());
+    };
+    let evidence = format!(
+        "the log of this damaged server is committed up to {committed}, but the leader {leader} \
+         has an entry that rules that out, {theirs}"
+    );
+    let file = write_rollback(&config.data, &evidence).unwrap_or_else(|error| {
+        log::error!("{error}: do not start this server again");
+        config.data.clone()
+    });
+    Err(RolledBack { evidence, file }.into())
+}
+
 pub(super) fn report_set_aside(aside: &Path) {
     log::warn!(
-        "the damaged files were set aside in {}. Nothing was deleted: check the disk, and remove \
-         that directory when it is no longer needed",
+        "the damaged files were set aside in {}. Nothing was deleted: check the disk. Keep that \
+         directory if another server's volume may have been rolled back, because it may then have \
+         the only copy of some writes",
         aside.display()
     );
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::Unnamed;
+use super::{Unnamed, damage};
 use crate::config::{self, ServerConfig};
 use crate::kv::roster::{Addresses, Record};
 use crate::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
@@ -51,9 +51,10 @@ pub(super) fn run(
             .start(listener)
     };
     let acceptor = port.map(start_acceptor).transpose()?;
-    let mut inquirers = Inquirers::new(ours, tls.cloned());
+    let former = matches!(directory, Unnamed::Damaged(_)).then(|| damage::former(config));
+    let mut inquirers = Inquirers::new(ours, tls.cloned(), former);
     let conclusion = loop {
-        if let Some(conclusion) = decide(&rule, &mut inquirers, progress)? {
+        if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress)? {
             break conclusion;
         }
         log::info!("the cluster has used up this directory's token: starting over with a new one");
@@ -85,6 +86,7 @@ fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
 
 /// `None` if the server needs a new token.
 fn decide(
+    config: &ServerConfig,
     rule: &Undecided,
     inquirers: &mut Inquirers,
     progress: &Progress,
@@ -93,6 +95,9 @@ fn decide(
     loop {
         let (inquiry, targets) = rule.round();
         let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets);
+        if let Some(former) = &mut inquirers.former {
+            answers.iter().try_for_each(|(_, it)| damage::check_answer(config, former, it))?;
+        }
         match rule.decide(answers) {
             Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
             Decision::NewToken => return Ok(None),

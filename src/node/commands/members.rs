@@ -4,7 +4,7 @@ use super::{admin, status};
 use crate::config;
 use crate::kv::cluster::IdUse;
 use crate::kv::reply::{Refused, Reply};
-use crate::kv::roster::Addresses;
+use crate::kv::roster::{Addresses, State};
 use crate::node::context::Node;
 use crate::protocol::introspect::MembersReport;
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest};
@@ -79,7 +79,18 @@ fn admit(node: &Node, admission: Admission) -> Result<Outcome, AdmissionError> {
     if let Some(former) = replaces.filter(|former| crate::naming::place(former.0) != place) {
         return Ok(Outcome::Refused(format!("{former} is not a server of place {place}")));
     }
-    node.server.update(|server| server.admit(admission)).map(outcome_of_step)
+    node.server.update(|server| {
+        let removed = server.roster().get(place).filter(|it| it.state == State::RemovedReplica);
+        match removed.filter(|_| replaces.is_some() && server.occupant(place).is_none()) {
+            // The successor would be a voter.
+            Some(record) => Ok(Outcome::Refused(format!(
+                "n{} was a read replica and has been removed, so there is nothing to replace: use \
+                 `member add {place} --learner`, or `member add {place}` for a voter",
+                record.server
+            ))),
+            None => server.admit(admission).map(outcome_of_step),
+        }
+    })
 }
 
 fn outcome_of_step(step: AdmissionStep) -> Outcome {

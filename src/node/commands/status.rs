@@ -64,6 +64,10 @@ fn details(server: &Server) -> StatusDetails {
         admitted: server.roster().iter().map(|it| it.server).filter(is_admitted).collect(),
         read_replicas: server.read_replicas().map(|it| it.0).collect(),
         vacated: server.roster().servers_in(State::Vacated).collect(),
+        removed: [State::Removed, State::RemovedReplica]
+            .into_iter()
+            .flat_map(|state| server.roster().servers_in(state))
+            .collect(),
         member_change_pending: server.has_pending_member_change(),
         cluster_version: version.0,
         cluster_version_max: ClusterVersion::LATEST.0,

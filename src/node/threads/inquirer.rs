@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::kv::roster::Record;
 use crate::limits::INQUIRY_ROUND_MS_MAX;
 use crate::node::inquiries::{self, InquiryReply};
-use crate::server::bootstrap::{Answer, Inquiry, Target};
+use crate::server::bootstrap::{Answer, Former, Inquiry, Target};
 use crate::transport::dial::{self, DialError};
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{self, Party, Request, Topic};
@@ -31,6 +31,8 @@ const AFTER_LEADER: Duration = Duration::from_millis(100);
 pub struct Inquirers {
     ours: Party,
     tls: Option<PeerTls>,
+    /// What a damaged server sends after each inquiry.
+    pub former: Option<Former>,
     /// Where each target has last answered. Its inquirer holds the lock.
     last_addresses: BTreeMap<Target, Arc<Mutex<Option<SocketAddr>>>>,
 }
@@ -46,8 +48,8 @@ pub struct Replies {
 }
 
 impl Inquirers {
-    pub fn new(ours: Party, tls: Option<PeerTls>) -> Inquirers {
-        Inquirers { ours, tls, last_addresses: BTreeMap::new() }
+    pub fn new(ours: Party, tls: Option<PeerTls>, former: Option<Former>) -> Inquirers {
+        Inquirers { ours, tls, former, last_addresses: BTreeMap::new() }
     }
 
     /// Runs one round.
@@ -81,7 +83,8 @@ impl Inquirers {
         results: Sender<(Target, Result<InquiryReply, String>)>,
     ) {
         let last_address = Arc::clone(self.last_addresses.entry(target.clone()).or_default());
-        let (sender, body) = (self.ours.clone(), inquiries::encode(inquiry));
+        let (sender, mut body) = (self.ours.clone(), inquiries::encode(inquiry));
+        body.extend(self.former.iter().flat_map(inquiries::encode));
         let request = Request { sender, receiver: target.place, topic: Topic::Bootstrap, body };
         let tls = self.tls.clone();
         let thread = thread::Builder::new().name(format!("inquirer-{}", target.place));

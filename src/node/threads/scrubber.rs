@@ -2,7 +2,8 @@
 //!
 //! A running server works from memory, so its files can decay unnoticed. If that happens on two
 //! servers and the power fails, the majority is lost. The scrubber only reports: the operator
-//! restarts the server while the others are healthy, and it replaces itself.
+//! restarts the server while the others are healthy, and it replaces itself. A file that cannot be
+//! read gets other advice, because a start exits on such an error.
 //!
 //! It holds no lock, and compaction may remove or overwrite a file while it is read. A file is
 //! declared obsolete before that happens. So an error counts only if the file is still in use
@@ -22,7 +23,7 @@ use crate::limits::{
     SCRUB_BYTES_PER_SECOND, SCRUB_REST_FACTOR, SCRUB_REST_SECONDS_MAX, SCRUB_REST_SECONDS_MIN,
 };
 use crate::node::context::Node;
-use crate::storage::directory::{self, DirectoryError, JOURNAL};
+use crate::storage::directory::{self, DirectoryError, JOURNAL, is_corruption};
 use crate::storage::disk::DiskReader;
 use crate::storage::journal::{scrub, segment_name};
 use crate::storage::snapshot::{Reader, SnapshotError};
@@ -30,7 +31,10 @@ use crate::storage::snapshot::{Reader, SnapshotError};
 /// The result of reading one part of the data directory.
 enum Verdict {
     Intact,
+    /// Missing or corrupt.
     Damaged(String),
+    /// A read has failed, and the data may be intact.
+    Unreadable(String),
     /// The file has become obsolete, or the process was short of a resource.
     Unknown,
 }
@@ -47,16 +51,20 @@ pub fn run(node: &Node) {
         thread::sleep(Duration::from_secs(rest_s));
         let before_bytes = stats.read_bytes.load(Relaxed);
         for (part, check) in PARTS.iter().enumerate() {
-            match check(node) {
-                Verdict::Damaged(found) if damage[part].as_ref() != Some(&found) => {
-                    report(&found);
+            let verdict = check(node);
+            let is_unreadable = matches!(verdict, Verdict::Unreadable(_));
+            match verdict {
+                Verdict::Damaged(found) | Verdict::Unreadable(found)
+                    if damage[part].as_ref() != Some(&found) =>
+                {
+                    report(&found, if is_unreadable { IF_UNREADABLE } else { IF_DAMAGED });
                     stats.findings.fetch_add(1, Relaxed);
                     damage[part] = Some(found);
                 }
                 Verdict::Intact => damage[part].take().into_iter().for_each(|found| {
                     log::info!("the damage that the scrub had found is gone: {found}");
                 }),
-                Verdict::Damaged(_) | Verdict::Unknown => {}
+                Verdict::Damaged(_) | Verdict::Unreadable(_) | Verdict::Unknown => {}
             }
             stats.damaged_parts.store(damage.iter().flatten().count() as u64, Relaxed);
         }
@@ -65,25 +73,33 @@ pub fn run(node: &Node) {
     }
 }
 
-fn report(found: &str) {
+const IF_DAMAGED: &str = "Check the disk. While the others are healthy, restart it with `serve \
+    --bootstrap`: it sets its files aside and rejoins";
+
+const IF_UNREADABLE: &str = "Do not just restart it: a start exits on a read error, even with \
+    `--bootstrap`. Correct the file's permissions if they are the cause. Otherwise, while the \
+    others are healthy, replace the disk and run `serve --bootstrap` on the empty one";
+
+fn report(found: &str, advice: &str) {
     log::error!(
         "the scrub has found damage: {found}. This server still works from memory, but may be \
-         unable to start again. Check the disk. While the others are healthy, restart it with \
-         `serve --bootstrap`: it sets its files aside and rejoins. If it is the only server, take \
-         a backup now"
+         unable to start again. {advice}. If it is the only server, take a backup now"
     );
 }
 
 fn check_metadata(node: &Node) -> Verdict {
     match directory::check_metadata(&node.config.data) {
         Ok(()) => Verdict::Intact,
-        Err(DirectoryError::Damaged { file, source }) => {
+        Err(DirectoryError::Damaged { file, source }) if is_corruption(&source) => {
             Verdict::Damaged(format!("{}: {source}", file.display()))
         }
         Err(DirectoryError::NotInitialized { directory, .. }) => {
             Verdict::Damaged(format!("{} has no identity.json", directory.display()))
         }
-        Err(DirectoryError::Io { path, source, .. }) => unreadable(&path, &source),
+        Err(
+            DirectoryError::Io { path, source, .. }
+            | DirectoryError::Damaged { file: path, source },
+        ) => unreadable(&path, &source),
         Err(error) => {
             log::debug!("the scrub skips the metadata: {error}");
             Verdict::Unknown
@@ -135,7 +151,10 @@ fn damaged_at(file: &Path, offset_bytes: u64, reason: &str) -> Verdict {
 fn unreadable(file: &Path, error: &io::Error) -> Verdict {
     match Errno::from_io_error(error) {
         Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM) => Verdict::Unknown,
-        _ => Verdict::Damaged(format!("{} cannot be read: {error}", file.display())),
+        _ if is_corruption(error) => {
+            Verdict::Damaged(format!("{} is missing or damaged: {error}", file.display()))
+        }
+        _ => Verdict::Unreadable(format!("{} cannot be read: {error}", file.display())),
     }
 }
 

@@ -110,6 +110,9 @@ pub(crate) enum AdmissionReply {
     Refused(String),
     /// The token is bound to a server that has since become a member, or was removed.
     TokenUsed,
+    /// This committed entry of the leader's rules out the one that a damaged server has named. Only
+    /// a server that has sent a [`Former`](super::Former) gets this reply.
+    Contradicts(EntryId),
 }
 
 impl Inquiry {

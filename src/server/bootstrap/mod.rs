@@ -43,6 +43,7 @@
 //! Its files may be the last copy of the data, so it never counts as empty, for itself or for
 //! others. They stay in place until `Join`. By then the cluster has committed the removal of the
 //! old id and the admission of the new one, which proves that it has a majority without them.
+//! The leader refuses if the server had already left, or knows of a lost entry (`former.rs`).
 //!
 //! # What the rule cannot know
 //!
@@ -53,6 +54,7 @@
 
 mod answer;
 mod decision;
+mod former;
 mod majority;
 mod message;
 #[cfg(test)]
@@ -62,6 +64,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::answer::Profile;
 pub(crate) use self::decision::{Decision, Wait};
+pub(crate) use self::former::Former;
 use self::majority::Leaderless;
 pub(crate) use self::message::{
     AdmissionReply, AdmissionRequest, Answer, Empty, FoundingRecord, Initialized, Inquiry, Mode,

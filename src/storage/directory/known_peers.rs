@@ -218,7 +218,7 @@ pub(super) fn verify<D: Disk>(disk: &D) -> Result<(), PeerIdentityError> {
 }
 
 /// Whether the error means a missing or corrupt file, as opposed to an I/O failure.
-pub(super) fn is_corruption(error: &io::Error) -> bool {
+pub(crate) fn is_corruption(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
     matches!(error.kind(), NotFound | InvalidData | UnexpectedEof)
 }

@@ -56,6 +56,7 @@ pub(crate) use fatal_entry::{Applying, ApplyingFile, read_skipped, write_skipped
 pub(crate) use format::FormatMarker;
 pub(crate) use identity::unreleased_version;
 pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};
+pub(crate) use known_peers::is_corruption;
 pub use known_peers::{KnownPeers, PeerIncarnation};
 pub(crate) use layout::DIRECTORY_FORMAT_OF_VERSION_6;
 pub(crate) use layout::{ADDRESSES, ADDRESSES_NEW};

@@ -55,6 +55,13 @@ fn a_read_replica_serves_clients_and_is_in_no_majority() {
     wait_for("n3 knows of its removal", LEADER_TIMEOUT, || {
         Connection::open(&cluster.address(3)).call("PING").contains("removed").then_some(())
     });
+    says(cluster, "member replace 3 --no-wait", 10, "member add 3 --learner");
+
+    // Nor does damage bring it back.
+    cluster.kill(3);
+    fs::remove_dir_all(cluster.data(3).join("snapshots")).expect("remove the directory");
+    serve_with(cluster, 3, "--bootstrap");
+    cluster.wait_for_log(3, "this damaged server was removed");
     assert_eq!(members(cluster), "1 voter, 2 learner");
 }
 

@@ -4,7 +4,8 @@
 //! configuration file cannot tell, because it may list fewer or more servers than vote. And no
 //! change may be under way, because a replacement passes through a smaller membership.
 //!
-//! A cluster of one or two voters has none to spare. It is ready when all of its voters are.
+//! A cluster of one or two voters has none to spare. It is ready when all of its voters are, unless
+//! the file lists a server that has yet to join, as after `restore --alone`.
 
 use std::collections::BTreeSet;
 
@@ -117,6 +118,26 @@ impl<'a> Voters<'a> {
                 "with fewer than {FAULT_TOLERANT_VOTERS_MIN} voters, the cluster is unavailable \
                  while a voter is stopped"
             ))),
+        }
+    }
+
+    /// Checks that a cluster with too few voters has, or has removed, a server in each of the
+    /// `listed` places. An older cluster may not say which it has removed.
+    pub(super) fn check_none_expected(&self, listed: &[u32]) -> Result<(), String> {
+        let StatusDetails { read_replicas, removed, cluster_version, .. } = self.details;
+        if self.ids.len() >= FAULT_TOLERANT_VOTERS_MIN
+            || ClusterVersion(*cluster_version) < ClusterVersion::V7
+        {
+            return Ok(());
+        }
+        let known = self.ids.iter().chain(read_replicas).chain(removed);
+        let known: BTreeSet<u32> = known.copied().map(place).collect();
+        match listed.iter().find(|it| !known.contains(it)) {
+            Some(id) => Err(format!(
+                "server {id} is in the file, but has not joined: start it with `serve \
+                 --bootstrap`, or delete its [[server]] block"
+            )),
+            None => Ok(()),
         }
     }
 

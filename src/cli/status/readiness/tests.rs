@@ -187,6 +187,20 @@ fn an_older_cluster_of_two_is_not_ready_while_a_third_listed_server_is_starting(
 }
 
 #[test]
+fn a_small_cluster_waits_for_the_listed_places_that_it_has_never_had() {
+    let check = |size, removed: &[u32], read_replicas: &[u32]| {
+        let mut leader = probes(size).remove(0);
+        let details = leader.details.as_mut().expect("it has answered");
+        details.cluster_version = 7;
+        (details.removed, details.read_replicas) = (removed.to_vec(), read_replicas.to_vec());
+        Voters::of(&leader).check_none_expected(&[1, 2, 3, 4])
+    };
+    assert!(check(1, &[], &[]).is_err_and(|why| why.contains("server 2")));
+    assert!(check(2, &[1003], &[]).is_err_and(|why| why.contains("server 4")));
+    assert_eq!([check(2, &[1003], &[4]), check(3, &[], &[])], [Ok(()), Ok(())]);
+}
+
+#[test]
 fn two_addresses_are_the_whole_cluster_only_if_they_are_all_voters_or_all_listed() {
     let is_whole = |size, given: usize, listed: &[u32]| {
         let (all, listed) = (probes(size), Some(listed.iter().copied().collect()));

@@ -39,6 +39,9 @@ pub struct StatusDetails {
     /// The servers that were removed to be replaced, and have no admitted successor yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vacated: Vec<u32>,
+    /// The other removed servers whose places have no successor.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<u32>,
     /// On a leader: its log may have a change to the members that is not yet committed and applied.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub member_change_pending: bool,
@@ -66,6 +69,7 @@ impl Default for StatusDetails {
             admitted: Vec::new(),
             read_replicas: Vec::new(),
             vacated: Vec::new(),
+            removed: Vec::new(),
             member_change_pending: false,
             entry_time_ms: None,
             entry_memory_bytes: None,
@@ -89,6 +93,7 @@ impl StatusDetails {
             ("admitted", &self.admitted),
             ("read_replicas", &self.read_replicas),
             ("vacated", &self.vacated),
+            ("removed", &self.removed),
         ];
         for (key, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
             let servers: Vec<String> = list.iter().map(u32::to_string).collect();
@@ -126,6 +131,7 @@ impl StatusDetails {
             admitted: fields.or("admitted", Vec::new(), numbers)?,
             read_replicas: fields.or("read_replicas", Vec::new(), numbers)?,
             vacated: fields.or("vacated", Vec::new(), numbers)?,
+            removed: fields.or("removed", Vec::new(), numbers)?,
             member_change_pending: fields.text("member_change_pending").is_ok_and(|it| it == "yes"),
             entry_time_ms: fields.or("entry_time_ms", None, |it| it.parse().ok().map(Some))?,
             entry_memory_bytes: fields
@@ -150,7 +156,7 @@ mod tests {
         (details.entry_time_ms, details.entry_memory_bytes) = (Some(500), Some(1 << 30));
         details.entry_memory_limited_by = vec![3];
         (details.read_replicas, details.vacated) = (vec![4, 1005], vec![6]);
-        details.member_change_pending = true;
+        (details.removed, details.member_change_pending) = (vec![7], true);
         details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }

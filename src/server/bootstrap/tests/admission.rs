@@ -78,3 +78,53 @@ fn the_id_of_a_founder_that_has_left_no_trace_in_the_log_is_not_handed_out() {
     assert_eq!(leader.admit(7).0, ServerId(1002));
     assert!(leader.server.is_other_directory(ServerId(2), 7));
 }
+
+/// The leader's reply to a damaged server of place 2, once it has one that does not change.
+fn reply_to(leader: &mut Leader, former: &Former) -> AdmissionReply {
+    let mut joiner = empty(2, 2);
+    (joiner.setup.token, joiner.setup.is_damaged) = (leader.now_ms, true);
+    for _ in 0..TICKS_MAX {
+        leader.tick();
+        let answer = leader.server.answer_damaged(&joiner.round().0, former, &leader.profile);
+        if let Answer::Initialized(it) = &answer
+            && let Some(reply) = &it.admission
+            && !matches!(reply, AdmissionReply::Pending(_))
+        {
+            return reply.clone();
+        }
+        decide(&mut joiner, &[(1, answer)], 0);
+    }
+    panic!("the leader has not decided");
+}
+
+#[test]
+fn a_damaged_server_replaces_itself_and_its_unfinished_successors_but_not_after_a_removal() {
+    let mut leader = Leader::new(None);
+    let (cluster, server) = ("blue".to_owned(), Some(leader.admit(7).0));
+    let former = Former { cluster, server, committed: None, was_voter: false };
+    for expected in [1002, 2002] {
+        let reply = reply_to(&mut leader, &former);
+        assert!(matches!(reply, AdmissionReply::Admitted { server, .. } if server.0 == expected));
+    }
+    leader.server.remove_server(ServerId(2002)).expect("it is only admitted");
+    let reply = reply_to(&mut leader, &former);
+    assert!(matches!(reply, AdmissionReply::Refused(why) if why.contains("was removed")));
+}
+
+#[test]
+fn a_damaged_server_is_not_replaced_by_a_leader_that_lacks_its_committed_entry() {
+    let mut leader = Leader::new(None);
+    let server = Some(leader.admit(7).0);
+    let EntryId { term, index } = leader.server.raft().log().last();
+    let mut reply = |cluster: &str, term, index| {
+        let committed = Some(EntryId::new(Term(term), Index(index)));
+        let former = Former { cluster: cluster.to_owned(), server, committed, was_voter: false };
+        reply_to(&mut leader, &former)
+    };
+    let (term, index) = (term.0, index.0);
+    assert!(matches!(reply("blue", term + 1, index), AdmissionReply::Contradicts(_)));
+    assert!(matches!(reply("blue", term - 1, index + 99), AdmissionReply::Contradicts(_)));
+    assert!(matches!(reply("blue", term, index + 99), AdmissionReply::Refused(_)));
+    assert!(matches!(reply("blue", term, index), AdmissionReply::Admitted { .. }));
+    assert!(matches!(reply("blue~x", term + 1, index), AdmissionReply::Admitted { .. }));
+}

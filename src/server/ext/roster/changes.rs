@@ -76,7 +76,8 @@ impl Server {
             return Err(Refused::NoMajorityLeft);
         }
         let state = self.roster().state_of(server.0);
-        if self.is_roster_current() && matches!(state, None | Some(State::Member | State::Removed))
+        if self.is_roster_current()
+            && matches!(state, None | Some(State::Member | State::Removed | State::RemovedReplica))
         {
             return Ok(());
         }

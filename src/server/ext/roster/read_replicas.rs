@@ -41,7 +41,7 @@ impl Server {
     }
 
     /// Whether a read replica has taken part in the cluster. Its first reply reports its budget.
-    pub(super) fn has_replica_run(&self, server: ServerId) -> bool {
+    pub(in crate::server) fn has_replica_run(&self, server: ServerId) -> bool {
         self.raft.heard_ago_ticks(server).is_some()
             || self.cluster.member_budgets().get(server.0).is_some()
     }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, symlink};
 use std::path::{Path, PathBuf};
 
 use super::{TIMEOUT, bootstrap, server_id, wait_for_voters, write_and_check};
-use crate::support::{Cluster, text, wait_for};
+use crate::support::{Cluster, copy_dir, text, wait_for};
 
 const SEGMENT: &str = "journal/00000001.seg";
 
@@ -76,9 +76,27 @@ fn flip_first_key(data: &Path) {
 }
 
 #[test]
-fn a_server_with_a_flipped_bit_keeps_its_files_and_rejoins() {
+fn a_server_with_a_flipped_bit_keeps_its_files_and_rejoins_only_once() {
     let (cluster, mut keys) = cluster_with_keys();
     heal(&cluster, &mut keys, 1, flip_first_key);
+    let log = cluster.log_text(3);
+    assert!(log.contains("is damaged at byte") && !log.contains("refuses to start"), "{log}");
+
+    // The files of n3 must not evict n1003, although that is down.
+    cluster.kill(3);
+    let (data, successor) = (cluster.data(3), cluster.path().join("successor"));
+    fs::rename(&data, &successor).expect("a writable directory");
+    copy_dir(&successor.join(".damaged-1"), &data);
+    let before = files(&data);
+    bootstrap(&cluster, 3);
+    cluster.wait_for_log(3, "was replaced, and its place is taken by n1003");
+    cluster.kill(3);
+    assert!(files(&data) == before);
+    fs::remove_dir_all(&data).expect("a data directory");
+    fs::rename(&successor, &data).expect("a writable directory");
+    bootstrap(&cluster, 3);
+    wait_for_voters(&cluster, &[1, 2, 1003]);
+    write_and_check(&cluster, 3, &mut keys);
 }
 
 #[test]
@@ -143,14 +161,24 @@ fn the_scrub_reports_damaged_files_of_a_running_server_and_no_compacted_ones() {
     flip(&snapshot_of(&cluster, 1), 30);
     flip(&cluster.data(1).join("identity.json"), 20);
     flip_first_key(&cluster.data(2));
+    let identity = cluster.data(2).join("identity.json");
+    // A link to a directory cannot be read, and replaces the file in one step.
+    let link = cluster.path().join("link");
+    symlink(".", &link).and_then(|()| fs::rename(&link, identity)).expect("it is writable");
     let metric = |place, name: &str| cluster.metrics(place).get(&format!("scrub_{name}"));
     wait_for("a pass on each server", TIMEOUT, || {
         snapshot_of(&cluster, 3);
         assert_eq!(cluster.client(3).retry("SET other value"), "+OK");
         let damaged = [1, 2].map(|place| metric(place, "damaged"));
-        (damaged == [2.0, 1.0] && metric(3, "passes_total") >= 1.0).then_some(())
+        (damaged == [2.0, 2.0] && metric(3, "passes_total") >= 1.0).then_some(())
     });
+    cluster.wait_for_log(2, "identity.json cannot be read");
     cluster.wait_for_log(1, ".snap is damaged at byte");
     cluster.wait_for_log(2, "00000001.seg is damaged at byte");
-    assert_eq!([2, 3].map(|place| metric(place, "errors_total")), [1.0, 0.0]);
+    assert_eq!([2, 3].map(|place| metric(place, "errors_total")), [2.0, 0.0]);
+    for line in cluster.log_text(2).lines().filter(|it| it.contains("the scrub has found")) {
+        let is_unreadable = line.contains("identity.json cannot be read");
+        assert_eq!(line.contains("replace the disk"), is_unreadable, "{line}");
+        assert_eq!(line.contains("restart it with"), !is_unreadable, "{line}");
+    }
 }

@@ -102,3 +102,17 @@ fn a_restarted_server_installs_no_snapshot_over_what_a_rolled_back_majority_has_
     cluster.serve(1);
     assert_keeps_its_copy(&cluster, &keys);
 }
+
+#[test]
+fn a_damaged_server_keeps_what_a_rolled_back_majority_has_lost() {
+    let cluster = Cluster::start(3);
+    let keys = copy_and_write(&cluster, &[2, 3]);
+    cluster.signal(1, Signal::TERM);
+    assert!(cluster.wait_exit(1, TIMEOUT).success());
+    roll_back(&cluster, &[2, 3]);
+    for name in ["met.json", "met.json.new"] {
+        fs::write(cluster.data(1).join(name), "x").expect("a writable directory");
+    }
+    bootstrap(&cluster, 1);
+    assert_keeps_its_copy(&cluster, &keys);
+}
