@@ -50,10 +50,10 @@ pub fn run(
                 output::note(&format!("raft-server: {}", transfer::run(cluster, None, true)?));
                 format!("removing n{id}")
             }
-            Some(_) => match cluster.request(&view, &["REMOVE", &id.to_string(), "RELAY"])? {
-                Answer::Done(_) if !waits => return Ok(format!("n{id} is being removed")),
-                Answer::Done(_) => format!("removing n{id}"),
-                Answer::Waiting(why) => why,
+            Some(_) => match request_removal(cluster, &view, id)? {
+                None if !waits => return Ok(format!("n{id} is being removed")),
+                None => format!("removing n{id}"),
+                Some(why) => why,
             },
         };
         cluster.wait(&progress)?;
@@ -62,10 +62,24 @@ pub fn run(
     }
 }
 
+/// Returns what the leader is waiting for, unless it has accepted the request.
+fn request_removal(cluster: &mut Cluster, view: &View, id: u32) -> Result<Option<String>, Failure> {
+    match cluster.request(view, &["REMOVE", &id.to_string(), "RELAY"]) {
+        Ok(Answer::Done(_)) => Ok(None),
+        Ok(Answer::Waiting(why)) => Ok(Some(why)),
+        // The leader refuses if an earlier request has taken effect since `view`.
+        Err(failure) => {
+            let is_gone =
+                |now: View| now.report.member(id).is_none() && !now.report.vacated.contains(&id);
+            if cluster.view().is_ok_and(is_gone) { Ok(None) } else { Err(failure) }
+        }
+    }
+}
+
 /// Records that a server which was removed to be replaced gets no successor.
 fn cancel_replacement(cluster: &mut Cluster, mut view: View, id: u32) -> Result<String, Failure> {
     while view.report.vacated.contains(&id) {
-        cluster.request(&view, &["REMOVE", &id.to_string(), "RELAY"])?;
+        request_removal(cluster, &view, id)?;
         cluster.wait(&format!("cancelling the replacement of n{id}"))?;
         view = cluster.view()?;
     }
