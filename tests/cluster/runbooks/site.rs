@@ -93,7 +93,7 @@ impl Site {
         format!("/var/lib/raft-server/server-{host}")
     }
 
-    /// Sends a command to a server from its own host, until it is answered without a retryable error.
+    /// Sends a command to a server from its own host, until the reply is no retryable error.
     pub fn ask(&self, host: usize, command: &str) -> String {
         let line = format!("REDISCLI_AUTH=$(cat password) {REDIS_CLI} -h host{host} {command}");
         wait_for(&format!("host{host} answers {command}"), TIMEOUT, || {
