@@ -1,5 +1,5 @@
 //! How a run that starts from empty disks ends: every place has a member, or every empty server has
-//! reported that the majority is lost. Without a majority, a damaged server waits for ever, and so
+//! reported that the majority is lost. Without a majority, a damaged server waits forever, and so
 //! do the empty servers beside it.
 
 use super::addresses_of;
