@@ -87,8 +87,8 @@ fn the_command_of_the_unit_reports_when_it_serves_and_when_it_stops() {
         .expect("a file");
     let unit = raft_server(&["generate", "systemd", "--id", "1", "--config"]).arg(&config).output();
     let unit = String::from_utf8(unit.expect("start the program").stdout).expect("text");
-    let (_, arguments) = unit.split_once(" serve ").expect("ExecStart");
-    let arguments = arguments.lines().next().expect("ExecStart").split(' ');
+    let command = unit.lines().find(|line| line.starts_with("ExecStart=")).expect("ExecStart");
+    let arguments = command.split_once(" serve ").expect("its arguments").1.split(' ');
 
     let manager = UnixDatagram::bind(&socket).expect("a socket");
     manager.set_read_timeout(Some(Duration::from_secs(30))).expect("a socket");
