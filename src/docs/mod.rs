@@ -28,6 +28,7 @@ chapters! {
     scripts = "use/scripts.md",
     feeds = "use/feeds.md",
     pubsub = "use/pubsub.md",
+    caching = "use/caching.md",
     guarantees = "use/guarantees.md",
     limits = "use/limits.md",
     clients = "use/clients.md",

@@ -346,6 +346,12 @@ impl Gateway {
         self.pending_write(request).map(|write| (write.client, write.slot))
     }
 
+    /// The client's request that this entry executes, if it is one of the pending writes.
+    pub(crate) fn origin_of_entry(&self, entry: &Entry) -> Option<(ClientId, Slot)> {
+        let Payload::Command(command) = &entry.payload else { return None };
+        self.origin_of(encoding::request_id(&command.0).ok()?)
+    }
+
     fn pending_write(&self, request: RequestId) -> Option<&PendingWrite> {
         let is_ours = (request.server, request.incarnation) == (self.id.0, self.incarnation);
         if is_ours { self.writes.started.get(request.serial) } else { None }

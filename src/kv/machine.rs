@@ -6,6 +6,7 @@ use super::cluster::{ClusterState, ClusterVersion, Control};
 use super::database::Database;
 use super::dedup::{OnceTable, Sessions};
 use super::execution::{Exceeded, Execution};
+use super::read_keys::ScriptReads;
 use super::reply::Reply;
 use super::request::encoding::{EntryBody, Header, legacy};
 use super::request::{Action, Command, Proposal, RequestId, Statement};
@@ -209,6 +210,25 @@ impl StateMachine {
     /// How many keys have expired since the state was created, or loaded from a snapshot.
     pub(crate) fn expirations(&self) -> u64 {
         self.databases().map(|(_, store)| store.expirations()).sum()
+    }
+
+    /// How many of the last entry's changes, from the first on, are removals of expired keys.
+    pub(crate) fn expired_by_last_entry(&self) -> usize {
+        self.databases.expired_by_last_entry()
+    }
+
+    /// How many times a database has been flushed since the state was created or loaded.
+    pub(crate) fn flushes(&self) -> u64 {
+        self.databases.flushes()
+    }
+
+    /// Records the keys that scripts read, until [`take_script_reads`](Self::take_script_reads).
+    pub(crate) fn record_script_reads(&mut self) {
+        self.script_log.reads = Some(ScriptReads::default());
+    }
+
+    pub(crate) fn take_script_reads(&mut self) -> Option<ScriptReads> {
+        self.script_log.reads.take()
     }
 
     /// The stored scripts.

@@ -37,6 +37,7 @@
 //! | [`store`] | the databases: keys, values, deadlines and their indexes |
 //! | `collections` | the data structures of hashes, lists, sets and sorted sets |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
+//! | `read_keys` | the keys that a request reads, for CLIENT TRACKING |
 //! | `access`, `arity`, `read_context` | a command's rights and arguments; a read's clock |
 //!
 //! [`command`] has only the adapters for released programs.
@@ -59,6 +60,7 @@ pub(crate) mod machine;
 mod overdue;
 pub(crate) mod preview;
 pub(crate) mod read_context;
+mod read_keys;
 mod reads;
 mod records;
 pub(crate) mod reply;

@@ -94,3 +94,10 @@ pub const MESSAGE_OVERHEAD_BYTES: usize = 96;
 /// keyspace notifications can exceed it. All subscribers are then disconnected. From cluster
 /// version 7 on, `limits.entry_memory_bytes` applies instead.
 pub const ENTRY_PUBLISHED_BYTES_MAX: usize = 384 * 1024 * 1024;
+
+/// What a key counts in addition to its name, for each client that tracks it.
+pub(crate) const TRACKED_KEY_OVERHEAD_BYTES: usize = 160;
+
+/// Maximum size of the keys that the scripts of one entry read for a tracking client, and of the
+/// keys that one entry broadcasts. Beyond it, whole caches are invalidated instead.
+pub(crate) const ENTRY_TRACKING_BYTES_MAX: usize = 32 * 1024 * 1024;

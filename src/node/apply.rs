@@ -10,6 +10,7 @@ use super::client::Client;
 use super::context::{AppliedState, Node};
 use super::shared::ApplyBatch;
 use super::shared::replay_watch::ReplayWatch;
+use super::tracking::{Invalidator, TrackingObserver};
 use super::{blocking, users};
 use crate::gateway::ClientId;
 use crate::gateway::answer::Answered;
@@ -42,8 +43,16 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
             if is_simple { VecDeque::new() } else { split_after_hash(&state.machine, &mut tasks) };
         let AppliedState { machine, replay_watch, .. } = &mut *state;
         let observer = Timing { replay_watch, since };
-        let (executed, events) =
-            run_tasks(machine, &mut tasks, clock, limits, &mut handoff, observer);
+        let (executed, events) = if node.tracking.is_idle.load(Acquire) {
+            run_tasks(machine, &mut tasks, clock, limits, &mut handoff, observer)
+        } else {
+            // ext::tracking: the invalidations are on their way before any write is acknowledged.
+            let mut invalidator = Invalidator::new(node);
+            let observer = TrackingObserver::new(observer, &mut invalidator, &tasks);
+            let results = run_tasks(machine, &mut tasks, clock, limits, &mut handoff, observer);
+            wake(&invalidator.into_receivers());
+            results
+        };
         replay_watch.take_if(|it| it.pause(Index(machine.applied_index()))); // ext::replay
         let memory_bytes = executed.applied.map(|_| state.machine.memory_bytes());
         let changes = Changes { executed: &executed, events, is_simple, compacted_index };
@@ -77,7 +86,7 @@ struct Timing<'a> {
 }
 
 impl Observer for Timing<'_> {
-    fn before(&mut self, task: &Task) {
+    fn before(&mut self, _: &mut StateMachine, task: &Task) {
         if let Some(watch) = self.replay_watch {
             watch.before(task); // ext::replay
         }

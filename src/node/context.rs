@@ -26,6 +26,7 @@ use super::shared::replay_watch::ReplayWatch;
 use super::shared::scrub::Scrub;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
+use super::shared::tracking_table::SharedTracking;
 use super::shared::waiters::SharedWaiters;
 use crate::config::ServerConfig;
 use crate::kv::StateMachine;
@@ -64,6 +65,8 @@ pub struct Node {
     pub clients: Clients,
     /// Those that wait for a key.
     pub waiters: SharedWaiters,
+    /// The keys that they may have cached.
+    pub tracking: SharedTracking,
     /// The server that Sentinel and Cluster clients are told to use.
     pub master_watch: Mutex<MasterWatch>,
     /// The channel to the polling thread; `None` without fast paths.

@@ -21,6 +21,7 @@
 //! | `addresses/` | which server is in each place, and where |
 //! | `apply.rs` | what the applier does with a batch |
 //! | `blocking.rs` | the requests and answers of clients that wait for a key |
+//! | `tracking/` | the invalidations for clients that cache values |
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
 //! | `http_port.rs`, `http/`, `metrics/` | probes, status and metrics over HTTP |
 //! | `dashboard/` | the servers' reports for the live picture |
@@ -63,6 +64,7 @@ mod scheduled_backups;
 mod shared;
 mod start;
 mod threads;
+mod tracking;
 mod users;
 
 use std::io;

@@ -28,6 +28,7 @@ use super::shared::readiness::Readiness;
 use super::shared::replay_watch::ReplayWatch;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
+use super::shared::tracking_table::SharedTracking;
 use super::shared::{Channels, SharedServer, spawn};
 use super::threads::authenticator::Authenticator;
 use super::threads::client_poller::Poller;
@@ -257,6 +258,7 @@ fn build_node(
             has_recovered_users: true,
             replay_watch,
         }),
+        tracking: SharedTracking::new(clients.memory().limit_bytes()),
         clients: clients.with_cluster_mode(config.redis.cluster_mode).with_pubsub(&pubsub.status),
         pubsub,
         waiters: Default::default(),

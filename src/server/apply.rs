@@ -13,7 +13,7 @@ use crate::gateway::request::PendingRead;
 use crate::kv::machine::Applied;
 use crate::kv::reply::ReadResult;
 use crate::kv::request::encoding::{self, EntryBody};
-use crate::kv::request::{Action, Query};
+use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
@@ -31,7 +31,10 @@ const REPORT_AFTER_US: u64 = 10_000;
 /// Watches tasks run. `()` ignores them, and has no clock.
 pub(crate) trait Observer {
     /// Called right before each task.
-    fn before(&mut self, _task: &Task) {}
+    fn before(&mut self, _machine: &mut StateMachine, _task: &Task) {}
+
+    /// Called right after each task, with the results so far and the events of that task.
+    fn after(&mut self, _machine: &mut StateMachine, _executed: &Executed, _events: &[Event]) {}
 
     /// The time since any fixed moment, with which entries are timed.
     fn now_us(&self) -> u64 {
@@ -127,7 +130,7 @@ pub(crate) fn run_tasks(
             machine.prefetch_gets(next().filter_map(Task::key_to_get));
         }
         prefetched = prefetched.saturating_sub(1);
-        observer.before(&task);
+        observer.before(machine, &task);
         let done = match task {
             Task::Restore(snapshot) => {
                 let replaced = mem::replace(machine, handoff.restored(snapshot));
@@ -168,6 +171,7 @@ pub(crate) fn run_tasks(
             bytes += done.bytes();
             executed.finished.push(done);
         }
+        observer.after(machine, &executed, &events[events_counted..]);
         bytes += events[events_counted..].iter().map(Event::bytes).sum::<usize>();
         events_counted = events.len();
     }
@@ -232,6 +236,19 @@ impl Task {
         }
     }
 
+    /// What the task executes for a client. This decodes an entry, however long.
+    pub(crate) fn statements(&self) -> &[Statement] {
+        match self {
+            Task::Query(read) => std::slice::from_ref(&read.statement),
+            Task::Apply(committed) => match committed.body_within(usize::MAX) {
+                Some(EntryBody::Proposal(_, proposal)) => proposal.statements(),
+                Some(EntryBody::Draining(_, draining)) => draining.proposal.statements(),
+                Some(EntryBody::UserChange(..) | EntryBody::Control(_)) | None => &[],
+            },
+            Task::Restore(_) | Task::Freeze(_) => &[],
+        }
+    }
+
     /// The key, if the task is a GET.
     pub(crate) fn key_to_get(&self) -> Option<&[u8]> {
         match self {
@@ -278,9 +295,13 @@ impl CommittedEntry {
 
     /// A long command is decoded only when its turn has come, because that takes time and memory.
     fn short_body(&self) -> Option<&EntryBody> {
+        self.body_within(SHORT_ENTRY_BYTES_MAX)
+    }
+
+    fn body_within(&self, bytes_max: usize) -> Option<&EntryBody> {
         let Payload::Command(command) = &self.entry.payload else { return None };
         let decode = || encoding::decode_committed(self.entry.id.index.0, &command.0);
-        (command.len() <= SHORT_ENTRY_BYTES_MAX).then(|| self.body.get_or_init(decode))
+        (command.len() <= bytes_max).then(|| self.body.get_or_init(decode))
     }
 }
 

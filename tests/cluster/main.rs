@@ -53,6 +53,7 @@ mod startup;
 mod store_limit;
 mod support;
 mod time;
+mod tracking;
 mod transcripts;
 mod types;
 mod upgrade;

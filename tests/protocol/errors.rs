@@ -105,9 +105,9 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
         "ERR unknown subcommand 'NOW'. Try HELP BACKUP.",
     ),
     (
-        "CLIENT NO-EVICT on",
-        "ERR CLIENT: unknown subcommand NO-EVICT; see HELP CLIENT",
-        "ERR unknown subcommand 'NO-EVICT'. Try HELP CLIENT.",
+        "CLIENT PAUSE 10",
+        "ERR CLIENT: unknown subcommand PAUSE; see HELP CLIENT",
+        "ERR unknown subcommand 'PAUSE'. Try HELP CLIENT.",
     ),
     (
         "XINFO NOW",

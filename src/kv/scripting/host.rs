@@ -176,6 +176,9 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         }
         let mut parsed = self.parse(words).map_err(|error| Stop::Error(parse_error(&error)))?;
         self.check_rights(&parsed)?;
+        if let Some(reads) = &mut self.log.reads {
+            reads.add(&parsed.action); // ext::tracking
+        }
         if let Action::Call(call) = &parsed.action
             && StreamRead::of(call).is_some_and(|read| read.block_ms.is_some())
         {

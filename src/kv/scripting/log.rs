@@ -4,6 +4,7 @@
 use std::hash::{Hash, Hasher};
 
 use crate::kv::execution::Exceeded;
+use crate::kv::read_keys::ScriptReads;
 use crate::kv::request::{ScriptDigest, digest_to_hex};
 use crate::kv::users::Users;
 
@@ -47,6 +48,8 @@ pub(crate) struct ScriptLog {
     /// The first stopped scripts, and the number of all for each [`StopReason`].
     pub(crate) stopped: Vec<StoppedScript>,
     pub(crate) stop_counts: [u64; StopReason::ALL.len()],
+    /// Present while the scripts run for a tracking client.
+    pub(in crate::kv) reads: Option<ScriptReads>,
 }
 
 impl ScriptLog {

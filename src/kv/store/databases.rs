@@ -27,6 +27,8 @@ pub(in crate::kv) struct Databases {
     pub(in crate::kv) script_time_us: u64,
     /// Counts the reads on this server, to seed their random choices.
     reads: Tally,
+    /// How many expired keys the last entry has removed at its start.
+    last_expired: Tally,
     pub(in crate::kv) scripts: ScriptTable,
     pub(in crate::kv) channels: Channels,
     pub(in crate::kv) reserve: Reserve,
@@ -50,6 +52,7 @@ impl From<Store> for Databases {
             notifications: Notifications::default(),
             script_time_us: 0,
             reads: Tally::default(),
+            last_expired: Tally::default(),
             scripts: ScriptTable::default(),
             channels: Channels::default(),
             reserve: Reserve::default(),
@@ -149,15 +152,17 @@ impl Databases {
         &mut self,
         entry: &mut EntryContext<'_>,
         timestamp_ms: u64,
-        mut removed_max: usize,
+        removed_max: usize,
     ) {
         entry.notifications = self.notifications;
         let turn = if self.used.len() == 1 { 0 } else { entry.index % self.used.len() as u64 };
         let (later, sooner) = self.used.split_at_mut(turn as usize);
+        let mut removed = 0;
         for (database, store) in sooner.iter_mut().chain(later) {
             entry.database = *database;
-            removed_max -= store.advance(entry, timestamp_ms, removed_max);
+            removed += store.advance(entry, timestamp_ms, removed_max - removed);
         }
+        self.last_expired.0 = removed as u64;
         entry.database = Database::FIRST;
         self.unused.clock = self.first().clock;
         if !self.scripts.by_digest.is_empty() {
@@ -166,6 +171,14 @@ impl Databases {
         if self.reserve.used_bytes > 0 {
             self.repay_reserve(); // ext::reserve
         }
+    }
+
+    pub(in crate::kv) fn expired_by_last_entry(&self) -> usize {
+        self.last_expired.0 as usize
+    }
+
+    pub(in crate::kv) fn flushes(&self) -> u64 {
+        self.iter().map(|(_, store)| store.flushes.0).sum()
     }
 
     /// See [`Store::set_time_offset`].

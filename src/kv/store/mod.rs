@@ -80,6 +80,8 @@ pub struct Store {
     expired: usize,
     /// Number of keys that have expired since the store was created or loaded.
     expirations: Tally,
+    /// Number of flushes since then.
+    flushes: Tally,
     tombstones: Tombstones,
     clock: Clock,
     garbage: Garbage,

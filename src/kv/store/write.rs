@@ -90,6 +90,7 @@ impl Store {
     pub(in crate::kv) fn clear(&mut self, entry: &mut EntryContext<'_>) {
         let keys = || self.table.skip_keys(0).map(|row| self.table.get(row).key.get());
         entry.record_flush(self.table.len(), keys());
+        self.flushes.0 += 1;
         let is_small = self.table.len() <= FLUSH_TOMBSTONES_MAX
             && keys().map(<[u8]>::len).sum::<usize>() <= FLUSH_TOMBSTONE_BYTES_MAX;
         if entry.version >= ClusterVersion::V6 && !is_small {

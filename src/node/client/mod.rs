@@ -37,8 +37,8 @@ pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
 pub use self::arrival_order::await_earlier_input;
 pub use self::connection::{
-    Connection, ConnectionReport, DriverAction, LoginRequest, LoginVerdict, Stall, Submission,
-    TurnReport, WaitRequest,
+    Connection, ConnectionReport, DriverAction, LoginRequest, LoginVerdict, RequestTracking, Stall,
+    Submission, TurnReport, WaitRequest,
 };
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;

@@ -220,6 +220,11 @@ impl Clients {
         &self.memory
     }
 
+    /// That budget, divided evenly among the connections.
+    pub fn memory_share_bytes(&self) -> usize {
+        self.memory.limit_bytes() / self.count().max(1)
+    }
+
     /// The finished requests, by command.
     pub fn stats(&self) -> &RequestStats {
         &self.activity.requests

@@ -44,7 +44,9 @@ pub struct ReplyQueue {
     /// The slot of `places[0]`.
     first_slot: u64,
     places: VecDeque<PendingReply>,
-    /// The sum of `PendingReply::heap_bytes`.
+    /// The messages that wait for the reply in a slot, ordered by that slot.
+    held_messages: VecDeque<(Slot, Protocol, Reply)>,
+    /// The memory of the places and of those messages.
     places_bytes: usize,
     /// The sum of `Output::shared_bytes` in the places.
     places_shared_bytes: usize,
@@ -165,6 +167,7 @@ impl ReplyQueue {
         ReplyQueue {
             first_slot: 0,
             places: VecDeque::new(),
+            held_messages: VecDeque::new(),
             places_bytes: 0,
             places_shared_bytes: 0,
             output: Output::new(budget),
@@ -230,18 +233,26 @@ impl ReplyQueue {
         self.answered(offset);
     }
 
-    /// Adds a message that must follow the confirmation in `slot`, but no later reply.
-    pub fn push_after(&mut self, slot: Slot, protocol: Protocol, message: &Reply) {
-        if self.has_reached(Slot(slot.0 + 1)) {
+    /// Adds a message that must follow the reply in `slot`, if any, but no later reply.
+    pub fn push_after(&mut self, slot: Option<Slot>, protocol: Protocol, message: &Reply) {
+        let Some(slot) = slot.filter(|slot| !self.has_encoded(*slot)) else {
             return protocol.encode_push_into(message, &mut self.output);
-        }
-        let offset = self.offset(slot);
-        if let PendingReply { response: Some(Response::Pushes(pushes)), bytes, .. } =
-            &mut self.places[offset]
+        };
+        let at = self.held_messages.partition_point(|(after, ..)| *after <= slot);
+        self.held_messages.insert(at, (slot, protocol, message.clone()));
+        self.places_bytes += PLACE_BYTES + message.heap_bytes();
+    }
+
+    /// Encodes the messages that have waited for the replies so far.
+    fn release_messages(&mut self) {
+        while let Some((_, protocol, message)) =
+            self.held_messages.pop_front_if(|(after, ..)| after.0 < self.first_slot)
         {
-            pushes.push(message.clone());
-            *bytes += PLACE_BYTES + message.heap_bytes();
-            self.places_bytes += PLACE_BYTES + message.heap_bytes();
+            self.places_bytes -= PLACE_BYTES + message.heap_bytes();
+            protocol.encode_push_into(&message, &mut self.output);
+            if self.held_messages.is_empty() {
+                self.held_messages.shrink_to_fit();
+            }
         }
     }
 
@@ -319,6 +330,22 @@ impl ReplyQueue {
         self.first_slot >= slot.0
     }
 
+    /// Whether the reply in `slot` has been encoded.
+    pub fn has_encoded(&self, slot: Slot) -> bool {
+        self.first_slot > slot.0
+    }
+
+    /// The last request that is answered together with this unanswered one.
+    pub fn last_merged_into(&self, slot: Slot) -> Slot {
+        let later = self.places.iter().skip(self.offset(slot) + 1);
+        Slot(slot.0 + later.take_while(|place| place.is_merged).count() as u64)
+    }
+
+    /// The slot of the latest request.
+    pub fn last_slot(&self) -> Option<Slot> {
+        self.next_slot().0.checked_sub(1).map(Slot)
+    }
+
     /// The slot that the next request will get.
     pub fn next_slot(&self) -> Slot {
         Slot(self.first_slot + self.places.len() as u64)
@@ -391,6 +418,7 @@ impl ReplyQueue {
         for PendingReply { arrival, response, .. } in std::mem::take(&mut self.places) {
             self.finish(arrival, response.as_ref());
         }
+        self.held_messages = VecDeque::new();
         (self.places_bytes, self.places_shared_bytes) = (0, 0);
         self.output = self.output.empty();
     }
@@ -432,6 +460,7 @@ impl ReplyQueue {
             if returns_values {
                 self.window.end_read(self.output.unsent_bytes() - earlier_bytes);
             }
+            self.release_messages(); // ext::pubsub, ext::tracking
         }
         if self.places.is_empty() {
             self.places.shrink_to(IDLE_PLACES_MAX);

@@ -10,6 +10,7 @@ use crate::kv::reply::Reply;
 use crate::node::client::{Client, Connection, ConnectionReport};
 use crate::node::context::Node;
 use crate::protocol::commands::CommandId;
+use crate::protocol::types::TrackingMode;
 use crate::protocol::{ClientFilter, ClientKind, excerpt};
 
 /// The open connections, ordered by id.
@@ -117,7 +118,7 @@ fn fields(client: &Client, report: &ConnectionReport) -> String {
         ("events", &events),
         ("cmd", &command.map_or("NULL".to_owned(), CommandId::name)),
         ("user", &session.user.as_deref().unwrap_or_default().escape_ascii()),
-        ("redir", &-1),
+        ("redir", &session.redirect_id),
         ("lib-name", &text(&session.library_name)),
         ("lib-ver", &text(&session.library_version)),
     ];
@@ -134,7 +135,12 @@ fn flags(report: &ConnectionReport) -> String {
         (report.kind == ClientKind::Subscriber, 'P'),
         (report.session.queued_commands.is_some(), 'x'),
         (report.is_blocked, 'b'),
+        (report.session.tracking.is_some(), 't'),
+        (report.session.is_redirect_broken, 'R'),
+        (report.session.tracking == Some(TrackingMode::Broadcast), 'B'),
         (report.is_closing, 'c'),
+        (report.session.is_no_evict, 'e'),
+        (report.session.is_no_touch, 'T'),
     ]);
     if flags.is_empty() { "N".to_owned() } else { flags }
 }

@@ -20,6 +20,7 @@ pub mod why;
 pub use self::status::{status, status_lines};
 use super::client::Client;
 use super::context::Node;
+use super::tracking;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
@@ -44,6 +45,11 @@ pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
         }
         ServerCommand::Admin(command) => admin::execute(node, client, command),
         ServerCommand::LearnVersion => version::learn(node),
+        ServerCommand::Track(None) => tracking::turn_off(node, client),
+        ServerCommand::Track(Some(options)) => match node.changes.health() {
+            Ok(()) => tracking::turn_on(node, client, options),
+            Err(unhealthy) => refuse_listener(unhealthy),
+        },
         ServerCommand::Acl(command) => acl::execute(node, client, command),
         ServerCommand::Feed { database, prefix, from, progress_ms } => {
             subscribe(node, client, (*database, prefix), *from, *progress_ms)
@@ -73,7 +79,7 @@ fn subscribe(
     progress_ms: Option<u64>,
 ) -> Reply {
     if let Err(unhealthy) = node.changes.health() {
-        return refuse_feed(unhealthy);
+        return refuse_listener(unhealthy);
     }
     if let Some(refusal) = from.and_then(|from| refuse_foreign_index(node, from)) {
         return refusal;
@@ -88,7 +94,7 @@ fn subscribe(
     }
 }
 
-fn refuse_feed(unhealthy: Unhealthy) -> Reply {
+fn refuse_listener(unhealthy: Unhealthy) -> Reply {
     match unhealthy {
         Unhealthy::Stopping => Reply::shutdown(),
         Unhealthy::Excluded(exclusion) => Reply::no_leader(exclusion.explanation()),

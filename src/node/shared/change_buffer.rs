@@ -12,7 +12,6 @@
 //! Everything that a subscriber is told comes from `read_if`, under one lock. That is why a report
 //! of its progress can never overtake a change.
 
-mod prefix_map;
 mod queue;
 
 use std::collections::{BTreeSet, HashMap};
@@ -20,8 +19,8 @@ use std::collections::{BTreeSet, HashMap};
 use parking_lot::Mutex;
 use thiserror::Error;
 
-use self::prefix_map::{PrefixMap, for_each_match};
 use self::queue::{EventQueue, Queued};
+use super::prefix_map::{PrefixMap, for_each_match};
 use crate::gateway::ClientId;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;

@@ -22,6 +22,7 @@ pub mod measurements;
 pub mod notifier;
 pub mod peers;
 pub mod pending_handshakes;
+mod prefix_map;
 pub mod presence;
 pub mod process;
 pub mod pubsub;
@@ -35,6 +36,7 @@ pub mod snapshot_files;
 pub mod snapshot_handoff;
 #[cfg(test)]
 pub mod testing;
+pub mod tracking_table;
 pub mod undecided;
 pub mod waiters;
 

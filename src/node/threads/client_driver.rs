@@ -185,6 +185,7 @@ pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     blocking::leave(node, client.id);
     node.server.update(|server| server.hang_up(client.id));
     node.changes.unsubscribe(client.id);
+    node.tracking.update(|table| table.leave(client.id));
     if client.with_connection(|connection| connection.has_subscribed()) {
         node.pubsub.report_closed(client.id);
     }

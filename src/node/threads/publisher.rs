@@ -23,6 +23,8 @@ use crate::node::blocking;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::context::Node;
 use crate::node::shared::pubsub::{Item, SubscriberIndex};
+use crate::node::tracking::Invalidator;
+use crate::protocol::types::Invalidation;
 
 /// How often the server's health is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -164,7 +166,7 @@ impl<'a> Publisher<'a> {
         let (clients, pubsub) = (&self.node.clients, &self.node.pubsub);
         iter::zip(&pubsub.names, self.index.counts())
             .for_each(|(it, n)| it.store(n as u64, Relaxed));
-        let share_bytes = clients.memory().limit_bytes() / clients.count().max(1);
+        let share_bytes = clients.memory_share_bytes();
         for (id, deliveries) in deliveries {
             let client = clients.get(id);
             let (mut messages, mut is_abandoned) = (0, false);
@@ -248,13 +250,15 @@ impl<'a> Publisher<'a> {
         }
     }
 
-    /// A subscriber cannot tell a quiet channel from a server that is cut off.
+    /// Neither a subscriber nor a caching client can tell a quiet cluster from a server that is cut
+    /// off.
     fn check_health(&mut self) {
         let (node, status) = (self.node, &self.node.pubsub.status);
         self.checked_at = Instant::now();
         let health = node.changes.health();
         let has_master = node.master_watch.lock().has_live_master();
         if let Err(trouble) = health {
+            self.end_tracking(&trouble.to_string());
             self.end(self.clients_where(Connection::is_subscribed), &trouble.to_string());
         }
         if health.is_err() || !has_master || node.clients.version().get() < ClusterVersion::V6 {
@@ -265,6 +269,15 @@ impl<'a> Publisher<'a> {
             let reason = "it began while the cluster could not record it";
             self.end(self.clients_where(Connection::is_provisional), reason);
         }
+    }
+
+    /// Empties the caches of the tracking clients, and disconnects them.
+    fn end_tracking(&mut self, reason: &str) {
+        let clients = self.clients_where(|it| it.tracking().is_some());
+        let mut invalidator = Invalidator::new(self.node);
+        clients.iter().for_each(|client| invalidator.invalidate(*client, Invalidation::All));
+        invalidator.into_receivers().iter().for_each(|client| self.send(client));
+        self.end(clients, reason);
     }
 
     fn clients_where(&self, holds: fn(&Connection) -> bool) -> BTreeSet<ClientId> {

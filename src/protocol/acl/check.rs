@@ -144,6 +144,7 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
             ServerCommand::Introspect(_)
             | ServerCommand::Admin(_)
             | ServerCommand::Acl(_)
+            | ServerCommand::Track(_)
             | ServerCommand::LearnVersion,
         )
         | ClientRequest::Authenticate { .. }

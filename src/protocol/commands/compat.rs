@@ -204,7 +204,14 @@ fn session_action(
         SessionCommand::Auth(credentials) => {
             return Ok(credentials.check_without_users().map(|()| Action::Answer(Reply::Ok))?);
         }
-        SessionCommand::Subscribe(..) | SessionCommand::Unsubscribe(..) => {
+        SessionCommand::Subscribe(..)
+        | SessionCommand::Unsubscribe(..)
+        | SessionCommand::Track(_)
+        | SessionCommand::SetCaching(_)
+        | SessionCommand::TrackingInfo
+        | SessionCommand::GetRedirect
+        | SessionCommand::SetNoEvict(_)
+        | SessionCommand::SetNoTouch(_) => {
             return Err(crate::protocol::compat::unsupported());
         }
         SessionCommand::LoadScript { name, kind } => {

@@ -1,6 +1,8 @@
 //! The commands about a connection.
 
-use super::{Context, Invocation, Parsed, Server, SessionCommand, docs, inspection, unknown};
+use super::{
+    Context, Invocation, Parsed, Server, SessionCommand, docs, inspection, tracking, unknown,
+};
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
@@ -39,7 +41,8 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "RESET ends it. While default has no password, any is accepted for it.",
         ];
     "CLIENT" "ID|INFO|LIST|KILL filter|UNBLOCK id|GETNAME|SETNAME name|\
-        SETINFO attribute text|REPLY ON|OFF|SKIP", at_least(1), Server(client),
+        SETINFO attribute text|REPLY ON|OFF|SKIP|TRACKING ON|OFF [option ...]|CACHING YES|NO|\
+        TRACKINGINFO|GETREDIR|NO-EVICT ON|OFF|NO-TOUCH ON|OFF", at_least(1), Server(client),
         [Slow] [Keyless],
         "shows or changes this connection, or lists or closes any",
         "ID" exactly(0) [Slow Connection],
@@ -51,6 +54,12 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "SETNAME" exactly(1) [Slow Connection],
         "SETINFO" exactly(2) [Slow Connection],
         "REPLY" exactly(1) [Slow Connection],
+        "TRACKING" at_least(1) [Slow Connection],
+        "CACHING" exactly(1) [Slow Connection],
+        "TRACKINGINFO" exactly(0) [Slow Connection],
+        "GETREDIR" exactly(0) [Slow Connection],
+        "NO-EVICT" exactly(1) [Admin Slow Dangerous Connection],
+        "NO-TOUCH" exactly(1) [Slow Connection],
         help: &[
             "LIST [TYPE type] [ID id...] shows connections to this server, and INFO this one. The",
             "type is pubsub for one with a FEED or a subscription, and otherwise normal.",
@@ -59,6 +68,11 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "connection, unless SKIPME NO is given. KILL host:port closes one.",
             "UNBLOCK id [TIMEOUT|ERROR] ends the wait of a client in BLPOP or the like.",
             "REPLY OFF suppresses replies until REPLY ON; REPLY SKIP suppresses the next one.",
+            "TRACKING ON reports changes to the keys that this connection has read. It needs",
+            "HELLO 3, or REDIRECT id to a subscriber. BCAST [PREFIX prefix]... reports unread keys",
+            "too. OPTIN tracks only the command after CACHING YES, and OPTOUT all but the command",
+            "after CACHING NO. NOLOOP leaves out the connection's own writes.",
+            "NO-EVICT and NO-TOUCH only set a flag in LIST.",
             "Example: CLIENT SETNAME teacher, then CLIENT LIST",
         ];
     "COMMAND" "[COUNT|LIST|INFO|DOCS|GETKEYS] [name ...]", at_least(0), Server(docs::command),
@@ -215,8 +229,8 @@ fn connection_name(name: &Bytes) -> Result<Bytes, InvalidRequest> {
     Ok(name.clone())
 }
 
-/// CLIENT ID|INFO|LIST …|KILL …|UNBLOCK …|GETNAME|SETNAME name|SETINFO …|REPLY ON|OFF|SKIP
-fn client(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+/// CLIENT subcommand …
+fn client(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let command = match arguments.subcommand()? {
         "ID" => SessionCommand::Id,
         "INFO" => SessionCommand::Info,
@@ -226,9 +240,27 @@ fn client(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
         "KILL" => return inspection::client_kill(arguments),
         "UNBLOCK" => return inspection::client_unblock(arguments),
         "REPLY" => return reply_mode(arguments),
+        "TRACKING" => {
+            let is_on = choice(&mut arguments, "ON", "OFF")?;
+            SessionCommand::Track(tracking::options(is_on, arguments, context.limits)?)
+        }
+        "CACHING" => SessionCommand::SetCaching(choice(&mut arguments, "YES", "NO")?),
+        "TRACKINGINFO" => SessionCommand::TrackingInfo,
+        "GETREDIR" => SessionCommand::GetRedirect,
+        "NO-EVICT" => SessionCommand::SetNoEvict(choice(&mut arguments, "ON", "OFF")?),
+        "NO-TOUCH" => SessionCommand::SetNoTouch(choice(&mut arguments, "ON", "OFF")?),
         _ => return set_info(arguments),
     };
     Ok(Invocation::Session(command))
+}
+
+/// Whether the next argument is `yes`. Otherwise it must be `no`.
+fn choice(arguments: &mut Arguments<'_>, yes: &str, no: &str) -> Result<bool, InvalidRequest> {
+    match arguments.word()? {
+        word if is(word, yes) => Ok(true),
+        word if is(word, no) => Ok(false),
+        word => Err(arguments.unexpected(&format!("{yes} or {no}"), word)),
+    }
 }
 
 /// CLIENT REPLY must be honored: after one unexpected reply, the client would match every later

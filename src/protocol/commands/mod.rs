@@ -11,7 +11,7 @@
 //! |---|---|
 //! | `table` | all rows, and the lookup of a name |
 //! | `parse` | from the words of a request to the function in its row |
-//! | `connection`, `transaction`, `scripts`, `pubsub` | the commands about a session |
+//! | `connection`, `transaction`, `scripts`, `pubsub`, `tracking` | the commands about a session |
 //! | `server`, `inspection`, `settings` | STATUS, INFO, SLOWLOG, CONFIG and the like |
 //! | `raft`, `backup`, `fault`, `topology` | the commands about the cluster |
 //! | `acl`, `rules`, `permission` | ACL, the rules of ACL SETUSER, and the check during parsing |
@@ -39,6 +39,7 @@ mod settings;
 mod suggest;
 mod table;
 mod topology;
+mod tracking;
 mod transaction;
 mod unknown;
 
@@ -46,7 +47,7 @@ pub(crate) use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::types::Arguments;
-use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
+use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, TrackingOptions};
 
 pub use crate::protocol::types::Arity;
 #[doc(hidden)]
@@ -129,6 +130,18 @@ pub(super) enum SessionCommand {
     SuppressReplies {
         count: u64,
     },
+    /// CLIENT TRACKING ON with these options, or OFF.
+    Track(Option<TrackingOptions>),
+    /// CLIENT CACHING
+    SetCaching(bool),
+    /// CLIENT TRACKINGINFO
+    TrackingInfo,
+    /// CLIENT GETREDIR
+    GetRedirect,
+    /// CLIENT NO-EVICT
+    SetNoEvict(bool),
+    /// CLIENT NO-TOUCH
+    SetNoTouch(bool),
     /// SUBSCRIBE, PSUBSCRIBE
     Subscribe(SubscriptionKind, Vec<Bytes>),
     /// UNSUBSCRIBE, PUNSUBSCRIBE

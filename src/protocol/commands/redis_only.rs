@@ -17,7 +17,7 @@ const COMMANDS: &str = "\
 #[rustfmt::skip]
 const SUBCOMMANDS: &[(&str, &str)] = &[
     ("acl", "load save"),
-    ("client", "caching getredir help no-evict no-touch pause tracking trackinginfo unpause"),
+    ("client", "help pause unpause"),
     ("cluster", "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots \
         delslotsrange failover flushslots forget getkeysinslot links meet myshardid replicas \
         replicate reset saveconfig set-config-epoch setslot slaves"),

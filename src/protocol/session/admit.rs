@@ -46,6 +46,8 @@ pub(crate) struct Profile {
     pub is_lookup: bool,
     /// Its reply may refer to stored values.
     pub returns_values: bool,
+    /// It follows a CLIENT CACHING.
+    pub overrides_caching: bool,
 }
 
 impl Profile {
@@ -60,8 +62,7 @@ impl Profile {
             _ => Cost::default(),
         };
         let returns_values = cost.values_returned > 0;
-        let mut profile =
-            Profile { cost, is_plain, returns_values, is_publishing: false, is_lookup: false };
+        let mut profile = Profile { cost, is_plain, returns_values, ..Profile::default() };
         for statement in request.statements() {
             match &statement.action {
                 Action::Query(Get { .. } | GetVersioned { .. } | GetMany { .. }) => {
@@ -164,6 +165,7 @@ impl Session {
         let mut protocol = self.protocol(framing);
         if !self.is_ordinary {
             protocol = self.suppress_reply(&step, protocol);
+            self.take_caching_override(envelope, &mut profile);
             self.is_ordinary = self.has_ordinary_state();
         }
         Incoming { step, protocol, command, bytes, filter, profile }

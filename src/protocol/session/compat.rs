@@ -182,6 +182,10 @@ impl Session {
             Invocation::Session(Info) if !is_queued => {
                 Reply::Lines(vec![self.client_info(framing)])
             }
+            Invocation::Session(SessionCommand::Track(None)) if !is_queued => Reply::Ok,
+            Invocation::Session(SessionCommand::Track(_)) => {
+                return Err(InvalidRequest::Other("CLIENT TRACKING needs a server".to_owned()));
+            }
             _ if !is_queued => return Ok(invocation),
             Invocation::Session(Select(database)) if database == self.database => Reply::Ok,
             Invocation::Session(SetLibraryName(_) | SetLibraryVersion(_))
@@ -236,6 +240,7 @@ impl From<request::ClientRequest> for ClientRequest {
                 Self::Feed { database, prefix, from, progress_ms }
             }
             New::Server(ServerCommand::LearnVersion) => Self::LearnVersion,
+            New::Server(ServerCommand::Track(_)) => unreachable!("`without_server` refuses it"),
             New::Authenticate { user, password } => Self::Authenticate { user, password },
             New::Select(database) => Self::Select(database),
             New::Quit => Self::Quit,

@@ -146,6 +146,10 @@ impl Session {
             {
                 self.invoke(Invocation::Reply(Reply::Ok), envelope)
             }
+            Invocation::Session(SessionCommand::SetCaching(it)) if self.transaction.is_open() => {
+                self.set_caching(it)?;
+                self.invoke(Invocation::Reply(Reply::Ok), envelope)
+            }
             invocation if self.transaction.is_open() && !ends_or_nests_multi(&invocation) => {
                 self.queue(command.expect("the request has been parsed"), invocation, bytes)
             }
@@ -187,6 +191,8 @@ impl Session {
             SessionCommand::Unsubscribe(kind, names) => return Ok(self.unsubscribe(kind, names)),
             SessionCommand::Reset => {
                 self.clear_subscriptions();
+                self.set_tracking(None);
+                (self.inspection.is_no_evict, self.inspection.is_no_touch) = (false, false);
                 self.transaction = Transaction::default();
                 (self.version, self.name, self.database) = (1, Bytes::default(), Database::FIRST);
                 (self.select_failed, self.suppressed_replies) = (false, 0);
@@ -223,6 +229,12 @@ impl Session {
                 };
                 Reply::Ok
             }
+            SessionCommand::Track(options) => return self.track(options),
+            SessionCommand::SetCaching(it) => self.set_caching(it).map(|()| Reply::Ok)?,
+            SessionCommand::TrackingInfo => self.tracking_info(),
+            SessionCommand::GetRedirect => Reply::Integer(self.redirect_id()),
+            SessionCommand::SetNoEvict(is_on) => self.set_no_evict(is_on),
+            SessionCommand::SetNoTouch(is_on) => self.set_no_touch(is_on),
             SessionCommand::GetName if self.name.is_empty() => Reply::Nothing,
             SessionCommand::GetName => Reply::Value(self.name.clone()),
             SessionCommand::Id => Reply::Integer(self.id()),

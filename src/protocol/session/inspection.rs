@@ -5,7 +5,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::CommandId;
-use crate::protocol::types::{InvalidRequest, Reply};
+use crate::protocol::types::{InvalidRequest, Reply, TrackingMode};
 use crate::protocol::wire::InputBuffer;
 
 /// The part of a session that only those commands use.
@@ -14,6 +14,9 @@ pub(super) struct Inspection {
     /// From CLIENT SETINFO, or empty.
     library_name: Bytes,
     library_version: Bytes,
+    /// CLIENT NO-EVICT and CLIENT NO-TOUCH, which change nothing but the flags.
+    pub(super) is_no_evict: bool,
+    pub(super) is_no_touch: bool,
     /// Those of the last EXEC.
     usage_steps: Vec<UsageStep>,
 }
@@ -43,6 +46,13 @@ pub(crate) struct SessionReport {
     pub watched_keys: usize,
     pub transaction_bytes: usize,
     pub input: InputBuffer,
+    /// `None` while tracking is off.
+    pub tracking: Option<TrackingMode>,
+    /// The reply to CLIENT GETREDIR.
+    pub redirect_id: i64,
+    pub is_redirect_broken: bool,
+    pub is_no_evict: bool,
+    pub is_no_touch: bool,
 }
 
 impl Session {
@@ -59,6 +69,11 @@ impl Session {
             watched_keys: self.transaction.watched_count(),
             transaction_bytes: self.transaction.held_bytes(),
             input: self.parser.input_buffer(),
+            tracking: self.tracking().map(|options| options.mode),
+            redirect_id: self.redirect_id(),
+            is_redirect_broken: self.tracking.is_redirect_broken,
+            is_no_evict: self.inspection.is_no_evict,
+            is_no_touch: self.inspection.is_no_touch,
         }
     }
 
@@ -74,6 +89,16 @@ impl Session {
 
     pub(super) fn set_library_version(&mut self, version: Bytes) -> Reply {
         self.inspection.library_version = version;
+        Reply::Ok
+    }
+
+    pub(super) fn set_no_evict(&mut self, is_on: bool) -> Reply {
+        self.inspection.is_no_evict = is_on;
+        Reply::Ok
+    }
+
+    pub(super) fn set_no_touch(&mut self, is_on: bool) -> Reply {
+        self.inspection.is_no_touch = is_on;
         Reply::Ok
     }
 

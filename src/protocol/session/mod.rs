@@ -16,6 +16,7 @@ mod inspection;
 mod login;
 mod queueing;
 mod subscriptions;
+mod tracking;
 mod transaction;
 mod version;
 
@@ -38,6 +39,7 @@ use login::Login;
 pub(crate) use queueing::LocalSteps;
 pub(crate) use subscriptions::SubscriptionRequest;
 use subscriptions::Subscriptions;
+use tracking::Tracking;
 use transaction::Transaction;
 use version::HeldRequest;
 
@@ -69,6 +71,7 @@ pub struct Session {
     /// Those of the last EXEC, until the caller takes them.
     local_steps: Option<LocalSteps>,
     subscriptions: Subscriptions,
+    tracking: Tracking,
     has_feed: bool,
     /// The `mode` that HELLO reports.
     mode: &'static str,
@@ -84,8 +87,9 @@ pub struct Session {
     /// The framing of the last request.
     framing: Framing,
     /// The session is authenticated, its cluster has the latest version and is below `maxmemory`,
-    /// and it has no transaction, watch, subscription, feed, failed SELECT or suppressed reply.
-    /// Whatever may change that clears this flag, and the next request then computes it again.
+    /// and it has no transaction, watch, subscription, feed, failed SELECT, suppressed reply or
+    /// pending CLIENT CACHING. Whatever may change that clears this flag, and the next request then
+    /// computes it again.
     is_ordinary: bool,
 }
 
@@ -125,6 +129,7 @@ impl Session {
             transaction: Transaction::default(),
             local_steps: None,
             subscriptions: Subscriptions::default(),
+            tracking: Tracking::default(),
             has_feed: false,
             mode: "standalone",
             select_failed: false,
@@ -202,6 +207,7 @@ impl Session {
             && !self.transaction.is_open()
             && self.transaction.held_bytes() + self.subscriptions.held_bytes() == 0
             && self.suppressed_replies == 0
+            && !self.tracking.has_override
             && !(self.has_feed || self.select_failed || self.is_at_max_memory)
     }
 

@@ -121,6 +121,7 @@ impl ScriptCache for QueuedScripts<'_> {
 /// Those that are left out block, act on the cluster, or change the user or the form of replies.
 pub(super) fn is_local_step(invocation: &Invocation) -> bool {
     use SessionCommand::{GetName, Help, Id, Info, Select, SetLibraryName, SetLibraryVersion};
+    use SessionCommand::{GetRedirect, SetNoEvict, SetNoTouch, TrackingInfo};
     use SessionCommand::{LoadScript, SetName, WhoAmI};
     match invocation {
         Invocation::Reply(_) => true,
@@ -130,6 +131,10 @@ pub(super) fn is_local_step(invocation: &Invocation) -> bool {
                 | SetName(_)
                 | SetLibraryName(_)
                 | SetLibraryVersion(_)
+                | SetNoEvict(_)
+                | SetNoTouch(_)
+                | TrackingInfo
+                | GetRedirect
                 | GetName
                 | Id
                 | Info

@@ -7,6 +7,7 @@ mod limits;
 mod member;
 pub(crate) mod request;
 mod topology;
+mod tracking;
 
 pub use crate::kv::arity::Arity;
 pub(crate) use crate::kv::reply::{InvalidRequest, Reply, TransactionError};
@@ -20,3 +21,4 @@ pub use member::{MemberRequest, WAITING};
 pub use request::{AdminCommand, Introspection, Route};
 pub(crate) use request::{ClientRequest, ServerCommand};
 pub use topology::{ClusterQuery, SentinelQuery, TopologyQuery};
+pub(crate) use tracking::{Invalidation, TrackingMode, TrackingOptions};

@@ -15,6 +15,7 @@ use super::fault::{Fault, FaultAction, FaultScope};
 use super::inspection::{ClientFilter, Settings};
 use super::member::MemberRequest;
 use super::topology::TopologyQuery;
+use super::tracking::TrackingOptions;
 
 /// A request that the session cannot answer itself, classified by its path through the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +57,8 @@ pub(crate) enum ServerCommand {
     /// FEED prefix [FROM index] [PROGRESS ms]: subscribes to the changes of keys. Without `from`,
     /// only future changes are sent.
     Feed { database: Database, prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
+    /// CLIENT TRACKING ON with these options, or OFF.
+    Track(Option<TrackingOptions>),
     /// Brings the server's cluster version up to date, because the next request depends on it. The
     /// session adds this command itself, and the client gets no reply to it.
     LearnVersion,
@@ -281,7 +284,7 @@ impl ServerCommand {
             Self::Admin(AdminCommand::Configure(settings)) => settings.have_effect(),
             Self::Admin(command) => *command != AdminCommand::Members,
             Self::Acl(command) => command.is_admin(),
-            Self::Introspect(_) | Self::Feed { .. } | Self::LearnVersion => false,
+            Self::Introspect(_) | Self::Feed { .. } | Self::Track(_) | Self::LearnVersion => false,
         }
     }
 

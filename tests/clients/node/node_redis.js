@@ -149,11 +149,27 @@ async function pool(store, other, key, protocol) {
   made.destroy();
 }
 
+async function cache(store, other, key) {
+  const cached = await client(3, 0, { clientSideCache: {} });
+  try {
+    await other.set(key, 'old');
+    assert.equal(await cached.get(key), 'old');
+    assert.equal(await cached.get(key), 'old');
+    assert.equal(cached.clientSideCache.stats().hitCount, 1);
+    await other.set(key, 'new');
+    await soon(() => cached.get(key), 'new');
+    await cached.del(key);
+    assert.equal(await cached.get(key), null);
+  } finally {
+    cached.destroy();
+  }
+}
+
 async function main() {
   const suite = `node-redis ${version('redis')}`;
   const checks = Object.entries({
     plain, bytes, pipeline, multi, watch, scan, 'times to live': timesToLive, errors, questions,
-    pool,
+    pool, cache,
   });
   await run(suite, [2, 3].flatMap((protocol) => (
     checks.map(([name, check]) => checked(protocol, name, check)))));

@@ -137,6 +137,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "SCAN 0", "KEYS *", "DBSIZE", "LASTINDEX", "WAITINDEX 0 0", "HELP", "PING", "ECHO x",
             "SELECT 0", "READONLY", "READWRITE", "CLIENT ID", "CLIENT INFO", "CLIENT GETNAME",
+            "CLIENT TRACKING OFF", "CLIENT CACHING YES", "CLIENT TRACKINGINFO", "CLIENT GETREDIR",
+            "CLIENT NO-TOUCH ON",
             "CLIENT SETNAME x", "CLIENT SETINFO LIB-NAME x", "CLIENT REPLY ON", "COMMAND",
             "COMMAND COUNT", "COMMAND LIST", "COMMAND INFO get", "COMMAND DOCS get", "QUIT",
             "RESET", "AUTH reader x", "HELLO 1 AUTH reader x",
@@ -156,6 +158,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "SLOWLOG GET", "SLOWLOG LEN", "SLOWLOG RESET", "CONFIG SET slowlog-max-len 9",
             "CONFIG RESETSTAT", "CLIENT KILL MAXAGE 99999", "CLIENT UNBLOCK 99999",
+            "CLIENT NO-EVICT ON",
             "CONFIG GET port", "CLIENT LIST", "ACL SETUSER spare", "ACL DELUSER nobody",
             "ACL GETUSER reader", "ACL LIST", "ACL USERS", "ACL DRYRUN reader PING", "ACL LOG",
             "FAULT HEAL", "EXPLAIN RAFT SNAPSHOT", "RAFT SNAPSHOT", "RAFT ADD 9", "RAFT REMOVE 9",

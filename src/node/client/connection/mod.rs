@@ -34,6 +34,7 @@ mod routing;
 mod subscriber;
 #[cfg(test)]
 mod tests;
+mod tracking;
 mod version;
 
 use std::collections::VecDeque;
@@ -56,6 +57,8 @@ pub use self::read_ahead::Intake;
 use self::read_ahead::ReadAhead;
 pub use self::report::ConnectionReport;
 use self::subscriber::Subscriber;
+pub use self::tracking::RequestTracking;
+use self::tracking::Tracker;
 use super::activity::Activity;
 use super::memory::{CHARGE_UNIT_BYTES, MemoryBudget};
 use super::meter::RequestMeter;
@@ -145,6 +148,7 @@ pub struct Connection {
     is_learning_version: bool,
     reply_bytes_max: usize,
     subscriber: Subscriber,
+    tracker: Tracker,
     /// Queries too slow for the applier, each with its own view of the store.
     long_queries: VecDeque<LongQuery>,
     /// A thread is working through `long_queries`.
@@ -203,6 +207,7 @@ impl Connection {
             is_learning_version: false,
             reply_bytes_max: limits.reply_bytes,
             subscriber: Subscriber::default(),
+            tracker: Tracker::default(),
             long_queries: VecDeque::new(),
             is_running_queries: false,
             request_deadline: None,

@@ -42,6 +42,10 @@ impl Connection {
                         pending.completion = Completion::Listing(filter);
                     }
                     self.route_request(request, incoming.profile.cost, pending, turn);
+                    if incoming.profile.overrides_caching {
+                        self.submit_last(turn); // the next request is tracked differently
+                        self.note_caching_override();
+                    }
                 }
             },
             Step::Reply(reply) => self.respond_or_subscribe(Response::Reply(reply), pending, turn),

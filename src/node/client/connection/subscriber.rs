@@ -150,7 +150,7 @@ impl Connection {
         let Some((protocol, confirmed)) = self.session.message_protocol().zip(confirmed) else {
             return false;
         };
-        self.replies.push_after(confirmed, protocol, message);
+        self.replies.push_after(Some(confirmed), protocol, message);
         true
     }
 

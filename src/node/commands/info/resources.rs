@@ -12,7 +12,9 @@ use crate::server::Server;
 pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
     let (mut connected, mut blocked, mut subscribers, mut watching) = (0, 0, 0, 0);
     let (mut input_bytes_max, mut output_bytes_max) = (0, 0);
+    let mut tracking = 0;
     for (_, report) in clients::reports(node) {
+        tracking += usize::from(report.session.tracking.is_some());
         connected += 1;
         blocked += usize::from(report.is_blocked);
         subscribers += usize::from(report.kind == ClientKind::Subscriber);
@@ -28,7 +30,7 @@ pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
         format!("client_recent_max_input_buffer:{input_bytes_max}"),
         format!("client_recent_max_output_buffer:{output_bytes_max}"),
         format!("blocked_clients:{blocked}"),
-        "tracking_clients:0".to_owned(),
+        format!("tracking_clients:{tracking}"),
         format!("pubsub_clients:{subscribers}"),
         format!("watching_clients:{watching}"),
         format!("pending_requests:{}", status.pending),

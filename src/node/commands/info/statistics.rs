@@ -17,6 +17,8 @@ pub fn stats(node: &Node) -> Vec<String> {
     let names = ["pubsub_channels", "pubsub_patterns", "pubsubshard_channels"];
     let counts = names.iter().zip(&node.pubsub.names);
     lines.extend(counts.map(|(name, count)| format!("{name}:{}", count.load(Relaxed))));
+    let tracked = node.tracking.update(|table| table.totals());
+    lines.extend(tracked.map(|(name, count)| format!("{name}:{count}")));
     let [requests, input, output] = node.clients.activity().rates.lock().per_second();
     lines.extend([
         format!("instantaneous_ops_per_sec:{requests:.0}"),

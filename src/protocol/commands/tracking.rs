@@ -1,0 +1,71 @@
+//! Parses CLIENT TRACKING. Its row is that of CLIENT.
+
+use crate::kv::types::{Arguments, is};
+use crate::protocol::types::{InvalidRequest, Limits, TrackingMode, TrackingOptions};
+
+const MODES: [(&str, TrackingMode); 3] = [
+    ("BCAST", TrackingMode::Broadcast),
+    ("OPTIN", TrackingMode::OptIn),
+    ("OPTOUT", TrackingMode::OptOut),
+];
+
+/// `[REDIRECT id] [PREFIX prefix]… [BCAST|OPTIN|OPTOUT] [NOLOOP]`, in any order. As in Redis, OFF
+/// accepts options too, even contradictory ones, and results in `None`.
+pub(super) fn options(
+    is_on: bool,
+    mut arguments: Arguments<'_>,
+    limits: &Limits,
+) -> Result<Option<TrackingOptions>, InvalidRequest> {
+    let (mut options, mut modes, mut prefixes) = (TrackingOptions::default(), vec![], vec![]);
+    while let Some(word) = arguments.optional() {
+        if let Some((_, mode)) = MODES.into_iter().find(|(name, _)| is(word, name)) {
+            modes.push(mode);
+        } else if is(word, "PREFIX") {
+            prefixes.push(arguments.argument_of("PREFIX")?);
+        } else if is(word, "NOLOOP") {
+            options.skips_own_writes = true;
+        } else if is(word, "REDIRECT") {
+            let id = u64::try_from(arguments.integer_of("REDIRECT")?)
+                .map_err(|_| error("The client ID you want redirect to does not exist"))?;
+            if options.redirect.replace(id).is_some() {
+                return Err(error("A client can only redirect to a single other client"));
+            }
+        } else {
+            let expected = "REDIRECT, PREFIX, BCAST, OPTIN, OPTOUT or NOLOOP";
+            return Err(arguments.unexpected(expected, word));
+        }
+    }
+    if !is_on {
+        return Ok(None);
+    }
+    options.mode = single_mode(&modes)?;
+    match (options.mode == TrackingMode::Broadcast, prefixes.is_empty()) {
+        (true, true) => options.add_prefix(b"")?,
+        (false, false) => return Err(error("PREFIX option requires BCAST mode to be enabled")),
+        _ => {}
+    }
+    for prefix in prefixes {
+        let (bytes, max) = (prefix.len(), limits.key_bytes);
+        if bytes > max {
+            let text = format!("bytes of a prefix: {bytes}, the limit is {max} (limits.key_bytes)");
+            return Err(InvalidRequest::TooBig(text));
+        }
+        options.add_prefix(prefix)?;
+    }
+    Ok(Some(options))
+}
+
+fn single_mode(modes: &[TrackingMode]) -> Result<TrackingMode, InvalidRequest> {
+    let first = modes.first().copied().unwrap_or_default();
+    if modes.iter().all(|mode| *mode == first) {
+        Ok(first)
+    } else if modes.contains(&TrackingMode::Broadcast) {
+        Err(error("OPTIN and OPTOUT are not compatible with BCAST"))
+    } else {
+        Err(error("You can't use both OPTIN and OPTOUT"))
+    }
+}
+
+fn error(text: &str) -> InvalidRequest {
+    InvalidRequest::Other(text.to_owned())
+}

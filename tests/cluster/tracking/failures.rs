@@ -1,0 +1,79 @@
+//! What a server does when it cannot name or deliver every invalidation.
+
+use super::{ALL, Client, invalidations, single_server};
+use crate::support::{Cluster, LEADER_TIMEOUT, REPLY_TIMEOUT, wait_for};
+
+fn long_key(number: usize) -> String {
+    format!("{number:060000}")
+}
+
+#[test]
+fn the_table_and_the_unread_invalidations_are_bounded() {
+    let cluster = Cluster::prepare(1);
+    cluster.limit("client_memory_bytes = 4000000");
+    cluster.start_all();
+    let mut reader = Client::tracking(&cluster, 1, "");
+    reader.run("GET oldest");
+    (0..34).for_each(|number| reader.run(&format!("GET {}", long_key(number))));
+    assert!(reader.pushes() == invalidations(&format!("oldest {}", long_key(0))));
+    assert!(reader.call("INFO stats").contains("tracking_total_keys:33\r"));
+
+    reader.run("CLIENT TRACKING OFF");
+    let prefixes: String = (0..5).map(|it| format!(" PREFIX {}", long_key(it))).collect();
+    assert!(reader.call(&format!("CLIENT TRACKING ON BCAST{prefixes}")).starts_with("-TOOBIG"));
+
+    reader.run("CLIENT TRACKING ON BCAST");
+    let mut writer = Client::resp2(&cluster, 1);
+    // One entry overflows the connection at once, before the memory budget can evict it.
+    let script = "for\ti=1,100\tdo\tredis.call('SET',('k'):rep(60000)..i,1)end";
+    writer.run(&vec![format!("EVAL {script} 0"); 4].join("; "));
+    cluster.wait_for_log(1, "it does not read its invalidations");
+    wait_for("an empty table", REPLY_TIMEOUT, || {
+        writer.call("INFO stats").contains("tracking_total_prefixes:0").then_some(())
+    });
+}
+
+#[test]
+fn a_script_that_reads_too_many_keys_invalidates_the_whole_cache() {
+    let (cluster, _) = single_server();
+    let mut reader = Client::tracking(&cluster, 1, "");
+    reader
+        .run(&format!("EVAL for\ti=1,600\tdo\tredis.call('GET',ARGV[1]..i)end 0 {}", long_key(0)));
+    assert_eq!(reader.pushes(), ALL);
+}
+
+#[test]
+fn a_server_that_installs_a_snapshot_invalidates_everything() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("teaching", "faults = true");
+    cluster.set("storage", "segment_bytes = 4096\nsnapshot_entries = 40\nlog_tail_bytes = 0");
+    cluster.start_all();
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let mut writer = Client::resp2(&cluster, leader);
+    let mut reader = Client::tracking(&cluster, follower, "");
+    reader.run(&format!("GET a; FAULT PARTITION {follower}"));
+    cluster.pause(follower); // its clock stops, so it does not count itself as cut off
+    writer.run("SET a 1");
+    let written: u64 = writer.call("LASTINDEX").parse().expect("an index");
+    wait_for("compaction", LEADER_TIMEOUT, || {
+        writer.run(&["INCR n"; 50].join("; "));
+        cluster.status(leader).filter(|status| status.first_index > written)
+    });
+    cluster.resume(follower);
+    writer.run("FAULT HEAL");
+    assert_eq!(reader.read(), ALL);
+    assert_eq!(reader.call("GET a STALE"), "1");
+}
+
+#[test]
+fn a_server_that_is_cut_off_empties_the_caches_and_closes_their_connections() {
+    let cluster = Cluster::prepare(3);
+    cluster.limit("request_deadline_ms = 1500");
+    cluster.start_all();
+    let mut reader = Client::tracking(&cluster, 1, "");
+    cluster.kill(2);
+    cluster.kill(3);
+    assert_eq!(reader.read(), ALL);
+    assert_eq!(reader.0.read_to_end(), "");
+    assert!(Client::resp2(&cluster, 1).0.call("CLIENT TRACKING ON").contains("cut off"));
+}
