@@ -11,8 +11,8 @@ usage: run_cluster.sh [N] [--secure] [--clean] [--teaching] [--base-port P] [--r
        run_cluster.sh [N] --mini …
 
 Runs a cluster of N servers (1 to 9, default 3) on this machine until Ctrl-C.
-Server I listens for clients on port P+I, for the other servers on P+100+I, and for HTTP on
-P+200+I (P is 7000).
+Server I listens for clients on port P+I, for the other servers on P+100+I, for HTTP on
+P+200+I, and as a Redis Sentinel on P+300+I (P is 7000).
 Settings come from cluster.toml; data and logs are kept in data/N/.
 
   --secure       TLS on all ports and a random password, kept in data/N/tls/ and data/N/password;

@@ -57,6 +57,10 @@ pub struct ServerArguments {
     /// file]
     #[arg(long, value_name = "HOST:PORT")]
     http_listen: Option<String>,
+    /// Listen address for Redis clients in Sentinel mode [env: RAFT_SERVER_SENTINEL_LISTEN]
+    /// [default: from the file]
+    #[arg(long, value_name = "HOST:PORT")]
+    sentinel_listen: Option<String>,
     /// text or json [env: RAFT_SERVER_LOG_FORMAT] [default: from the file]
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<LogFormat>,
@@ -85,6 +89,7 @@ impl ServerArguments {
             client_listen,
             peer_listen,
             http_listen,
+            sentinel_listen,
             log_format,
         } = self;
         let flags = ConfigOverrides {
@@ -94,6 +99,7 @@ impl ServerArguments {
             client_listen,
             peer_listen,
             http_listen,
+            sentinel_listen,
             log_format,
         };
         let unlisted =

@@ -39,6 +39,10 @@ pub struct ServerConfig {
     pub http_listen: Option<String>,
     /// The advertised HTTP addresses, by place.
     pub http_addresses: BTreeMap<u32, String>,
+    /// The listen address for Sentinel clients; `None` turns that port off.
+    pub sentinel_listen: Option<String>,
+    /// The `sentinel` addresses of the file, by place.
+    pub sentinel_addresses: BTreeMap<u32, String>,
     /// The data directory.
     pub data: PathBuf,
     /// `[raft]`.
@@ -208,7 +212,8 @@ impl ServerConfig {
             check_address(address).map_err(|why| ConfigError::Override(format!("{key}: {why}")))?;
         }
         let id_origin = choose(&flags.id, &environment.id, None, || id).1;
-        let http_origin = if server.http_listen.is_some() { Origin::File } else { Origin::Default };
+        let origin_of = |it: &Option<String>| it.as_ref().map_or(Origin::Default, |_| Origin::File);
+        let sentinel_of = |server: &ServerSection| Some((server.id, server.sentinel.clone()?));
         let http_of = |server: &ServerSection| Some((server.id, server.http.clone()?));
         let mut effective = ServerConfig {
             file: config.path.clone(),
@@ -219,6 +224,8 @@ impl ServerConfig {
             peer_listen,
             http_listen: server.http_listen.clone().or(server.http.clone()),
             http_addresses: config.servers.iter().filter_map(http_of).collect(),
+            sentinel_listen: server.sentinel_listen.clone().or(server.sentinel.clone()),
+            sentinel_addresses: config.servers.iter().filter_map(sentinel_of).collect(),
             data,
             raft: config.raft.clone(),
             limits: config.limits.clone(),
@@ -239,7 +246,8 @@ impl ServerConfig {
                 ("data".into(), data_origin),
                 ("client_listen".into(), client_origin),
                 ("peer_listen".into(), peer_origin),
-                ("http_listen".into(), http_origin),
+                ("http_listen".into(), origin_of(&server.http_listen)),
+                ("sentinel_listen".into(), origin_of(&server.sentinel_listen)),
             ],
         };
         effective.backup.check_outside(&effective.data).map_err(|why| config.invalid(why))?;
@@ -251,17 +259,20 @@ impl ServerConfig {
         Ok(effective)
     }
 
-    /// Applies the overrides of the HTTP address and of the log format.
+    /// Applies the overrides of the optional listen addresses and of the log format.
     pub(super) fn apply(
         &mut self,
         overrides: &ConfigOverrides,
         origin: Origin,
     ) -> Result<(), ConfigError> {
-        if let Some(address) = &overrides.http_listen {
-            let invalid = |why| ConfigError::Override(format!("http_listen: {why}"));
-            check_address(address).map_err(invalid)?;
-            self.http_listen = Some(address.clone());
-            self.origins.insert(0, ("http_listen".into(), origin));
+        for (key, given, listen) in [
+            ("http_listen", &overrides.http_listen, &mut self.http_listen),
+            ("sentinel_listen", &overrides.sentinel_listen, &mut self.sentinel_listen),
+        ] {
+            let Some(address) = given else { continue };
+            check_address(address).map_err(|why| ConfigError::Override(format!("{key}: {why}")))?;
+            *listen = Some(address.clone());
+            self.origins.insert(0, (key.into(), origin));
         }
         if let Some(format) = overrides.log_format {
             self.log.format = format;
@@ -314,6 +325,7 @@ impl ServerConfig {
             lines.extend([String::new(), "[[server]]".to_owned(), format!("id = {id}")]);
             lines.extend([format!("client = {client:?}"), format!("peer = {peer:?}")]);
             lines.extend(self.http_addresses.get(id).map(|http| format!("http = {http:?}")));
+            lines.extend(self.sentinel_addresses.get(id).map(|it| format!("sentinel = {it:?}")));
         }
         lines.extend([String::new(), "# this server".to_owned()]);
         if self.cluster != configured_cluster(&self.cluster) {
@@ -326,8 +338,10 @@ impl ServerConfig {
             ("client_listen", format!("{:?}", self.client_listen)),
             ("peer_listen", format!("{:?}", self.peer_listen)),
         ];
-        let http = self.http_listen.as_ref().map(|address| ("http_listen", format!("{address:?}")));
-        let own = own.into_iter().chain(http);
+        let optional =
+            [("http_listen", &self.http_listen), ("sentinel_listen", &self.sentinel_listen)]
+                .map(|(name, address)| Some((name, format!("{:?}", address.as_ref()?))));
+        let own = own.into_iter().chain(optional.into_iter().flatten());
         lines.extend(own.map(|(name, value)| format!("# {}", self.line(name, name, &value))));
         lines
     }

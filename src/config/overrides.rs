@@ -24,6 +24,8 @@ pub struct ConfigOverrides {
     pub peer_listen: Option<String>,
     /// `--http-listen`, `RAFT_SERVER_HTTP_LISTEN`: the listen address for HTTP.
     pub http_listen: Option<String>,
+    /// `--sentinel-listen`, `RAFT_SERVER_SENTINEL_LISTEN`: the listen address for Sentinel clients.
+    pub sentinel_listen: Option<String>,
     /// `--log-format`, `RAFT_SERVER_LOG_FORMAT`: the form of log lines.
     pub log_format: Option<LogFormat>,
 }
@@ -35,8 +37,16 @@ impl ConfigOverrides {
     pub fn from_environment(
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<ConfigOverrides, ConfigError> {
-        const SUFFIXES: [&str; 7] =
-            ["CONFIG", "ID", "DATA", "CLIENT_LISTEN", "PEER_LISTEN", "HTTP_LISTEN", "LOG_FORMAT"];
+        const SUFFIXES: [&str; 8] = [
+            "CONFIG",
+            "ID",
+            "DATA",
+            "CLIENT_LISTEN",
+            "PEER_LISTEN",
+            "HTTP_LISTEN",
+            "SENTINEL_LISTEN",
+            "LOG_FORMAT",
+        ];
         let mut overrides = ConfigOverrides::default();
         for (name, value) in variables {
             let Some(suffix) = name.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
@@ -49,6 +59,7 @@ impl ConfigOverrides {
                 "CLIENT_LISTEN" => overrides.client_listen = Some(value),
                 "PEER_LISTEN" => overrides.peer_listen = Some(value),
                 "HTTP_LISTEN" => overrides.http_listen = Some(value),
+                "SENTINEL_LISTEN" => overrides.sentinel_listen = Some(value),
                 "LOG_FORMAT" => overrides.log_format = Some(parsed(&name, value.parse())?),
                 _ if is_service_variable(suffix, &value) => {}
                 _ => {

@@ -69,6 +69,9 @@ impl ServerConfig {
             self.id = id;
             self.move_listeners(old, &addresses);
         }
+        if let Some(old) = &old {
+            self.move_sentinel(at, host(&old.client), host(&addresses.client));
+        }
         self.original_blocks.entry(at).or_insert(old);
         self.members.retain(|member| place(member.id) != at);
         self.members.push(addresses.member(id));
@@ -84,6 +87,14 @@ impl ServerConfig {
         self.addresses_in(place(self.id)).expect("this server is among the members")
     }
 
+    /// The advertised address of this server's Sentinel port. Without one in the file, it is the
+    /// listen port on the host of the client address.
+    pub fn sentinel_address(&self) -> Option<String> {
+        let listen = self.sentinel_listen.as_ref()?;
+        let configured = self.sentinel_addresses.get(&place(self.id)).cloned();
+        Some(configured.unwrap_or_else(|| with_host(listen, host(&self.member().client))))
+    }
+
     /// The addresses of each `[[server]]` block as the file has them, by place.
     pub fn blocks(&self) -> BTreeMap<u32, Addresses> {
         let block = |at| match self.original_blocks.get(&at) {
@@ -97,6 +108,19 @@ impl ServerConfig {
         let Member { client, peer, .. } =
             self.members.iter().find(|it| place(it.id) == at)?.clone();
         Some(Addresses { client, peer, http: self.http_addresses.get(&at).cloned() })
+    }
+
+    /// The roster has no Sentinel addresses. One that shares its host with the client address
+    /// follows that address to a new host, where the old one could not be bound.
+    fn move_sentinel(&mut self, at: u32, old_host: &str, new_host: &str) {
+        let follows =
+            at == place(self.id) && self.origin("sentinel_listen") == Some(Origin::Default);
+        let listen = self.sentinel_listen.as_mut().filter(|_| follows);
+        for address in self.sentinel_addresses.get_mut(&at).into_iter().chain(listen) {
+            if host(address).eq_ignore_ascii_case(old_host) {
+                *address = with_host(address, new_host);
+            }
+        }
     }
 
     fn move_listeners(&mut self, old: &Addresses, new: &Addresses) {
@@ -120,6 +144,14 @@ impl ServerConfig {
             moved("http_listen", self.http_listen.as_ref(), old.http.as_ref(), new.http.as_ref());
         (self.client_listen, self.peer_listen, self.http_listen) = (client, peer, http);
     }
+}
+
+fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _port)| host)
+}
+
+fn with_host(address: &str, new_host: &str) -> String {
+    format!("{new_host}{}", &address[host(address).len()..])
 }
 
 /// `0.0.0.0` with the advertised port means "that port on every interface", so it follows a new

@@ -155,6 +155,10 @@ pub struct ServerSection {
     pub http: Option<String>,
     /// The listen address for HTTP, if it differs from `http`.
     pub http_listen: Option<String>,
+    /// The address at which the server answers only as a Redis Sentinel.
+    pub sentinel: Option<String>,
+    /// The listen address for that, if it differs from `sentinel`.
+    pub sentinel_listen: Option<String>,
 }
 
 impl Default for RaftSection {

@@ -37,8 +37,17 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
     sections.into_iter().map(|(name, section)| (name.to_owned(), section)).collect()
 });
 
-const SERVER_KEYS: [&str; 7] =
-    ["client", "peer", "http", "client_listen", "peer_listen", "http_listen", "data"];
+const SERVER_KEYS: [&str; 9] = [
+    "client",
+    "peer",
+    "http",
+    "client_listen",
+    "peer_listen",
+    "http_listen",
+    "sentinel",
+    "sentinel_listen",
+    "data",
+];
 
 pub(super) fn is_section(name: &str) -> bool {
     name == "cluster" || DEFAULTS.contains_key(name)

@@ -238,11 +238,12 @@ struct Port<'a> {
     listen: Option<&'a String>,
 }
 
-fn ports(server: &ServerSection) -> [Port<'_>; 3] {
+fn ports(server: &ServerSection) -> [Port<'_>; 4] {
     [
         ("client", "clients", Some(&server.client), &server.client_listen),
         ("peer", "peers", Some(&server.peer), &server.peer_listen),
         ("http", "HTTP", server.http.as_ref(), &server.http_listen),
+        ("sentinel", "Sentinel clients", server.sentinel.as_ref(), &server.sentinel_listen),
     ]
     .map(|(key, users, advertised, listen)| Port {
         key,

@@ -7,6 +7,9 @@
 //!
 //! These threads start before recovery, so that a client learns of a slow start. The handshake
 //! comes first, so that every refusal reaches a TLS client inside TLS.
+//!
+//! The Sentinel port has an acceptor of its own, `sentinel-accept`, and shares all later steps and
+//! their limits.
 
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, OnceLock};
@@ -16,6 +19,7 @@ use super::client::ClientSocket;
 use super::context::Node;
 use super::error::ServeError;
 use super::lifecycle::descriptors::Budget;
+use super::lifecycle::listen;
 use super::lifecycle::progress::Progress;
 use super::lifecycle::startup_gate::StartupGate;
 use super::shared::spawn;
@@ -24,17 +28,21 @@ use super::threads::client_handshaker::{Handshaker, Handshakes, Policy};
 use crate::config::{self, ServerConfig, TlsMode};
 use crate::limits::CLIENT_HANDSHAKES_MAX;
 use crate::tls::TlsCredentials;
-use crate::transport::listener::Listener;
+use crate::transport::listener::{Listener, ListenerCloser};
 
 /// A client port that accepts connections.
 pub struct ClientPort {
     gate: StartupGate,
+    /// What the Sentinel port is bound to.
+    sentinel_address: Option<SocketAddr>,
+    closers: Vec<ListenerCloser>,
     /// Set when the server begins to serve.
     node: OnceLock<Arc<Node>>,
 }
 
 impl ClientPort {
-    /// Starts the threads. Connections are held until [`open`](Self::open).
+    /// Binds the Sentinel port, and starts the threads. Connections are held until
+    /// [`open`](Self::open).
     pub fn start(
         listener: Listener,
         config: &ServerConfig,
@@ -42,23 +50,33 @@ impl ClientPort {
         budget: Budget,
         progress: Progress,
     ) -> Result<Arc<ClientPort>, ServeError> {
-        let port = Arc::new(ClientPort { gate: StartupGate::new(progress), node: OnceLock::new() });
+        let sentinel = listen::bind_optional("sentinel", config.sentinel_listen.as_deref())?;
+        let port = Arc::new(ClientPort {
+            gate: StartupGate::new(progress),
+            sentinel_address: sentinel.as_ref().map(listen::address).transpose()?,
+            closers: sentinel.iter().chain([&listener]).map(Listener::closer).collect(),
+            node: OnceLock::new(),
+        });
         let handshakes = match (&config.tls, credentials) {
             (Some(tls), Some(credentials)) if config.client_tls() != TlsMode::Off => {
                 Some(port.start_handshaker(tls, credentials, budget)?)
             }
             _ => None,
         };
-        let (entry, refuser) = (Arc::clone(&port), Arc::clone(&port));
-        spawn("client-accept", move || {
-            client_acceptor::run(listener, |socket, address| {
-                entry.gate.wait_for_capacity();
-                match &handshakes {
-                    Some(handshakes) => handshakes.start(socket, address),
-                    None => entry.enter_plain(socket, address),
-                }
-            });
-        })?;
+        for (name, listener) in [("client-accept", Some(listener)), ("sentinel-accept", sentinel)] {
+            let Some(listener) = listener else { continue };
+            let (entry, handshakes) = (Arc::clone(&port), handshakes.clone());
+            spawn(name, move || {
+                client_acceptor::run(listener, |socket, address| {
+                    entry.gate.wait_for_capacity();
+                    match &handshakes {
+                        Some(handshakes) => handshakes.start(socket, address),
+                        None => entry.enter_plain(socket, address),
+                    }
+                });
+            })?;
+        }
+        let refuser = Arc::clone(&port);
         spawn("startup-gate", move || refuser.gate.refuse_requests())?;
         Ok(port)
     }
@@ -71,8 +89,20 @@ impl ClientPort {
         }));
     }
 
+    /// Closes the listeners. Open connections are still served.
+    pub fn stop_accepting(&self) {
+        self.closers.iter().for_each(ListenerCloser::close);
+    }
+
+    fn enter(&self, mut socket: ClientSocket, address: SocketAddr) {
+        socket.is_sentinel = self.sentinel_address.is_some_and(|sentinel| {
+            socket.tcp().local_addr().is_ok_and(|local| listen::covers(sentinel, local))
+        });
+        self.gate.enter(socket, address);
+    }
+
     fn enter_plain(&self, socket: TcpStream, address: SocketAddr) {
-        self.gate.enter(ClientSocket::plain(socket), address);
+        self.enter(ClientSocket::plain(socket), address);
         if let Some(node) = self.node.get() {
             client_acceptor::wait_for_evicted(node);
         }
@@ -90,7 +120,7 @@ impl ClientPort {
             timeout: Duration::from_millis(tls.handshake_ms),
             allows_plain_text: tls.clients == TlsMode::Optional,
             pending_max: Box::new(move || counter.handshakes_max(budget)),
-            admit: Box::new(move |socket, address| entry.gate.enter(socket, address)),
+            admit: Box::new(move |socket, address| entry.enter(socket, address)),
         };
         let (handshaker, handshakes) = Handshaker::new(policy)
             .map_err(|source| ServeError::System { doing: "creating a poller", source })?;

@@ -71,7 +71,9 @@ fn is_for_this_host(config: &ServerConfig, when_empty: WhenEmpty) -> bool {
     let is_given = |key| matches!(config.origin(key), Some(Origin::Flag | Origin::Environment));
     when_empty != WhenEmpty::Refuse
         || !config.data.symlink_metadata().is_err_and(|it| it.kind() == ErrorKind::NotFound)
-        || ["client_listen", "peer_listen", "http_listen"].into_iter().any(is_given)
+        || ["client_listen", "peer_listen", "http_listen", "sentinel_listen"]
+            .into_iter()
+            .any(is_given)
 }
 
 /// Checks the data directory and the listen addresses, and returns the warnings.

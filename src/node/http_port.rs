@@ -27,7 +27,9 @@ impl HttpPort {
         budget: Budget,
         progress: Progress,
     ) -> Result<HttpPort, ServeError> {
-        let Some(listener) = listen::bind_http(config)? else { return Ok(HttpPort(None)) };
+        let Some(listener) = listen::bind_optional("http", config.http_listen.as_deref())? else {
+            return Ok(HttpPort(None));
+        };
         let tls = credentials.filter(|_| config.client_tls() != TlsMode::Off).cloned();
         let dashboard = Dashboard::new(config, client_address.ip(), client_acceptor::admit);
         let routes = Arc::new(Routes::new(Policy::of(config), dashboard, progress));

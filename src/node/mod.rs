@@ -23,6 +23,7 @@
 //! | `blocking.rs` | the requests and answers of clients that wait for a key |
 //! | `tracking/` | the invalidations for clients that cache values |
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
+//! | `cut_off.rs` | disconnects Redis clients while there is no leader |
 //! | `http_port.rs`, `http/`, `metrics/` | probes, status and metrics over HTTP |
 //! | `dashboard/` | the servers' reports for the live picture |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
@@ -49,6 +50,7 @@ mod commands;
 mod compat;
 mod context;
 mod crash;
+mod cut_off;
 mod dashboard;
 mod disk_monitor;
 pub(crate) mod dry_run;
@@ -141,7 +143,6 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let http = HttpPort::start(config, addresses[0], tls.as_ref(), budget, progress.clone())?;
     let (client_listener, peer_listener, faults) =
         crash::wait_for_restart(config, listeners, tls.as_ref(), budget, &mut progress, &sighups)?;
-    let stop_accepting = client_listener.closer();
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
     let recover = |config: &ServerConfig, directory: &DataDirectory| {
         recovery::recover(config, directory, &progress, faults.clone())
@@ -176,7 +177,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
             node.readiness.stop();
             log::info!("signal={signal}: stops accepting connections, finishing pending requests");
             service_manager::report_stopping();
-            stop_accepting.close();
+            port.stop_accepting();
             node.faults.stop();
             node.links.say_goodbye();
             let result = shutdown::stop_gracefully(&node.server, &node.clients, &shutdown_reasons);

@@ -34,7 +34,7 @@ const FRAGMENT_TAG: u8 = 0x40;
 const READ_BYTES: usize = 64 * 1024;
 
 /// Traffic that is for neither the core nor the gateway. Add variants at the end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Notice {
     /// The receiver is not a member at this committed entry.
     Removed { committed: EntryId },
@@ -44,14 +44,20 @@ pub(crate) enum Notice {
     Ping { sent_at_us: u64 },
     /// Returns the time in a `Ping`.
     Pong { sent_at_us: u64 },
+    /// The sender's Sentinel address, if it has one. It is sent once on each connection, and only
+    /// to a peer that supports cluster version 7.
+    Sentinel { address: Option<String> },
 }
 
 impl Notice {
     /// The first protocol version that has this notice.
-    pub(crate) fn since_version(self) -> u32 {
+    pub(crate) fn since_version(&self) -> u32 {
         match self {
             Notice::Removed { .. } => 7,
-            Notice::Goodbye | Notice::Ping { .. } | Notice::Pong { .. } => 8,
+            Notice::Goodbye
+            | Notice::Ping { .. }
+            | Notice::Pong { .. }
+            | Notice::Sentinel { .. } => 8,
         }
     }
 

@@ -145,7 +145,7 @@ impl LinkGuard<'_> {
     }
 
     /// Like `send_batch_blocking`, for a notice.
-    pub(crate) fn send_notice(&mut self, notice: Notice) -> Sent {
+    pub(crate) fn send_notice(&mut self, notice: &Notice) -> Sent {
         assert!(!self.has_remainder(), "a remainder is sent before the next frame");
         notice.encode(&mut self.state.bytes);
         self.finish_blocking()

@@ -60,6 +60,8 @@ fn a_local_cluster_needs_no_files_reports_a_killed_server_and_keeps_its_data() {
     let (mut dev, mut stdout, text) = start();
     assert_eq!(first_line(base_port + 2, "SET color blue\n"), "+OK");
     assert!(first_line(base_port + 203, "GET /livez HTTP/1.0\r\n\r\n").contains(" 200 "));
+    assert!(text.contains(&format!("Sentinels:  localhost:{} ", base_port + 301)), "{text}");
+    assert!(first_line(base_port + 302, "GET color\n").contains("on a Sentinel port"));
     let (_, process) = text.split_once("kill -9 ").expect("how to kill a server");
     let process = process.lines().next().and_then(|it| Pid::from_raw(it.parse().ok()?));
     kill_process(process.expect("a process id"), Signal::KILL).expect("a server");

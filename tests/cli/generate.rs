@@ -46,6 +46,7 @@ fn a_cluster_that_other_hosts_reach_without_a_password_gets_a_warning_and_no_con
 fn every_configuration_has_a_new_cluster_id_and_the_default_settings() {
     let [one, other] = [(); 2].map(|()| generate(&["config"]));
     assert!(!one.contains("placeholder"), "{one}");
+    assert!(one.contains("\nsentinel = \"127.0.0.1:7303\"\n"), "{one}");
     let (one, other) = (parse(&one), parse(&other));
     assert_ne!(one.cluster.id, other.cluster.id);
     assert_eq!((one.limits.clone(), one.tls.clone()), Default::default());

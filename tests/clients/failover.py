@@ -26,26 +26,20 @@ from pathlib import Path
 from report import Report, same
 
 HERE = Path(__file__).resolve().parent
-BINARY, PYTHON_5, PYTHON_8 = sys.argv[1:]
+BINARY = sys.argv[1]
 HOST = "127.0.0.1"
 PASSWORD = "only-for-this-test"
 SOCKET_TIMEOUT_S = 1
 
-WRITERS = {
-    "redis-py 5": [PYTHON_5, HERE / "failover_writer.py"],
-    "redis-py 8": [PYTHON_8, HERE / "failover_writer.py"],
-    "ioredis": ["node", HERE / "node/failover_writer.js"],
-    "node-redis": ["node", HERE / "node/failover_writer.js"],
-}
-
 # The longest time that a client may go without a successful write.
 PAUSE_S_MAX = {"kill -9": 2, "SIGSTOP": SOCKET_TIMEOUT_S + 2, "a partition": SOCKET_TIMEOUT_S + 2}
 
-# The mode, whether there are TLS and a password, and the failures in their order.
+# The mode, the ports that clients are given, whether there are TLS and a password, and the
+# failures in their order.
 SCENARIOS = [
-    ("sentinel", False, ["SIGSTOP", "kill -9", "a partition"]),
-    ("sentinel", True, ["kill -9", "SIGSTOP"]),
-    ("cluster", False, ["kill -9", "kill -9"]),
+    ("sentinel", "client", False, ["SIGSTOP", "kill -9", "a partition"]),
+    ("sentinel", "sentinel", True, ["kill -9", "SIGSTOP"]),
+    ("cluster", "client", False, ["kill -9", "kill -9"]),
 ]
 
 # A client has recovered after this many writes, so a second pause soon after the first counts too.
@@ -88,6 +82,7 @@ class Cluster:
         self.cleanup = cleanup
         self.directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         self.ports = [free_port() for _ in range(3)]
+        self.sentinel_ports = {port: free_port() for port in self.ports}
         self.processes = {}
         self.secure = self.make_credentials() if is_secure else None
         settings = '[cluster]\nid = "failover"\n[teaching]\nfaults = true\n'
@@ -98,6 +93,7 @@ class Cluster:
         for place, port in enumerate(self.ports, 1):
             settings += f'[[server]]\nid = {place}\ndata = "{place}"\nclient = "{HOST}:{port}"\n'
             settings += f'peer = "{HOST}:{free_port()}"\n'
+            settings += f'sentinel = "{HOST}:{self.sentinel_ports[port]}"\n'
         (self.directory / "cluster.toml").write_text(settings)
         for port in self.ports:
             subprocess.run(self.command("init", port), check=True, capture_output=True)
@@ -163,11 +159,11 @@ class Cluster:
 class Writer:
     """A client's process, and what it has printed."""
 
-    def __init__(self, cleanup, client, task):
+    def __init__(self, cleanup, client, program, task):
         self.client = client
         self.writes = []  # the time and the port of each
         self.last_error = None
-        command = [*WRITERS[client], json.dumps(task | {"client": client})]
+        command = [*program, json.dumps(task | {"client": client})]
         options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         output = start(cleanup, command, **options).stdout
         threading.Thread(target=self.read, args=[output], daemon=True).start()
@@ -190,50 +186,66 @@ class Writer:
         return max(later - earlier for earlier, later in itertools.pairwise([since, *times]))
 
 
-def survive(cluster, writers, failure):
+def start_writers(cluster, programs, mode, port_kind, timeout_s):
+    """Returns the writers once each has written."""
+    master = cluster.master()
+    ports = sorted(cluster.ports, key=lambda port: port != master)
+    if port_kind == "sentinel":
+        ports = [cluster.sentinel_ports[port] for port in ports]
+    task = {
+        "mode": mode,
+        "servers": [{"host": HOST, "port": port} for port in ports],
+        "secure": cluster.secure,
+        "timeout_ms": timeout_s * 1000,
+    }
+    writers = [Writer(cluster.cleanup, *client, task) for client in programs.items()]
+    wait_for(lambda: all(len(writer.writes) > 5 for writer in writers), 30)
+    return writers
+
+
+def survive(cluster, writers, failure, limit_s):
     """Makes the master fail. Returns each client's pause, and what was wrong, if anything."""
     victim = cluster.master()
     wait_for(lambda: all(writer.port() == victim for writer in writers), 3)
     before = [writer.port() for writer in writers]
     since = time.monotonic()
     repair = cluster.fail(victim, failure)
-    wait_for(lambda: all(it.longest_pause(since) and it.port() != victim for it in writers), 10)
+    wait_for(lambda: all(it.longest_pause(since) and it.port() != victim for it in writers), 15)
     results = {}
     for writer, port in zip(writers, before, strict=True):
         pause, problem = writer.longest_pause(since), None
         if port != victim:
-            problem = f"it used port {port}, and the master had {victim}"
-        elif pause is None or pause > PAUSE_S_MAX[failure] or writer.port() == victim:
-            problem = f"the limit is {PAUSE_S_MAX[failure]} s; last error: {writer.last_error}"
+            problem = f"it used port {port}, and the master had {victim}: {writer.last_error}"
+        elif pause is None or pause > limit_s or writer.port() == victim:
+            problem = f"the limit is {limit_s} s; last error: {writer.last_error}"
         results[writer.client] = ("no write" if pause is None else f"{pause:.2f} s", problem)
     repair()
     return results
 
 
-def run_scenario(mode, is_secure, failures):
+def run_scenario(mode, port_kind, is_secure, failures):
     """The name of each check, and what was wrong, if anything."""
+    python_5, python_8 = sys.argv[2:]
+    programs = {
+        "redis-py 5": [python_5, HERE / "failover_writer.py"],
+        "redis-py 8": [python_8, HERE / "failover_writer.py"],
+        "ioredis": ["node", HERE / "node/failover_writer.js"],
+        "node-redis": ["node", HERE / "node/failover_writer.js"],
+    }
     checks = []
     with ExitStack() as cleanup:
         cluster = Cluster(cleanup, mode, is_secure)
-        master = cluster.master()
-        ports = sorted(cluster.ports, key=lambda port: port != master)
-        task = {
-            "mode": mode,
-            "servers": [{"host": HOST, "port": port} for port in ports],
-            "secure": cluster.secure,
-            "timeout_ms": SOCKET_TIMEOUT_S * 1000,
-        }
-        writers = [Writer(cleanup, client, task) for client in WRITERS]
-        wait_for(lambda: all(len(writer.writes) > 5 for writer in writers), 30)
-        setting = f"{mode} mode{', secure' if is_secure else ''}"
+        writers = start_writers(cluster, programs, mode, port_kind, SOCKET_TIMEOUT_S)
+        setting = f"{mode} mode, {port_kind} ports{', secure' if is_secure else ''}"
         for number, failure in enumerate(failures, 1):
-            for client, (pause, problem) in survive(cluster, writers, failure).items():
+            results = survive(cluster, writers, failure, PAUSE_S_MAX[failure])
+            for client, (pause, problem) in results.items():
                 checks.append(
                     (f"{client}, {setting}, failure {number}, {failure}: {pause}", problem)
                 )
         if mode == "cluster":
             cluster.master()
-            replies = [cluster.cli(port, "-c", "INCR", "cli") for port in ports]
+            replies = [cluster.cli(port, "-c", "INCR", "cli") for port in cluster.ports]
             checks.append(("redis-cli -c", None if replies == [["1"], ["2"], ["3"]] else replies))
     return checks
 
@@ -253,4 +265,5 @@ def main():
     report.end()
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -174,6 +174,7 @@ impl Role {
     ) -> Result<Role, Failure> {
         let mut hosts = Vec::new();
         let addresses = [&server.client, &server.peer].into_iter().chain(&server.client_listen);
+        let addresses = addresses.chain(&server.sentinel);
         for address in addresses.map(String::as_str).chain(file.http_of(server.id)) {
             let host = parse_host(connector::host(address)).map_err(|why| {
                 Failure::new(CONFIG, format!("server {}: {address}: {why}", server.id))

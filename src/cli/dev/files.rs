@@ -159,9 +159,11 @@ fn cluster_file(cluster: &Cluster, id: &str, settings: Option<&ServerConfig>) ->
     }
     for id in cluster.ids() {
         let http = cluster.http_port(id).filter(|_| cluster.has_http).map(|port| ("http", port));
+        let sentinel =
+            cluster.sentinel_port(id).filter(|_| cluster.has_sentinel).map(|it| ("sentinel", it));
         let ports = [("client", cluster.client_port(id)), ("peer", cluster.peer_port(id))];
         text += &format!("\n[[server]]\nid = {id}\n");
-        for (key, port) in ports.into_iter().chain(http) {
+        for (key, port) in ports.into_iter().chain(http).chain(sentinel) {
             text += &format!("{key} = \"127.0.0.1:{port}\"\n");
         }
         text += &format!("data = \"{id}\"\n");

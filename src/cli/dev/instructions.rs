@@ -39,6 +39,11 @@ pub fn text(cluster: &Cluster, processes: &[(u16, u32)], access: Access) -> Stri
     }
     let (binary, file) = (quoted(&cluster.binary), quoted(&cluster.file()));
     text += &format!("Find the leader:  {binary} status --config {file}\n");
+    if cluster.has_sentinel {
+        let ports = cluster.ids().filter_map(|id| cluster.sentinel_port(id));
+        let addresses: Vec<String> = ports.map(|port| format!("localhost:{port}")).collect();
+        text += &format!("Redis Sentinels:  {}\n", addresses.join(" "));
+    }
     if let Some(port) = cluster.http_port(1).filter(|_| cluster.has_http) {
         let paths = if cluster.is_secure { "readyz" } else { "metrics   (or /status, /readyz)" };
         text += &format!("Monitor a server:  curl localhost:{port}/{paths}\n");

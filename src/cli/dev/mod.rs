@@ -32,9 +32,10 @@ use super::values;
 use console::Console;
 use servers::Servers;
 
-/// A server's port for clients is the base port plus its id. These are added for the other two.
+/// A server's port for clients is the base port plus its id. These are added for its other ports.
 const PEER_PORT_OFFSET: u16 = 100;
 const HTTP_PORT_OFFSET: u16 = 200;
+const SENTINEL_PORT_OFFSET: u16 = 300;
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -56,7 +57,8 @@ pub struct DevArguments {
     /// partitions, pauses and slow disks
     #[arg(long)]
     teaching: bool,
-    /// Server I listens for clients on port P+I, for peers on P+100+I, and for HTTP on P+200+I
+    /// Server I listens for clients on port P+I, for peers on P+100+I, for HTTP on P+200+I, and
+    /// as a Redis Sentinel on P+300+I
     #[arg(long, value_name = "P", default_value_t = 7000,
         value_parser = clap::value_parser!(u16).range(1..=65426))]
     base_port: u16,
@@ -77,6 +79,7 @@ struct Cluster {
     size: u16,
     base_port: u16,
     has_http: bool,
+    has_sentinel: bool,
     is_secure: bool,
     is_teaching: bool,
     needs_client_certificate: bool,
@@ -101,6 +104,7 @@ fn run_cluster(arguments: &DevArguments, console: &Console) -> Result<(), Failur
         size,
         base_port: arguments.base_port,
         has_http: false,
+        has_sentinel: false,
         is_secure: arguments.secure,
         is_teaching: arguments.teaching,
         needs_client_certificate: false,
@@ -135,6 +139,10 @@ impl Cluster {
         self.base_port.checked_add(HTTP_PORT_OFFSET + id)
     }
 
+    fn sentinel_port(&self, id: u16) -> Option<u16> {
+        self.base_port.checked_add(SENTINEL_PORT_OFFSET + id)
+    }
+
     /// An early check, for a better message. The server's own bind decides, with the same code.
     fn check_ports(&mut self, console: &Console) -> Result<(), Failure> {
         let is_in_use = |port: &u16| {
@@ -151,6 +159,11 @@ impl Cluster {
         self.has_http = self.ids().all(|id| self.http_port(id).is_some_and(|it| !is_in_use(&it)));
         if !self.has_http {
             console.say("note: the HTTP ports are not free, so there is no dashboard or metrics");
+        }
+        self.has_sentinel =
+            self.ids().all(|id| self.sentinel_port(id).is_some_and(|it| !is_in_use(&it)));
+        if !self.has_sentinel {
+            console.say("note: the Sentinel ports are not free; use the client ports as sentinels");
         }
         Ok(())
     }

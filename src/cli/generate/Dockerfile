@@ -15,6 +15,6 @@ ENV RAFT_SERVER_CONFIG=/etc/raft-server/cluster.toml \
     RAFT_SERVER_DATA=/var/lib/raft-server
 VOLUME /var/lib/raft-server
 # Clients, peers, and HTTP.
-EXPOSE 7001 7101 7201
+EXPOSE 7001 7101 7201 7301
 ENTRYPOINT ["raft-server"]
 CMD ["serve", "--bootstrap"]

@@ -22,8 +22,9 @@ const HEADER: &str = "\
 # \"250ms\". Add --check-config to that command to check the host without starting.
 ";
 
-/// The ports for clients, peers and HTTP.
-const PORTS: [(&str, u16); 3] = [("client", 7001), ("peer", 7101), ("http", 7201)];
+/// The ports for clients, peers, HTTP and Sentinel clients.
+const PORTS: [(&str, u16); 4] =
+    [("client", 7001), ("peer", 7101), ("http", 7201), ("sentinel", 7301)];
 
 /// The directory that the systemd unit and the image provide.
 const STATE_DIRECTORY: &str = "/var/lib/raft-server";

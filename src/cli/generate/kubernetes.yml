@@ -1,8 +1,10 @@
 # Raft Server on Kubernetes: kubectl apply -f THIS_FILE
 #
-# Clients connect to ${name}-client.${namespace}.svc:7001. `raft-server generate dockerfile`
-# describes the image. A pod whose volume is lost rejoins by itself. To add servers, apply this
-# file with a higher --replicas. To remove the last one, first run `raft-server member remove`.
+# Clients connect to ${name}-client.${namespace}.svc:7001, or in Sentinel mode to port 7301.
+# `raft-server generate dockerfile` describes the image.
+#
+# A pod whose volume is lost rejoins by itself. To add servers, apply this file with a higher
+# --replicas. To remove the last one, first run `raft-server member remove`.
 ${security_notes}apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -31,6 +33,8 @@ spec:
       port: 7101
     - name: http
       port: 7201
+    - name: sentinel
+      port: 7301
 ---
 # Sends each connection to a server that is ready.
 apiVersion: v1
@@ -45,6 +49,8 @@ spec:
   ports:
     - name: client
       port: 7001
+    - name: sentinel
+      port: 7301
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -122,6 +128,8 @@ spec:
               containerPort: 7101
             - name: http
               containerPort: 7201
+            - name: sentinel
+              containerPort: 7301
           livenessProbe:
             httpGet:
               path: /livez

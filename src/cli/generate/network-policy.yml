@@ -30,6 +30,7 @@ spec:
               ${name}-client: "true"
       ports:
         - port: 7001
+        - port: 7301
     # Prometheus: the pods of any namespace that have this label. They get no keys or values.
     - from:
         - namespaceSelector: {}

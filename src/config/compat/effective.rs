@@ -43,6 +43,7 @@ impl Overrides {
             peer_listen,
             http_listen,
             log_format,
+            ..
         } = ConfigOverrides::from_environment(variables)?;
         let extra = ExtraOverrides { http_listen, log_format };
         Ok((Overrides { config, id, data, client_listen, peer_listen }, extra))

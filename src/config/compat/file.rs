@@ -74,7 +74,7 @@ impl ClusterFile {
             servers: self
                 .servers
                 .iter()
-                .map(|it| section(it, self.extra_servers.get(&it.id)))
+                .map(|it| section(it, self.extra_servers.get(&it.id), &self.loaded))
                 .collect(),
             ..self.loaded.clone()
         };
@@ -134,10 +134,11 @@ impl<'de> Deserialize<'de> for ClusterFile {
     }
 }
 
-fn section(server: &Server, extra: Option<&ExtraServer>) -> ServerSection {
-    let mut section = ServerSection::default();
+fn section(server: &Server, extra: Option<&ExtraServer>, loaded: &ClusterConfig) -> ServerSection {
+    let mut section =
+        loaded.servers.iter().find(|it| it.id == server.id).cloned().unwrap_or_default();
     server.write_to(&mut section);
-    extra.into_iter().for_each(|extra| extra.write_to(&mut section));
+    extra.cloned().unwrap_or_default().write_to(&mut section);
     section
 }
 

@@ -96,7 +96,9 @@ impl Clients {
     ) -> Arc<Client> {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let mut session = self.session(id, address, socket.is_relayed());
-        if self.is_cluster_mode {
+        if socket.is_sentinel {
+            session.act_as_sentinel();
+        } else if self.is_cluster_mode {
             session.report_cluster_mode();
         }
         let Clients { limits, memory, settings, activity, .. } = self;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicU16, AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64};
 
 use parking_lot::Mutex;
 
@@ -48,6 +48,8 @@ impl AppliedVersion {
 pub struct RuntimeSettings {
     pub generation: Generation,
     pub version: AppliedVersion,
+    /// The server is cut off from the majority or has been removed, and sends Redis clients away.
+    pub is_cut_off: AtomicBool,
     /// The index offset that this server has applied.
     pub index_offset: AtomicU64,
     /// The values of the settings that have no effect.
@@ -67,6 +69,7 @@ impl Default for RuntimeSettings {
         RuntimeSettings {
             version: AppliedVersion { version, generation: generation.clone() },
             generation,
+            is_cut_off: AtomicBool::new(false),
             index_offset: AtomicU64::new(0),
             ignored: Mutex::default(),
             max_memory_bytes: AtomicU64::new(0),

@@ -18,6 +18,8 @@ pub struct ClientSocket {
     tcp: TcpStream,
     tls: Option<Box<Encryption>>,
     relay: Option<Relay>,
+    /// The client has connected to the Sentinel port.
+    pub is_sentinel: bool,
 }
 
 /// The other end of the socket is a thread of this server, which acts for an HTTP client.
@@ -28,12 +30,12 @@ struct Relay {
 impl ClientSocket {
     /// A connection without TLS.
     pub fn plain(tcp: TcpStream) -> ClientSocket {
-        ClientSocket { tcp, tls: None, relay: None }
+        ClientSocket { tcp, tls: None, relay: None, is_sentinel: false }
     }
 
     /// A connection whose handshake is complete.
     pub fn encrypted(tcp: TcpStream, encryption: Encryption) -> ClientSocket {
-        ClientSocket { tcp, tls: Some(Box::new(encryption)), relay: None }
+        ClientSocket { tcp, tls: Some(Box::new(encryption)), relay: None, is_sentinel: false }
     }
 
     /// A connection for an HTTP client, and its other end. Both ends are Unix sockets, for which
@@ -41,7 +43,8 @@ impl ClientSocket {
     pub fn relayed(is_client_local: bool) -> io::Result<(ClientSocket, TcpStream)> {
         let ends: [UnixStream; 2] = UnixStream::pair()?.into();
         let [tcp, other_end] = ends.map(|end| TcpStream::from(OwnedFd::from(end)));
-        Ok((ClientSocket { tcp, tls: None, relay: Some(Relay { is_client_local }) }, other_end))
+        let relay = Some(Relay { is_client_local });
+        Ok((ClientSocket { tcp, tls: None, relay, is_sentinel: false }, other_end))
     }
 
     /// Whether it comes from [`relayed`](Self::relayed), and so has no TCP options or addresses.

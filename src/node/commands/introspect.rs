@@ -1,6 +1,6 @@
 //! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET and more.
 
-use super::info::{info, memory_stats};
+use super::info::{info, memory_stats, sentinel_info};
 use super::status::{status, status_lines};
 use super::why::Facts;
 use super::{clients, replicas, settings, slow_log};
@@ -19,10 +19,13 @@ const LOG_BYTES_MAX: usize = 1024 * 1024;
 pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
     match query {
         Introspection::Status => Reply::Lines(status_lines(node)),
-        Introspection::Topology(query) => super::topology::answer(node, query),
+        Introspection::Topology(query) => super::topology::answer(node, client, query),
         Introspection::Why => Reply::Lines(node.server.read(Facts::of).explain(node)),
         Introspection::Explain { command, route } => {
             Reply::Lines(explain(command, *route, &status(node)))
+        }
+        Introspection::Info { sections } if client.socket.is_sentinel => {
+            Reply::Info(sentinel_info(node, sections))
         }
         Introspection::Info { sections } => Reply::Info(info(node, sections)),
         Introspection::Log { from, count } => Reply::Lines(log_lines(node, *from, *count)),

@@ -12,7 +12,7 @@ use crate::node::context::Node;
 use crate::node::shared::master_watch::Master;
 use crate::protocol::topology::{Endpoint, Instance, Topology, node_id};
 use crate::protocol::types::request::ServerCommand;
-use crate::protocol::{Introspection, TopologyQuery};
+use crate::protocol::{Introspection, SentinelQuery, TopologyQuery};
 use crate::raft::types::ServerId;
 use crate::server::{Server, Unhealthy};
 
@@ -21,25 +21,46 @@ use crate::server::{Server, Unhealthy};
 const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
 
 /// Answers a query from the present view.
-pub fn answer(node: &Node, query: &TopologyQuery) -> Reply {
-    topology(node).answer(query)
+pub fn answer(node: &Node, client: &Client, query: &TopologyQuery) -> Reply {
+    Topology { is_sentinel_port: client.socket.is_sentinel, ..topology(node) }.answer(query)
 }
 
-/// Keeps a command whose reply depends on an election in progress, for [`tick`] to complete it.
-/// Returns whether it did.
-pub fn defer(node: &Node, client: &Client, command: &ServerCommand) -> bool {
+/// Takes a command whose reply names the master, and returns whether it is one. During an election
+/// it is kept for [`tick`] to complete.
+pub fn take_query(node: &Node, client: &Client, command: &ServerCommand) -> bool {
     let ServerCommand::Introspect(Introspection::Topology(query)) = command else { return false };
     let is_disabled = matches!(query, TopologyQuery::Cluster(_)) && !node.config.redis.cluster_mode;
-    if is_disabled || !query.depends_on_master() {
+    let is_constant = client.socket.is_sentinel && *query == TopologyQuery::Role;
+    if is_disabled || is_constant || !query.depends_on_master() {
         return false;
     }
     let leader = live_master(node);
     let mut watch = node.master_watch.lock();
-    let must_wait = !watch.is_settled(leader.as_ref());
-    if must_wait {
+    if watch.is_settled(leader.as_ref()) {
+        drop(watch);
+        complete(node, client, query, &mut topology(node));
+    } else {
         watch.add_waiting(client.id, query.clone());
     }
-    must_wait
+    true
+}
+
+/// Only a lost connection makes every client ask its next sentinel. On the client port, where the
+/// connection may also carry data, that waits until the server turns all its clients away.
+fn complete(node: &Node, client: &Client, query: &TopologyQuery, view: &mut Topology) {
+    view.is_sentinel_port = client.socket.is_sentinel;
+    let must_ask_another =
+        matches!(query, TopologyQuery::Sentinel { query: SentinelQuery::MasterAddress, .. })
+            && view.live_master().is_none()
+            && (view.is_sentinel_port || node.clients.settings.is_cut_off.load(Ordering::Relaxed));
+    let reply = view.answer(query);
+    client.with_connection(|connection| {
+        connection.meter().set_time(Instant::now());
+        if must_ask_another {
+            connection.close_instead_of_reply();
+        }
+        connection.complete_command(reply);
+    });
 }
 
 /// Publishes a change of the master, and then answers the queries that have waited for it.
@@ -63,11 +84,7 @@ pub fn tick(node: &Node) {
     let mut view = None;
     for (client, query) in queries {
         let Some(client) = node.clients.get(client) else { continue };
-        let reply = view.get_or_insert_with(|| topology(node)).answer(&query);
-        client.with_connection(|connection| {
-            connection.meter().set_time(Instant::now());
-            connection.complete_command(reply);
-        });
+        complete(node, &client, &query, view.get_or_insert_with(|| topology(node)));
         clients.push(client);
     }
     wake_all(clients.iter().map(Arc::as_ref));
@@ -111,7 +128,7 @@ struct Sighting {
     offset: u64,
 }
 
-/// This server's view of the cluster.
+/// This server's view of the cluster, as the client port shows it.
 pub fn topology(node: &Node) -> Topology {
     let last_master = node.master_watch.lock().master().map(|(id, _)| *id);
     let (myself, master, voters, epoch) = node.server.read(|server| {
@@ -140,6 +157,7 @@ pub fn topology(node: &Node) -> Topology {
     Topology {
         name: node.config.redis.sentinel_name.clone(),
         is_cluster_mode: node.config.redis.cluster_mode,
+        is_sentinel_port: false,
         has_tls: node.config.client_tls() != TlsMode::Off,
         epoch,
         down_after_ms: node.config.raft.election_ms[1],
@@ -154,7 +172,15 @@ pub fn topology(node: &Node) -> Topology {
 fn instance(node: &Node, &Sighting { id, is_up, offset }: &Sighting) -> Option<Instance> {
     let Member { client, peer, .. } = member(node, id)?;
     let (endpoint, peer_port) = (Endpoint::of(&client), Endpoint::of(&peer).port);
-    Some(Instance { id: node_id(&node.config.cluster, id.0), endpoint, peer_port, is_up, offset })
+    let sentinel = node.peers.sentinel_address(id).as_deref().map(Endpoint::of);
+    Some(Instance {
+        id: node_id(&node.config.cluster, id.0),
+        endpoint,
+        sentinel,
+        peer_port,
+        is_up,
+        offset,
+    })
 }
 
 fn member(node: &Node, id: ServerId) -> Option<Member> {

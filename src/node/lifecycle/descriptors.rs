@@ -23,6 +23,9 @@ const FOR_CLIENT_TLS: usize = 3;
 /// With an HTTP port: its listener and spare, and the connection that waits for a place.
 const FOR_HTTP: usize = 3;
 
+/// With a Sentinel port: its listener and spare, and a connection beyond the limit.
+const FOR_SENTINEL: u64 = 3;
+
 /// However low the limit, a scrape must leave connections for the probes.
 const HTTP_CONNECTIONS_MIN: usize = 4;
 
@@ -63,6 +66,8 @@ impl Budget {
         let limit = getrlimit(Resource::Nofile).current;
         let (http_connections, rest) =
             if config.http_listen.is_some() { set_aside_for_http(limit) } else { (0, limit) };
+        let for_sentinel = if config.sentinel_listen.is_some() { FOR_SENTINEL } else { 0 };
+        let rest = rest.map(|rest| rest.saturating_sub(for_sentinel));
         let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, rest);
         let budget = Budget { http_connections, ..budget };
         if budget.clients < clients_wanted {

@@ -12,7 +12,18 @@ use crate::transport::bind;
 
 /// The configured listen addresses.
 pub fn listen_addresses(config: &ServerConfig) -> Vec<&String> {
-    [&config.client_listen, &config.peer_listen].into_iter().chain(&config.http_listen).collect()
+    ports(config).map(|(_, address)| address).collect()
+}
+
+/// The same, each after the name of its port in the file.
+pub fn ports(config: &ServerConfig) -> impl Iterator<Item = (&'static str, &String)> {
+    let ports = [
+        ("client", Some(&config.client_listen)),
+        ("peer", Some(&config.peer_listen)),
+        ("http", config.http_listen.as_ref()),
+        ("sentinel", config.sentinel_listen.as_ref()),
+    ];
+    ports.into_iter().filter_map(|(kind, address)| Some((kind, address?)))
 }
 
 /// Whether the file has a block for this server, and all its listen addresses are this host's.

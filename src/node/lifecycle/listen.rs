@@ -17,11 +17,11 @@ pub fn bind(config: &ServerConfig) -> Result<(Listener, Listener), ServeError> {
     Ok((clients, peers))
 }
 
-/// Returns the listener for HTTP, if the server has an address for it.
-pub fn bind_http(config: &ServerConfig) -> Result<Option<Listener>, ServeError> {
-    let Some(configured) = &config.http_listen else { return Ok(None) };
+/// Returns the listener for "http" or "sentinel", if the server has an address for it.
+pub fn bind_optional(kind: &str, configured: Option<&str>) -> Result<Option<Listener>, ServeError> {
+    let Some(configured) = configured else { return Ok(None) };
     let listener = Listener::bind(configured)?;
-    log_address("http", configured, &listener)?;
+    log_address(kind, configured, &listener)?;
     Ok(Some(listener))
 }
 
@@ -37,8 +37,7 @@ pub fn check(
     is_expected: impl Fn(&BindError) -> bool,
 ) -> Result<Vec<String>, BindError> {
     let (mut bound, mut warnings) = (Vec::new(), Vec::new());
-    let kinds = ["client", "peer", "http"];
-    for (kind, configured) in kinds.into_iter().zip(host_names::listen_addresses(config)) {
+    for (kind, configured) in host_names::ports(config) {
         let address = match bind::bind(configured) {
             Ok(socket) => socket.local_addr().ok().and_then(|address| address.as_socket()),
             Err(error) if is_expected(&error) => configured.parse().ok(),
@@ -55,9 +54,10 @@ pub fn check(
 }
 
 /// Whether a socket that listens on `address` also gets the connections to `other`.
-fn covers(address: SocketAddr, other: SocketAddr) -> bool {
+pub fn covers(address: SocketAddr, other: SocketAddr) -> bool {
     let is_wildcard = address.ip().is_unspecified() && (address.is_ipv6() || other.is_ipv4());
-    address.port() == other.port() && (is_wildcard || address.ip() == other.ip())
+    address.port() == other.port()
+        && (is_wildcard || address.ip().to_canonical() == other.ip().to_canonical())
 }
 
 /// Warns about each port that other hosts can reach, unless it is protected. Whether clients need
@@ -134,7 +134,11 @@ pub fn address(listener: &Listener) -> Result<SocketAddr, ServeError> {
 
 fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), ServeError> {
     let address = address(listener)?;
-    let callers = if kind == "http" { "HTTP".to_owned() } else { format!("{kind}s") };
+    let callers = match kind {
+        "http" => "HTTP".to_owned(),
+        "sentinel" => "Sentinel clients".to_owned(),
+        _ => format!("{kind}s"),
+    };
     log::info!("listening for {callers} address={address}");
     if let Some(warning) = loopback_warning(kind, configured, address) {
         log::warn!("{warning}");

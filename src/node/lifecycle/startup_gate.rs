@@ -3,6 +3,9 @@
 //! Most starts take less than a second, and such a client is admitted afterwards without noticing.
 //! During a longer start, a client that has sent a request gets `LOADING` and is disconnected, so
 //! that it can try another server. Nothing has been read from the others, so they can stay.
+//!
+//! A Redis client that looks for the master is disconnected without the error, which Predis and
+//! redis-rb would raise instead of asking the next sentinel.
 
 use std::io::ErrorKind;
 use std::mem;
@@ -26,6 +29,9 @@ const LINGER: Duration = Duration::from_secs(1);
 
 /// Each waiting client takes a descriptor. Further ones wait in the listen backlog.
 const WAITING_MAX: usize = 512;
+
+/// How much of a refused client's input is kept, to see what it asks for.
+const EXAMINED_BYTES: usize = 4096;
 
 /// Begins to serve a connection.
 pub type Admit = Box<dyn Fn(ClientSocket, SocketAddr) + Send>;
@@ -110,10 +116,10 @@ impl StartupGate {
     /// Refuses the client if it has sent a request. Returns whether to keep its socket.
     fn check_client(&self, client: &mut Waiting, now: Instant) -> bool {
         // Unread input would make the system reset the connection and destroy the error.
-        let mut has_request = false;
+        let mut input = Vec::new();
         let is_open = loop {
-            match client.socket.receive_nonblocking(&mut Vec::new(), &mut [0; 4096]) {
-                Ok(1..) => has_request = true,
+            match client.socket.receive_nonblocking(&mut input, &mut [0; EXAMINED_BYTES]) {
+                Ok(1..) => input.truncate(EXAMINED_BYTES),
                 Ok(0) => break false,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => break error.kind() == ErrorKind::WouldBlock,
@@ -121,22 +127,29 @@ impl StartupGate {
         };
         match client.refused_at {
             Some(refused_at) => is_open && now - refused_at < LINGER,
-            None if has_request => self.refuse(client, now),
+            None if !input.is_empty() => self.refuse(client, &input, now),
             None => is_open,
         }
     }
 
-    /// Returns whether the error was sent. These are the first few bytes, so it does not block.
-    fn refuse(&self, client: &mut Waiting, now: Instant) -> bool {
+    /// Returns whether to keep the socket. These are the first few bytes, so it does not block.
+    fn refuse(&self, client: &mut Waiting, input: &[u8], now: Instant) -> bool {
         let seconds = (now - self.progress.started).as_secs();
         let reply = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
         let mut bytes = Vec::new();
         Protocol::UNKNOWN.encode_into(&reply, &mut bytes);
         client.refused_at = Some(now);
-        let is_sent = client.socket.send_nonblocking(&bytes).is_ok();
+        let is_open = looks_for_master(&client.socket, input)
+            || client.socket.send_nonblocking(&bytes).is_ok();
         client.socket.shut_down(Shutdown::Write);
-        is_sent
+        is_open
     }
+}
+
+fn looks_for_master(socket: &ClientSocket, input: &[u8]) -> bool {
+    const QUERY: &[u8] = b"\r\nGET-MASTER-ADDR-BY-NAME\r\n";
+    let has_query = input.windows(QUERY.len()).any(|it| it.eq_ignore_ascii_case(QUERY));
+    input.starts_with(b"*") && (socket.is_sentinel || has_query)
 }
 
 #[cfg(test)]

@@ -59,6 +59,11 @@ impl MasterWatch {
         self.master.is_some() && self.leaderless_ticks == 0
     }
 
+    /// Ticks since there was a live leader.
+    pub fn leaderless_ticks(&self) -> u64 {
+        self.leaderless_ticks
+    }
+
     /// Keeps a query until the master is settled.
     pub fn add_waiting(&mut self, client: ClientId, query: TopologyQuery) {
         self.waiting.push((client, query));

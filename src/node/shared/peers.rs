@@ -10,8 +10,9 @@ use parking_lot::{Mutex, RwLock};
 use super::founding::Founding;
 use super::links::Links;
 use super::server::SharedServer;
-use crate::config::{Addresses, Member, ServerConfig, TlsMode};
+use crate::config::{Addresses, Member, ServerConfig, TlsMode, check_advertised};
 use crate::kv::cluster::{ClusterVersion, IdUse};
+use crate::limits::ADDRESS_BYTES_MAX;
 use crate::naming::place;
 use crate::node::addresses::{AddressBook, Cache};
 use crate::raft::types::ServerId;
@@ -38,6 +39,8 @@ pub struct Peers {
     source_addresses: Mutex<BTreeMap<u32, IpAddr>>,
     /// By place, the peer address in a peer's last hello.
     announced_addresses: Mutex<BTreeMap<u32, String>>,
+    /// By place, the Sentinel address that a server has announced, or until then that in the file.
+    sentinel_addresses: Mutex<BTreeMap<u32, String>>,
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
     founding: Founding,
@@ -61,6 +64,8 @@ impl Peers {
         });
         let mut book = AddressBook::new(config.blocks(), cache);
         book.note_server(config.id);
+        let mut sentinel_addresses = config.sentinel_addresses.clone();
+        sentinel_addresses.extend(config.sentinel_address().map(|it| (place(config.id), it)));
         Peers {
             identity,
             own: (config.addresses(), book.pinned_at(config.id)),
@@ -69,6 +74,7 @@ impl Peers {
             book: RwLock::new(book),
             source_addresses: Mutex::default(),
             announced_addresses: Mutex::default(),
+            sentinel_addresses: Mutex::new(sentinel_addresses),
             known: Mutex::new(known),
             founding,
             tls,
@@ -107,6 +113,21 @@ impl Peers {
     /// The advertised HTTP address of a server, which may be this one.
     pub fn http_address(&self, server: ServerId) -> Option<String> {
         self.addresses(server)?.http
+    }
+
+    /// The advertised Sentinel address of a server, which may be this one.
+    pub fn sentinel_address(&self, server: ServerId) -> Option<String> {
+        self.sentinel_addresses.lock().get(&place(server.0)).cloned()
+    }
+
+    /// Records what a peer has announced. An invalid address counts as none, because it would be
+    /// sent to clients.
+    pub fn set_sentinel_address(&self, peer: ServerId, address: Option<&str>) {
+        let mut addresses = self.sentinel_addresses.lock();
+        match address.filter(|it| it.len() <= ADDRESS_BYTES_MAX && check_advertised(it).is_ok()) {
+            Some(address) => addresses.insert(place(peer.0), address.to_owned()),
+            None => addresses.remove(&place(peer.0)),
+        };
     }
 
     /// The server that `id` stands for: a place means its current server.

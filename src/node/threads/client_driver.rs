@@ -101,7 +101,7 @@ pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAhead
 }
 
 fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
-    if commands::topology::defer(node, client, &command) {
+    if commands::topology::take_query(node, client, &command) {
         return;
     }
     let may_block = command.may_block();

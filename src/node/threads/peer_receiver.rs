@@ -109,6 +109,10 @@ impl Receiver<'_> {
                 self.measure_round_trip(sent_at_us);
                 None
             }
+            Some(Notice::Sentinel { ref address }) => {
+                node.peers.set_sentinel_address(peer, address.as_deref());
+                None
+            }
             _ => None,
         };
         let input = match received {

@@ -70,6 +70,7 @@ struct Notices {
     removal_due: Instant,
     has_said_goodbye: bool,
     has_pings: bool,
+    is_sentinel_due: bool,
 }
 
 impl PeerSender {
@@ -84,9 +85,15 @@ impl PeerSender {
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
             let has_pings = self.server.read(|server| server.accepts_pings(self.peer));
+            let is_sentinel_due = self.server.read(|it| it.accepts_sentinel_address(self.peer));
             let version = connection.version;
-            let mut notices =
-                Notices { version, removal_due: connected_at, has_said_goodbye: false, has_pings };
+            let mut notices = Notices {
+                version,
+                removal_due: connected_at,
+                has_said_goodbye: false,
+                has_pings,
+                is_sentinel_due,
+            };
             let is_encrypted = session.is_some();
             link.connection.install_stream(connection.stream, session);
             link.encryption.set_outgoing(Some(is_encrypted));
@@ -133,7 +140,7 @@ impl PeerSender {
             && let Some(notice) = self.next_notice(notices)
             && notices.version >= notice.since_version()
         {
-            let sent = link.send_notice(notice);
+            let sent = link.send_notice(&notice);
             is_up = finish(&mut link, sent);
         }
         if notices.has_said_goodbye {
@@ -147,6 +154,13 @@ impl PeerSender {
         if self.links.is_stopping() {
             let is_said = std::mem::replace(&mut notices.has_said_goodbye, true);
             return (!is_said).then_some(Notice::Goodbye);
+        }
+        // For the same reason, the address waits while removal notices are being sent.
+        if notices.is_sentinel_due && self.server.read(|it| it.removal_notice(self.peer).is_none())
+        {
+            notices.is_sentinel_due = false;
+            let address = self.peers.sentinel_address(self.peers.identity().server);
+            return Some(Notice::Sentinel { address });
         }
         self.removal_notice(notices).or_else(|| self.ping_or_pong(notices))
     }

@@ -13,6 +13,7 @@ use super::client_timer::Due;
 use crate::limits::TICK_MS;
 use crate::node::commands::topology;
 use crate::node::context::Node;
+use crate::node::cut_off;
 use crate::node::shared::notifier::Notifier;
 use crate::node::shared::readiness::Observation;
 use crate::raft::types::Index;
@@ -38,6 +39,7 @@ pub fn run(node: &Node, client_timer: &Sender<Due>, commit_recorder: &Notifier) 
             node.server.take(|server| server.set_keeps_pace(keeps_pace));
             idle.tick(node, seen.applied);
             topology::tick(node);
+            cut_off::tick(node);
         } else {
             node.readiness.skip_tick(Instant::now());
         }

@@ -11,6 +11,7 @@ use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{Framing, Protocol};
 
 use super::admit::Envelope;
+use super::sentinel::{self, Mode};
 use super::transaction::Transaction;
 use super::{Incoming, REDIS_VERSION, Session, Step};
 
@@ -29,6 +30,11 @@ impl Session {
     pub(super) fn check_name(&self, envelope: Envelope) -> Result<(), InvalidRequest> {
         if self.needs_authentication(envelope.command) {
             return Err(InvalidRequest::not_authenticated());
+        }
+        if self.mode == Mode::Sentinel
+            && let Some(id) = envelope.command
+        {
+            sentinel::check_command(id)?;
         }
         if self.select_failed && envelope.is("FLUSHDB") {
             let text = "FLUSHDB is refused because the last SELECT failed; send SELECT again";
@@ -58,6 +64,9 @@ impl Session {
         invocation: &Invocation,
         framing: Framing,
     ) -> Result<(), InvalidRequest> {
+        if self.mode == Mode::Sentinel {
+            sentinel::check_command(id)?; // now with its subcommand
+        }
         if (self.has_feed || self.transaction.is_open()) && !self.login.has_users {
             invocation.check_without_users()?;
         }
@@ -276,15 +285,16 @@ impl Session {
         self.version = version.unwrap_or(self.version);
         self.name = name.unwrap_or_else(|| self.name.clone());
         let text = |text: &str| Reply::Value(Bytes::from(text.as_bytes()));
-        Reply::Map(vec![
+        let mut fields = vec![
             [text("server"), text("raft-server")],
             [text("version"), text(REDIS_VERSION)],
             [text("proto"), Reply::Integer(self.protocol(framing).number())],
             [text("id"), Reply::Integer(self.id())],
-            [text("mode"), text(self.mode)],
-            [text("role"), text("master")],
-            [text("modules"), Reply::List(Vec::new())],
-        ])
+            [text("mode"), text(self.mode.name())],
+        ];
+        fields.extend((self.mode != Mode::Sentinel).then(|| [text("role"), text("master")]));
+        fields.push([text("modules"), Reply::List(Vec::new())]);
+        Reply::Map(fields)
     }
 
     fn id(&self) -> i64 {

@@ -15,6 +15,7 @@ mod dispatch;
 mod inspection;
 mod login;
 mod queueing;
+mod sentinel;
 mod subscriptions;
 mod tracking;
 mod transaction;
@@ -37,6 +38,7 @@ use inspection::Inspection;
 pub(crate) use inspection::{SessionReport, UsageStep};
 use login::Login;
 pub(crate) use queueing::LocalSteps;
+use sentinel::Mode;
 pub(crate) use subscriptions::SubscriptionRequest;
 use subscriptions::Subscriptions;
 use tracking::Tracking;
@@ -73,8 +75,7 @@ pub struct Session {
     subscriptions: Subscriptions,
     tracking: Tracking,
     has_feed: bool,
-    /// The `mode` that HELLO reports.
-    mode: &'static str,
+    mode: Mode,
     /// The last SELECT was refused. Some clients carry on as if they had switched databases.
     select_failed: bool,
     /// How many of the next replies to suppress (CLIENT REPLY).
@@ -131,7 +132,7 @@ impl Session {
             subscriptions: Subscriptions::default(),
             tracking: Tracking::default(),
             has_feed: false,
-            mode: "standalone",
+            mode: Mode::Standalone,
             select_failed: false,
             suppressed_replies: 0,
             exclusion: None,
@@ -144,7 +145,7 @@ impl Session {
 
     /// Makes HELLO report a Redis Cluster.
     pub(crate) fn report_cluster_mode(&mut self) {
-        self.mode = "cluster";
+        self.mode = Mode::Cluster;
     }
 
     /// Appends received bytes. Call `next_request` until it returns `None` before the next push.
@@ -203,6 +204,7 @@ impl Session {
     fn has_ordinary_state(&self) -> bool {
         self.login.rights.is_some()
             && self.cluster_version >= ClusterVersion::LATEST
+            && self.mode != Mode::Sentinel
             && self.held.is_none()
             && !self.transaction.is_open()
             && self.transaction.held_bytes() + self.subscriptions.held_bytes() == 0
@@ -230,6 +232,11 @@ impl Session {
     pub(crate) fn restore_watches(&mut self, watches: Vec<(Database, Watch)>) {
         self.transaction.restore_watches(watches);
         self.is_ordinary = false;
+    }
+
+    /// Whether the last request was a RESP array, as a Redis client sends it, and not a line.
+    pub(crate) fn is_redis_client(&self) -> bool {
+        self.framing == Framing::Array
     }
 
     /// Whether the connection is between MULTI and EXEC.

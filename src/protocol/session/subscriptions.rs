@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use super::sentinel::Mode;
 use super::{Session, Step};
 use crate::kv::bytes::Bytes;
 use crate::kv::glob::Pattern;
@@ -171,7 +172,7 @@ impl Session {
 
     /// What the cluster must record of the request that `next` has just returned.
     pub(crate) fn take_subscription_request(&mut self) -> Option<SubscriptionRequest> {
-        self.subscriptions.request.take()
+        self.subscriptions.request.take().filter(|_| self.mode != Mode::Sentinel)
     }
 
     /// Subscribes to all of `names`, or to none.

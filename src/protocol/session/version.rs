@@ -9,6 +9,7 @@
 
 use super::admit::{Envelope, Profile};
 use super::login::ReadOnlyCache;
+use super::sentinel::Mode;
 use super::subscriptions::is_for_sentinel;
 use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
@@ -90,6 +91,7 @@ impl Session {
     pub(super) fn may_be_outdated_for(&self, words: &[Bytes]) -> bool {
         if self.cluster_version >= ClusterVersion::LATEST
             || self.has_feed
+            || self.mode == Mode::Sentinel
             || self.rights().is_none()
         {
             return false;
@@ -112,7 +114,7 @@ impl Session {
         invocation: &Invocation,
     ) -> Result<(), InvalidRequest> {
         let version = self.cluster_version;
-        if version >= ClusterVersion::LATEST {
+        if version >= ClusterVersion::LATEST || self.mode == Mode::Sentinel {
             return Ok(());
         }
         let needed = self.version_needed(invocation);

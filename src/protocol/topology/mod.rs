@@ -24,6 +24,8 @@ pub struct Topology {
     pub name: String,
     /// `[redis] cluster_mode`.
     pub is_cluster_mode: bool,
+    /// Whether the query has come to the Sentinel port.
+    pub is_sentinel_port: bool,
     /// Whether the client ports accept TLS.
     pub has_tls: bool,
     /// The current term.
@@ -47,6 +49,8 @@ pub struct Instance {
     pub id: String,
     /// The client address.
     pub endpoint: Endpoint,
+    /// The Sentinel address, if it has one.
+    pub sentinel: Option<Endpoint>,
     /// The port for other servers.
     pub peer_port: u16,
     /// Whether clients should use it.
@@ -86,6 +90,9 @@ impl Topology {
     /// The reply to a query.
     pub fn answer(&self, query: &TopologyQuery) -> Reply {
         match query {
+            TopologyQuery::Role if self.is_sentinel_port => {
+                Reply::List(vec![text("sentinel"), Reply::List(vec![text(&self.name)])])
+            }
             TopologyQuery::Role => self.role(),
             TopologyQuery::Sentinel { query, name } => {
                 self.answer_sentinel(*query, name.as_deref())
@@ -111,7 +118,8 @@ impl Topology {
         })
     }
 
-    fn live_master(&self) -> Option<&Instance> {
+    /// The leader, unless this server has lost contact with it.
+    pub fn live_master(&self) -> Option<&Instance> {
         self.master.as_ref().filter(|master| master.is_up)
     }
 

@@ -8,6 +8,9 @@
 //! | MASTERS | the flag `s_down` | redis-py raises an error reply to the application |
 //! | MASTER | an error | after `s_down`, node-redis asks the same sentinel again |
 //! | GET-MASTER-ADDR-BY-NAME | null | it has no flags |
+//!
+//! No reply to the last works for all clients: Predis raises a null, and redis-rb raises the error
+//! that Predis accepts. So the server may close the connection instead (`node/commands/topology`).
 
 use super::{Instance, Topology, map, text};
 use crate::protocol::types::{Reply, SentinelQuery};
@@ -42,7 +45,9 @@ impl Topology {
                 self.replicas.iter().map(|it| self.describe_replica(it, master)).collect(),
             ),
             (SentinelQuery::Sentinels, _) => Reply::List(
-                self.other_sentinels().map(|it| map(self.fields(it, &it.id, "sentinel"))).collect(),
+                self.other_sentinels()
+                    .map(|it| map(self.fields(&it, &it.id, "sentinel")))
+                    .collect(),
             ),
             (SentinelQuery::MyId, _) => text(&self.myself.id),
         }
@@ -65,8 +70,12 @@ impl Topology {
         [count].into_iter().chain(master).collect()
     }
 
-    fn other_sentinels(&self) -> impl Iterator<Item = &Instance> {
-        self.instances().filter(|it| it.id != self.myself.id)
+    /// Each with its address of the same kind as the one that was asked.
+    fn other_sentinels(&self) -> impl Iterator<Item = Instance> {
+        self.instances().filter(|it| it.id != self.myself.id).filter_map(|it| {
+            let endpoint = if self.is_sentinel_port { it.sentinel.as_ref()? } else { &it.endpoint };
+            Some(Instance { endpoint: endpoint.clone(), ..it.clone() })
+        })
     }
 
     fn describe_master(&self, master: &Instance) -> Reply {

@@ -3,7 +3,14 @@ use crate::protocol::wire::LineEnd;
 use crate::protocol::{ClusterQuery, Protocol, SentinelQuery};
 
 fn instance(id: &str, address: &str, is_up: bool) -> Instance {
-    Instance { id: id.to_owned(), endpoint: Endpoint::of(address), peer_port: 9, is_up, offset: 5 }
+    Instance {
+        id: id.to_owned(),
+        endpoint: Endpoint::of(address),
+        sentinel: None,
+        peer_port: 9,
+        is_up,
+        offset: 5,
+    }
 }
 
 /// The view of a follower that has a name. The leader has an IPv6 address, and one server is down.
@@ -12,6 +19,7 @@ fn view() -> Topology {
     Topology {
         name: "m".to_owned(),
         is_cluster_mode: true,
+        is_sentinel_port: false,
         has_tls: false,
         epoch: 7,
         down_after_ms: 500,

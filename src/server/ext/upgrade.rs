@@ -145,6 +145,11 @@ impl Server {
         self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V6)
     }
 
+    /// Whether `peer` can decode the notice of this server's Sentinel address.
+    pub(crate) fn accepts_sentinel_address(&self, peer: ServerId) -> bool {
+        self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V7)
+    }
+
     /// Whether `peer` has a use for this server's budget.
     pub(super) fn accepts_budgets(&self, peer: ServerId) -> bool {
         self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V7)

@@ -65,7 +65,7 @@ fn the_network_policy_opens_the_peer_port_only_to_the_servers() {
     };
     let rules = json!([
         rule(json!({"podSelector": servers}), &[7001, 7101, 7201]),
-        rule(json!({"podSelector": labelled("db-client")}), &[7001]),
+        rule(json!({"podSelector": labelled("db-client")}), &[7001, 7301]),
         rule(json!({"namespaceSelector": {}, "podSelector": labelled("db-metrics")}), &[7201]),
     ]);
     assert_eq!(policy["spec"]["ingress"], rules);

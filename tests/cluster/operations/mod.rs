@@ -3,6 +3,7 @@
 mod addresses;
 mod bootstrap;
 mod check_config;
+mod cut_off;
 #[cfg(target_os = "linux")]
 mod dual_stack;
 mod http;
@@ -17,3 +18,4 @@ mod read_replicas;
 mod restore;
 mod scheduled_backups;
 mod sentinel;
+mod sentinel_port;

@@ -22,6 +22,7 @@ mod answers;
 mod blocked;
 mod blocking;
 mod confirm;
+mod cut_off;
 mod feed;
 mod local_steps;
 mod login;

@@ -21,7 +21,7 @@ use crate::protocol::introspect::{RoleName, StatusReport};
 type Section = (&'static str, fn(&Node, &StatusReport) -> Vec<String>);
 
 const SECTIONS: [Section; 13] = [
-    ("Server", |node, _| server_section(node)),
+    ("Server", |node, _| server_section(node, topology::mode(node), &node.config.client_listen)),
     ("Clients", resources::clients),
     ("Memory", |node, _| resources::memory(node)),
     ("Persistence", |_, status| persistence_section(status)),
@@ -30,20 +30,40 @@ const SECTIONS: [Section; 13] = [
     ("CPU", |_, _| resources::cpu()),
     ("Commandstats", |node, _| statistics::command_stats(node)),
     ("Errorstats", |node, _| statistics::error_stats(node)),
-    ("Sentinel", |node, _| topology::sentinel(node)),
+    ("Sentinel", |node, _| topology::sentinel(node, false)),
     ("Cluster", |node, _| topology::cluster(node)),
     ("Raft", raft_section),
     ("Keyspace", |node, _| keyspace_section(node)),
 ];
 
+/// What the Sentinel port reports.
+const SENTINEL_SECTIONS: [Section; 5] = [
+    ("Server", |node, _| {
+        server_section(node, "sentinel", node.config.sentinel_listen.as_deref().unwrap_or_default())
+    }),
+    ("Clients", resources::clients),
+    ("Stats", |node, _| statistics::stats(node)),
+    ("CPU", |_, _| resources::cpu()),
+    ("Sentinel", |node, _| topology::sentinel(node, true)),
+];
+
 /// The lines of the requested sections. As in Redis, the default is all but `commandstats`.
 pub fn info(node: &Node, requested: &[Bytes]) -> Vec<String> {
+    select(node, &SECTIONS, requested)
+}
+
+/// The same on the Sentinel port.
+pub fn sentinel_info(node: &Node, requested: &[Bytes]) -> Vec<String> {
+    select(node, &SENTINEL_SECTIONS, requested)
+}
+
+fn select(node: &Node, sections: &[Section], requested: &[Bytes]) -> Vec<String> {
     let names = |name: &str| requested.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
     let wants_all = names("all") || names("everything");
     let wants_default = requested.is_empty() || names("default");
     let is_wanted = |name| wants_all || names(name) || wants_default && name != "Commandstats";
     let (status, mut lines) = (status(node), Vec::new());
-    for (name, body) in SECTIONS.into_iter().filter(|(name, _)| is_wanted(*name)) {
+    for (name, body) in sections.iter().filter(|(name, _)| is_wanted(*name)) {
         if !lines.is_empty() {
             lines.push(String::new());
         }
@@ -82,9 +102,9 @@ fn keyspace_section(node: &Node) -> Vec<String> {
     shown.map(line).collect()
 }
 
-fn server_section(node: &Node) -> Vec<String> {
+fn server_section(node: &Node, mode: &str, listen: &str) -> Vec<String> {
     let uptime_s = node.started.elapsed().as_secs();
-    let port = node.config.client_listen.rsplit(':').next().unwrap_or_default();
+    let port = listen.rsplit(':').next().unwrap_or_default();
     let uname = rustix::system::uname();
     let system = [uname.sysname(), uname.release(), uname.machine()];
     let file = node.config.file.to_string_lossy().replace(char::is_control, "?");
@@ -93,7 +113,7 @@ fn server_section(node: &Node) -> Vec<String> {
     });
     vec![
         format!("redis_version:{REDIS_VERSION}"),
-        format!("redis_mode:{}", topology::mode(node)),
+        format!("redis_mode:{mode}"),
         format!("raft_server_version:{}", env!("CARGO_PKG_VERSION")),
         format!("os:{}", system.map(|part| part.to_string_lossy()).join(" ")),
         format!("arch_bits:{}", usize::BITS),

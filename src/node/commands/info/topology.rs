@@ -3,6 +3,7 @@
 use crate::node::commands::topology::topology;
 use crate::node::context::Node;
 use crate::protocol::introspect::StatusReport;
+use crate::protocol::topology::Topology;
 
 /// The value of `redis_mode`.
 pub fn mode(node: &Node) -> &'static str {
@@ -19,8 +20,8 @@ pub fn replication(_node: &Node, status: &StatusReport) -> Vec<String> {
 }
 
 /// The master that SENTINEL names.
-pub fn sentinel(node: &Node) -> Vec<String> {
-    topology(node).sentinel_info()
+pub fn sentinel(node: &Node, is_sentinel_port: bool) -> Vec<String> {
+    Topology { is_sentinel_port, ..topology(node) }.sentinel_info()
 }
 
 /// Whether CLUSTER works.

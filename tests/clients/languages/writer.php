@@ -1,0 +1,55 @@
+<?php
+
+// Writes with Predis or phpredis until it is killed. failover.py describes its argument and its
+// output.
+
+declare(strict_types=1);
+
+$task = json_decode($argv[1], true);
+$timeout = $task['timeout_ms'] / 1000;
+
+if ($task['client'] === 'phpredis') {
+    // phpredis leaves it to the application to ask the sentinels, and to ask again.
+    $connect = function () use ($task, $timeout): Redis {
+        foreach ($task['servers'] as ['host' => $host, 'port' => $port]) {
+            try {
+                $sentinel = new RedisSentinel($host, $port, 0.5, null, 0, 0.5);
+                if ($master = $sentinel->getMasterAddrByName('mymaster')) {
+                    $client = new Redis();
+                    $client->connect($master[0], (int) $master[1], $timeout, null, 0, $timeout);
+                    return $client;
+                }
+            } catch (RedisException) {
+                continue;
+            }
+        }
+        throw new RedisException('no sentinel names a master');
+    };
+} else {
+    require 'Predis/Autoloader.php';
+    Predis\Autoloader::register();
+    $connect = fn () => new Predis\Client($task['servers'], [
+        'replication' => 'sentinel',
+        'service' => 'mymaster',
+        'parameters' => ['read_write_timeout' => $timeout],
+    ]);
+}
+
+$client = null;
+while (true) {
+    usleep(20_000);
+    try {
+        $client ??= $connect();
+        if (!$client->set('php', 'x')) {
+            throw new RedisException((string) $client->getLastError());
+        }
+        echo $client instanceof Redis
+            ? $client->getPort()
+            : $client->getConnection()->getCurrent()->getParameters()->port, "\n";
+    } catch (RedisException $error) {
+        echo $error->getMessage(), "\n";
+        $client = null;
+    } catch (Predis\PredisException $error) {
+        echo $error->getMessage(), "\n";
+    }
+}

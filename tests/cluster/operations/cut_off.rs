@@ -1,0 +1,82 @@
+//! A server that is cut off or removed disconnects its Redis clients, and nobody else.
+
+use super::member::{run, says};
+use super::sentinel_port::{FIND_MASTER, add_sentinel, assert_closed_without_reply, connect};
+use crate::support::{Cluster, Connection, Driver, LEADER_TIMEOUT, Protocol, wait_for};
+
+fn after_request(cluster: &Cluster, id: usize, request: &str) -> Connection {
+    let mut connection = connect(cluster, &cluster.address(id));
+    let reply = connection.request(request);
+    assert!(!reply[0].starts_with('-'), "{request}: {reply:?}");
+    connection
+}
+
+fn assert_pipeline_is_refused_and_closed(mut connection: Connection) {
+    connection.send(&Protocol::Resp.encode("INCR n").repeat(100));
+    let replies = connection.read_to_end();
+    assert_eq!(replies.matches("-CLUSTERDOWN").count(), 100, "{replies}");
+}
+
+fn only_applications_are_sent_away(driver: Driver) {
+    let cluster = &Cluster::prepare(3);
+    cluster.set("teaching", "faults = true");
+    cluster.limit("request_deadline_ms = 3000");
+    let sentinels = [1, 2, 3].map(|id| add_sentinel(cluster, id));
+    cluster.start_all();
+    let _polled = driver.select(cluster);
+    let id = cluster.leader();
+    let address = cluster.address(id);
+    let [mut idle, mut busy, mut elsewhere] =
+        [id, id, id % 3 + 1].map(|id| after_request(cluster, id, "PING"));
+    let (mut netcat, mut silent) = (Connection::open(&address), Connection::open(&address));
+    assert_eq!(netcat.call("PING"), "+PONG");
+    let mut operator = after_request(cluster, id, &format!("FAULT ISOLATE {id}"));
+    // This request is still pending when the server begins to close its connection.
+    busy.send(&Protocol::Resp.encode("INCR pending"));
+
+    wait_for("no master is named", LEADER_TIMEOUT, || {
+        (netcat.request(FIND_MASTER) == ["_"]).then_some(())
+    });
+    assert_closed_without_reply(connect(cluster, &sentinels[id - 1]), FIND_MASTER);
+    assert!(busy.line().starts_with('-'));
+    assert_eq!([idle.read_to_end(), busy.read_to_end()], ["", ""]);
+
+    let mut stale = after_request(cluster, id, "GET n STALE");
+    assert_pipeline_is_refused_and_closed(connect(cluster, &address));
+    assert_closed_without_reply(connect(cluster, &address), FIND_MASTER);
+    assert!(netcat.call("INCR n").starts_with("-NOLEADER"));
+    assert_eq!(netcat.call(FIND_MASTER), "_");
+    assert!(operator.call("RAFT STEPDOWN").starts_with('-'));
+    wait_for("it reports its health", LEADER_TIMEOUT, || {
+        operator.request("STATUS").concat().contains("cut-off").then_some(())
+    });
+    says(cluster, &format!("status --json --config cluster.toml {address}"), 0, "cut-off");
+    assert!(!operator.request("FAULT HEAL")[0].starts_with('-'));
+    assert_eq!(cluster.client(id).retry("GET n"), "_");
+    for connection in [&mut netcat, &mut silent, &mut stale, &mut elsewhere] {
+        assert_eq!(connection.call("PING"), "+PONG");
+    }
+}
+
+#[test]
+fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients() {
+    only_applications_are_sent_away(Driver::Blocking);
+}
+
+#[test]
+fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients_when_polled() {
+    only_applications_are_sent_away(Driver::Polling);
+}
+
+#[test]
+fn a_removed_server_sends_its_redis_clients_away() {
+    let cluster = &Cluster::start(2);
+    run(cluster, "member remove 2", 0);
+    let mut netcat = Connection::open(&cluster.address(2));
+    wait_for("it knows", LEADER_TIMEOUT, || {
+        (netcat.request(FIND_MASTER) == ["_"] && netcat.call("PING") != "+PONG").then_some(())
+    });
+    let mut client = connect(cluster, &cluster.address(2));
+    assert!(client.call("PING").contains("removed"));
+    assert_pipeline_is_refused_and_closed(client);
+}
