@@ -101,3 +101,15 @@ pub(crate) const TRACKED_KEY_OVERHEAD_BYTES: usize = 160;
 /// Maximum size of the keys that the scripts of one entry read for a tracking client, and of the
 /// keys that one entry broadcasts. Beyond it, whole caches are invalidated instead.
 pub(crate) const ENTRY_TRACKING_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// Maximum number of connections to one server that have sent MONITOR. Each has a thread.
+pub(crate) const MONITORS_MAX: usize = 32;
+
+/// A monitor that falls this far behind is disconnected.
+pub(crate) const MONITOR_BACKLOG_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// How many arguments of a request a monitor sees, including the command name.
+pub(crate) const MONITOR_ARGUMENTS_MAX: usize = 1024;
+
+/// How many bytes of a request a monitor sees in full. Of later arguments it sees only the start.
+pub(crate) const MONITOR_REQUEST_BYTES_MAX: usize = 64 * 1024;

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::commands::relay;
+use super::commands::{clients, relay};
 use super::context::Node;
 use super::dashboard;
 use crate::config::{Member, check_address};
@@ -25,12 +25,13 @@ pub struct InquiryReply {
 /// The answer, or the reason for refusing.
 pub fn answer(node: &Node, request: Request, origin: Origin) -> Result<Vec<u8>, String> {
     match request.topic {
-        // An empty server keeps asking, and each inquiry would leave a blocked thread.
-        Topic::Bootstrap if node.faults.is_paused() => Err(PAUSED.to_owned()),
+        // The sender keeps asking, and each inquiry would leave a blocked thread.
+        Topic::Bootstrap | Topic::Clients if node.faults.is_paused() => Err(PAUSED.to_owned()),
         Topic::Bootstrap => {
             Ok(encode(&answer_empty_server(node, &decode(&request)?, decode_former(&request))))
         }
         Topic::Relay => relay::answer(node, &request),
+        Topic::Clients => clients::remote::answer(node, &request),
         Topic::Report => dashboard::answer_peer(node, &request, origin),
     }
 }
@@ -122,6 +123,9 @@ mod tests {
         }
         check::<Topic>("Topic");
         check::<Request>("inquiry-request");
+        check::<clients::remote::ClientsRequest>("ClientsRequest");
+        check::<clients::remote::ClientsPage>("inquiry-clients-page");
+        check::<crate::protocol::ClientKind>("ClientKind");
         check::<Mode>("Mode");
         check::<Inquiry>("Inquiry");
         check::<Former>("inquiry-former");

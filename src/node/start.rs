@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::apply;
 use super::auth::password_file::PasswordFile;
 use super::auth::{Attempt, Auth};
-use super::client::{Clients, MemoryBudget, PollQueue};
+use super::client::{ClientIds, Clients, MemoryBudget, PollQueue};
 use super::context::{AppliedState, Node};
 use super::error::{ServeError, ShutdownReason};
 use super::inputs::{Inputs, unusable_password};
@@ -213,6 +213,7 @@ fn build_node(
         server.report_directory(identity.server, directory, true);
     }
     let host = Host { server: identity.server.0, incarnation: server.gateway().incarnation() };
+    let clients = clients.with_ids(ClientIds::new(host.server, host.incarnation));
     let pubsub = PubSub::new(host, &state_machine);
     let (links, read_again) = (Arc::clone(&channels.links), channels.discovery.clone());
     let snapshot_handoff =

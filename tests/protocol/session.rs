@@ -356,7 +356,10 @@ fn command_describes_the_table() {
     assert!(
         replies(words("COMMAND")).starts_with(&format!("*{count}\r\n*10\r\n$3\r\nget\r\n:-2\r\n"))
     );
-    assert!(replies(words("COMMAND LIST")).starts_with(&format!("*{count}\r\n$3\r\nget\r\n")));
+    let list = replies(words("COMMAND LIST"));
+    let names: Vec<&str> = list.lines().skip(2).step_by(2).collect();
+    assert!(names[0] == "get" && names.contains(&"config|get"), "{names:?}");
+    assert_eq!(names.iter().filter(|name| !name.contains('|')).count(), count);
     let mset = "*2\r\n*10\r\n$4\r\nmset\r\n:-3\r\n*1\r\n+write\r\n:1\r\n:-1\r\n:2\r\n\
         *3\r\n+@write\r\n+@string\r\n+@slow\r\n*0\r\n*0\r\n*0\r\n*-1\r\n";
     assert_eq!(replies(words("COMMAND INFO mset nonsense")), mset);

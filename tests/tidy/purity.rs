@@ -64,8 +64,8 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 }
 
 /// S63: the wall clock can jump. It is read only to report it to the `Server`, for benchmark
-/// reports, log lines, metrics and the dashboard, for the dates of certificates and backups, and
-/// for the deadlines and idle times that `import` and `export` copy.
+/// reports, log lines, MONITOR, LASTSAVE, metrics and the dashboard, for the dates of certificates
+/// and backups, and for the deadlines and idle times that `import` and `export` copy.
 #[test]
 fn only_known_files_read_the_wall_clock() {
     const ALLOWED_IN: &[&str] = &[
@@ -73,6 +73,9 @@ fn only_known_files_read_the_wall_clock() {
         "src/node/threads/backup_writer.rs",
         "src/node/auth/denials.rs",
         "src/node/client/activity/slow_log.rs",
+        "src/node/client/monitors.rs",
+        "src/node/commands/saving.rs",
+        "src/node/shared/snapshot_files.rs",
         "src/node/metrics/operations.rs",
         "src/node/shared/server.rs",
         "src/node/lifecycle/recovery.rs",

@@ -307,12 +307,7 @@ impl ArgumentQueue {
 fn shown(mut record: &[u8]) -> Vec<Bytes> {
     let count = take_number(&mut record);
     let kept = if count > SLOW_ARGUMENTS_MAX { SLOW_ARGUMENTS_MAX - 1 } else { count };
-    let mut arguments: Vec<Bytes> = (0..kept).map(|_| take_argument(&mut record)).collect();
-    slow_log::redact(&mut arguments);
-    if kept < count {
-        arguments.push(format!("... ({} more arguments)", count - kept).into());
-    }
-    arguments
+    slow_log::shown_request((0..kept).map(|_| take_argument(&mut record)).collect(), count)
 }
 
 fn take_number(record: &mut &[u8]) -> usize {
@@ -325,10 +320,7 @@ fn take_argument(record: &mut &[u8]) -> Bytes {
     let length = take_number(record);
     let (start, rest) = record.split_at(length.min(SLOW_ARGUMENT_BYTES_MAX));
     *record = rest;
-    match length - start.len() {
-        0 => start.into(),
-        more => [start, format!("... ({more} more bytes)").as_bytes()].concat().into(),
-    }
+    slow_log::shown_argument(start, length)
 }
 
 #[cfg(test)]

@@ -18,9 +18,11 @@ mod connection;
 mod half_close;
 mod handle;
 pub mod handshake;
+mod ids;
 mod memory;
 mod memory_usage;
 mod meter;
+mod monitors;
 mod output;
 mod own_logins;
 mod own_requests;
@@ -41,8 +43,10 @@ pub use self::connection::{
     Submission, TurnReport, WaitRequest,
 };
 pub use self::handle::{Client, Flushed, wake_all};
+pub use self::ids::ClientIds;
 pub use self::memory::MemoryBudget;
 pub use self::meter::RequestOutcome;
+pub use self::monitors::MonitorQueue;
 pub use self::poll_queue::{PollEvent, PollQueue};
 pub use self::read_ahead::ReadAheadStatus;
 pub use self::registry::Clients;

@@ -13,7 +13,7 @@ use super::own_logins::OwnLogins;
 use super::own_requests::OwnRequests;
 use super::request_stats::RequestStats;
 use super::settings::{AppliedVersion, RuntimeSettings};
-use super::{Client, ClientSocket, Connection, MemoryBudget, Scripts};
+use super::{Client, ClientIds, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::LimitsSection;
 use crate::gateway::ClientId;
 use crate::gateway::answer::Answered;
@@ -36,6 +36,7 @@ pub struct Clients {
     pubsub: Arc<PubSubStatus>,
     is_cluster_mode: bool,
     activity: Arc<Activity>,
+    ids: ClientIds,
     connections_total: AtomicU64,
     requests_total: AtomicU64,
 }
@@ -72,9 +73,15 @@ impl Clients {
             pubsub: Arc::default(),
             is_cluster_mode: false,
             activity: Arc::default(),
+            ids: ClientIds::default(),
             connections_total: AtomicU64::new(0),
             requests_total: AtomicU64::new(0),
         }
+    }
+
+    /// Sets the ids that the connections get.
+    pub fn with_ids(self, ids: ClientIds) -> Clients {
+        Clients { ids, ..self }
     }
 
     /// Sets whether HELLO reports a Redis Cluster.
@@ -94,7 +101,7 @@ impl Clients {
         address: SocketAddr,
         auth: &Arc<Auth>,
     ) -> Arc<Client> {
-        let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
+        let id = self.ids.nth(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let mut session = self.session(id, address, socket.is_relayed());
         if socket.is_sentinel {
             session.act_as_sentinel();

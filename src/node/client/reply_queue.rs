@@ -116,6 +116,8 @@ pub enum Completion {
     LastIndex,
     /// A change of subscriptions, which the publisher confirms.
     Subscription,
+    /// PUBSUB, whose counts depend on the role of this server in Cluster mode.
+    SubscriberCounts,
     /// A blocking command.
     Wait,
     /// The read that confirms the connection's rights.
@@ -292,6 +294,12 @@ impl ReplyQueue {
         }
         let offset = self.offset(slot);
         std::mem::take(&mut self.places[offset].completion)
+    }
+
+    /// Notes what to do with the final answer to a query that has been deferred.
+    pub fn set_completion(&mut self, slot: Slot, completion: Completion) {
+        let offset = self.offset(slot);
+        self.places[offset].completion = completion;
     }
 
     /// Whether this unanswered request is a write.

@@ -9,12 +9,13 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64};
 use parking_lot::Mutex;
 
 use super::applied_scripts::AppliedScripts;
+use super::monitors::Monitors;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::{Proposal, StoreLimit};
 use crate::kv::store::Notifications;
 
-/// Counts the changes of what connections keep a copy of: the users, the cluster version and
-/// `maxmemory`. A connection compares this one number before it parses.
+/// Counts the changes of what connections keep a copy of: the users, the cluster version,
+/// `maxmemory` and the monitors. A connection compares this one number before it parses.
 #[derive(Clone, Default)]
 pub struct Generation(pub(super) Arc<AtomicU64>);
 
@@ -59,6 +60,8 @@ pub struct RuntimeSettings {
     /// The memory of the store after the last batch of entries.
     pub store_bytes: AtomicU64,
     pub scripts: AppliedScripts,
+    /// Advance `generation` after adding or removing a monitor.
+    pub monitors: Monitors,
     /// A copy of the replicated setting after the last batch of entries.
     notifications: AtomicU16,
 }
@@ -75,6 +78,7 @@ impl Default for RuntimeSettings {
             max_memory_bytes: AtomicU64::new(0),
             store_bytes: AtomicU64::new(0),
             scripts: AppliedScripts::default(),
+            monitors: Monitors::default(),
             notifications: AtomicU16::new(0),
         }
     }

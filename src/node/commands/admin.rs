@@ -2,12 +2,10 @@
 //!
 //! A RAFT command only starts an operation; STATUS shows its progress.
 
-use super::{clients, fault, info, members, relay, settings, slow_log};
+use super::{clients, fault, info, members, relay, saving, settings, slow_log};
 use crate::config::Member;
-use crate::gateway::ClientId;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::State;
-use crate::node::blocking;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::topology::unknown_master;
@@ -33,6 +31,7 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
             node.server.update(Server::request_snapshot);
             Reply::Text("a snapshot will be taken")
         }
+        AdminCommand::Save { waits } => saving::save(node, waits),
         AdminCommand::BackupBegin { index } => {
             let offset = node.server.read(|server| server.cluster().index_offset());
             let index = index.saturating_sub(offset);
@@ -44,9 +43,7 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
         AdminCommand::KillClients { ref filter, returns_count } => {
             clients::kill(node, client, filter, returns_count)
         }
-        AdminCommand::UnblockClient { id, with_error } => {
-            Reply::Integer(blocking::unblock(node, ClientId(id), with_error).into())
-        }
+        AdminCommand::UnblockClient { id, with_error } => clients::unblock(node, id, with_error),
         AdminCommand::ResetSlowLog => slow_log::reset(node),
         AdminCommand::Configure(ref changes) => settings::set(node, client, changes),
         AdminCommand::ResetStatistics => info::reset_statistics(node),

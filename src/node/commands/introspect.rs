@@ -1,9 +1,9 @@
 //! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET and more.
 
-use super::info::{info, memory_stats, sentinel_info};
+use super::info::{info, latency_histograms, memory_stats, sentinel_info};
 use super::status::{status, status_lines};
 use super::why::Facts;
-use super::{clients, replicas, settings, slow_log};
+use super::{clients, monitor, replicas, saving, settings, slow_log};
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::node::client::Client;
@@ -35,6 +35,9 @@ pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
         Introspection::ClientInfo => clients::info(client),
         Introspection::SlowLog { count } => slow_log::entries(node, *count),
         Introspection::SlowLogLength => slow_log::length(node),
+        Introspection::Monitor => monitor::begin(node, client),
+        Introspection::LastSave => Reply::Integer(saving::last_save_unix_s(node)),
+        Introspection::LatencyHistogram { commands } => latency_histograms(node, commands),
         Introspection::MemoryStats => memory_stats(node),
         Introspection::Replicas { replicas, on_disk, wait_ms } => {
             replicas::wait(node, *replicas, *on_disk, *wait_ms)

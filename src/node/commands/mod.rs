@@ -2,14 +2,16 @@
 
 mod acl;
 mod admin;
-mod clients;
+pub mod clients;
 pub mod fault;
 mod info;
 mod introspect;
 mod members;
+mod monitor;
 mod notifications;
 pub mod relay;
 mod replicas;
+mod saving;
 mod settings;
 mod slow_log;
 mod status;
@@ -24,13 +26,19 @@ use super::tracking;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
-use crate::protocol::Introspection;
 use crate::protocol::types::request::ServerCommand;
+use crate::protocol::{AdminCommand, Introspection};
 use crate::server::Unhealthy;
 
 /// Executes a command for `client`.
 pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
-    if let Err(refusal) = check_administrator(client, command) {
+    let permission = check_administrator(client, command);
+    if let ServerCommand::Admin(AdminCommand::Configure(changes)) = command
+        && (changes.lacks_right || permission.is_err())
+    {
+        return settings::set_without_right(node, client, changes, permission);
+    }
+    if let Err(refusal) = permission {
         return refusal;
     }
     match command {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{admin, members};
+use crate::config::Member;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::limits::INQUIRY_ROUND_MS_MAX;
@@ -23,10 +24,23 @@ use crate::transport::handshake::inquiry::{Party, Request, Topic};
 /// The inquiry itself names only the place and the configured cluster, which a replaced server, or
 /// one from before a restore, has too.
 #[derive(Serialize, Deserialize)]
-struct Relayed {
-    cluster: String,
-    sender: u32,
-    request: MemberRequest,
+pub(super) struct Relayed<T> {
+    pub cluster: String,
+    pub sender: u32,
+    pub request: T,
+}
+
+impl<T: Serialize> Relayed<T> {
+    /// The inquiry that takes `request` from this server to `peer`.
+    pub fn inquiry(node: &Node, peer: &Member, topic: Topic, request: T) -> Request {
+        let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
+        Request {
+            sender: Party::new(&cluster, sender),
+            receiver: naming::place(peer.id),
+            topic,
+            body: encode(&Relayed { cluster, sender, request }),
+        }
+    }
 }
 
 /// Executes a client's request here, or has the leader execute it.
@@ -58,13 +72,7 @@ fn ask_leader(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
     {
         return Ok(Outcome::Refused(AdmissionError::NoReadReplicas(version).to_string()));
     }
-    let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
-    let inquiry = Request {
-        sender: Party::new(&cluster, sender),
-        receiver: naming::place(leader.id),
-        topic: Topic::Relay,
-        body: encode(&Relayed { cluster, sender, request: request.clone() }),
-    };
+    let inquiry = Relayed::inquiry(node, &leader, Topic::Relay, request);
     let timeout = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
     let problem = match dial::inquire(&leader.peer, None, &inquiry, node.peers.tls(), timeout) {
         Ok((_, answer)) => match postcard::from_bytes(&answer) {
@@ -91,6 +99,6 @@ pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
     Ok(encode(&if is_leader { members::execute(node, request) } else { Outcome::NotLeader }))
 }
 
-fn encode(message: &impl Serialize) -> Vec<u8> {
+pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(message).expect("writing to memory cannot fail")
 }

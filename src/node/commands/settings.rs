@@ -1,6 +1,6 @@
 //! CONFIG GET and CONFIG SET.
 
-use super::info::store_bytes_max;
+use super::info::{port_of, store_bytes_max};
 use super::{notifications, slow_log};
 use crate::kv::bytes::Bytes;
 use crate::kv::glob::Pattern;
@@ -9,13 +9,19 @@ use crate::kv::store::Notifications;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::Settings;
-use crate::protocol::commands::{FIXED_SETTINGS, IGNORED_SETTINGS};
+use crate::protocol::commands::{CommandId, FIXED_SETTINGS, IGNORED_SETTINGS};
 use crate::protocol::types::request::matches_replicated_setting;
 
 /// The settings whose names match one of the glob patterns.
 pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
     let fixed = FIXED_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let derived = [
+        (
+            "cluster-enabled".to_owned(),
+            if node.config.redis.cluster_mode { "yes" } else { "no" }.to_owned(),
+        ),
+        ("port".to_owned(), port_of(&node.config.client_listen).to_owned()),
+        ("proto-max-bulk-len".to_owned(), node.config.limits.value_bytes.to_string()),
         ("maxclients".to_owned(), node.clients.connections_max().to_string()),
         ("maxmemory".to_owned(), store_bytes_max(node).to_string()),
     ];
@@ -66,4 +72,25 @@ pub fn set(node: &Node, client: &Client, settings: &Settings) -> Reply {
         current.set_max_memory_bytes(bytes);
     }
     slow_log::configure(node, settings.slow_log)
+}
+
+/// CONFIG SET from a client that may not change these settings. Libraries set
+/// `notify-keyspace-events` whenever they start, which succeeds if it already has that value.
+pub fn set_without_right(
+    node: &Node,
+    client: &Client,
+    settings: &Settings,
+    permission: Result<(), Reply>,
+) -> Reply {
+    let is_current = |wanted| wanted == notifications::get(node);
+    if !settings.have_local_effect() && settings.notifications.is_some_and(is_current) {
+        return set(node, client, &Settings { notifications: None, ..settings.clone() });
+    }
+    match permission {
+        Err(refusal) if !settings.lacks_right => refusal,
+        _ => {
+            let command = CommandId::named(b"config|set").expect("it is in the table");
+            client.with_connection(|connection| connection.deny(command))
+        }
+    }
 }

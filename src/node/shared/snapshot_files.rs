@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::mem;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use parking_lot::{Condvar, Mutex};
 
@@ -26,6 +26,16 @@ struct Open {
     files: Vec<SnapshotFile<RealDisk>>,
     /// How many snapshots could not be written.
     failures: u64,
+    last_save: LastSave,
+}
+
+/// What LASTSAVE and INFO report.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LastSave {
+    /// When a snapshot was last added, or found to be up to date.
+    pub at: Option<SystemTime>,
+    /// A snapshot has failed since then.
+    pub has_failed: bool,
 }
 
 impl Open {
@@ -46,13 +56,25 @@ pub enum NoSnapshot {
 impl SnapshotFiles {
     /// Adds a complete snapshot.
     pub fn add(&self, file: SnapshotFile<RealDisk>) {
+        self.record_up_to_date();
         self.open.lock().files.push(file);
         self.changed.notify_all();
     }
 
+    /// Records that the state has just been saved, or needed no saving.
+    pub fn record_up_to_date(&self) {
+        self.open.lock().last_save = LastSave { at: Some(SystemTime::now()), has_failed: false };
+    }
+
+    pub fn last_save(&self) -> LastSave {
+        self.open.lock().last_save
+    }
+
     /// Records that a snapshot could not be written.
     pub fn record_failure(&self) {
-        self.open.lock().failures += 1;
+        let mut open = self.open.lock();
+        open.failures += 1;
+        open.last_save.has_failed = true;
         self.changed.notify_all();
     }
 

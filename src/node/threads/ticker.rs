@@ -5,6 +5,7 @@
 //!
 //! In slow motion (FAULT SLOW) the timer keeps its pace, and the server gets only every nth tick.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
@@ -40,6 +41,9 @@ pub fn run(node: &Node, client_timer: &Sender<Due>, commit_recorder: &Notifier) 
             idle.tick(node, seen.applied);
             topology::tick(node);
             cut_off::tick(node);
+            let is_replica =
+                node.config.redis.cluster_mode && !node.server.read(|it| it.raft().is_leader());
+            node.pubsub.status.is_cluster_replica.store(is_replica, Relaxed);
         } else {
             node.readiness.skip_tick(Instant::now());
         }

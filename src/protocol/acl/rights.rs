@@ -79,6 +79,11 @@ impl Rights {
             && self.may_read_all_keys()
     }
 
+    /// Whether the user may run MONITOR, which shows the requests of all clients.
+    pub(crate) fn may_run_monitor(&self) -> bool {
+        CommandId::find(b"MONITOR").is_some_and(|id| self.commands.contains(id))
+    }
+
     /// Whether the user may run SCAN and GET, which together show keys and their values.
     pub(crate) fn may_browse_keys(&self) -> bool {
         let ids = ["SCAN", "GET"].map(|name| CommandId::find(name.as_bytes()));

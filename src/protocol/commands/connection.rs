@@ -42,7 +42,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         ];
     "CLIENT" "ID|INFO|LIST|KILL filter|UNBLOCK id|GETNAME|SETNAME name|\
         SETINFO attribute text|REPLY ON|OFF|SKIP|TRACKING ON|OFF [option ...]|CACHING YES|NO|\
-        TRACKINGINFO|GETREDIR|NO-EVICT ON|OFF|NO-TOUCH ON|OFF", at_least(1), Server(client),
+        TRACKINGINFO|GETREDIR|NO-EVICT ON|OFF|NO-TOUCH ON|OFF|HELP", at_least(1), Server(client),
         [Slow] [Keyless],
         "shows or changes this connection, or lists or closes any",
         "ID" exactly(0) [Slow Connection],
@@ -60,12 +60,14 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "GETREDIR" exactly(0) [Slow Connection],
         "NO-EVICT" exactly(1) [Admin Slow Dangerous Connection],
         "NO-TOUCH" exactly(1) [Slow Connection],
+        "HELP" exactly(0) [Slow Connection],
         help: &[
-            "LIST [TYPE type] [ID id...] shows connections to this server, and INFO this one. The",
+            "LIST [TYPE type] [ID id...] shows connections to all servers, and INFO this one. The",
             "type is pubsub for one with a FEED or a subscription, and otherwise normal.",
             "KILL closes those that match all of its filters, and returns how many: ID id,",
             "ADDR host:port, LADDR host:port, USER name, TYPE type, MAXAGE seconds. It spares this",
             "connection, unless SKIPME NO is given. KILL host:port closes one.",
+            "Without an id or a client's address, KILL covers only this server.",
             "UNBLOCK id [TIMEOUT|ERROR] ends the wait of a client in BLPOP or the like.",
             "REPLY OFF suppresses replies until REPLY ON; REPLY SKIP suppresses the next one.",
             "TRACKING ON reports changes to the keys that this connection has read. It needs",
@@ -75,14 +77,22 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "NO-EVICT and NO-TOUCH only set a flag in LIST.",
             "Example: CLIENT SETNAME teacher, then CLIENT LIST",
         ];
-    "COMMAND" "[COUNT|LIST|INFO|DOCS|GETKEYS] [name ...]", at_least(0), Server(docs::command),
+    "COMMAND" "[COUNT|LIST|INFO|DOCS|GETKEYS|HELP] [name ...]", at_least(0), Server(docs::command),
         [Slow Connection] [Keyless],
         "describes the commands in machine-readable form",
         "COUNT" at_least(0) [Slow Connection],
         "LIST" at_least(0) [Slow Connection],
         "INFO" at_least(0) [Slow Connection],
         "DOCS" at_least(0) [Slow Connection],
-        "GETKEYS" at_least(0) [Slow Connection];
+        "GETKEYS" at_least(0) [Slow Connection],
+        "HELP" exactly(0) [Slow Connection],
+        help: &[
+            "COMMAND COUNT                   the number of commands",
+            "COMMAND LIST [FILTERBY filter]  their names, by ACLCAT, PATTERN or MODULE",
+            "COMMAND INFO [name ...]         their arities, flags and key positions",
+            "COMMAND DOCS [name ...]         their summaries and arguments",
+            "COMMAND GETKEYS command ...     the keys in this request",
+        ];
     "SELECT" "index", exactly(1), Server(select),
         [Fast Connection] [Keyless],
         "switches this connection to the database with this number, from 0 to 15";
@@ -239,6 +249,7 @@ fn client(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
         "LIST" => return inspection::client_list(arguments),
         "KILL" => return inspection::client_kill(arguments),
         "UNBLOCK" => return inspection::client_unblock(arguments),
+        "HELP" => return Ok(Invocation::Reply(super::help::subcommands(arguments.spec))),
         "REPLY" => return reply_mode(arguments),
         "TRACKING" => {
             let is_on = choice(&mut arguments, "ON", "OFF")?;

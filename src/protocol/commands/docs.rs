@@ -6,17 +6,18 @@
 
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
+use crate::kv::glob::Pattern;
 use crate::kv::types::{Arguments, Section, Spec, is};
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
 use super::table::{find, listed};
-use super::{AclCategory, Context, Invocation, Parsed, key_positions};
+use super::{AclCategory, CommandId, Context, Invocation, Parsed, help, key_positions};
 
 /// The format requires the version that introduced each command.
 const SINCE: &str = "1.0.0";
 
 /// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]|GETKEYS command…]
-pub(super) fn command(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+pub(super) fn command(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let word = arguments.optional();
     let names = arguments.rest();
     let reply = match word {
@@ -25,7 +26,8 @@ pub(super) fn command(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
         Some(word) if is(word, "DOCS") => docs(names),
         Some(word) if is(word, "GETKEYS") => key_positions::keys_of(names)?,
         Some(word) if is(word, "COUNT") && names.is_empty() => count(),
-        Some(word) if is(word, "LIST") && names.is_empty() => list(),
+        Some(word) if is(word, "LIST") => list(context, names)?,
+        Some(word) if is(word, "HELP") => help::subcommands(arguments.spec),
         Some(word) => {
             return Err(InvalidRequest::UnknownSubcommand {
                 command: "COMMAND",
@@ -41,9 +43,24 @@ fn count() -> Reply {
     Reply::Integer(i64::try_from(listed().count()).expect("a table is short"))
 }
 
-/// COMMAND LIST
-fn list() -> Reply {
-    Reply::List(listed().map(|spec| text(&spec.name.to_ascii_lowercase())).collect())
+/// COMMAND LIST [FILTERBY MODULE name|ACLCAT category|PATTERN glob]. It includes the subcommands.
+fn list(context: &Context<'_>, words: &[Bytes]) -> Result<Reply, InvalidRequest> {
+    let mut commands: Vec<CommandId> = CommandId::all().collect();
+    match words {
+        [] => {}
+        [by, kind, _] if is(by, "FILTERBY") && is(kind, "MODULE") => commands.clear(),
+        [by, kind, name] if is(by, "FILTERBY") && is(kind, "ACLCAT") => {
+            let category = AclCategory::named(name);
+            commands.retain(|id| category.is_some_and(|it| id.categories().contains(&it)));
+        }
+        [by, kind, glob] if is(by, "FILTERBY") && is(kind, "PATTERN") => {
+            context.parse_limits().check_patterns(&words[2..])?;
+            let glob = Pattern::new(&glob.to_ascii_lowercase());
+            commands.retain(|id| glob.matches(id.name().as_bytes()));
+        }
+        _ => return Err(InvalidRequest::Other("syntax error".to_owned())),
+    }
+    Ok(Reply::List(commands.into_iter().map(|id| text(&id.name())).collect()))
 }
 
 /// COMMAND, COMMAND INFO [name…]: null for an unknown name.

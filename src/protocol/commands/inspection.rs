@@ -1,4 +1,4 @@
-//! SLOWLOG, MEMORY, and CLIENT LIST, KILL and UNBLOCK. The errors have the texts of Redis.
+//! SLOWLOG, MONITOR, MEMORY, and CLIENT LIST, KILL and UNBLOCK. The errors have the texts of Redis.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,8 @@ use crate::kv::bytes::parse_integer;
 use crate::kv::database::Database;
 use crate::kv::types::{Arguments, Row, commands, form, is, sampled_key};
 use crate::protocol::types::{
-    AdminCommand, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest, excerpt,
+    AdminCommand, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest, Reply,
+    excerpt,
 };
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {
@@ -28,15 +29,27 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "An entry has an id, the Unix time, the microseconds from arrival to reply, the",
             "arguments, and the client's address and name. CONFIG GET slowlog-* has the settings.",
         ];
-    "MEMORY" "USAGE key|STATS|HELP [SAMPLES n]", at_least(1), Server(memory),
+    "MONITOR" "", exactly(0), Server(|_, _| introspect(Introspection::Monitor)),
+        [Admin Slow Dangerous] [Keyless],
+        "streams the requests that this server receives",
+        help: &[
+            "Each line has the time, the database, the client's address and the arguments.",
+            "Passwords, admin commands and invalid requests are not shown. RESET ends it.",
+        ];
+    "MEMORY" "USAGE key|STATS|DOCTOR|MALLOC-STATS|PURGE|HELP [SAMPLES n]", at_least(1),
+        Server(memory),
         [Slow] [Keyless],
         "returns the bytes of memory that a key takes, or those of this server",
         "USAGE" at_least(1) [Read Slow] [At(1): Read],
         "STATS" exactly(0) [Slow],
+        "DOCTOR" exactly(0) [Slow],
+        "MALLOC-STATS" exactly(0) [Slow],
+        "PURGE" exactly(0) [Slow],
         "HELP" exactly(0) [Slow],
         help: &[
             "MEMORY USAGE key [SAMPLES n]  the bytes that the key counts against the memory limit",
             "MEMORY STATS                  the memory of this server",
+            "DOCTOR and MALLOC-STATS have nothing to report, and PURGE has no effect.",
         ];
 };
 
@@ -60,8 +73,9 @@ fn slow_log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     }
 }
 
-/// MEMORY USAGE key [SAMPLES count] | STATS | HELP
+/// MEMORY USAGE key [SAMPLES count] | STATS | DOCTOR | MALLOC-STATS | PURGE | HELP
 fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let text = |line: &str| Ok(Invocation::Reply(Reply::Lines(vec![line.to_owned()])));
     let (limits, words) = (context.parse_limits(), arguments.rest());
     match arguments.subcommand()? {
         "USAGE" => {
@@ -72,6 +86,10 @@ fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
             Ok(Invocation::Request(ClientRequest::MemoryUsage { database: Database::FIRST, key }))
         }
         "STATS" => introspect(Introspection::MemoryStats),
+        "DOCTOR" => text("This server makes no diagnosis. See MEMORY STATS and INFO memory."),
+        // These two are the replies of a Redis that uses the C library's allocator.
+        "MALLOC-STATS" => text("Stats not supported for the current allocator"),
+        "PURGE" => Ok(Invocation::Reply(Reply::Ok)),
         _ => Ok(Invocation::Reply(help::subcommands(arguments.spec))),
     }
 }

@@ -13,6 +13,7 @@
 //! | `parse` | from the words of a request to the function in its row |
 //! | `connection`, `transaction`, `scripts`, `pubsub`, `tracking` | the commands about a session |
 //! | `server`, `inspection`, `settings` | STATUS, INFO, SLOWLOG, CONFIG and the like |
+//! | `tools` | LATENCY, MODULE, LASTSAVE and others that tools for Redis expect |
 //! | `raft`, `backup`, `fault`, `topology` | the commands about the cluster |
 //! | `acl`, `rules`, `permission` | ACL, the rules of ACL SETUSER, and the check during parsing |
 //! | `help`, `docs`, `key_positions` | HELP and COMMAND |
@@ -38,6 +39,7 @@ mod server;
 mod settings;
 mod suggest;
 mod table;
+mod tools;
 mod topology;
 mod tracking;
 mod transaction;
@@ -58,6 +60,7 @@ pub(super) use parse::{Context, parse, parse_found};
 pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
+pub(super) use settings::set_without_right;
 pub(crate) use settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
 pub(crate) use topology::{HASH_SLOTS, hash_slot};
 

@@ -7,26 +7,24 @@ use super::CommandId;
 use crate::kv::types::is;
 
 const COMMANDS: &str = "\
-    bgrewriteaof bgsave debug \
+    bgrewriteaof debug \
     failover fcall fcall_ro geoadd geodist geohash geopos georadius \
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
-    hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl lastsave latency \
-    lolwut migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest psync \
-    replconf replicaof restore-asking save shutdown slaveof sync";
+    hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl \
+    migrate pfadd pfcount pfdebug pfmerge pfselftest psync \
+    replconf replicaof restore-asking shutdown slaveof sync";
 
 #[rustfmt::skip]
 const SUBCOMMANDS: &[(&str, &str)] = &[
     ("acl", "load save"),
-    ("client", "help pause unpause"),
+    ("client", "pause unpause"),
     ("cluster", "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots \
         delslotsrange failover flushslots forget getkeysinslot links meet myshardid replicas \
         replicate reset saveconfig set-config-epoch setslot slaves"),
-    ("command", "getkeysandflags help"),
-    ("config", "help rewrite"),
+    ("command", "getkeysandflags"),
+    ("config", "rewrite"),
     ("function", "delete dump kill load restore stats"),
-    ("latency", "doctor graph help histogram history latest reset"),
-    ("memory", "doctor malloc-stats purge"),
-    ("module", "help list load loadex unload"),
+    ("module", "load loadex unload"),
     ("script", "debug"),
 ];
 
@@ -41,7 +39,7 @@ pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
         ("geo", "geospatial indexes"),
         ("pf", "HyperLogLogs"),
         ("fcall", "functions"),
-        ("module", "modules"),
+        ("h", "expiry times of hash fields"),
     ];
     let has_prefix = |prefix: &str| command.get(..prefix.len()).is_some_and(|it| is(it, prefix));
     let (_, feature) = features.into_iter().find(|(prefix, _)| has_prefix(prefix))?;

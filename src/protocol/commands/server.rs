@@ -88,12 +88,13 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "FUNCTION FLUSH  has no effect",
             "Functions are left out of this server, and so are the other subcommands and FCALL.",
         ];
-    "CONFIG" "GET glob|SET name value|RESETSTAT", at_least(1), Server(config),
+    "CONFIG" "GET glob|SET name value|RESETSTAT|HELP", at_least(1), Server(config),
         [Slow] [Keyless],
         "shows the settings of this server, or changes those of its slow log",
         "GET" at_least(1) [Admin Slow Dangerous],
         "SET" at_least(1) [Admin Slow Dangerous],
         "RESETSTAT" exactly(0) [Admin Slow Dangerous],
+        "HELP" exactly(0) [Slow],
         help: &[
             "SET changes slowlog-log-slower-than (microseconds; -1 logs nothing) or",
             "slowlog-max-len, on this server and until it restarts. It accepts and ignores the",
@@ -248,6 +249,7 @@ fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     match arguments.subcommand()? {
         "SET" => settings::set(context, arguments.rest()),
         "RESETSTAT" => admin(AdminCommand::ResetStatistics),
+        "HELP" => Ok(Invocation::Reply(help::subcommands(arguments.spec))),
         _ => {
             context.parse_limits().check_patterns(arguments.rest())?;
             introspect(Introspection::ConfigGet { patterns: arguments.rest().to_vec() })

@@ -5,7 +5,7 @@
 //! would change what a client sees, and is refused.
 
 use super::server::admin;
-use super::{Context, Invocation, Parsed, unknown};
+use super::{CommandId, Context, Invocation, Parsed, unknown};
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::store::Notifications;
 use crate::kv::types::is;
@@ -56,10 +56,11 @@ pub(crate) const IGNORED_SETTINGS: &[IgnoredSetting] = &[
 
 /// Settings of Redis that describe this server: every write is synced, and nothing is evicted.
 /// Setting one to its value succeeds.
-pub(crate) const FIXED_SETTINGS: [(&str, &str); 5] = [
+pub(crate) const FIXED_SETTINGS: [(&str, &str); 6] = [
     ("appendfsync", "always"),
     ("appendonly", "yes"),
     ("databases", "16"),
+    ("latency-monitor-threshold", "0"),
     ("maxmemory-policy", "noeviction"),
     ("timeout", "0"),
 ];
@@ -94,6 +95,20 @@ pub(super) fn set(context: &Context<'_>, words: &[Bytes]) -> Parsed {
     admin(AdminCommand::Configure(settings))
 }
 
+/// The one form of CONFIG SET that a user may try without the right to it. Only the server can
+/// tell whether `notify-keyspace-events` already has the value.
+pub(in crate::protocol) fn set_without_right(words: &[Bytes]) -> Option<(CommandId, Invocation)> {
+    let [command, subcommand, name, value] = words else { return None };
+    if !(is(command, "CONFIG") && is(subcommand, "SET") && is(name, Notifications::NAME)) {
+        return None;
+    }
+    let notifications = Some(Notifications::parse(value)?);
+    let settings = Box::new(Settings { notifications, lacks_right: true, ..Settings::default() });
+    CommandId::find(command)?
+        .subcommand(subcommand)
+        .zip(admin(AdminCommand::Configure(settings)).ok())
+}
+
 fn names() -> impl Iterator<Item = &'static str> {
     let ignored = IGNORED_SETTINGS.iter().flat_map(|setting| setting.names).copied();
     let slow_log = [SlowLogSettings::THRESHOLD, SlowLogSettings::ENTRIES_MAX];
@@ -104,7 +119,7 @@ fn names() -> impl Iterator<Item = &'static str> {
 }
 
 fn set_one(name: &str, value: &[u8], settings: &mut Settings) -> Result<(), String> {
-    let Settings { slow_log, max_memory_bytes, ignored, notifications } = settings;
+    let Settings { slow_log, max_memory_bytes, ignored, notifications, .. } = settings;
     if name == SlowLogSettings::THRESHOLD {
         slow_log.threshold_us = Some(number(value, -1, i64::MAX)?);
     } else if name == SlowLogSettings::ENTRIES_MAX {

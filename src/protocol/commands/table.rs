@@ -3,7 +3,7 @@
 
 use super::{
     AclCategory, Server, acl, backup, connection, fault, inspection, pubsub, raft, scripts, server,
-    topology, transaction,
+    tools, topology, transaction,
 };
 use crate::kv::types::{self, Keys, Row, Section, Spec, Subcommand, TABLE, is};
 
@@ -12,6 +12,7 @@ const FILES: &[&[Row<Server>]] = &[
     transaction::COMMANDS,
     server::COMMANDS,
     inspection::COMMANDS,
+    tools::COMMANDS,
     raft::COMMANDS,
     backup::COMMANDS,
     fault::COMMANDS,

@@ -59,6 +59,9 @@ pub fn subcommand(spec: &Spec, word: &[u8], has_users: bool) -> InvalidRequest {
     if spec.name == "FUNCTION" {
         return left_out(&format!("subcommand '{}'", shown(word, has_users)), "functions");
     }
+    if spec.name == "MODULE" {
+        return left_out(&format!("subcommand '{}'", shown(word, has_users)), "modules");
+    }
     let is_safe = spec.name != "ACL" || spec.subcommands.iter().any(|it| resembles(word, it.name));
     let word = if is_safe { shown(word, has_users) } else { REDACTED.to_owned() };
     InvalidRequest::UnknownSubcommand { command: spec.name, word }

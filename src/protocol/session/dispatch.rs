@@ -78,7 +78,7 @@ impl Session {
     }
 
     /// The database of the next command, which a SELECT in the open transaction may have chosen.
-    pub(super) fn queued_database(&self) -> Database {
+    pub(crate) fn queued_database(&self) -> Database {
         self.transaction.database().unwrap_or(self.database)
     }
 

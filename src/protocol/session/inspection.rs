@@ -1,4 +1,4 @@
-//! What a session contributes to CLIENT LIST, SLOWLOG and MEMORY USAGE.
+//! What a session contributes to CLIENT LIST, SLOWLOG, MONITOR and MEMORY USAGE.
 
 use super::{Session, Step};
 use crate::kv::bytes::Bytes;
@@ -6,7 +6,7 @@ use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply, TrackingMode};
-use crate::protocol::wire::InputBuffer;
+use crate::protocol::wire::{InputBuffer, Protocol};
 
 /// The part of a session that only those commands use.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +64,7 @@ impl Session {
             database: self.database,
             library_name: library_name.clone(),
             library_version: library_version.clone(),
-            protocol: self.protocol(self.framing).number(),
+            protocol: self.last_protocol().number(),
             queued_commands: self.transaction.queued_commands(),
             watched_keys: self.transaction.watched_count(),
             transaction_bytes: self.transaction.held_bytes(),
@@ -75,6 +75,16 @@ impl Session {
             is_no_evict: self.inspection.is_no_evict,
             is_no_touch: self.inspection.is_no_touch,
         }
+    }
+
+    /// The protocol of the last request.
+    pub(crate) fn last_protocol(&self) -> Protocol {
+        self.protocol(self.framing)
+    }
+
+    /// The client's address.
+    pub(crate) fn peer(&self) -> &str {
+        &self.peer
     }
 
     /// The MEMORY USAGE commands in the EXEC that `next` has just returned.

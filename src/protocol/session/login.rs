@@ -183,6 +183,11 @@ impl Session {
         let context = Context { guard: Some(&checker), ..self.context(&scripts) };
         let parsed = commands::parse_found(envelope.command, words, &context);
         let Some(forbidden) = checker.into_forbidden() else { return parsed };
+        if !self.transaction.is_open()
+            && let Some(parsed) = commands::set_without_right(words)
+        {
+            return Ok(parsed);
+        }
         let user = rights.name().clone();
         self.record_denial(Some(&forbidden), &user, envelope.framing);
         let error = forbidden.error(&user);
@@ -191,6 +196,14 @@ impl Session {
             return Err(InvalidRequest::discarded_because(&error));
         }
         Err(error)
+    }
+
+    /// Records that the user may not run `command`, and returns the error.
+    pub(crate) fn deny(&mut self, command: CommandId) -> InvalidRequest {
+        let Some(rights) = self.rights() else { return InvalidRequest::not_authenticated() };
+        let (forbidden, user) = (Forbidden::Command(command), rights.name().clone());
+        self.record_denial(Some(&forbidden), &user, self.framing);
+        forbidden.error(&user)
     }
 
     /// Discards the open transaction if the current rights do not allow all of it.

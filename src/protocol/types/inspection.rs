@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
 use crate::kv::bytes::Bytes;
 use crate::kv::store::Notifications;
 
-/// Selects connections. One must meet every condition that is given.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Selects connections. One must meet every condition that is given. Servers send it to each other,
+/// so the field order is the wire format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClientFilter {
     /// It has one of these ids.
@@ -26,7 +29,7 @@ pub struct ClientFilter {
 }
 
 /// The `TYPE` of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClientKind {
     /// `normal`: it sends requests and reads their replies.
@@ -49,14 +52,19 @@ pub struct Settings {
     pub ignored: Vec<(&'static str, String)>,
     /// The keyspace notifications of the whole cluster.
     pub(crate) notifications: Option<Notifications>,
+    /// The user has no right to CONFIG SET, so the command must fail unless it changes nothing.
+    pub(crate) lacks_right: bool,
 }
 
 impl Settings {
     /// Whether the server behaves differently afterwards.
     pub(crate) fn have_effect(&self) -> bool {
-        self.slow_log != SlowLogSettings::default()
-            || self.max_memory_bytes.is_some()
-            || self.notifications.is_some()
+        self.have_local_effect() || self.notifications.is_some()
+    }
+
+    /// The same, apart from the keyspace notifications.
+    pub(crate) fn have_local_effect(&self) -> bool {
+        self.slow_log != SlowLogSettings::default() || self.max_memory_bytes.is_some()
     }
 }
 

@@ -122,6 +122,15 @@ pub enum Introspection {
         /// The timeout, in milliseconds.
         wait_ms: u64,
     },
+    /// MONITOR
+    Monitor,
+    /// LASTSAVE
+    LastSave,
+    /// LATENCY HISTOGRAM [command…]
+    LatencyHistogram {
+        /// The commands, each with its subcommands. Empty means all.
+        commands: Vec<Bytes>,
+    },
 }
 
 /// The path that a command takes through the cluster.
@@ -191,14 +200,14 @@ pub enum AdminCommand {
         /// The maximum number of bytes to return.
         count_bytes: usize,
     },
-    /// CLIENT KILL: closes connections to this server.
+    /// CLIENT KILL: closes connections.
     KillClients {
         /// Which ones.
         filter: Box<ClientFilter>,
         /// The reply is their number. The older form, with only an address, gets OK or an error.
         returns_count: bool,
     },
-    /// CLIENT UNBLOCK: ends the wait of a client of this server that is blocked on a key.
+    /// CLIENT UNBLOCK: ends the wait of a client that is blocked on a key.
     UnblockClient {
         /// Its CLIENT ID.
         id: u64,
@@ -221,6 +230,11 @@ pub enum AdminCommand {
         action: FaultAction,
         /// On which servers.
         scope: FaultScope,
+    },
+    /// SAVE or BGSAVE: takes a snapshot now.
+    Save {
+        /// The reply waits until the snapshot is on disk.
+        waits: bool,
     },
 }
 
@@ -270,6 +284,9 @@ impl ServerCommand {
             Self::Introspect(ClientList | SelectedClients(_))
             | Self::Admin(Add { .. } | Member(_) | BackupBegin { .. } | BackupRead { .. })
             | Self::Admin(Fault { .. } | FaultAction { .. } | KillClients { .. })
+            | Self::Admin(
+                AdminCommand::UnblockClient { .. } | AdminCommand::Save { waits: true },
+            )
             | Self::LearnVersion => true,
             Self::Introspect(Replicas { wait_ms, .. }) => *wait_ms > 0,
             Self::Introspect(ConfigGet { patterns }) => matches_replicated_setting(patterns),
@@ -292,6 +309,7 @@ impl ServerCommand {
     pub(crate) fn is_queueable(&self) -> bool {
         use AdminCommand::{Configure, Members, ResetSlowLog, ResetStatistics};
         match self {
+            Self::Introspect(Introspection::Monitor) => false,
             Self::Introspect(_)
             | Self::Admin(Configure(_) | ResetSlowLog | ResetStatistics | Members) => true,
             Self::Acl(command) => !command.is_admin(),

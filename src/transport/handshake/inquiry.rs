@@ -48,6 +48,8 @@ pub(crate) enum Topic {
     Relay,
     /// A server gathers its peers' reports for the dashboard.
     Report,
+    /// A server lists, kills or unblocks a peer's clients. Needs cluster version 7.
+    Clients,
 }
 
 /// What the connection shows about the sender of a request.

@@ -58,6 +58,12 @@ fn notifications_are_set_once_and_delivered_by_every_server() {
     let user = "ACL SETUSER app on nopass ~* &* +@all -@admin\nAUTH app any";
     let denied = last_reply(&mut writer, &format!("{user}\nCONFIG SET notify-keyspace-events K"));
     assert!(denied.starts_with("-NOPERM"), "{denied}");
+    assert_eq!(writer.call("CONFIG SET notify-keyspace-events AE"), "+OK", "it changes nothing");
+    let more = writer.call("CONFIG SET notify-keyspace-events AE maxmemory 1");
+    assert_eq!(more, denied);
+    assert_eq!(open(follower).request(GET)[2], "+AE");
+    let denials = [1, 2, 3].map(|id| open(id).request("ACL LOG").join(" ")).concat();
+    assert!(denials.contains("+count :2 ") && denials.contains("config|set"), "{denials}");
     let queued = format!("MULTI\nCONFIG SET notify-keyspace-events Kg\n{GET}\nEXEC");
     assert_eq!(last_reply(&mut open(follower), &queued), "*2 +OK *2 +notify-keyspace-events +gK");
 }

@@ -129,6 +129,17 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "PUBSUB SHARDNUMSUB c", "PUBSUB HELP",
         ],
     ),
+    ("yyyyy", &["LOLWUT", "COMMAND HELP", "CLIENT HELP"]),
+    ("-yyyy", &["MEMORY DOCTOR", "MEMORY MALLOC-STATS", "MEMORY PURGE"]),
+    ("-yyyy", &["LATENCY HELP", "MODULE HELP", "CONFIG HELP"]),
+    (
+        "--yyy",
+        &[
+            "MONITOR", "SAVE", "BGSAVE", "LASTSAVE", "MODULE LIST", "LATENCY HISTOGRAM",
+            "LATENCY LATEST", "LATENCY HISTORY x", "LATENCY GRAPH x", "LATENCY RESET",
+            "LATENCY DOCTOR",
+        ],
+    ),
     ("--yyy", &["ROLE", "SENTINEL FAILOVER other"]),
     ("----y", &["FLUSHALL", "FLUSHDB", "ONCE me 1 FLUSHALL"]),
     ("---y-", &["LOG 1", "BACKUP BEGIN 0", "BACKUP READ 1 0 1", "EXPLAIN LOG 1"]),

@@ -55,6 +55,7 @@ fn an_admin_may_run_every_command() {
         let missing =
             ["NOGROUP", "no such key", "key to exist", "NOSCRIPT", "NOTBUSY", "DUMP payload"];
         let is_valid = ["without MULTI", "TIME needs"].iter().any(|it| reply.contains(it))
+            || line == "LATENCY GRAPH x" && reply.contains("No samples")
             || line == "CLIENT CACHING YES" && reply.contains("in tracking mode")
             || missing.iter().any(|it| reply.contains(it)) && !line.starts_with("EVALSHA ")
             || example.is_derived && !reply.starts_with("-NOPERM") && !reply.contains(" takes ");

@@ -9,7 +9,7 @@ const WRONGPASS: &str = "-WRONGPASS";
 #[test]
 fn an_unknown_command_is_quoted_with_its_arguments() {
     let lines =
-        ["MIGRATE authors a b", "SAVE l #1", "LOLWUT hello >you", "PASSIVE x", "FOO <a> hello"];
+        ["MIGRATE authors a b", "SYNC l #1", "DEBUG hello >you", "PASSIVE x", "FOO <a> hello"];
     for line in lines {
         let (name, arguments) = line.split_once(' ').expect("an argument");
         let quoted: String = arguments.split(' ').map(|it| format!("'{it}' ")).collect();

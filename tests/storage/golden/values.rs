@@ -106,6 +106,7 @@ fn values_keep_their_bytes() {
             "Notice" | "notice-frame" | "ClusterFault" | "fault-request" => continue,
             // Private, so `node::inquiries` checks them.
             "Topic" | "Mode" | "Inquiry" | "Answer" | "AdmissionReply" => continue,
+            "ClientKind" | "ClientsRequest" | "inquiry-clients-page" => continue,
             "inquiry-request" | "inquiry-reply" | "inquiry-former" => continue,
             // Checked below.
             "request-header" | "control-header" | "revision" | "user-change" => continue,

@@ -103,8 +103,25 @@ impl SlowLog {
     }
 }
 
+/// An argument of `length` bytes, of which only `start` is kept.
+pub(in crate::node::client) fn shown_argument(start: &[u8], length: usize) -> Bytes {
+    match length - start.len() {
+        0 => start.into(),
+        more => [start, format!("... ({more} more bytes)").as_bytes()].concat().into(),
+    }
+}
+
+/// A request with `count` arguments, of which only the first are `kept`, without its passwords.
+pub(in crate::node::client) fn shown_request(mut kept: Vec<Bytes>, count: usize) -> Vec<Bytes> {
+    redact(&mut kept);
+    if kept.len() < count {
+        kept.push(format!("... ({} more arguments)", count - kept.len()).into());
+    }
+    kept
+}
+
 /// Hides whatever may be a password. Except for AUTH, the request is known to be valid.
-pub(in crate::node::client) fn redact(arguments: &mut [Bytes]) {
+fn redact(arguments: &mut [Bytes]) {
     let Some(name) = arguments.first() else { return };
     let is = |word: &Bytes, keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
     let public = if is(name, "AUTH") {

@@ -17,6 +17,7 @@ use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
 use crate::node::auth::{Accounts, Auth, Registration};
 use crate::protocol::Session;
 use crate::protocol::acl::{Rights, Secret};
+use crate::protocol::commands::CommandId;
 
 /// A connection's state with regard to users.
 #[derive(Default)]
@@ -207,6 +208,13 @@ impl Connection {
             }
             answer => answer,
         }
+    }
+
+    /// The error for a command whose denial depended on the server's state.
+    pub(crate) fn deny(&mut self, command: CommandId) -> Reply {
+        let error = self.session.deny(command);
+        self.report_denial();
+        error.into()
     }
 
     /// Passes what the session has just denied to ACL LOG.

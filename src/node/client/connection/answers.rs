@@ -31,6 +31,7 @@ impl Connection {
             Completion::MemoryUsage { key_bytes } => {
                 self.answer(slot, memory_usage::of_key(answer, key_bytes), None);
             }
+            Completion::SubscriberCounts => self.complete_counts(slot, answer), // ext::pubsub
             Completion::Watch => self.complete_watch(slot, answer),
             Completion::Exec(notes) => self.complete_exec(slot, answer, *notes),
             Completion::LastIndex => self.complete_last_index(slot, answer), // ext::feed

@@ -27,6 +27,7 @@ mod feed;
 mod local_steps;
 mod login;
 mod memory;
+mod monitor;
 mod pipeline;
 mod read_ahead;
 mod report;
@@ -53,6 +54,7 @@ use self::feed::Feed;
 pub use self::login::LoginVerdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
+use self::monitor::Monitoring;
 use self::pipeline::Pipeline;
 pub use self::read_ahead::Intake;
 use self::read_ahead::ReadAhead;
@@ -140,6 +142,7 @@ pub struct Connection {
     blocked: Option<Blocked>,
     pipeline: Pipeline,
     feed: Option<Feed>,
+    monitoring: Monitoring,
     settings: Arc<RuntimeSettings>,
     /// The generation of the settings that the session has; `None` if it must be given them again.
     followed_generation: Option<u64>,
@@ -202,6 +205,7 @@ impl Connection {
             blocked: None,
             pipeline: Pipeline::default(),
             feed: None,
+            monitoring: Monitoring::default(),
             settings: Arc::clone(settings),
             followed_generation: None,
             is_excluded: false,
@@ -291,6 +295,7 @@ impl Connection {
         self.follow_users();
         self.session.set_cluster_version(self.settings.version.get());
         self.session.set_at_max_memory(self.settings.is_at_max_memory());
+        self.monitoring.is_observed = !self.settings.monitors.queues.read().is_empty();
         // With `maxmemory` set, every write can change the last of these.
         self.followed_generation = (self.settings.max_memory_bytes() == 0).then_some(generation);
     }
@@ -464,6 +469,7 @@ impl Connection {
     /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
         let listens = self.feed.is_some()
+            || self.is_monitor()
             || self.has_subscribed() && self.session.has_replicated_subscriptions();
         self.is_drained() || (listens && self.replies.is_answered())
     }

@@ -11,6 +11,7 @@ use crate::protocol::{ClientKind, SessionReport};
 pub struct ConnectionReport {
     pub session: SessionReport,
     pub kind: ClientKind,
+    pub is_monitor: bool,
     pub channels: usize,
     pub patterns: usize,
     pub shard_channels: usize,
@@ -37,6 +38,7 @@ impl Connection {
         (!self.is_closed()).then(|| ConnectionReport {
             session: self.session.report(),
             kind: if is_subscriber { ClientKind::Subscriber } else { ClientKind::Normal },
+            is_monitor: self.is_monitor(),
             channels,
             patterns,
             shard_channels,

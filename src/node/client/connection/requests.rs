@@ -130,7 +130,10 @@ impl Connection {
 
     /// The next request from the session, and the memory that its execution takes.
     pub(super) fn parse_request(&mut self) -> Option<(Incoming, usize)> {
-        let mut incoming = self.session.next_request(|words| self.replies.meter.observe(words))?;
+        let mut incoming = match self.monitoring.is_observed {
+            false => self.session.next_request(|words| self.replies.meter.observe(words))?,
+            true => self.next_monitored_request()?, // ext::monitor
+        };
         let cost = &incoming.profile.cost;
         if let Step::Execute(ClientRequest::Write(Proposal::Transaction { .. })) = incoming.step {
             incoming.bytes += cost.bytes; // the queued commands have left the session

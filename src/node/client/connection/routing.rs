@@ -40,6 +40,8 @@ impl Connection {
                     self.subscriber.is_publishing |= incoming.profile.is_publishing;
                     if let Some(filter) = incoming.filter {
                         pending.completion = Completion::Listing(filter);
+                    } else if incoming.command.is_some_and(|it| it.spec().name == "PUBSUB") {
+                        pending.completion = Completion::SubscriberCounts;
                     }
                     self.route_request(request, incoming.profile.cost, pending, turn);
                     if incoming.profile.overrides_caching {

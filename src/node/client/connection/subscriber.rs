@@ -20,7 +20,7 @@ use crate::kv::request::Proposal;
 use crate::kv::types::{SubscriptionEdit, SubscriptionUpdate};
 use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::node::client::answer::to_reply;
-use crate::node::client::reply_queue::{PendingReply, Response};
+use crate::node::client::reply_queue::{Completion, PendingReply, Response};
 use crate::node::shared::pubsub::PubSubStatus;
 use crate::protocol::topology::Event;
 use crate::protocol::{Protocol, SubscriptionRequest};
@@ -186,6 +186,21 @@ impl Connection {
 
     // ---- Queries. ----
 
+    /// Takes the answer to PUBSUB. Some Cluster clients add up the counts of all nodes, and others
+    /// ask only the masters. Both get the right total only if the master alone reports it.
+    pub(super) fn complete_counts(&mut self, slot: Slot, mut answer: Answer) {
+        if self.subscriber.status.is_cluster_replica.load(Relaxed) {
+            match &mut answer {
+                Answer::Done(reply) => clear_counts(reply),
+                Answer::Deferred(_) => {
+                    self.replies.set_completion(slot, Completion::SubscriberCounts)
+                }
+                _ => {}
+            }
+        }
+        self.answer(slot, answer, None);
+    }
+
     /// Whether the connection is open and expects published messages.
     pub fn is_subscribed(&self) -> bool {
         self.phase == Phase::Open
@@ -215,6 +230,14 @@ impl Connection {
     fn is_subscribed_in_resp(&self) -> bool {
         let protocol = self.session.message_protocol();
         self.has_subscribed() && matches!(protocol, Some(Protocol::Resp2 | Protocol::Resp3))
+    }
+}
+
+fn clear_counts(reply: &mut Reply) {
+    match reply {
+        Reply::Integer(count) => *count = 0,
+        Reply::List(items) => items.iter_mut().for_each(clear_counts),
+        _ => {}
     }
 }
 

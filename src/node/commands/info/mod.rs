@@ -9,10 +9,12 @@ mod topology;
 use std::sync::atomic::Ordering::Relaxed;
 
 pub use self::resources::memory_stats;
-pub use self::statistics::reset as reset_statistics;
+pub use self::statistics::{latency_histograms, reset as reset_statistics};
 
+use super::saving::last_save_unix_s;
 use super::status::status;
 use crate::kv::bytes::Bytes;
+use crate::limits::TICK_MS;
 use crate::node::context::Node;
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::introspect::{RoleName, StatusReport};
@@ -20,14 +22,15 @@ use crate::protocol::introspect::{RoleName, StatusReport};
 /// A section's name, and the function that makes its lines.
 type Section = (&'static str, fn(&Node, &StatusReport) -> Vec<String>);
 
-const SECTIONS: [Section; 13] = [
+const SECTIONS: [Section; 14] = [
     ("Server", |node, _| server_section(node, topology::mode(node), &node.config.client_listen)),
     ("Clients", resources::clients),
     ("Memory", |node, _| resources::memory(node)),
-    ("Persistence", |_, status| persistence_section(status)),
+    ("Persistence", persistence_section),
     ("Stats", |node, _| statistics::stats(node)),
     ("Replication", topology::replication),
     ("CPU", |_, _| resources::cpu()),
+    ("Modules", |_, _| Vec::new()),
     ("Commandstats", |node, _| statistics::command_stats(node)),
     ("Errorstats", |node, _| statistics::error_stats(node)),
     ("Sentinel", |node, _| topology::sentinel(node, false)),
@@ -83,14 +86,36 @@ pub fn store_bytes_max(node: &Node) -> u64 {
     }
 }
 
-/// The journal is what Redis calls the append-only file. Nothing rewrites it.
-fn persistence_section(status: &StatusReport) -> Vec<String> {
+/// The port in a listen address.
+pub fn port_of(listen: &str) -> &str {
+    listen.rsplit(':').next().unwrap_or_default()
+}
+
+/// The snapshot is what Redis calls the RDB file, and the journal is its append-only file. Nothing
+/// rewrites the journal.
+fn persistence_section(node: &Node, status: &StatusReport) -> Vec<String> {
+    let (has_changes, is_saving) = node.server.read(|server| {
+        let snapshots = server.raft().snapshots();
+        (snapshots.has_commands_after_newest(), snapshots.is_being_written())
+    });
+    let changes = if has_changes { status.applied.saturating_sub(status.snapshot) } else { 0 };
+    let outcome = |has_failed| if has_failed { "err" } else { "ok" };
     vec![
         "loading:0".to_owned(),
         "async_loading:0".to_owned(),
+        format!("rdb_changes_since_last_save:{changes}"),
+        format!("rdb_bgsave_in_progress:{}", u8::from(is_saving)),
+        format!("rdb_last_save_time:{}", last_save_unix_s(node)),
+        format!("rdb_last_bgsave_status:{}", outcome(node.snapshot_files.last_save().has_failed)),
+        format!("rdb_saves:{}", node.server.measurements().snapshots_saved.load(Relaxed)),
         "aof_enabled:1".to_owned(),
         "aof_rewrite_in_progress:0".to_owned(),
-        format!("aof_last_write_status:{}", if status.disk_full { "err" } else { "ok" }),
+        "aof_rewrite_scheduled:0".to_owned(),
+        "aof_last_rewrite_time_sec:-1".to_owned(),
+        "aof_current_rewrite_time_sec:-1".to_owned(),
+        "aof_last_bgrewrite_status:ok".to_owned(),
+        "aof_rewrites:0".to_owned(),
+        format!("aof_last_write_status:{}", outcome(status.disk_full)),
     ]
 }
 
@@ -104,15 +129,18 @@ fn keyspace_section(node: &Node) -> Vec<String> {
 
 fn server_section(node: &Node, mode: &str, listen: &str) -> Vec<String> {
     let uptime_s = node.started.elapsed().as_secs();
-    let port = listen.rsplit(':').next().unwrap_or_default();
+    let port = port_of(listen);
     let uname = rustix::system::uname();
     let system = [uname.sysname(), uname.release(), uname.machine()];
-    let file = node.config.file.to_string_lossy().replace(char::is_control, "?");
+    let [file, executable] = [&node.config.file, &std::env::current_exe().unwrap_or_default()]
+        .map(|path| path.to_string_lossy().replace(char::is_control, "?"));
     let time_of_day_ms = node.server.read(|server| {
         server.log_time().0.saturating_add_signed(server.cluster().time_offset_ms().unwrap_or(0))
     });
     vec![
         format!("redis_version:{REDIS_VERSION}"),
+        "redis_git_sha1:00000000".to_owned(), // what Redis shows if it does not know
+        "redis_git_dirty:0".to_owned(),
         format!("redis_mode:{mode}"),
         format!("raft_server_version:{}", env!("CARGO_PKG_VERSION")),
         format!("os:{}", system.map(|part| part.to_string_lossy()).join(" ")),
@@ -126,6 +154,9 @@ fn server_section(node: &Node, mode: &str, listen: &str) -> Vec<String> {
         format!("server_time_usec:{}", time_of_day_ms * 1000),
         format!("uptime_in_seconds:{uptime_s}"),
         format!("uptime_in_days:{}", uptime_s / (24 * 60 * 60)),
+        format!("hz:{}", 1000 / TICK_MS),
+        format!("configured_hz:{}", 1000 / TICK_MS),
+        format!("executable:{executable}"),
         format!("config_file:{file}"),
     ]
 }

@@ -55,12 +55,29 @@ pub fn memory(node: &Node) -> Vec<String> {
     for (name, bytes) in sizes.into_iter().filter_map(|(name, bytes)| Some((name, bytes?))) {
         lines.extend([format!("{name}:{bytes}"), format!("{name}_human:{}", human(bytes))]);
     }
+    let (used, dataset) =
+        (process.resident_bytes.unwrap_or(0), node.server.read(Server::store_memory_bytes));
+    let percent = |part: u64, whole: u64| 100.0 * part.min(whole) as f64 / whole.max(1) as f64;
     let (scripts, script_bytes) = node.clients.settings.scripts.usage();
     lines.extend([
         "maxmemory_policy:noeviction".to_owned(),
         format!("number_of_cached_scripts:{scripts}"),
         format!("used_memory_scripts:{script_bytes}"),
-        format!("used_memory_dataset:{}", node.server.read(Server::store_memory_bytes)),
+        format!("used_memory_dataset:{dataset}"),
+        format!("used_memory_dataset_perc:{:.2}%", percent(dataset, used)),
+        format!("used_memory_overhead:{}", used.saturating_sub(dataset)),
+        format!(
+            "used_memory_peak_perc:{:.2}%",
+            percent(used, process.peak_resident_bytes.unwrap_or(used))
+        ),
+        // These two compare `used_memory_rss` with `used_memory`, which is the same figure here.
+        "mem_fragmentation_ratio:1.00".to_owned(),
+        "mem_fragmentation_bytes:0".to_owned(),
+        "mem_allocator:libc".to_owned(),
+        "active_defrag_running:0".to_owned(),
+        "number_of_functions:0".to_owned(),
+        "number_of_libraries:0".to_owned(),
+        "mem_clients_slaves:0".to_owned(),
         format!("mem_clients_normal:{}", node.clients.memory().used_bytes()),
     ]);
     lines
@@ -70,7 +87,9 @@ pub fn cpu() -> Vec<String> {
     let process = ProcessUsage::read();
     let times = [("used_cpu_sys", process.system_cpu), ("used_cpu_user", process.user_cpu)];
     let lines = times.map(|(name, time)| Some(format!("{name}:{:.6}", time?.as_secs_f64())));
-    lines.into_iter().flatten().collect()
+    // The server starts no other process.
+    let children = ["sys", "user"].map(|mode| format!("used_cpu_{mode}_children:0.000000"));
+    lines.into_iter().flatten().chain(children).collect()
 }
 
 /// MEMORY STATS: figures of the section `memory`, under the names that Redis gives them there.

@@ -1,19 +1,34 @@
-//! The counters in INFO, and CONFIG RESETSTAT.
+//! The counters in INFO and LATENCY HISTOGRAM, and CONFIG RESETSTAT.
 //!
 //! The counters are also metrics, which must never decrease. A reset therefore only records their
 //! values, and INFO shows the difference.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::client::{CommandTotals, RequestOutcome};
 use crate::node::context::Node;
+use crate::observe::histogram::BOUNDS_US;
+use crate::protocol::commands::CommandId;
 
 /// A total since the start, with a name that no other has.
 type Counter = (String, u64);
 
+/// Counters of what this server never does: forking, MIGRATE, and the replication of Redis.
+const ALWAYS_ZERO: [&str; 6] = [
+    "total_forks",
+    "latest_fork_usec",
+    "migrate_cached_sockets",
+    "sync_full",
+    "sync_partial_ok",
+    "sync_partial_err",
+];
+
 pub fn stats(node: &Node) -> Vec<String> {
     let mut lines: Vec<String> = general(node).iter().map(|it| line(node, it)).collect();
+    lines.extend(ALWAYS_ZERO.map(|name| format!("{name}:0")));
     let names = ["pubsub_channels", "pubsub_patterns", "pubsubshard_channels"];
     let counts = names.iter().zip(&node.pubsub.names);
     lines.extend(counts.map(|(name, count)| format!("{name}:{}", count.load(Relaxed))));
@@ -50,9 +65,41 @@ pub fn error_stats(node: &Node) -> Vec<String> {
     counts.map(|(count, name)| format!("{name}:count={count}")).collect()
 }
 
+/// LATENCY HISTOGRAM. Unknown and unused commands are left out.
+pub fn latency_histograms(node: &Node, names: &[Bytes]) -> Reply {
+    let named = names.iter().filter_map(|name| CommandId::named(name));
+    let named: BTreeSet<_> =
+        named.flat_map(CommandId::with_subcommands).map(CommandId::position).collect();
+    let is_wanted = |id: CommandId| names.is_empty() || named.contains(&id.position());
+    let wanted = used_commands(node).filter(|it| it.command.is_some_and(is_wanted));
+    let pairs =
+        wanted.filter_map(|it| Some([Reply::Value(it.name().into()), histogram(node, &it)?]));
+    Reply::Map(pairs.collect())
+}
+
+/// The number of calls, and how many took at most each bound. Empty buckets are left out.
+fn histogram(node: &Node, totals: &CommandTotals) -> Option<Reply> {
+    let integer = |number: u64| Reply::Integer(number.cast_signed());
+    let (mut calls, mut cumulative) = (0, Vec::new());
+    for (position, bucket) in buckets(totals).iter().enumerate() {
+        let count = since_reset(node, bucket);
+        calls += count;
+        let bound_us = BOUNDS_US.get(position).filter(|_| count > 0);
+        cumulative.extend(bound_us.map(|bound_us| [integer(*bound_us), integer(calls)]));
+    }
+    let fields = [("calls", integer(calls)), ("histogram_usec", Reply::Map(cumulative))];
+    (calls > 0).then(|| Reply::Map(fields.map(|(name, it)| [Reply::Value(name.into()), it]).into()))
+}
+
+fn buckets(totals: &CommandTotals) -> Vec<Counter> {
+    let (name, counts) = (totals.name(), totals.latency.buckets.into_iter().enumerate());
+    counts.map(|(position, count)| (format!("{name} bucket {position}"), count)).collect()
+}
+
 /// CONFIG RESETSTAT
 pub fn reset(node: &Node) -> Reply {
-    let commands = used_commands(node).flat_map(|totals| of_command(&totals));
+    let commands =
+        used_commands(node).flat_map(|it| of_command(&it).into_iter().chain(buckets(&it)));
     let counters = general(node).into_iter().chain(errors(node)).chain(commands).collect();
     *node.clients.activity().baseline.lock() = counters;
     Reply::Ok

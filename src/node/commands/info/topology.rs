@@ -16,6 +16,9 @@ pub fn replication(_node: &Node, status: &StatusReport) -> Vec<String> {
         "role:master".to_owned(),
         "connected_slaves:0".to_owned(),
         format!("master_repl_offset:{}", status.applied),
+        "repl_backlog_active:0".to_owned(),
+        "repl_backlog_size:0".to_owned(),
+        "repl_backlog_histlen:0".to_owned(),
     ]
 }
 

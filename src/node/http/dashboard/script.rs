@@ -61,7 +61,7 @@ fn first_words(line: &str) -> [String; 2] {
 fn refusal(name: &str, subcommand: &str) -> Option<String> {
     let advice = match (name, subcommand) {
         ("FEED" | "SUBSCRIBE" | "PSUBSCRIBE" | "UNSUBSCRIBE" | "PUNSUBSCRIBE", _)
-        | ("HELLO" | "RESET", _)
+        | ("HELLO" | "MONITOR" | "RESET", _)
         | ("CLIENT", "REPLY") => "use netcat or redis-cli on the client port",
         ("AUTH", _) => "commands run as the user who has logged in to this page",
         ("QUIT", _) => "there is nothing to close",

@@ -53,6 +53,8 @@ pub struct PubSubStatus {
     pub host: Host,
     /// The server has been without a leader for longer than an election takes.
     pub is_unavailable: AtomicBool,
+    /// Cluster mode is on, and another server is the master.
+    pub is_cluster_replica: AtomicBool,
     /// A connection may have a pattern that the cluster has not recorded.
     pub has_provisional: AtomicBool,
 }

@@ -35,7 +35,7 @@ fn connect(cluster: &Cluster, input: &str) -> (Connection, i64) {
 }
 
 /// Reading ends, with or without an error, and not by the timeout.
-fn assert_closed(connection: &mut Connection) {
+pub(super) fn assert_closed(connection: &mut Connection) {
     let result = connection.stream.read_to_end(&mut Vec::new());
     assert!(!result.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock));
 }

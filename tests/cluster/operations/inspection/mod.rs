@@ -2,8 +2,11 @@
 
 mod clients;
 mod json_log;
+mod monitor;
+mod other_servers;
 mod slow_log;
 mod statistics;
+mod tools;
 
 use crate::support::Connection;
 

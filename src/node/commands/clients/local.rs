@@ -1,4 +1,4 @@
-//! CLIENT LIST, CLIENT INFO and CLIENT KILL.
+//! Describes and closes the connections to this server.
 //!
 //! A killed connection is gone from the list at once, although its driver closes it a moment later.
 
@@ -11,7 +11,7 @@ use crate::node::client::{Client, Connection, ConnectionReport};
 use crate::node::context::Node;
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::TrackingMode;
-use crate::protocol::{ClientFilter, ClientKind, excerpt};
+use crate::protocol::{ClientFilter, ClientKind};
 
 /// The open connections, ordered by id.
 pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionReport)> {
@@ -21,14 +21,20 @@ pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionRepo
     })
 }
 
-/// CLIENT LIST. Programs written for release 0.1.0 expect `name` last, and escaped.
-pub fn list(node: &Node, filter: &ClientFilter) -> Reply {
-    let selected = reports(node).filter(|(client, report)| matches(filter, client, report));
+/// The id and the line in CLIENT LIST of each selected connection whose id is above `after`.
+/// Programs written for release 0.1.0 expect `name` last, and escaped.
+pub fn lines(
+    node: &Node,
+    filter: &ClientFilter,
+    after: u64,
+) -> impl Iterator<Item = (u64, String)> {
+    let selected = reports(node)
+        .filter(move |(client, report)| client.id.0 > after && matches(filter, client, report));
     let line = |(client, report): (Arc<Client>, ConnectionReport)| {
         let (name, protocol) = (report.session.name.escape_ascii(), report.session.protocol);
-        format!("{} resp={protocol} name={name}", fields(&client, &report))
+        (client.id.0, format!("{} resp={protocol} name={name}", fields(&client, &report)))
     };
-    Reply::Lines(selected.map(line).collect())
+    selected.map(line)
 }
 
 /// CLIENT INFO. Those programs expect it to end with `name` and `resp`.
@@ -41,15 +47,12 @@ pub fn info(client: &Client) -> Reply {
     Reply::Lines(report.iter().map(line).collect())
 }
 
-/// CLIENT KILL. Requests that a killed client has in flight may still be executed.
-pub fn kill(node: &Node, caller: &Client, filter: &ClientFilter, returns_count: bool) -> Reply {
-    let accounts = node.auth.directory.current();
-    if let Some(user) = filter.user.as_ref().filter(|user| accounts.users.get(user).is_none()) {
-        return Reply::err(format!("No such user '{}'", excerpt(user)));
-    }
+/// Closes the selected connections, and returns their number. Requests that they have in flight
+/// may still be executed. `caller` is `None` for a client of another server.
+pub fn kill(node: &Node, caller: Option<&Client>, filter: &ClientFilter) -> u32 {
     let mut killed = 0;
     for (client, report) in reports(node) {
-        let is_caller = client.id == caller.id;
+        let is_caller = caller.is_some_and(|caller| caller.id == client.id);
         if !matches(filter, &client, &report) || is_caller && filter.skips_caller {
             continue;
         }
@@ -63,14 +66,7 @@ pub fn kill(node: &Node, caller: &Client, filter: &ClientFilter, returns_count: 
         }
         node.clients.evict(&client);
     }
-    if killed > 0 {
-        log::info!("CLIENT KILL from client={} has closed connections={killed}", caller.address);
-    }
-    match (returns_count, killed) {
-        (true, _) => Reply::Integer(killed),
-        (false, 0) => Reply::err("No such client"),
-        (false, _) => Reply::Ok,
-    }
+    killed
 }
 
 fn matches(filter: &ClientFilter, client: &Client, report: &ConnectionReport) -> bool {
@@ -132,6 +128,7 @@ fn text(name: &[u8]) -> String {
 
 fn flags(report: &ConnectionReport) -> String {
     let flags = letters(&[
+        (report.is_monitor, 'O'),
         (report.kind == ClientKind::Subscriber, 'P'),
         (report.session.queued_commands.is_some(), 'x'),
         (report.is_blocked, 'b'),
