@@ -29,7 +29,8 @@ impl ClusterVersion {
     /// Adds [`Control`] entries, [users](super::users), the [roster](super::roster),
     /// [calls](super::request::Call), databases, scripts, channels and leases.
     pub const V6: ClusterVersion = ClusterVersion(6);
-    /// Gives each entry a budget of time and memory that travels in the log.
+    /// Gives each entry a budget of time and memory that travels in the log. Commands follow
+    /// Redis 7.2 and its later corrections, where version 6 follows Redis 7.0.
     pub const V7: ClusterVersion = ClusterVersion(7);
     /// The highest version that this build supports.
     pub const LATEST: ClusterVersion = ClusterVersion::V7;

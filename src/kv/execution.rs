@@ -169,10 +169,9 @@ impl Execution {
         let too_big = || Reply::reply_too_big(ENTRY_REPLY_BYTES_MAX);
         let Statement { database, action } = statement;
         let outcome = match action {
-            Action::Call(call) if call.writes() || call.inspects() => {
+            Action::Call(call) => {
                 call.execute(databases, database, entry, &self.budget, &self.random)
             }
-            Action::Call(call) => call.evaluate(store, None, &self.budget, &self.random),
             Action::Query(query) => {
                 let reply = self.evaluate(store, &query, entry)?;
                 return Ok(if self.fits_reply(reply.bytes())? { reply } else { too_big() });

@@ -92,7 +92,7 @@ fn read_call(
         return evaluate(call, databases.get(database), None, context, seed);
     }
     let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
-    call.read(databases, database, &budget, &Random::new(seed))
+    call.read(context.version, databases, database, &budget, &Random::new(seed))
 }
 
 fn evaluate(
@@ -103,7 +103,7 @@ fn evaluate(
     seed: u64,
 ) -> Reply {
     let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
-    call.evaluate_at(context.now_ms, store, subset, &budget, &Random::new(seed))
+    call.evaluate_at(context.now_ms, context.version, store, subset, &budget, &Random::new(seed))
 }
 
 impl ReadResult {

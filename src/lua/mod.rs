@@ -50,6 +50,9 @@ use interpreter::Interpreter;
 use meter::Halt;
 pub(crate) use meter::{STEPS_PER_MS, light_steps};
 
+/// The version of Redis that scripts see. Part of the log format.
+pub(crate) const REDIS_VERSION: &str = "7.2.0";
+
 thread_local! {
     /// A cache: no result depends on whether it is there, or on what it has run.
     static INTERPRETER: Cell<Option<Interpreter>> = const { Cell::new(None) };

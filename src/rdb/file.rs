@@ -10,7 +10,7 @@
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use super::decode::{self, Allowance, Input};
-use super::format::{CRC, Checksum, Dialect, VERSION_9, VERSION_10, opcode};
+use super::format::{CRC, Checksum, Dialect, VERSION_9, VERSION_10, VERSION_11, opcode};
 use super::{Error, Record, encode};
 
 const HEADER_BYTES: usize = 9;
@@ -160,14 +160,14 @@ impl<R: Read> Reader<R> {
     }
 }
 
-/// Writes a file of version 10. If no value needs that, [`finish`](Writer::finish) lowers it to 9.
+/// Writes a file in the oldest version that holds its values. [`finish`](Writer::finish) puts that
+/// version into the header.
 pub(crate) struct Writer<W> {
     output: W,
     database: Option<u64>,
     bytes: u64,
-    checksum: Checksum,
-    /// The checksum with a header of version 9, while that version holds every value.
-    older_checksum: Option<Checksum>,
+    /// The versions that hold every value so far, oldest first, each with the file's checksum.
+    candidates: Vec<(u16, Checksum)>,
 }
 
 fn header(version: u16) -> Vec<u8> {
@@ -175,12 +175,19 @@ fn header(version: u16) -> Vec<u8> {
 }
 
 impl<W: Write + Seek> Writer<W> {
-    pub(crate) fn new(output: W) -> io::Result<Writer<W>> {
-        let (checksum, mut older_checksum) = (CRC.digest(), CRC.digest());
-        older_checksum.update(&header(VERSION_9));
-        let mut it = Writer { output, database: None, bytes: 0, checksum, older_checksum: None };
-        it.put(&header(VERSION_10))?;
-        Ok(Writer { older_checksum: Some(older_checksum), ..it })
+    pub(crate) fn new(mut output: W) -> io::Result<Writer<W>> {
+        let candidates = [VERSION_9, VERSION_10, VERSION_11].map(|version| {
+            let mut checksum = CRC.digest();
+            checksum.update(&header(version));
+            (version, checksum)
+        });
+        output.write_all(&header(VERSION_11))?;
+        Ok(Writer {
+            output,
+            database: None,
+            bytes: HEADER_BYTES as u64,
+            candidates: candidates.into(),
+        })
     }
 
     /// The value must be valid, and no key may be written twice to one database.
@@ -195,9 +202,7 @@ impl<W: Write + Seek> Writer<W> {
             bytes.extend(expires_at_ms.to_le_bytes());
         }
         let (kind, version) = encode::kind_and_version(&record.value);
-        if version > VERSION_9 {
-            self.older_checksum = None;
-        }
+        self.candidates.retain(|(candidate, _)| *candidate >= version);
         bytes.push(kind);
         encode::string(&mut bytes, &record.key);
         encode::value(&mut bytes, &record.value);
@@ -206,25 +211,20 @@ impl<W: Write + Seek> Writer<W> {
 
     /// Ends the file and flushes it, but does not sync it.
     pub(crate) fn finish(mut self) -> io::Result<W> {
-        if let Some(checksum) = self.older_checksum.take() {
-            let end = self.output.stream_position()?;
-            self.output.seek(SeekFrom::Start(end.saturating_sub(self.bytes)))?;
-            self.output.write_all(&header(VERSION_9))?;
-            self.output.seek(SeekFrom::Start(end))?;
-            self.checksum = checksum;
-        }
         self.put(&[opcode::END])?;
-        self.output.write_all(&self.checksum.finalize().to_le_bytes())?;
+        let (version, checksum) = self.candidates.remove(0);
+        let end = self.output.stream_position()?;
+        self.output.seek(SeekFrom::Start(end.saturating_sub(self.bytes)))?;
+        self.output.write_all(&header(version))?;
+        self.output.seek(SeekFrom::Start(end))?;
+        self.output.write_all(&checksum.finalize().to_le_bytes())?;
         self.output.flush()?;
         Ok(self.output)
     }
 
     fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.bytes += bytes.len() as u64;
-        self.checksum.update(bytes);
-        if let Some(checksum) = &mut self.older_checksum {
-            checksum.update(bytes);
-        }
+        self.candidates.iter_mut().for_each(|(_, checksum)| checksum.update(bytes));
         self.output.write_all(bytes)
     }
 }

@@ -10,6 +10,8 @@ pub(super) type Checksum = crc::Digest<'static, u64, Table<16>>;
 pub(super) const VERSION_9: u16 = 9;
 /// Redis 7.0, which added the counters of streams.
 pub(super) const VERSION_10: u16 = 10;
+/// Redis 7.2, which added the time at which a consumer was last active.
+pub(super) const VERSION_11: u16 = 11;
 
 /// Redis and Valkey share the versions up to 11. After that, a number may have two meanings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -64,7 +64,7 @@ pub(crate) struct Group {
 pub(crate) struct Consumer {
     pub(crate) name: Vec<u8>,
     pub(crate) seen_ms: u64,
-    /// When it last received an entry. Redis records this from 7.2 on. It is never encoded.
+    /// When it last received an entry, if it ever has. In a format without it, this is `seen_ms`.
     pub(crate) active_ms: Option<u64>,
 }
 

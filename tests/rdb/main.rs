@@ -148,7 +148,9 @@ fn what_cannot_be_stored_is_named() {
 
 #[test]
 fn what_is_written_reads_back_in_the_oldest_version_that_holds_it() {
-    for (name, header) in [("redis-6.2", b"REDIS0009"), ("redis-7.0", b"REDIS0010")] {
+    for (name, header) in
+        [("redis-6.2", b"REDIS0009"), ("redis-7.0", b"REDIS0010"), ("valkey-9.1", b"REDIS0011")]
+    {
         let original = records(&Fixture::named(name).file);
         let file = written(&original);
         assert!(file.starts_with(header), "{name}");

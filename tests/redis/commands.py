@@ -19,11 +19,14 @@ DEL {any}; UNLINK any; EXISTS {any}; TYPE any; RENAME any any; RENAMENX any any;
 COPY any any [DB database] [REPLACE]; MOVE any database; DBSIZE; KEYS glob; PERSIST any
 PEXPIREAT any deadline [NX|XX|GT|LT]; PEXPIRETIME any; EXPIREAT any 1
 
+PFADD counter [member] [value]; PFADD counter visitors; PFADD counter members; DEL counter
+PFCOUNT counter; PFCOUNT {counter} [any]; PFMERGE counter [counter] [counter|any]
+
 HSET hash {member value}; HSET hash {member integer}; HMSET hash {member value}; HSET hash fields
 HSETNX hash member value; HGET hash member; HMGET hash {member}; HGETALL hash; HKEYS hash
 HVALS hash; HDEL hash {member}; HEXISTS hash member; HLEN hash; HSTRLEN hash member
 HINCRBY hash member integer; HINCRBYFLOAT hash member float; HRANDFIELD hash 9999 [WITHVALUES]
-HSCAN hash 0 COUNT 99999 [MATCH glob]; HDEL hash members
+HSCAN hash 0 COUNT 99999 [MATCH glob] [NOVALUES]; HDEL hash members
 
 LPUSH list {member}; RPUSH list {member}; LPUSHX list {member}; RPUSHX list {member}
 RPUSH list members; LPOP list [count]; RPOP list [count]; LMPOP 2 list list LEFT|RIGHT [COUNT count]
@@ -44,7 +47,7 @@ SSCAN set 0 COUNT 99999 [MATCH glob]
 ZADD zset {score member}; ZADD zset [NX|XX] [GT|LT] [CH] {score member}; ZADD zset scored
 ZADD zset [NX|XX] [GT|LT] INCR score member; ZINCRBY zset score member; ZCARD zset
 ZREM zset {member}; ZREM zset members; ZSCORE zset member; ZMSCORE zset {member}
-ZRANK zset member; ZREVRANK zset member; ZCOUNT zset bound bound; ZPOPMIN zset [count]
+ZRANK|ZREVRANK zset member [WITHSCORE]; ZCOUNT zset bound bound; ZPOPMIN zset [count]
 ZPOPMAX zset [count]; ZMPOP 2 zset zset MIN|MAX [COUNT count]; ZRANDMEMBER zset 9999 [WITHSCORES]
 ZRANGE zset index index [REV] [WITHSCORES]; ZREVRANGE zset index index [WITHSCORES]
 ZRANGE zset bound bound BYSCORE [REV] [LIMIT index index] [WITHSCORES]
@@ -64,9 +67,9 @@ XADD stream MAXLEN [=] count next a 1; XADD stream MINID id next a 1; XADD strea
 XTRIM stream MAXLEN [=] count; XTRIM stream MINID id; XDEL stream {id}; XLEN stream
 XRANGE stream first last [COUNT index]; XREVRANGE stream last first [COUNT index]
 XSETID stream next [ENTRIESADDED count] [MAXDELETEDID id]; XINFO STREAM stream [FULL]
-XREAD [COUNT count] STREAMS stream stream id|0|$ id|0; XINFO STREAM stream FULL COUNT index
-XGROUP CREATE stream group id|0|$ MKSTREAM [ENTRIESREAD small]; XGROUP CREATE stream group 0
-XGROUP SETID stream group id|0|$ [ENTRIESREAD small]; XGROUP DESTROY stream group
+XREAD [COUNT count] STREAMS stream stream id|0|$|+ id|0|+; XINFO STREAM stream FULL COUNT index
+XGROUP CREATE stream group id|0|$ MKSTREAM [ENTRIESREAD 0|-1]; XGROUP CREATE stream group 0
+XGROUP SETID stream group id|0|$ [ENTRIESREAD 0|-1]; XGROUP DESTROY stream group
 XGROUP CREATECONSUMER|DELCONSUMER stream group consumer; XINFO CONSUMERS stream group
 XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS stream >; XINFO GROUPS stream
 XREADGROUP GROUP group consumer [COUNT count] STREAMS stream stream >|0 >|id; XACK stream group {id}
@@ -80,15 +83,19 @@ XAUTOCLAIM stream group consumer idle first [COUNT count] [JUSTID]
 BLOCK_TEMPLATES = ["XTRIM blocks MAXLEN ~ count [LIMIT limit]", "XTRIM blocks MINID ~ id"]
 BLOCK_TEMPLATES += ["XTRIM blocks MAXLEN count", "XDEL blocks {id}"]
 
+# Redis 8 lowers an ENTRIESREAD to the number of entries added, but the clients of 7.2 expect it to
+# stay. So only that stream, which has had enough entries, is given more than 0.
+LAG_TEMPLATES = ["XGROUP CREATE blocks group id|0 [ENTRIESREAD small]", "XINFO GROUPS blocks"]
+LAG_TEMPLATES += ["XREADGROUP GROUP g ana COUNT count STREAMS blocks >", "XINFO GROUPS blocks"]
+
 TYPES = ["string", "hash", "list", "set", "zset", "stream"]
 MEMBERS = ["a", "b", "c", "ab", "", "0", "1", "2", "-7", "007", "x" * 70, "y" * 700, b"\xff\r\n"]
 INTEGERS = [0, 1, -1, 5, 100, 2**31, 2**63 - 1, -(2**63)]
 SCORES = [0, 1, 2, 3, -1, 1.5, -2.25, 0.1, "1e3", "inf", "-inf", "+inf", 2**53]
 NONSENSE = ["nonsense", "", "1.5", "-1", "nan", "99999999999999999999"]
 
-# Not damaged: the reply would be random, or that of a later Redis, or the error for another of two
-# invalid arguments.
-FRAGILE = "SPOP|RAND|SCAN|SORT|RANK$|EXPIREAT|GETEX"
+# Not damaged: the reply would be random, or the error for another of two invalid arguments.
+FRAGILE = "SPOP|RAND|SCAN|SORT|EXPIREAT|GETEX"
 
 UNWATCHED = "XGROUP|XREADGROUP|XACK|XCLAIM|XAUTOCLAIM|XSETID"
 
@@ -104,10 +111,11 @@ class Commands:
         choice, between = random.choice, random.randint
         self.generators = {
             "text": lambda: f"text:{between(0, 1)}",
+            "counter": lambda: f"counter:{between(0, 3)}",
             "member": lambda: choice(MEMBERS),
             "value": lambda: choice(MEMBERS + INTEGERS + [1.5, "3e2"]),
             "integer": lambda: choice(INTEGERS),
-            # Redis 7.0 saturates the lowest integer to the highest value of a narrow field.
+            # Redis saturates the lowest integer to the highest value of a narrow field.
             "bits": lambda: choice([*INTEGERS[:-1], -(2**62)]),
             "float": lambda: choice([1, -1, 0.1, 0.2, 2.5, "1e10", "5.0e3", "1e-7", "inf"]),
             "score": lambda: choice(SCORES),
@@ -165,6 +173,9 @@ class Commands:
         if name in TYPES or name == "any":
             kind = choice(TYPES) if name == "any" or self.random.random() < 0.03 else name
             return [f"{kind}:{between(0, 2)}"]
+        if name == "visitors":
+            # Of every length modulo 8, and at times enough for a dense HyperLogLog.
+            return [self.random.randbytes(between(1, 20)) for _ in range(choice([30, 700, 2000]))]
         if name in ("members", "fields", "scored"):
             # Enough to leave the packed forms, and to come back.
             start, prefix = between(0, 300), choice(["", "m"])
@@ -189,9 +200,9 @@ class Commands:
         chosen = [it.replace("stream", key) for it in self.random.choices(templates, k=120)]
         commands = [["DEL", key], *map(self.expand, chosen)]
         for template in self.random.choices(BLOCK_TEMPLATES, k=3):
-            count = self.random.randint(0, 150)
+            count = self.random.randint(5, 150)
             commands += [self.expand("XADD blocks next a 1") for _ in range(count)]
-            commands.append(self.expand(template))
+            commands += map(self.expand, [template, *LAG_TEMPLATES])
         return commands
 
     def sequence(self, length):

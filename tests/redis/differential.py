@@ -7,9 +7,9 @@ after all servers have been killed and have restarted from a snapshot and their 
 
 import argparse
 import random
-import re
 import sys
 
+import current
 import servers
 from commands import Commands
 
@@ -21,13 +21,13 @@ UNORDERED_PAIRS = {"HGETALL", "HSCAN", "ZSCAN"}
 
 
 def normalize(command, reply):
-    """Removes what Redis leaves open: the order within a set, the digits of a score, and times."""
+    """Removes what Redis leaves open: the order within a set, the sign of a zero, and times."""
     name, (kind, contents) = command[0], reply
     if kind == "-":
         # Our errors are UTF-8, also where they quote a binary name: see src/docs/use/redis.md.
         return kind, contents.decode(errors="replace").encode()
     if name.startswith("Z"):
-        kind, contents = with_short_floats(reply)
+        kind, contents = without_negative_zero(reply)
     if not isinstance(contents, list):
         return kind, contents
     if name == "XINFO" and command[1] == "STREAM":
@@ -37,23 +37,26 @@ def normalize(command, reply):
     if name == "XPENDING" and len(command) > 3:
         return kind, [item[:2] + item[3:] for _, item in contents]
     items = contents[1][1] if name.endswith("SCAN") else contents
+    if name == "ZSCAN":
+        # Only here does Redis still print 17 digits, if the set is large.
+        items[1::2] = [(kind, float(score)) for kind, score in items[1::2]]
     has_pairs = "RAND" in name and str(command[-1]).startswith("WITH")
-    if name in UNORDERED_PAIRS or has_pairs and items and items[0][0] != "*":
+    if name == "HSCAN" and command[-1] == "NOVALUES":
+        items.sort()
+    elif name in UNORDERED_PAIRS or has_pairs and items and items[0][0] != "*":
         items[:] = sorted(zip(items[::2], items[1::2], strict=True))
     elif name in UNORDERED:
         items.sort()
     return kind, contents
 
 
-def with_short_floats(reply):
-    """Redis 7.0 prints 17 digits, and we the fewest that give the same number. We store -0 as 0."""
+def without_negative_zero(reply):
+    """We store -0 as 0."""
     kind, contents = reply
     if isinstance(contents, list):
-        return kind, [with_short_floats(item) for item in contents]
+        return kind, [without_negative_zero(item) for item in contents]
     if contents == b"-0":
         return kind, b"0"
-    if kind in "$," and contents and re.fullmatch(rb"-?\d+(\.\d+|(\.\d+)?e.\d+|\d{16,})", contents):
-        return kind, repr(float(contents)).encode()
     return reply
 
 
@@ -89,7 +92,7 @@ def compare_replies(commands, expected, found):
 
 
 def compare_states(redis_port, port):
-    expected, found = servers.contents(redis_port), servers.contents(port)
+    expected, found = (servers.contents(it, with_activity=True) for it in (redis_port, port))
     for key in sorted(expected.keys() | found.keys()):
         if expected.get(key) != found.get(key):
             return f"key {key}:\n  Redis {show(expected.get(key))}\n  ours  {show(found.get(key))}"
@@ -97,12 +100,7 @@ def compare_states(redis_port, port):
 
 
 def check_seed(seed, length, redis_port, port):
-    commands = [["FLUSHALL"]]
-    for command in Commands(random.Random(seed)).sequence(length):
-        # Redis 7.0's SORT takes an errno left by an earlier command for its own. This resets it.
-        if command[0] in ("SORT", "SORT_RO"):
-            commands.append(["ZADD", "no-such-key", "XX", 1.5, "member"])
-        commands.append(command)
+    commands = [["FLUSHALL"], *Commands(random.Random(seed)).sequence(length)]
     protocol = 2 + seed % 2
     expected = run(servers.Client(redis_port, protocol), commands)
     half = len(commands) // 2
@@ -122,7 +120,7 @@ def main():
     parser.add_argument("--commands", type=int, default=3000, help="commands per seed")
     arguments = parser.parse_args()
     failures = 0
-    with servers.redis() as redis_port, servers.Cluster(3) as cluster:
+    with servers.redis(program=current.server()) as redis_port, servers.Cluster(3) as cluster:
         for seed in range(arguments.seed, arguments.seed + arguments.seeds):
             difference = check_seed(seed, arguments.commands, redis_port, cluster.ports[seed % 3])
             if difference:

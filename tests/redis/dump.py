@@ -2,7 +2,7 @@
 """Copies random keys of every type from Redis to a cluster and back, with DUMP and RESTORE.
 
 The cluster must show what Redis shows, and Redis must end with the DEBUG DIGEST that it had. Both
-must also answer alike to invalid arguments and to a WATCH. Needs redis-server 7.0.
+must also answer alike to invalid arguments and to a WATCH.
 """
 
 import argparse
@@ -10,6 +10,7 @@ import itertools
 import random
 import sys
 
+import current
 import differential
 import servers
 from commands import Commands
@@ -36,12 +37,12 @@ def check_round_trip(seed, redis_port, port):
     redis = servers.Client(redis_port)
     commands = Commands(random.Random(seed)).sequence(1500)
     differential.run(redis, [["FLUSHALL"], *(it for it in commands if "FLUSH" not in it[0])])
-    digest, contents = redis.call("DEBUG", "DIGEST"), servers.contents(redis_port)
+    digest, contents = redis.call("DEBUG", "DIGEST"), servers.contents(redis_port, True)
     assert copy(redis_port, port) > 10, "too few keys"
     if difference := differential.compare_states(redis_port, port):
         return difference
     copy(port, redis_port)
-    if (redis.call("DEBUG", "DIGEST"), servers.contents(redis_port)) != (digest, contents):
+    if (redis.call("DEBUG", "DIGEST"), servers.contents(redis_port, True)) != (digest, contents):
         return f"after the way back, {differential.compare_states(redis_port, port)}"
     return None
 
@@ -66,7 +67,8 @@ def main():
     parser.add_argument("--seeds", type=int, default=4, help="how many seeds")
     seeds = range(parser.parse_args().seeds)
     settings = ["--enable-debug-command", "local", "--sanitize-dump-payload", "yes"]
-    with servers.redis(*settings) as redis_port, servers.Cluster(3) as cluster:
+    redis = servers.redis(*settings, program=current.server())
+    with redis as redis_port, servers.Cluster(3) as cluster:
         results = {"replies": check_replies(redis_port, cluster.ports[0])}
         for seed in seeds:
             results[f"seed {seed}"] = check_round_trip(seed, redis_port, cluster.ports[seed % 3])

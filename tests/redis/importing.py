@@ -12,6 +12,7 @@ import time
 import unittest
 from pathlib import Path
 
+import current
 import servers
 
 DEADLINE_MS = 4_000_000_000_123
@@ -184,10 +185,11 @@ class Import(unittest.TestCase):
             reasons = {it["key"]: it["reason"] for it in report["not_copied"]}
             self.assertEqual(code, 12)
             expected = {"both": "--replace", "long": "limits.value_bytes", "events\\n": "TOOBIG"}
-            expected |= {"visitors": "HyperLogLog", None: "16 databases"}
+            expected |= {None: "16 databases"}
             self.assertEqual(reasons.keys(), expected.keys())
             for key, text in expected.items():
                 self.assertIn(text, reasons[key])
+            self.assertEqual(ours.call("PFCOUNT", "visitors"), (":", 1))
             values = [value for _, value in ours.call("MGET", "fine", "both", "only", "long")[1]]
             self.assertEqual(values, [b"1", b"ours", b"ours", None])
             run_import(url, cluster, "--replace")
@@ -472,7 +474,8 @@ class RoundTrip(unittest.TestCase):
 
     def test_through_an_rdb_file(self):
         self.export(self.directory / "dump.rdb")
-        with servers.redis(*self.DEBUG, "--dir", self.directory) as port:
+        options = [*self.DEBUG, "--dir", self.directory]
+        with servers.redis(*options, program=current.server()) as port:
             self.assert_same_as_at_first(port)
 
     def test_through_json_lines(self):

@@ -3,15 +3,19 @@
 import contextlib
 import os
 import random
+import re
 import socket
 import subprocess
 import tempfile
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+from current import ROOT, TARGET
+
 REDIS = os.environ.get("REDIS_SERVER", "redis-server")
+
+# Times, the size of Redis' radix tree, and the fields for features of Redis 8.
+IGNORED_STREAM_FIELDS = (b"seen-time", b"idle", b"radix-tree", b"idmp", b"pids", b"iids", b"nacked")
 
 
 class Client:
@@ -82,12 +86,12 @@ def wait_until_writable(port):
 
 
 @contextlib.contextmanager
-def redis(*options):
+def redis(*options, program=REDIS):
     """Yields the port. REDIS_SERVER names another program than redis-server."""
     [port] = free_ports(1)
     with tempfile.TemporaryDirectory() as directory:
         settings = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", directory]
-        with running([REDIS, *settings, *options]):
+        with running([program, *settings, *options]):
             wait_until_writable(port)
             yield port
 
@@ -164,21 +168,39 @@ class Cluster:
             process.wait()
 
 
-def comparable_stream(fields):
-    """The fields of a reply of XINFO, without times and the size of Redis' radix tree."""
+def comparable_stream(fields, with_activity=True):
+    """The fields of a reply of XINFO, without times. Only whether there was activity remains."""
     found = {}
     for (_, name), (_, value) in zip(fields[::2], fields[1::2], strict=True):
         if name == b"pending" and isinstance(value, list):
             value = [item[:-2] + item[-1:] for _, item in value]
         elif name in (b"groups", b"consumers") and isinstance(value, list):
-            value = [comparable_stream(item) for _, item in value]
-        if not name.startswith((b"radix-tree", b"seen-time", b"idle")):
+            value = [comparable_stream(item, with_activity) for _, item in value]
+        elif name in (b"inactive", b"active-time"):
+            if not with_activity:
+                continue
+            value = value >= 0
+        if not name.startswith(IGNORED_STREAM_FIELDS):
             found[name] = value
     return found
 
 
-def contents(port):
-    """Every key of every database, with its type, value and whether it expires."""
+def comparable_string(string):
+    """A HyperLogLog loses its cached count, and its runs of one rank are split into registers."""
+    if not string.startswith(b"HYLL"):
+        return string
+    if string[4] == 0:
+        return string[:8] + string[16:]
+    runs = re.findall(rb"[\x40-\x7f]?.", string[16:], re.DOTALL)
+    split = (it if it[0] < 0x80 else bytes([it[0] & ~3]) * (it[0] % 4 + 1) for it in runs)
+    return string[:8] + b"".join(split)
+
+
+def contents(port, with_activity=False):
+    """Every key of every database, with its type, value and whether it expires.
+
+    `with_activity` includes whether each consumer has been active, which needs Redis 7.2.
+    """
     readers = {
         b"string": lambda key: ("GET", key),
         b"list": lambda key: ("LRANGE", key, 0, -1),
@@ -204,6 +226,8 @@ def contents(port):
                 scores = [float(score) for _, score in value[1::2]]
                 value = list(zip(value[::2], scores, strict=True))
             elif name == b"stream":
-                value = comparable_stream(value)
+                value = comparable_stream(value, with_activity)
+            elif name == b"string":
+                value = comparable_string(value)
             found[database, key] = name, value, deadline
     return found

@@ -52,12 +52,6 @@ impl Contents {
         self.expires_at_ms.is_some_and(|at_ms| i128::from(at_ms) <= i128::from(now_ms))
     }
 
-    /// Redis stores one as a string: a magic number, an encoding, and three zeros.
-    pub fn is_hyperloglog(&self) -> bool {
-        let Value::String(bytes) = &self.value else { return false };
-        matches!(bytes[..], [b'H', b'Y', b'L', b'L', 0 | 1, 0, 0, 0, ..])
-    }
-
     /// Names the first thing in which `copy` differs, if there is any.
     pub fn difference(&self, copy: &Contents) -> Option<&'static str> {
         let is_exact = !self.is_before_7 && !copy.is_before_7;
@@ -129,7 +123,7 @@ pub mod tests {
             name: b"workers".to_vec(),
             last_id: id,
             entries_read: Some(1),
-            consumers: vec![Consumer { name: name.clone(), seen_ms: 7, active_ms: None }],
+            consumers: vec![Consumer { name: name.clone(), seen_ms: 7, active_ms: Some(7) }],
             pending: vec![Pending { id, consumer: name, delivered_ms: 6, deliveries: 2 }],
         };
         let entries = vec![StreamEntry { id, fields: vec![(b"a".to_vec(), b"\xfe".to_vec())] }];

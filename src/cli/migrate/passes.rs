@@ -19,7 +19,6 @@ use crate::cli::exit::Failure;
 
 const PASSES_MAX: u32 = 4;
 
-const HYPERLOGLOG: &str = "a HyperLogLog: its bytes are copied, but PFCOUNT is not supported";
 const FIELD_DEADLINES: &str = "the deadlines of hash fields; the fields are copied";
 const CHANGED_IN_TARGET: &str = "another client has changed it during this run";
 const STILL_WRITTEN: &str = "the source was written to during the last comparison: stop the \
@@ -162,7 +161,8 @@ impl Migration<'_> {
                 Some(what) => format!("{target} has this key with other contents ({what})"),
                 None => {
                     self.claims.insert(name.clone(), Claim::new(present, is_created));
-                    return Outcome::Equal(wanted.value.type_name(), self.shortcoming(wanted));
+                    let shortcoming = wanted.has_field_deadlines.then_some(FIELD_DEADLINES);
+                    return Outcome::Equal(wanted.value.type_name(), shortcoming);
                 }
             },
         };
@@ -182,11 +182,6 @@ impl Migration<'_> {
                 return Outcome::Written;
             }
         })
-    }
-
-    fn shortcoming(&self, wanted: &Contents) -> Option<&'static str> {
-        let is_unusable = wanted.is_hyperloglog() && self.target.is_cluster();
-        is_unusable.then_some(HYPERLOGLOG).or(wanted.has_field_deadlines.then_some(FIELD_DEADLINES))
     }
 
     pub fn write(&mut self, database: u64, changes: &[Change<'_>]) -> Result<(), Failure> {

@@ -124,6 +124,7 @@ impl KeyPrinter {
             StreamPart::Consumer { name, seen_ms } => {
                 (Some(("consumer", name)), vec![("seen_ms", seen_ms.into())])
             }
+            StreamPart::Activity { active_ms } => (None, vec![("active_ms", active_ms.into())]),
             StreamPart::Pending(entry, Delivery { at_ms, count, .. }) => {
                 let delivery = [("delivered_ms", at_ms.into()), ("deliveries", count.into())];
                 (None, [("pending", id(entry))].into_iter().chain(delivery).collect())

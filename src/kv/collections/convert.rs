@@ -43,7 +43,7 @@ fn group(name: &[u8], group: &Group) -> rdb::Group {
     let consumer = |it: &Consumer| rdb::Consumer {
         name: it.name.to_vec(),
         seen_ms: it.seen_ms,
-        active_ms: None,
+        active_ms: it.active_ms,
     };
     let pending = group.pending_in(StreamId::ALL, None).map(|(at, it)| rdb::Pending {
         id: id(at),

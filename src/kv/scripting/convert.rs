@@ -25,6 +25,10 @@ pub(super) fn for_script(reply: &Reply, resp: Resp) -> RespValue {
         (Reply::Integer(number), _) => RespValue::Integer(*number),
         (Reply::Value(value), _) => RespValue::Bulk(value.to_vec()),
         (Reply::Text(text), _) => RespValue::Status((*text).into()),
+        (Reply::Verbatim(it), Resp::Three) if let Some(&format) = it.format.first_chunk() => {
+            RespValue::Verbatim { format, text: it.text.to_vec() }
+        }
+        (Reply::Verbatim(it), _) => RespValue::Bulk(it.text.to_vec()),
         (Reply::Double(_), _) => double(reply, resp),
         (Reply::Error(error), _) => RespValue::Error(error_text(error)),
         (Reply::Set(_), Resp::Three) => RespValue::Set(items()),

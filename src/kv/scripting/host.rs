@@ -7,11 +7,11 @@
 
 use std::mem;
 
-use super::commands::{Local, WRONG_ARITY, denial, for_each_key, parse_error};
+use super::commands::{self, Local, WRONG_ARITY, for_each_key, parse_error};
 use super::flags::Flags;
 use super::footprint::{Footprint, Write};
 use super::parse::{ParseError, ScriptCommand, parse};
-use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
+use super::{OUT_OF_MEMORY, ScriptLog, convert, cost, info};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
@@ -22,13 +22,13 @@ use crate::kv::request::{Action, ScriptLimits, Statement};
 use crate::kv::rights::{Denied, Permissions};
 use crate::kv::store::{Checkpoint, Claim, Databases, EntryContext};
 use crate::kv::types::{Budget, Failure, ParseLimits, StreamRead};
-use crate::kv::users::User;
+use crate::kv::users::Users;
 use crate::lua::{Host, Limit, Remainder, Resp, RespValue};
 
 /// What a command counts against the entry's work, besides what it visits.
 const COMMAND_WORK: usize = 8;
 
-/// The same for a write that may affect a whole database.
+/// The same for a write that may affect a whole database, and for INFO.
 const DATABASE_WORK: usize = 256;
 
 /// A reply takes this much more for each item while it is converted, and a short item is a copy.
@@ -37,7 +37,9 @@ const COPIED_ITEM_BYTES_MAX: usize = 256;
 
 /// Who calls a script, and how.
 pub(super) struct Caller<'a> {
-    pub(super) user: &'a User,
+    pub(super) users: &'a Users,
+    /// Identifies the caller among the users.
+    pub(super) revision: u64,
     /// `None` allows everything.
     pub(super) permissions: Option<&'a Permissions>,
     pub(super) database: Database,
@@ -171,7 +173,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let bytes = words.iter().map(|word| word.len()).sum();
         self.execution.charge_work(COMMAND_WORK + words.len(), bytes)?;
         self.budget().hold(Budget::size_of_elements(words.len(), bytes))?;
-        if let Some(local) = Local::named(words) {
+        if let Some(local) = Local::named(words, self.entry.version) {
             return self.execute_local(local, &words[1..]);
         }
         let mut parsed = self.parse(words).map_err(|error| Stop::Error(parse_error(&error)))?;
@@ -179,7 +181,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if let Some(reads) = &mut self.log.reads {
             reads.add(&parsed.action); // ext::tracking
         }
-        if let Action::Call(call) = &parsed.action
+        if self.entry.version < ClusterVersion::V7
+            && let Action::Call(call) = &parsed.action
             && StreamRead::of(call).is_some_and(|read| read.block_ms.is_some())
         {
             let name = call.name().to_lowercase();
@@ -281,12 +284,26 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         self.charge_for_rights(parsed)?;
         permissions
             .check(parsed.spec, &parsed.action)
-            .map_err(|denied| Stop::Error(denial(&denied)))
+            .map_err(|denied| self.denial(&denied, parsed.full_name()))
+    }
+
+    fn denial(&self, denied: &Denied, command: &str) -> Stop {
+        if self.entry.version < ClusterVersion::V7 {
+            return Stop::Error(commands::denial_of_version_6(denied));
+        }
+        // The caller's name is found by a search among all users.
+        let Caller { users, revision, .. } = self.caller;
+        match self.budget().visit(users.iter().len()) {
+            Ok(()) => {
+                Stop::Error(commands::denial(denied, users.name_of_author(revision), command))
+            }
+            Err(failure) => failure.into(),
+        }
     }
 
     /// Each key and channel may be matched against each of the user's patterns.
     fn charge_for_rights(&self, parsed: &ScriptCommand) -> Result<(), Exceeded> {
-        let user = self.caller.user;
+        let user = self.caller.users.author_of(self.caller.revision);
         let patterns = user.key_patterns().len() + user.channel_patterns().len();
         let mut bytes = 0;
         if !for_each_key(&parsed.action, &mut |key| bytes += 16 + key.len())
@@ -336,7 +353,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             return Err(Stop::Error(WRONG_ARITY.into()));
         }
         if !self.may_run(local) {
-            return Err(Stop::Error(denial(&Denied::Command)));
+            return Err(self.denial(&Denied::Command, local.name()));
         }
         match (local, arguments) {
             (Local::Select, [number]) => {
@@ -345,14 +362,18 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 self.progress.database = Some(Database::new(number).ok_or_else(out_of_range)?);
                 Ok(Reply::Ok)
             }
+            (Local::Info, sections) => {
+                self.budget().visit(DATABASE_WORK)?;
+                Ok(info::reply(self.databases, self.entry.version, sections))
+            }
+            (Local::Wait, [replicas, timeout_ms]) => Ok(commands::wait(replicas, timeout_ms)),
             (_, [message]) => Ok(Reply::Value(Bytes::from(*message))),
             _ => Ok(Reply::Text("PONG")),
         }
     }
 
     fn may_run(&self, local: Local) -> bool {
-        let categories = [AclCategory::Fast, AclCategory::Connection];
-        self.caller.permissions.is_none_or(|it| it.may_run(local.name(), None, &categories))
+        self.caller.permissions.is_none_or(|it| it.may_run(local.name(), None, &local.categories()))
     }
 }
 
@@ -370,7 +391,7 @@ impl Host for ScriptHost<'_, '_> {
     }
 
     fn is_permitted(&self, words: &[&[u8]]) -> Result<bool, Vec<u8>> {
-        let parsed = match Local::named(words) {
+        let parsed = match Local::named(words, self.entry.version) {
             Some(local) if local.allows(words.len() - 1) => return Ok(self.may_run(local)),
             Some(_) => Err(ParseError::Arity),
             None => self.parse(words),

@@ -12,6 +12,7 @@
 //! | `mod.rs` | EVAL and SCRIPT |
 //! | `host.rs` | the commands of a running script |
 //! | `commands.rs` | the kinds, keys and errors of those commands |
+//! | `info.rs` | what INFO shows to a script |
 //! | `cost.rs`, `footprint.rs` | what a script pays for their time, and for their memory |
 //! | `convert.rs` | replies as a script sees them, and its result as a reply |
 //! | `flags.rs` | the line `#!lua flags=…` |
@@ -23,6 +24,7 @@ mod cost;
 mod flags;
 mod footprint;
 mod host;
+mod info;
 mod log;
 pub(super) mod parse;
 #[cfg(test)]
@@ -271,7 +273,8 @@ impl<'a> Scripting<'a> {
         let user = self.users.author_of(self.revision);
         let permissions = self.permissions.get_or_init(|| Permissions::unless_unrestricted(user));
         let caller = host::Caller {
-            user,
+            users: self.users,
+            revision: self.revision,
             permissions: permissions.as_ref(),
             database,
             flags,

@@ -20,6 +20,15 @@ pub(in crate::kv) struct ScriptCommand {
     pub(in crate::kv) action: Action,
 }
 
+impl ScriptCommand {
+    /// Its name, followed by that of its subcommand if it has one.
+    pub(super) fn full_name(&self) -> &'static str {
+        let Action::Call(call) = &self.action else { return self.spec.name };
+        let subcommand = call.arguments().first().and_then(|word| self.spec.subcommand(word));
+        subcommand.map_or(self.spec.name, |it| it.full_name)
+    }
+}
+
 /// Why words are not a data command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::kv) enum ParseError {

@@ -22,7 +22,8 @@ fn with_host(script: &mut dyn FnMut(&mut dyn Host)) -> (Databases, Vec<Event>, u
     execution.charge_work(ENTRY_WORK_MAX - WORK, 0).expect("it fits");
     execution.charge_created(0, ENTRY_CREATED_BYTES_MAX - CREATED_BYTES).expect("it fits");
     let caller = Caller {
-        user: users.default_user(),
+        users: &users,
+        revision: 0,
         permissions: None,
         database: Database::FIRST,
         flags: Flags::default(),

@@ -9,6 +9,7 @@ use super::support::{
     integer, is,
 };
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 
 /// Maximum offset of a bit in a string, as in Redis. A write is also bound by the value limit.
@@ -66,16 +67,24 @@ fn parse_offset(word: &[u8], bits: u32) -> Result<u64, Failure> {
 }
 
 fn count(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let Some(string) = reader.string(arguments.word()?)? else { return Ok(integer(0)) };
+    let key = arguments.word()?;
+    // Cluster version 6 returns early, without checking the remaining arguments.
+    let is_lenient = reader.version < ClusterVersion::V7;
+    if is_lenient && reader.string(key)?.is_none() {
+        return Ok(integer(0));
+    }
     let (start, end) = match arguments.rest().len() {
         0 => (0, -1),
         2 | 3 => (arguments.integer()?, arguments.integer()?),
         _ => return Err(Failure::syntax()),
     };
-    if end < start && start < 0 {
+    let is_empty = end < start && start < 0;
+    if is_lenient && is_empty {
         return Ok(integer(0));
     }
-    let span = Span::new(&string, start, end, parse_unit(arguments.rest().first())?);
+    let unit = parse_unit(arguments.rest().first())?;
+    let Some(string) = reader.string(key)?.filter(|_| !is_empty) else { return Ok(integer(0)) };
+    let span = Span::new(&string, start, end, unit);
     reader.budget.process(span.inner.len())?;
     let (words, rest) = span.inner.as_chunks::<8>();
     let ones = words.iter().map(|word| u64::from_ne_bytes(*word).count_ones());
@@ -90,14 +99,19 @@ fn position(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         bit @ (0 | 1) => bit == 1,
         _ => return Err(Failure::new("The bit argument must be 1 or 0.")),
     };
-    let Some(string) = reader.string(key)? else { return Ok(Reply::Integer(-i64::from(wanted))) };
+    let if_absent = Reply::Integer(-i64::from(wanted));
+    if reader.version < ClusterVersion::V7 && reader.string(key)?.is_none() {
+        return Ok(if_absent);
+    }
     let given = arguments.rest().len();
     if given > 3 {
         return Err(Failure::syntax());
     }
     let start = if given > 0 { arguments.integer()? } else { 0 };
     let unit = parse_unit(arguments.rest().get(1))?;
-    let span = Span::new(&string, start, if given > 1 { arguments.integer()? } else { -1 }, unit);
+    let end = if given > 1 { arguments.integer()? } else { -1 };
+    let Some(string) = reader.string(key)? else { return Ok(if_absent) };
+    let span = Span::new(&string, start, end, unit);
     // Without an end, the search for a 0 continues past the string.
     let beyond = (!wanted && given < 2 && !span.inner.is_empty()).then_some(span.tail.end);
     let mut skipped = 0;

@@ -7,6 +7,7 @@
 use super::scan;
 use super::string::get;
 use super::support::{Arguments, Budget, Random, Reader, Run, Writer};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::read_context::QueryContext;
 use crate::kv::reply::Reply;
@@ -141,7 +142,7 @@ impl Call {
         random: &Random,
     ) -> Reply {
         let (Run::Grow(run) | Run::Shrink(run)) = self.run() else {
-            return self.read(databases, database, budget, random);
+            return self.read(entry.version, databases, database, budget, random);
         };
         let value_bytes_max = usize::try_from(self.value_bytes_max).unwrap_or(usize::MAX);
         let mut writer = Writer { databases, database, entry, budget, random, value_bytes_max };
@@ -151,33 +152,26 @@ impl Call {
     /// Evaluates a call that does not write.
     pub(in crate::kv) fn read(
         &self,
+        version: ClusterVersion,
         databases: &Databases,
         database: Database,
         budget: &Budget,
         random: &Random,
     ) -> Reply {
         let Run::Inspect(run) = self.run() else {
-            return self.evaluate(databases.get(database), None, budget, random);
+            let store = databases.get(database);
+            return self.evaluate_at(store.clock_ms(), version, store, None, budget, random);
         };
         run(databases, budget, Arguments::new(self.spec(), &self.arguments))
             .unwrap_or_else(Reply::from)
     }
 
-    /// Evaluates a call that only reads keys. A call that lists keys lists only those in `subset`.
-    pub(in crate::kv) fn evaluate(
-        &self,
-        store: &Store,
-        subset: Option<&KeySubset<'_>>,
-        budget: &Budget,
-        random: &Random,
-    ) -> Reply {
-        self.evaluate_at(store.clock_ms(), store, subset, budget, random)
-    }
-
-    /// Like `evaluate`, at a log time that may be ahead of the store's.
+    /// Evaluates a call that only reads keys, at a log time that may be ahead of the store's. A
+    /// call that lists keys lists only those in `subset`.
     pub(in crate::kv) fn evaluate_at(
         &self,
         now_ms: u64,
+        version: ClusterVersion,
         store: &Store,
         subset: Option<&KeySubset<'_>>,
         budget: &Budget,
@@ -187,7 +181,7 @@ impl Call {
             return Reply::error("ERR a write must go through the log");
         };
         run(
-            Reader { store, subset, budget, random, now_ms },
+            Reader { store, subset, budget, random, now_ms, version },
             Arguments::new(self.spec(), &self.arguments),
         )
         .unwrap_or_else(Reply::from)

@@ -57,7 +57,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
     "HRANDFIELD" "key [count] [WITHVALUES]", at_least(1), Read(random_fields),
         [Read Hash Slow] [At(0): Read],
         "returns random fields; a negative count allows repetitions";
-    "HSCAN" "key cursor [MATCH glob] [COUNT n]", at_least(2), Read(scan),
+    "HSCAN" "key cursor [MATCH glob] [COUNT n] [NOVALUES]", at_least(2), Read(scan),
         [Read Hash Slow] [At(0): Read],
         "returns the next cursor and some fields with their values";
 };
@@ -178,7 +178,7 @@ fn random_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
     let Some(hash) = reader.get::<Hash>(key)? else { return Ok(scan::empty_page()) };
-    scan::page(arguments, reader.budget, hash.scan(cursor), |it| Some(reader.budget.value(it)))
+    scan::page(arguments, reader, hash.scan(cursor), |it| Some(reader.budget.value(it)))
 }
 
 fn value_of<'a>(

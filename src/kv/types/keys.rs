@@ -33,7 +33,8 @@ pub(super) const COMMANDS: &[Row] = commands! {
     "TYPE" "key", exactly(1), Parse(|l, mut a| Ok(Action::Query(Query::Type { key: a.key(l)? }))),
         [Keyspace Read Fast] [At(0): ReadOrWrite],
         "returns string, hash, list, set or zset, or none if there is no such key";
-    "OBJECT" "ENCODING key|VERSION key|REFCOUNT key|HELP", at_least(1), Parse(parse_object),
+    "OBJECT" "ENCODING key|VERSION key|REFCOUNT key|IDLETIME key|HELP", at_least(1),
+        Parse(parse_object),
         [Slow] [Keyless],
         "returns the encoding or the version of a key of any type",
         "ENCODING" exactly(1) [Keyspace Read Slow] [At(1): ReadOrWrite],
@@ -46,7 +47,8 @@ pub(super) const COMMANDS: &[Row] = commands! {
             "OBJECT ENCODING key  Redis' name for the nearest representation of the value",
             "OBJECT VERSION key   the log index of the key's last change, whatever its type",
             "OBJECT REFCOUNT key  always 1",
-            "IDLETIME and FREQ return an error, because accesses are not tracked.",
+            "OBJECT IDLETIME key  always 0, because accesses are not tracked",
+            "OBJECT FREQ is an error, as in a Redis that evicts nothing.",
             "Example: OBJECT ENCODING color",
         ];
     "RENAME" "key newkey", exactly(2), Parse(|l, a| parse_rename(l, a, false)),
@@ -440,6 +442,10 @@ fn object(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         Ok(Reply::Integer(found.version.cast_signed()))
     } else if is(subcommand, "REFCOUNT") {
         Ok(integer(1))
+    } else if is(subcommand, "IDLETIME") && reader.version >= ClusterVersion::V7 {
+        // A read leaves no trace, so any key may just have been read. With a higher number, a tool
+        // that removes idle keys could remove one that is in use.
+        Ok(integer(0))
     } else if is(subcommand, "IDLETIME") {
         Err(Failure::new("idle time not tracked: a read changes nothing, and no key is evicted"))
     } else if is(subcommand, "FREQ") {

@@ -7,6 +7,7 @@ use super::support::{
     index_range, integer,
 };
 use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::List;
 use crate::kv::reply::Reply;
 
@@ -310,7 +311,11 @@ fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
 }
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, (end, count)) = (arguments.word()?, End::of_sign(arguments.integer()?));
+    let (key, count) = (arguments.word()?, arguments.integer()?);
+    if count == i64::MIN && writer.entry.version >= ClusterVersion::V7 {
+        return Err(Failure::cannot_negate());
+    }
+    let (end, count) = End::of_sign(count);
     let Some(list) = writer.get::<List>(key)? else { return Ok(integer(0)) };
     let candidates = end.elements(list, list.len());
     let mut found = occurrences(candidates, arguments.word()?, all_if_zero(count), writer.budget)?;

@@ -3,7 +3,8 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `string`, `bits`, `hash`, `list`, `set`, `sorted_set`, `stream` | the data types |
+//! | `string`, `hash`, `list`, `set`, `sorted_set`, `stream` | the data types |
+//! | `bits`, `hyperloglog` | structures within a string |
 //! | `keys`, `expiry`, `scan`, `range`, `sort`, `dump` | the commands on keys of any type |
 //! | `blocking`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
 //! | `table` | all rows, and their index by name |
@@ -32,6 +33,7 @@ mod dump;
 mod execute;
 mod expiry;
 mod hash;
+mod hyperloglog;
 mod keys;
 mod list;
 mod range;

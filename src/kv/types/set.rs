@@ -160,7 +160,7 @@ fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
     let Some(set) = reader.get::<Set>(key)? else { return Ok(scan::empty_page()) };
     let candidates = set.scan(cursor).map(|(cursor, member)| (cursor, member, ()));
-    scan::page(arguments, reader.budget, candidates, |()| None)
+    scan::page(arguments, reader, candidates, |()| None)
 }
 
 /// The operands of a set operation, at least one. An absent key is `None`.

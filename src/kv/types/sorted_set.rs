@@ -294,7 +294,7 @@ fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
     let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(scan::empty_page()) };
-    scan::page(arguments, reader.budget, set.scan(cursor), |it| Some(text(reader.budget, it)))
+    scan::page(arguments, reader, set.scan(cursor), |it| Some(text(reader.budget, it)))
 }
 
 // Ranges

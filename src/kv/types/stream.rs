@@ -54,7 +54,8 @@ pub(super) const COMMANDS: &[Row] = commands! {
         Read(read::read),
         [Read Stream Slow Blocking] [Found(|words| read::keys(words, false)): Read]
         + has_keys_in_options,
-        "returns the entries after each id, or _ if there are none; $ is the last id";
+        "returns the entries after each id, or _ if there are none; $ is the last id",
+        help: &["The id + returns the last entry."];
     "XREADGROUP" "GROUP group consumer [COUNT n] [BLOCK milliseconds] [NOACK] STREAMS key \
         [key ...] id [id ...]", at_least(6), Shrink(read::read_group),
         [Write Stream Slow Blocking] [Found(|words| read::keys(words, true)): ReadAndWrite]

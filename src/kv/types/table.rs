@@ -5,8 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Keys, ParseLimits, Parsed, Row, Run, Section, Spec};
 use super::{
-    bits, blocking, channels, dump, expiry, hash, keys, list, range, scan, set, settings, sort,
-    sorted_set, stream, string,
+    bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, list, range, scan, set,
+    settings, sort, sorted_set, stream, string,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::bytes::Bytes;
@@ -29,6 +29,7 @@ const FILES: &[&[Row]] = &[
     stream::COMMANDS,
     settings::COMMANDS,
     dump::COMMANDS,
+    hyperloglog::COMMANDS,
 ];
 
 /// Every row. A row is known by its position here, which is never stored or sent.

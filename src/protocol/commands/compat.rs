@@ -49,7 +49,7 @@ impl CommandSpec {
     const fn of(spec: &Spec) -> CommandSpec {
         let Spec { name, usage: arguments, arity, summary, writes, .. } = *spec;
         let category = match spec.section {
-            Section::Data => Category::Data,
+            Section::Data | Section::HyperLogLog => Category::Data,
             Section::Transactions => Category::Transactions,
             Section::Expiry => Category::Expiry,
             Section::Scan => Category::Scan,

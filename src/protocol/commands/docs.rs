@@ -150,6 +150,7 @@ fn docs_of(spec: &Spec) -> Reply {
         Section::SortedSet => "sorted-set",
         Section::Stream => "stream",
         Section::Bitmap => "bitmap",
+        Section::HyperLogLog => "hyperloglog",
         Section::Transactions => "transactions",
         Section::Scan => "generic",
         Section::Server | Section::Log => "server",

@@ -29,13 +29,13 @@ const FIRST_PAGE: &[&str] = &[
     "  HELP SET               explains one command",
     "  HELP @keys             lists the commands of one topic. The others are",
     "      @transaction @expiry @scan @server @connection",
-    "      @hash @list @set @sortedset @stream @bitmap",
+    "      @hash @list @set @sortedset @stream @bitmap @hyperloglog",
     "  HELP @all              lists every command",
     "  HELP @syntax           explains quotes, escapes and error codes",
 ];
 
 /// The sections, in the order in which they are listed, each with its title and its topic.
-const SECTIONS: [(Section, &str, &str); 12] = [
+const SECTIONS: [(Section, &str, &str); 13] = [
     (Section::Data, "Keys and values", "@keys"),
     (Section::Transactions, "Conditional writes and transactions", "@transaction"),
     (Section::Expiry, "Expiry", "@expiry"),
@@ -48,6 +48,7 @@ const SECTIONS: [(Section, &str, &str); 12] = [
     (Section::SortedSet, "Sorted sets", "@sortedset"),
     (Section::Stream, "Streams", "@stream"),
     (Section::Bitmap, "Bits", "@bitmap"),
+    (Section::HyperLogLog, "HyperLogLogs", "@hyperloglog"),
 ];
 
 const SYNTAX: &[&str] = &[

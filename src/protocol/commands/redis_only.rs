@@ -11,7 +11,7 @@ const COMMANDS: &str = "\
     failover fcall fcall_ro geoadd geodist geohash geopos georadius \
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl \
-    migrate pfadd pfcount pfdebug pfmerge pfselftest psync \
+    migrate pfdebug pfselftest psync \
     replconf replicaof restore-asking shutdown slaveof sync";
 
 #[rustfmt::skip]
@@ -37,7 +37,6 @@ pub fn contains(name: &[u8]) -> bool {
 pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
     let features = [
         ("geo", "geospatial indexes"),
-        ("pf", "HyperLogLogs"),
         ("fcall", "functions"),
         ("h", "expiry times of hash fields"),
     ];

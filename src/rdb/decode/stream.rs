@@ -129,7 +129,7 @@ fn read_consumer<R: Read>(
 ) -> Result<Consumer, Error> {
     input.allowance.item(RECORD_BYTES)?;
     let (name, seen_ms) = (input.string()?, time_ms(input)?.unwrap_or(0));
-    let active_ms = if kind >= kind::STREAM_3 { time_ms(input)? } else { None };
+    let active_ms = if kind >= kind::STREAM_3 { time_ms(input)? } else { Some(seen_ms) };
     for _ in 0..input.length()? {
         let id = StreamId::from_bytes(input.array()?);
         let at = pending.binary_search_by_key(&id, |(pending, _)| pending.id);

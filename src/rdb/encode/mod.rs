@@ -6,7 +6,7 @@
 mod stream;
 
 use super::Value;
-use super::format::{VERSION_9, VERSION_10, kind};
+use super::format::{VERSION_9, VERSION_10, VERSION_11, kind};
 
 /// The type byte of a value, and the oldest version that is written for it.
 pub(super) fn kind_and_version(value: &Value) -> (u8, u16) {
@@ -16,10 +16,13 @@ pub(super) fn kind_and_version(value: &Value) -> (u8, u16) {
         Value::Set(_) => kind::SET,
         Value::SortedSet(_) => kind::SORTED_SET,
         Value::Hash(_) => kind::HASH,
-        Value::Stream(it) if stream::needs_counters(it) => return (kind::STREAM_2, VERSION_10),
-        Value::Stream(_) => kind::STREAM,
+        Value::Stream(it) => stream::oldest_kind(it),
     };
-    (kind, VERSION_9)
+    match kind {
+        kind::STREAM_3 => (kind, VERSION_11),
+        kind::STREAM_2 => (kind, VERSION_10),
+        _ => (kind, VERSION_9),
+    }
 }
 
 /// Appends what follows the type byte.

@@ -3,34 +3,46 @@
 use std::collections::BTreeMap;
 
 use super::{length, sequence, string};
-use crate::rdb::format::{ENTRY_SAME_FIELDS, PACKED_END, back_length_bytes};
+use crate::rdb::format::{ENTRY_SAME_FIELDS, PACKED_END, back_length_bytes, kind};
 use crate::rdb::{Group, Stream, StreamEntry, StreamId};
 
 /// The size of a node with several entries, as Redis has it by default.
 const NODE_ENTRIES_MAX: usize = 100;
 const NODE_BYTES_MAX: usize = 4096;
 
+/// The type byte of the oldest format that loses nothing of the stream.
+pub(super) fn oldest_kind(stream: &Stream) -> u8 {
+    let mut consumers = stream.groups.iter().flat_map(|group| &group.consumers);
+    if consumers.any(|it| it.active_ms != Some(it.seen_ms)) {
+        kind::STREAM_3
+    } else if needs_counters(stream) {
+        kind::STREAM_2
+    } else {
+        kind::STREAM
+    }
+}
+
 /// Whether the counters differ from those that Redis assumes when a format has none.
-pub(super) fn needs_counters(stream: &Stream) -> bool {
+fn needs_counters(stream: &Stream) -> bool {
     stream.entries_added != stream.entries.len() as u64
         || stream.max_deleted_id != StreamId::default()
         || stream.groups.iter().any(|it| it.entries_read != stream.assumed_entries_read(it.last_id))
 }
 
 pub(super) fn write(out: &mut Vec<u8>, stream: &Stream) {
-    let has_counters = needs_counters(stream);
+    let kind = oldest_kind(stream);
     sequence(out, &nodes(&stream.entries), |out, node| {
         string(out, &node[0].id.to_bytes());
         string(out, &pack(node));
     });
     length(out, stream.entries.len() as u64);
     id(out, stream.last_id);
-    if has_counters {
+    if kind >= kind::STREAM_2 {
         id(out, stream.entries.first().map(|first| first.id).unwrap_or_default());
         id(out, stream.max_deleted_id);
         length(out, stream.entries_added);
     }
-    sequence(out, &stream.groups, |out, group| write_group(out, group, has_counters));
+    sequence(out, &stream.groups, |out, group| write_group(out, group, kind));
 }
 
 fn id(out: &mut Vec<u8>, id: StreamId) {
@@ -38,10 +50,10 @@ fn id(out: &mut Vec<u8>, id: StreamId) {
     length(out, id.sequence);
 }
 
-fn write_group(out: &mut Vec<u8>, group: &Group, has_counters: bool) {
+fn write_group(out: &mut Vec<u8>, group: &Group, kind: u8) {
     string(out, &group.name);
     id(out, group.last_id);
-    if has_counters {
+    if kind >= kind::STREAM_2 {
         length(out, group.entries_read.unwrap_or(u64::MAX));
     }
     let mut owned = BTreeMap::<&[u8], Vec<StreamId>>::new();
@@ -55,6 +67,9 @@ fn write_group(out: &mut Vec<u8>, group: &Group, has_counters: bool) {
     sequence(out, &group.consumers, |out, consumer| {
         string(out, &consumer.name);
         out.extend(consumer.seen_ms.to_le_bytes());
+        if kind >= kind::STREAM_3 {
+            out.extend(consumer.active_ms.map_or(-1, u64::cast_signed).to_le_bytes());
+        }
         let ids = owned.get(&consumer.name[..]).map_or(&[][..], Vec::as_slice);
         sequence(out, ids, |out, id| out.extend(id.to_bytes()));
     });

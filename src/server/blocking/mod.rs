@@ -17,7 +17,8 @@
 //! The two reads return nothing of interest. Each makes the applier run, which reports the state of
 //! the waiter's keys to [`Waiters::observe`]. The first is local, so a busy queue costs one entry
 //! per pop and no ReadIndex round. The second makes sure that the keys are not empty merely because
-//! this server lags: null is a linearizable answer like any other.
+//! this server lags: null is a linearizable answer like any other. An XREADGROUP that announces its
+//! consumer makes an attempt in place of the second read.
 //!
 //! A waiter that is woken *claims* the elements that it will take. Only unclaimed elements wake the
 //! next in line. So one element causes one attempt per server, and a hundred cause a hundred at

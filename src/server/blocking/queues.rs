@@ -162,7 +162,7 @@ impl Queues {
             let queue = self.queues.get_mut(source).expect("only queues are listed");
             queue.supply = source.demand.supply(machine.database(source.database), &source.key);
             match queue.supply {
-                Supply::NoStream | Supply::NoGroup => woken.extend(&queue.line),
+                Supply::NotStream | Supply::NoGroup => woken.extend(&queue.line),
                 Supply::Elements(_) | Supply::WrongType => woken.extend(queue.next_to_wake()),
             }
         }

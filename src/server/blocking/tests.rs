@@ -56,6 +56,7 @@ impl Harness {
 
     fn join(&mut self, client: u64, line: &str) {
         let call = BlockingCall::of(&statement(line).action).expect("a blocking call");
+        let call = call.announcing_consumer();
         let request = self.waiters.join(ClientId(client), Database::FIRST, call, 0);
         self.submitted.push_back((ClientId(client), request));
     }
@@ -252,5 +253,26 @@ fn a_stream_entry_wakes_every_reader_and_one_consumer_of_each_group() {
     assert_eq!(it.after(&["XADD s 1-1 f v"]), served);
     assert_eq!(it.attempts, 4);
     assert!(it.after(&["XGROUP DESTROY s g"])[0].starts_with("4: NOGROUP"));
-    assert_eq!(it.after(&["SWAPDB 0 1"]), ["6: UNBLOCKED the stream key no longer exists"]);
+    assert!(it.after(&["SWAPDB 0 1"])[0].starts_with("6: NOGROUP"));
+}
+
+#[test]
+fn a_consumer_exists_while_it_waits_and_fails_if_its_key_changes_type() {
+    let mut it = Harness::blocked_in(&[]);
+    it.batch(&["XGROUP CREATE s g $ MKSTREAM", "SADD t x"]);
+    it.join(1, "XREADGROUP GROUP g ana BLOCK 0 STREAMS s >");
+    assert!(it.settle().is_empty());
+    assert_eq!((it.attempts, it.waiters.blocked_count()), (1, 1));
+    let consumers = it.machine.read_as_is(&statement("XINFO CONSUMERS s g"), 0, usize::MAX);
+    assert_eq!(consumers.into_reply().children().len(), 1);
+    assert!(it.after(&["SUNIONSTORE s t"])[0].starts_with("1: WRONGTYPE"));
+}
+
+#[test]
+fn a_read_of_the_last_entry_waits_only_while_there_is_none() {
+    let mut it = Harness::blocked_in(&["XREAD BLOCK 0 STREAMS s +"]);
+    assert_eq!(it.after(&["XADD s 1-1 f v"]), ["1: s 1-1 f v"]);
+    it.batch(&["XADD s 2-1 f w"]);
+    it.join(2, "XREAD BLOCK 0 STREAMS s +");
+    assert_eq!(it.settle(), ["2: s 2-1 f w"]);
 }

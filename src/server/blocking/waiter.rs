@@ -13,7 +13,6 @@ use crate::kv::types::{BlockingCall, Supply};
 use crate::server::Unhealthy;
 
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
-const STREAM_IS_GONE: &str = "UNBLOCKED the stream key no longer exists";
 const GROUP_IS_GONE: &str =
     "NOGROUP the consumer group this client was blocked on no longer exists";
 
@@ -179,6 +178,9 @@ impl Waiter {
             return Some(self.attempt(queues));
         }
         if !self.is_up_to_date {
+            if self.call.announces_consumer() {
+                return Some(self.attempt(queues));
+            }
             self.in_flight = Some(InFlight::LinearizableRead);
             return Some(Order::Submit(WaiterRequest::barrier(false)));
         }
@@ -197,9 +199,9 @@ impl Waiter {
             let trouble = trouble_behind(&answer).filter(|_| self.is_blocked);
             return Some(trouble.map_or(Order::Finish(answer), Order::Dismiss));
         }
-        let is_gone = |supply: &Supply| matches!(supply, Supply::NoStream | Supply::NoGroup);
+        let is_gone = |supply: &Supply| matches!(supply, Supply::NotStream | Supply::NoGroup);
         match (self.supplies(queues).find(is_gone), self.interruption) {
-            (Some(Supply::NoStream), _) if self.is_blocked => done(Reply::error(STREAM_IS_GONE)),
+            (Some(Supply::NotStream), _) if self.is_blocked => done(Reply::wrong_type()),
             // A client that is not blocked yet may only have seen an old state, so it gets the code
             // that a new command would get.
             (Some(_), _) if self.is_blocked || self.was_valid && self.is_up_to_date => {

@@ -69,15 +69,18 @@ fn rights_apply(admin: &mut Connection, user: &mut Connection) {
     expect(admin, &format!("ACL SETUSER ann {rules}"), "+OK");
     expect(user, "AUTH ann any", "+OK");
     let call = |words: &str| format!("EVAL \"return redis.call(unpack(ARGV))\" 0 {words}");
-    let denied = "-ERR The user executing the script can't";
+    let denied = "-ERR ACL failure in script: No permissions to access a";
+    let cannot_run = "-ERR ACL failure in script: User ann has no permissions to run the";
     expect(user, &call("SET a 1"), "+OK");
-    expect(user, &call("SET n 1"), &format!("{denied} access"));
+    expect(user, &call("SET n 1"), &format!("{denied} key"));
     expect(user, &call("MEMORY USAGE a"), ":102");
-    expect(user, &call("MEMORY USAGE jobs"), &format!("{denied} access"));
-    expect(user, &call("DEL a"), &format!("{denied} run"));
-    expect(user, &call("SELECT 1"), &format!("{denied} run"));
+    expect(user, &call("MEMORY USAGE jobs"), &format!("{denied} key"));
+    expect(user, &call("DEL a"), &format!("{cannot_run} 'del'"));
+    expect(user, &call("SELECT 1"), &format!("{cannot_run} 'select'"));
+    expect(user, &call("INFO"), &format!("{cannot_run} 'info'"));
+    expect(user, &call("OBJECT ENCODING a"), &format!("{cannot_run} 'object|encoding'"));
     expect(user, &call("PUBLISH news m"), ":0");
-    expect(user, &call("PUBLISH other m"), &format!("{denied} publish"));
+    expect(user, &call("PUBLISH other m"), &format!("{denied} channel"));
     expect(user, "EVAL \"return 1\" 1 n", "-NOPERM");
     expect(user, "EVAL_RO \"return redis.call('GET', KEYS[1])\" 1 n", "+3");
 }

@@ -7,8 +7,8 @@ use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 fn streams_work_in_every_protocol_with_few_rights_and_in_a_full_store() {
     let cluster = Cluster::start(1);
     let connection = &mut Connection::open(&cluster.address(1));
-    let is_known = || (connection.call("XLEN s") == ":0").then_some(());
-    wait_for("cluster version 6", LEADER_TIMEOUT, is_known);
+    let is_known = || (connection.call("PFCOUNT s") == ":0").then_some(());
+    wait_for("cluster version 7", LEADER_TIMEOUT, is_known);
     check(
         connection,
         "XGROUP CREATE s g $ MKSTREAM
@@ -22,6 +22,10 @@ fn streams_work_in_every_protocol_with_few_rights_and_in_a_full_store() {
          EVAL \"return redis.call('xread', 'streams', 's', 1)[1][1]\" 0 => +s
          SCAN 0 TYPE stream => *2 +0 *1 +s
          COMMAND GETKEYS XREADGROUP GROUP STREAMS c STREAMS s t > > => *2 +s +t
+         XREAD BLOCK 0 STREAMS s + => *1 *2 +s *1 *2 +2-0 *2 +c +d
+         XGROUP CREATE s late $
+         XREADGROUP GROUP late bob BLOCK 1 STREAMS s > => _
+         XGROUP CREATECONSUMER s late bob => :0
          XLASTIDS s => -ERR unknown command
          MULTI
          XGROUP DESTROY s => -ERR wrong number of arguments for 'xgroup|destroy' command

@@ -63,6 +63,9 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("y--y-", &["SORT_RO own:b BY own:*", "SORT_RO own:b GET own:*->f"]),
     ("-----", &["SORT own:b BY own:* STORE own:c", "SWAPDB 0 1"]),
     ("-y-y-", &["SORT $b"]),
+    ("yy-y-", &["PFCOUNT own:p $q"]),
+    ("-y--y", &["PFADD $p 1"]),
+    ("-y---", &["PFMERGE $p own:q", "PFMERGE own:p $q"]),
     ("-y--y", &["HSET $b f v", "ONCE me 1 RPUSH $b 1", "EXPLAIN SADD $b 1", "DELEX $a"]),
     (
         "-y---",

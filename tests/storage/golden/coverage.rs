@@ -21,7 +21,10 @@ const AREAS: [(&str, &[&str]); 10] = [
             "snapshot_replies.txt",
         ],
     ),
-    ("src/kv/collections", &["snapshot_v6_types.txt", "snapshot_v6.txt"]),
+    (
+        "src/kv/collections",
+        &["snapshot_v6_types.txt", "snapshot_v6.txt", "snapshot_v7_replies.txt"],
+    ),
     ("src/kv/store", &["snapshot_v6.txt"]),
     ("src/kv", &["commands.txt"]),
     ("src/raft", &["messages.txt"]),

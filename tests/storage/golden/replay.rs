@@ -131,7 +131,18 @@ fn records(file: &str) -> Vec<u8> {
 #[test]
 fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
     let mut differences = Differences::default();
-    let names = ["v1", "v6", "v6_time", "v6_users", "v6_roster", "v6_types", "v7", "v7_dump"];
+    let names = [
+        "v1",
+        "v6",
+        "v6_time",
+        "v6_users",
+        "v6_roster",
+        "v6_types",
+        "v7",
+        "v7_dump",
+        "v6_replies",
+        "v7_replies",
+    ];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {
         let machine = replay(name, &mut differences);

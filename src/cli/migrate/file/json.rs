@@ -169,8 +169,11 @@ impl From<JsonStream> for Stream {
     fn from(stream: JsonStream) -> Stream {
         let entry =
             |it: JsonEntry| StreamEntry { id: it.id.0, fields: map(it.fields, unwrap_pair) };
-        let consumer =
-            |it: JsonConsumer| Consumer { name: it.name.0, seen_ms: it.seen_ms, active_ms: None };
+        let consumer = |it: JsonConsumer| Consumer {
+            name: it.name.0,
+            seen_ms: it.seen_ms,
+            active_ms: Some(it.seen_ms),
+        };
         let pending = |JsonPending { id, consumer, delivered_ms, deliveries }| Pending {
             id: id.0,
             consumer: consumer.0,

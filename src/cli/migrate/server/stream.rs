@@ -43,7 +43,7 @@ fn read_group(link: &mut Link, key: &[u8], group: &Fields) -> Result<Group, Unre
     let consumers = consumers.into_iter().map(Fields::of).map(|it| Consumer {
         name: it.name(),
         seen_ms: now_ms.saturating_sub(it.parse("idle").unwrap_or(0)),
-        active_ms: None,
+        active_ms: it.parse("inactive").map(|ms| now_ms.saturating_sub(ms)),
     });
     let pending = read_pages(link, &[b"XPENDING", key, &name], &[])?.into_iter();
     let pending = pending.filter_map(|(id, strings)| {

@@ -67,7 +67,7 @@ impl Target {
         Ok(Target { connection: Connection::Redis(link), writer })
     }
 
-    pub fn is_cluster(&self) -> bool {
+    fn is_cluster(&self) -> bool {
         matches!(self.connection, Connection::Cluster { .. })
     }
 

@@ -43,8 +43,10 @@ pub(in crate::kv) struct Cursor {
 pub(in crate::kv) struct Consumer {
     /// Shared with its pending entries.
     pub(in crate::kv) name: Arc<Bytes>,
-    /// The time of day at which it last read or claimed.
+    /// The time of day at which it last tried to read or claim.
     pub(in crate::kv) seen_ms: u64,
+    /// The time of day at which it last got a new pending entry or claimed one, if it ever has.
+    pub(in crate::kv) active_ms: Option<u64>,
     pending: OrdMap<StreamId, ()>,
 }
 
@@ -69,8 +71,18 @@ impl Consumer {
         self.pending.len()
     }
 
+    /// Whether its two times differ. Below cluster version 7 they never do, so only then is
+    /// `active_ms` hashed and written to a snapshot.
+    pub(super) fn has_own_active_time(&self) -> bool {
+        self.active_ms != Some(self.seen_ms)
+    }
+
     fn totals(&self) -> Totals {
         let hash = digest(PartKind::Consumer, StreamId::MIN).bytes(&self.name).number(self.seen_ms);
+        let hash = match self.has_own_active_time() {
+            true => hash.number(self.active_ms.unwrap_or(u64::MAX)),
+            false => hash,
+        };
         let name_bytes = self.name.len();
         Totals::of(hash.value(), RECORD_BYTES + name_bytes, CONSUMER_MEMORY_BYTES + name_bytes)
     }
@@ -130,15 +142,25 @@ impl Group {
         }
     }
 
-    /// Notes that a consumer was seen, and creates it if it is new.
-    pub(in crate::kv) fn see(&mut self, name: &[u8], seen_ms: u64) {
+    /// Sets the times of a consumer, and creates it if it is new.
+    pub(in crate::kv) fn set_consumer(
+        &mut self,
+        name: &[u8],
+        seen_ms: u64,
+        active_ms: Option<u64>,
+    ) {
         if let Some(consumer) = self.consumers.get_mut(name) {
             self.totals.subtract(consumer.totals());
-            consumer.seen_ms = seen_ms;
+            (consumer.seen_ms, consumer.active_ms) = (seen_ms, active_ms);
             self.totals.add(consumer.totals());
         } else {
             let name = Bytes::from(name);
-            let new = Consumer { name: Arc::new(name.clone()), seen_ms, pending: OrdMap::new() };
+            let new = Consumer {
+                name: Arc::new(name.clone()),
+                seen_ms,
+                active_ms,
+                pending: OrdMap::new(),
+            };
             self.totals.add(new.totals());
             self.consumers.insert(name, new);
         }

@@ -10,7 +10,7 @@ use crate::kv::validate::{Validation, ensure};
 use crate::limits::STREAM_NAME_BYTES_MAX;
 
 /// A part of a stream in a snapshot. The blocks come first, then each group followed by its
-/// consumers, each of those followed by its pending entries, and last the counters.
+/// consumers, each of those followed by its activity and pending entries, and last the counters.
 ///
 /// Postcard encodes by position, so never reorder variants or fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,13 +33,18 @@ pub enum StreamPart<'a> {
         /// Its name.
         #[serde(serialize_with = "super::serialize_bytes")]
         name: &'a [u8],
-        /// The time of day at which it last read or claimed.
+        /// The time of day at which it last tried to read or claim.
         seen_ms: u64,
     },
     /// An entry that the last consumer has not acknowledged.
     Pending(StreamId, Delivery),
     /// The end of the stream.
     Counters(StreamCounters),
+    /// When the last consumer was last active, unless that is when it was last seen.
+    Activity {
+        /// The time of day, or `None` if it has never been active.
+        active_ms: Option<u64>,
+    },
 }
 
 /// What a stream remembers of entries that it may not have any more.
@@ -75,7 +80,9 @@ fn group_parts<'a>(name: &'a [u8], group: &'a Group) -> impl Iterator<Item = Str
     let consumers = group.consumers().flat_map(|it| {
         let pending = group.pending_in(StreamId::ALL, Some(it));
         let pending = pending.map(|(id, pending)| StreamPart::Pending(id, pending.delivery));
-        [StreamPart::Consumer { name: &it.name, seen_ms: it.seen_ms }].into_iter().chain(pending)
+        let consumer = StreamPart::Consumer { name: &it.name, seen_ms: it.seen_ms };
+        let activity = StreamPart::Activity { active_ms: it.active_ms };
+        [consumer].into_iter().chain(it.has_own_active_time().then_some(activity)).chain(pending)
     });
     let Cursor { last_id, entries_read } = group.cursor;
     [StreamPart::Group { name, last_id, entries_read }].into_iter().chain(consumers)
@@ -108,8 +115,16 @@ impl StreamBuilder {
             }
             StreamPart::Consumer { name, seen_ms } => {
                 check_name(name, self.consumer.as_ref().map(|(previous, _)| previous))?;
-                self.group.as_mut().ok_or(ORDER)?.1.see(name, seen_ms);
+                self.group.as_mut().ok_or(ORDER)?.1.set_consumer(name, seen_ms, Some(seen_ms));
                 self.consumer = Some((name.into(), None));
+            }
+            StreamPart::Activity { active_ms } => {
+                let (Some((_, group)), Some((name, None))) = (&mut self.group, &self.consumer)
+                else {
+                    return Err(ORDER);
+                };
+                let consumer = group.consumer(name).filter(|it| !it.has_own_active_time());
+                group.set_consumer(name, consumer.ok_or(ORDER)?.seen_ms, active_ms);
             }
             StreamPart::Pending(id, delivery) => {
                 let ((_, group), (consumer, previous)) =

@@ -31,7 +31,7 @@ const REFUSED: &str = "
     SUNIONSTORE NEW set, SDIFFSTORE NEW set, ZADD zset 1 NEW, ZINCRBY zset 1 NEW,
     ZRANGESTORE NEW zset 0 -1, ZUNIONSTORE NEW 1 zset, ZINTERSTORE NEW 1 zset,
     ZDIFFSTORE NEW 1 zset, XADD stream * f NEW, XSETID stream 99, XGROUP CREATE stream NEW 0,
-    XGROUP CREATECONSUMER stream group NEW, RESTORE NEW 0 PAYLOAD";
+    XGROUP CREATECONSUMER stream group NEW, RESTORE NEW 0 PAYLOAD, PFADD NEW v, PFMERGE NEW";
 
 /// Those that it accepts, at least in the first round.
 const ACCEPTED: &str = "
@@ -45,6 +45,7 @@ const ACCEPTED: &str = "
     ZREMRANGEBYLEX zset - [#, ZPOPMIN zset, ZPOPMAX zset, ZMPOP 1 zset MIN, BZPOPMIN zset 0,
     BZPOPMAX zset 0, BZMPOP 0 1 zset MIN, XDEL stream 1-#, XTRIM stream MAXLEN 1,
     XACK stream group 1-#, XREADGROUP GROUP group NEW STREAMS stream 0,
+    XCLAIM stream group NEW 0 9-9,
     XREADGROUP GROUP group NEW COUNT 1 STREAMS stream >, XREADGROUP GROUP g# old STREAMS stream >,
     XCLAIM stream group NEW 0 1-0, XAUTOCLAIM stream group NEW 0 0,
     XCLAIM stream g# old 0 1-0 1-1 1-2 1-3 1-4 FORCE, XGROUP SETID stream group 0,

@@ -139,7 +139,13 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
             assert!(is_named, "{key:?} changes without write access");
             // It may note that its consumer was seen, which does not count as a write.
             let entries = format!("{} [[", key.escape_ascii());
-            if call.name() == "XREADGROUP" && !render(&outcome).contains(&entries) {
+            let was_only_seen = match call.name() {
+                "XREADGROUP" => !render(&outcome).contains(&entries),
+                "XCLAIM" => render(&outcome) == "[]",
+                "XAUTOCLAIM" => render(&outcome).ends_with(" [] []]"),
+                _ => false,
+            };
+            if was_only_seen {
                 continue;
             }
             assert!(new.is_none_or(|(version, ..)| version == index), "{key:?} keeps its version");

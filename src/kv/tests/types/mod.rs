@@ -22,6 +22,7 @@ mod events;
 mod full_store;
 mod hash;
 mod hostile;
+mod hyperloglog;
 mod list;
 mod notifications;
 mod once;

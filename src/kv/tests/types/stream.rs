@@ -41,11 +41,12 @@ fn entries_are_added_listed_and_removed() {
         XRANGE s - + COUNT 0 => _list
         XREAD COUNT 1 BLOCK 0 STREAMS none s s 0 5 $ => Keyed[s [[5-1 [c \xff]]]]
         XREAD BLOCK -1 STREAMS s 0 => -ERR timeout is negative
+        XSETID s 4 => -ERR The ID specified in XSETID is smaller than the target stream top item
         XLASTIDS s none => [5-1 0-0]
         XDEL s 5-1 x => -ERR Invalid stream ID specified as stream command argument
         XDEL s 5-1 5-1 9 => :1
         XREAD STREAMS s 5 => _list
-        XSETID s 4 => -ERR The ID specified in XSETID is smaller than the target stream top item
+        XSETID s 5 => -ERR The ID specified in XSETID is smaller than current max_deleted_entry_id
         XTRIM s MINID 5 => :1
         XTRIM s MAXLEN 0 => :1
         TYPE s => +stream
@@ -75,7 +76,7 @@ fn ids_and_idle_times_follow_the_time_of_day() {
     client.check(
         "XPENDING s g IDLE 100 - + 9 => [[1005000-0 ana :100 :1]]
         XPENDING s g IDLE 101 - + 9 => []
-        XINFO CONSUMERS s g => [Map[name ana pending :1 idle :100]]
+        XINFO CONSUMERS s g => [Map[name ana pending :1 idle :100 inactive :100]]
         XCLAIM s g bob 102 1005000 => []
         XCLAIM s g bob 102 1005000 IDLE 7 JUSTID => [1005000-0]
         XPENDING s g - + 9 => [[1005000-0 bob :7 :1]]",
@@ -127,7 +128,50 @@ fn a_read_of_a_group_that_delivers_nothing_is_no_write() {
         assert_eq!(client.writes(line), writes, "{line}");
         assert_eq!(client.run("OBJECT VERSION s") != version, writes, "{line}");
     }
-    assert_eq!(client.run("XINFO CONSUMERS s g").matches("name").count(), 1);
+    assert_eq!(client.run("XINFO CONSUMERS s g").matches("name").count(), 2);
+}
+
+#[test]
+fn a_consumer_is_seen_at_each_attempt_and_is_active_only_when_it_gets_an_entry() {
+    let mut client = with_entries(1);
+    client.check(
+        "XREADGROUP GROUP g ana STREAMS s >
+        XAUTOCLAIM s g bob 9000 0
+        XREADGROUP GROUP g ana STREAMS s > => _list",
+    );
+    let Outcome::Value(payload) = client.execute(vec!["DUMP".into(), "s".into()]) else {
+        panic!("the key exists")
+    };
+    client.execute(vec!["RESTORE".into(), "copy".into(), "0".into(), payload]);
+    client.server.machine = round_trip(&client.server.machine);
+    for key in ["s", "copy"] {
+        client.check(&format!(
+            "XINFO CONSUMERS {key} g => [Map[name ana pending :1 idle :1 inactive :3] \
+                Map[name bob pending :0 idle :2 inactive :-1]]"
+        ));
+    }
+}
+
+#[test]
+fn a_lag_that_is_known_is_the_number_of_entries_left_to_read() {
+    let (mut client, random, mut known) = (with_entries(0), Random::new(1), 0);
+    for ms in 1..2000_usize {
+        let line = match random.below(16) {
+            0 => format!("XTRIM s MAXLEN {}", random.below(4)),
+            1 => format!("XDEL s {}", ms.saturating_sub(random.below(6))),
+            2..6 => format!("XREADGROUP GROUP g ana COUNT {} NOACK STREAMS s >", random.below(4)),
+            _ => format!("XADD s MAXLEN 6 {ms} n 1"),
+        };
+        client.check(&line);
+        let left =
+            client.clone().run("XREADGROUP GROUP g ana STREAMS s >").matches("[n 1]").count();
+        let group = client.run("XINFO GROUPS s");
+        if !group.ends_with("lag _]]") {
+            assert!(group.ends_with(&format!("lag :{left}]]")), "{left} after {line}: {group}");
+            known += 1;
+        }
+    }
+    assert!(known > 1500, "{known}");
 }
 
 #[test]
@@ -218,13 +262,14 @@ fn every_part_of_a_stream_is_validated_and_hashed() {
     client.check(
         "XREADGROUP GROUP g ana COUNT 2 STREAMS s >
         XREADGROUP GROUP g bob COUNT 1 STREAMS s >
+        XREADGROUP GROUP g bob STREAMS s 0
         XGROUP CREATE s h 0",
     );
     let whole = items(&client.server.machine).concat();
     let all = records(&whole);
     let is_part = |at: &usize| matches!(all[*at], Record::Stream(_));
     let parts: Vec<usize> = (0..all.len()).filter(is_part).collect();
-    assert_eq!(parts.len(), 10);
+    assert_eq!(parts.len(), 11);
     for &from in &parts {
         let mut without = all.clone();
         without.remove(from);
@@ -234,9 +279,12 @@ fn every_part_of_a_stream_is_validated_and_hashed() {
         for &to in &parts {
             let mut repeated = all.clone();
             repeated.insert(to, all[from].clone());
-            // A consumer may be in two groups.
-            let is_valid = matches!(all[from], Record::Stream(StreamPart::Consumer { .. }));
-            let is_valid = is_valid && to == parts[9];
+            // A consumer may be in two groups, and the first one may have an activity too.
+            let is_valid = match all[from] {
+                Record::Stream(StreamPart::Consumer { .. }) => to == parts[10],
+                Record::Stream(StreamPart::Activity { .. }) => to == parts[4],
+                _ => false,
+            };
             assert_eq!(restore_crafted(&encoded(&repeated)).is_ok(), is_valid, "{from} at {to}");
         }
     }

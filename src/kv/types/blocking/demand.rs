@@ -25,9 +25,9 @@ pub(crate) enum Supply {
     Elements(usize),
     /// The key has another type.
     WrongType,
-    /// The key of a consumer group is absent, or is not a stream.
-    NoStream,
-    /// The stream lacks the consumer group.
+    /// The key of a consumer group has another type.
+    NotStream,
+    /// The consumer group is absent, or its stream is.
     NoGroup,
 }
 
@@ -36,7 +36,8 @@ impl Demand {
     pub(crate) fn supply(&self, store: &Store, key: &[u8]) -> Supply {
         let collection = match (store.find(key).map(|found| found.value), self) {
             (Some(Value::Collection(collection)), _) => collection,
-            (_, Demand::Group(_)) => return Supply::NoStream,
+            (None, Demand::Group(_)) => return Supply::NoGroup,
+            (_, Demand::Group(_)) => return Supply::NotStream,
             (Some(Value::String(_)), _) => return Supply::WrongType,
             (None, _) => return Supply::Elements(0),
         };
@@ -45,7 +46,7 @@ impl Demand {
             Demand::SortedSet => SortedSet::of(collection).map(SortedSet::len),
             Demand::After(id) => Stream::of(collection).map(|it| usize::from(it.top_id() > *id)),
             Demand::Group(name) => {
-                let Some(stream) = Stream::of(collection) else { return Supply::NoStream };
+                let Some(stream) = Stream::of(collection) else { return Supply::NotStream };
                 let Some(group) = stream.group(name) else { return Supply::NoGroup };
                 Some(stream::undelivered(stream, group.cursor))
             }

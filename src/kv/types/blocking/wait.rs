@@ -23,6 +23,7 @@ pub(crate) struct BlockingCall {
     demands: Vec<Demand>,
     count: usize,
     timeout_ms: u64,
+    announces_consumer: bool,
 }
 
 impl Call {
@@ -52,7 +53,25 @@ impl BlockingCall {
                 (pop.keys.clone(), vec![pop.demand; pop.keys.len()], pop.count, pop.timeout_ms)
             }
         };
-        Some(BlockingCall { call: call.clone(), keys, demands, count, timeout_ms })
+        Some(BlockingCall {
+            call: call.clone(),
+            keys,
+            demands,
+            count,
+            timeout_ms,
+            announces_consumer: false,
+        })
+    }
+
+    /// Makes an XREADGROUP run once even if it has nothing to read. That creates its consumer or
+    /// resets the idle time, by which applications distinguish a waiting worker from a dead one.
+    pub(crate) fn announcing_consumer(self) -> BlockingCall {
+        BlockingCall { announces_consumer: self.call.name() == "XREADGROUP", ..self }
+    }
+
+    /// Whether it must run before its client is blocked.
+    pub(crate) fn announces_consumer(&self) -> bool {
+        self.announces_consumer
     }
 
     /// The call as the client has sent it.

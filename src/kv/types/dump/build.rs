@@ -130,7 +130,7 @@ impl Builder<'_> {
         let mut group = Group::new(cursor);
         for consumer in &decoded.consumers {
             self.admit_name(&consumer.name)?;
-            group.see(&consumer.name, consumer.seen_ms);
+            group.set_consumer(&consumer.name, consumer.seen_ms, consumer.active_ms);
         }
         for pending in &decoded.pending {
             let delivery = Delivery { at_ms: pending.delivered_ms, count: pending.deliveries };

@@ -1,6 +1,7 @@
 //! Adds, lists and removes the entries of a stream.
 
 use super::words::{self, at_least_zero, entries_reply, id_reply};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Keep, Stream, StreamCounters, StreamId};
 use crate::kv::reply::Reply;
 use crate::kv::types::support::{
@@ -235,6 +236,11 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     }
     let stream = writer.get::<Stream>(key)?.ok_or(Failure(Reply::no_such_key()))?;
     let entries_added = entries_added.unwrap_or(stream.counters().entries_added);
+    if last_id < stream.counters().max_deleted_id && writer.entry.version >= ClusterVersion::V7 {
+        return Err(Failure::new(
+            "The ID specified in XSETID is smaller than current max_deleted_entry_id",
+        ));
+    }
     if last_id < stream.top_id() {
         return too_small("ID", "target stream top item");
     }

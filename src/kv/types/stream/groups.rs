@@ -2,6 +2,7 @@
 
 use super::words::{self, SEEK_WORK};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Consumer, Cursor, Group, Stream, StreamId};
 use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Class, Executed, Failure, Step, Writer, flag, integer};
@@ -123,8 +124,8 @@ fn create_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]
         return Ok(flag(false));
     }
     words::check_name(name)?;
-    let now_ms = writer.reader().unix_ms();
-    modify(writer, target, &mut |group| group.see(name, now_ms))?;
+    let (now_ms, version) = (writer.reader().unix_ms(), writer.entry.version);
+    modify(writer, target, &mut |group| see(group, name, now_ms, version))?;
     writer.notify(Class::Stream, "xgroup-createconsumer", target[0]);
     Ok(flag(true))
 }
@@ -141,18 +142,32 @@ fn delete_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]
     Ok(integer(pending))
 }
 
-/// Call it before the `changed` copy of a group is stored, if that may have gained a consumer.
-pub(super) fn notify_new_consumer(
+/// Notes that a consumer was seen, and creates it if it is new. Cluster version 6 has only one time
+/// for a consumer, so there it counts as active too.
+pub(super) fn see(group: &mut Group, name: &[u8], now_ms: u64, version: ClusterVersion) {
+    let active_ms = match version >= ClusterVersion::V7 {
+        true => group.consumer(name).and_then(|consumer| consumer.active_ms),
+        false => Some(now_ms),
+    };
+    group.set_consumer(name, now_ms, active_ms);
+}
+
+/// Replaces a group with a `changed` copy, which may have gained a consumer. `is_written` says
+/// whether that counts as a write of its key.
+pub(super) fn replace(
     writer: &mut Writer<'_, '_>,
     [key, name]: [&Bytes; 2],
     changed: &Group,
-) {
+    is_written: bool,
+) -> Result<(), Failure> {
     let has_fewer = |stored: &Group| stored.consumers_len() < changed.consumers_len();
-    if writer.entry.is_notifying()
-        && existing(writer, key).is_ok_and(|stream| stream.group(name).is_some_and(has_fewer))
-    {
+    if writer.entry.is_notifying() && existing(writer, key)?.group(name).is_some_and(has_fewer) {
         writer.notify(Class::Stream, "xgroup-createconsumer", key);
     }
+    writer.update(key, |stream: &mut Stream| {
+        stream.set_group(name, Some(changed.clone()));
+        is_written
+    })
 }
 
 /// Modifies a group that exists, which counts as a write of its key.

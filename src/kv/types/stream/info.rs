@@ -4,6 +4,7 @@ use super::lag::lag;
 use super::words::{self, charged_list, entries_reply, entry_reply};
 use super::words::{id_reply, map_reply, number_reply};
 use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Consumer, Group, Stream, StreamEntry, StreamId};
 use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, integer, is};
@@ -20,29 +21,34 @@ const HELP: &[&str] = &[
 /// The default COUNT of FULL.
 const FULL_COUNT: usize = 10;
 
+/// What is shown for a consumer that has never been active.
+const NEVER: Reply = Reply::Integer(-1);
+
 type Pairs = Vec<(&'static str, Reply)>;
 
 pub(super) fn describe(reader: Reader<'_>, all: Arguments<'_>) -> Executed {
-    let (mut arguments, budget) = (all, reader.budget);
+    let (mut arguments, budget, version) = (all, reader.budget, reader.version);
     let subcommand = words::subcommand(&mut arguments)?;
     let Some(key) = arguments.optional() else { return Ok(words::help(HELP)) };
     let stream = reader.get::<Stream>(key)?.ok_or(Failure(Reply::no_such_key()))?;
     match (subcommand, arguments.rest()) {
         ("GROUPS", _) => {
-            list(&mut stream.groups().map(|(name, it)| group(budget, stream, name, it)))
+            list(&mut stream.groups().map(|(name, it)| group(reader, stream, name, it)))
         }
         ("CONSUMERS", [name]) => {
             let consumers = words::group_of(stream, [key, name])?.consumers();
-            list(&mut consumers.map(|it| consumer(budget, it, reader.unix_ms())))
+            list(&mut consumers.map(|it| consumer(reader, it)))
         }
         (_, []) => summary(budget, stream),
-        (_, [full]) if is(full, "FULL") => Full { budget, count: FULL_COUNT }.stream(stream),
+        (_, [full]) if is(full, "FULL") => {
+            Full { budget, version, count: FULL_COUNT }.stream(stream)
+        }
         (_, [full, option, count]) if is(full, "FULL") && is(option, "COUNT") => {
             let count = match parse_integer(count).ok_or_else(Failure::not_integer)? {
                 0 => usize::MAX,
                 count => usize::try_from(count).unwrap_or(FULL_COUNT),
             };
-            Full { budget, count }.stream(stream)
+            Full { budget, version, count }.stream(stream)
         }
         _ => Err(words::invalid_options(all)),
     }
@@ -70,11 +76,15 @@ fn stream_pairs(stream: &Stream) -> Pairs {
     ]
 }
 
-fn cursor_pairs(stream: &Stream, group: &Group) -> [(&'static str, Reply); 3] {
+fn cursor_pairs(
+    stream: &Stream,
+    group: &Group,
+    version: ClusterVersion,
+) -> [(&'static str, Reply); 3] {
     [
         ("last-delivered-id", id_reply(group.cursor.last_id)),
         ("entries-read", group.cursor.entries_read.map_or(Reply::Nothing, number_reply)),
-        ("lag", lag(stream, group.cursor).map_or(Reply::Nothing, Reply::Integer)),
+        ("lag", lag(stream, group.cursor, version).map_or(Reply::Nothing, Reply::Integer)),
     ]
 }
 
@@ -89,25 +99,30 @@ fn summary(budget: &Budget, stream: &Stream) -> Executed {
     map_reply(budget, pairs)
 }
 
-fn group(budget: &Budget, stream: &Stream, name: &Bytes, group: &Group) -> Executed {
+fn group(reader: Reader<'_>, stream: &Stream, name: &Bytes, group: &Group) -> Executed {
     let mut pairs = vec![
         name_pair(name),
         ("consumers", integer(group.consumers_len())),
         ("pending", integer(group.pending_len())),
     ];
-    pairs.extend(cursor_pairs(stream, group));
-    map_reply(budget, pairs)
+    pairs.extend(cursor_pairs(stream, group, reader.version));
+    map_reply(reader.budget, pairs)
 }
 
-fn consumer(budget: &Budget, consumer: &Consumer, now_ms: u64) -> Executed {
+fn consumer(reader: Reader<'_>, consumer: &Consumer) -> Executed {
+    let since = |ms| number_reply(reader.unix_ms().saturating_sub(ms));
     let pending = ("pending", integer(consumer.pending_len()));
-    let idle = ("idle", number_reply(now_ms.saturating_sub(consumer.seen_ms)));
-    map_reply(budget, vec![name_pair(&consumer.name), pending, idle])
+    let mut pairs = vec![name_pair(&consumer.name), pending, ("idle", since(consumer.seen_ms))];
+    if reader.version >= ClusterVersion::V7 {
+        pairs.push(("inactive", consumer.active_ms.map_or(NEVER, since)));
+    }
+    map_reply(reader.budget, pairs)
 }
 
 /// XINFO STREAM FULL, with up to `count` items in each list of entries.
 struct Full<'a> {
     budget: &'a Budget,
+    version: ClusterVersion,
     count: usize,
 }
 
@@ -122,7 +137,7 @@ impl Full<'_> {
 
     fn group(&self, stream: &Stream, name: &Bytes, group: &Group) -> Executed {
         let mut pairs = vec![name_pair(name)];
-        pairs.extend(cursor_pairs(stream, group));
+        pairs.extend(cursor_pairs(stream, group, self.version));
         pairs.extend([
             ("pel-count", integer(group.pending_len())),
             ("pending", self.pending(group, None)?),
@@ -132,12 +147,15 @@ impl Full<'_> {
     }
 
     fn consumer(&self, group: &Group, consumer: &Consumer) -> Executed {
-        let pairs = vec![
-            name_pair(&consumer.name),
-            ("seen-time", number_reply(consumer.seen_ms)),
+        let mut pairs =
+            vec![name_pair(&consumer.name), ("seen-time", number_reply(consumer.seen_ms))];
+        if self.version >= ClusterVersion::V7 {
+            pairs.push(("active-time", consumer.active_ms.map_or(NEVER, number_reply)));
+        }
+        pairs.extend([
             ("pel-count", integer(consumer.pending_len())),
             ("pending", self.pending(group, Some(consumer))?),
-        ];
+        ]);
         map_reply(self.budget, pairs)
     }
 

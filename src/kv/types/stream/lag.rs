@@ -3,19 +3,36 @@
 //! A stream does not number its entries. As in Redis, both figures follow from its counters in
 //! constant time, and are unknown where a deleted entry makes the counters ambiguous.
 
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Cursor, Stream, StreamId};
 
 /// The cursor of a group after it has read the next entry, which has this id.
-pub(super) fn advance(stream: &Stream, cursor: Cursor, last_id: StreamId) -> Cursor {
+pub(super) fn advance(
+    stream: &Stream,
+    cursor: Cursor,
+    last_id: StreamId,
+    version: ClusterVersion,
+) -> Cursor {
+    // Version 6 overlooks the entries that were removed between the cursor and this one.
+    let is_countable = match version >= ClusterVersion::V7 {
+        true => cursor.last_id >= stream.first_id() && !has_gap_from(stream, cursor.last_id),
+        false => !has_gap_from(stream, last_id),
+    };
     let entries_read = match cursor.entries_read {
-        Some(read) if !has_gap_from(stream, last_id) => Some(read.saturating_add(1)),
+        Some(read) if is_countable => Some(read.saturating_add(1)),
         _ => added_up_to(stream, last_id),
     };
     Cursor { last_id, entries_read }
 }
 
 /// It is negative if ENTRIESREAD or ENTRIESADDED was given a wrong number.
-pub(super) fn lag(stream: &Stream, cursor: Cursor) -> Option<i64> {
+pub(super) fn lag(stream: &Stream, cursor: Cursor, version: ClusterVersion) -> Option<i64> {
+    // A trim may have overtaken the group, which can then read only what is left.
+    let is_all_unread = stream.len() == 0
+        || cursor.last_id < stream.first_id() && !has_gap_from(stream, cursor.last_id);
+    if is_all_unread && version >= ClusterVersion::V7 {
+        return i64::try_from(stream.len()).ok();
+    }
     let added = stream.counters().entries_added;
     let counted =
         cursor.entries_read.filter(|_| added > 0 && !has_gap_from(stream, cursor.last_id));
@@ -33,7 +50,7 @@ pub(in crate::kv::types) fn undelivered(stream: &Stream, cursor: Cursor) -> usiz
     if counted < COUNTED_MAX {
         return counted;
     }
-    let lag = lag(stream, cursor).and_then(|lag| usize::try_from(lag).ok());
+    let lag = lag(stream, cursor, ClusterVersion::LATEST).and_then(|lag| usize::try_from(lag).ok());
     lag.unwrap_or(stream.len()).min(stream.len()).max(counted)
 }
 

@@ -3,10 +3,11 @@
 
 use std::ops::RangeInclusive;
 
-use super::groups::{modify, notify_new_consumer};
+use super::groups::{modify, replace, see};
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, charged_list, find_group};
 use super::words::{entry_reply, id_reply, number_reply};
 use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Delivery, Group, Stream, StreamEntry, StreamId};
 use crate::kv::reply::Reply;
 use crate::kv::types::support::{
@@ -151,10 +152,29 @@ impl<'a> Claim<'a> {
         budget.charge(Step::UpdatePending, 1)?;
         let at_ms = self.delivered_ms.unwrap_or(self.now_ms).min(self.now_ms);
         let count = self.deliveries.unwrap_or(deliveries.saturating_add((!self.is_just_id).into()));
-        group.see(self.consumer, self.now_ms);
+        group.set_consumer(self.consumer, self.now_ms, Some(self.now_ms));
         group.assign(entry.id, self.consumer, Delivery { at_ms, count });
         if self.is_just_id { charged_id(budget, entry.id) } else { entry_reply(budget, entry) }
             .map(Some)
+    }
+
+    /// Stores the copy of the group. From cluster version 7 on, the consumer is created or seen
+    /// even if it has claimed nothing.
+    fn finish(
+        &self,
+        writer: &mut Writer<'_, '_>,
+        target: [&Bytes; 2],
+        mut group: Group,
+        is_changed: bool,
+    ) -> Result<(), Failure> {
+        if writer.entry.version >= ClusterVersion::V7 {
+            writer.budget.create(self.consumer.len())?;
+            writer.budget.charge(Step::VisitGroup, 1)?;
+            see(&mut group, self.consumer, self.now_ms, writer.entry.version);
+        } else if !is_changed {
+            return Ok(());
+        }
+        replace(writer, target, &group, is_changed)
     }
 }
 
@@ -184,10 +204,7 @@ pub(super) fn claim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
             None => is_changed |= group.acknowledge(id),
         }
     }
-    if is_changed || !claimed.is_empty() {
-        notify_new_consumer(writer, target, &group);
-        modify(writer, target, &mut |it| it.clone_from(&group))?;
-    }
+    claim.finish(writer, target, group, is_changed || !claimed.is_empty())?;
     Ok(Reply::List(claimed))
 }
 
@@ -214,10 +231,7 @@ pub(super) fn claim_from(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'
             group.acknowledge(id);
         }
     }
-    if !claimed.is_empty() || !deleted.is_empty() {
-        notify_new_consumer(writer, target, &group);
-        modify(writer, target, &mut |it| it.clone_from(&group))?;
-    }
+    claim.finish(writer, target, group, !claimed.is_empty() || !deleted.is_empty())?;
     Ok(Reply::List(vec![id_reply(next), Reply::List(claimed), Reply::List(deleted)]))
 }
 

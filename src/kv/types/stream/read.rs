@@ -6,14 +6,18 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::lag;
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, entries_reply, entry_reply};
+use super::{groups, lag};
 use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Delivery, Group, Stream, StreamId};
 use crate::kv::reply::{Reply, in_pairs};
 use crate::kv::request::Call;
 use crate::kv::types::Demand;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Step, Writer, is};
+
+/// The id with which XREAD returns the last entry, from cluster version 7 on.
+const LAST_ENTRY: &[u8] = b"+";
 
 /// The options of an XREAD or XREADGROUP, and where its keys and ids are among the arguments.
 #[derive(Clone, Debug, Default)]
@@ -37,10 +41,15 @@ impl StreamRead {
         if !is_group && call.name() != "XREAD" {
             return None;
         }
-        StreamRead::parse(call.arguments(), is_group).ok()
+        StreamRead::parse(call.arguments(), is_group, ClusterVersion::LATEST).ok()
     }
 
-    fn parse(words: &[Bytes], is_group: bool) -> Result<StreamRead, Failure> {
+    /// The version affects only the text of an error.
+    fn parse(
+        words: &[Bytes],
+        is_group: bool,
+        version: ClusterVersion,
+    ) -> Result<StreamRead, Failure> {
         let only_in_group = |option: &str| {
             let error = "option is only supported by XREADGROUP. You called XREAD instead.";
             is_group.then_some(()).ok_or_else(|| Failure::new(&format!("The {option} {error}")))
@@ -49,7 +58,7 @@ impl StreamRead {
         loop {
             at += match &words[at..] {
                 [option, _, ..] if is(option, "STREAMS") => {
-                    return read.with_streams(words, at + 1);
+                    return read.with_streams(words, at + 1, version);
                 }
                 [option, ms, ..] if is(option, "BLOCK") => {
                     read.block_ms = Some(timeout_ms(ms)?);
@@ -76,12 +85,21 @@ impl StreamRead {
     }
 
     /// Takes the words from `start` on as keys, followed by as many ids.
-    fn with_streams(self, words: &[Bytes], start: usize) -> Result<StreamRead, Failure> {
+    fn with_streams(
+        self,
+        words: &[Bytes],
+        start: usize,
+        version: ClusterVersion,
+    ) -> Result<StreamRead, Failure> {
         if (words.len() - start) % 2 == 1 {
-            return Err(Failure::new(
-                "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be \
-                 specified.",
-            ));
+            let (command, ids) = match self.is_group {
+                _ if version < ClusterVersion::V7 => ("XREAD", "an ID or '$'"),
+                true => ("'xreadgroup'", "an ID or '>'"),
+                false => ("'xread'", "an ID, '+', or '$'"),
+            };
+            return Err(Failure::new(&format!(
+                "Unbalanced {command} list of streams: for each stream key {ids} must be specified."
+            )));
         }
         if self.is_group && self.group_at.is_none() {
             return Err(Failure::new("Missing GROUP option for XREADGROUP"));
@@ -99,10 +117,10 @@ impl StreamRead {
     /// asks for a consumer's pending entries.
     pub(in crate::kv::types) fn demands(&self, words: &[Bytes]) -> Option<Vec<Demand>> {
         let demand = |id: &Bytes| match self.group_at {
+            None if **id == *LAST_ENTRY => Some(Demand::After(StreamId::MIN)),
             None => id_of_read(id).ok().map(Demand::After),
-            Some(at) => {
-                matches!(id_of_group_read(id), Ok(None)).then(|| Demand::Group(words[at].clone()))
-            }
+            Some(at) => matches!(id_of_group_read(id, ClusterVersion::LATEST), Ok(None))
+                .then(|| Demand::Group(words[at].clone())),
         };
         words[self.ids.clone()].iter().map(demand).collect()
     }
@@ -120,16 +138,19 @@ fn timeout_ms(word: &[u8]) -> Result<u64, Failure> {
 
 /// The positions of the keys. The parser of the command finds them, so it cannot read others.
 pub(super) fn keys(words: &[Bytes], is_group: bool) -> Range<usize> {
-    StreamRead::parse(words, is_group).map_or(0..0, |read| read.keys)
+    StreamRead::parse(words, is_group, ClusterVersion::LATEST).map_or(0..0, |read| read.keys)
 }
 
 /// XREAD
 pub(super) fn read(reader: Reader<'_>, arguments: Arguments<'_>) -> Executed {
-    let read = StreamRead::parse(arguments.rest(), false)?;
+    let read = StreamRead::parse(arguments.rest(), false, reader.version)?;
     let mut unread = Vec::new();
     for (key, word) in read.streams(arguments.rest()) {
         let stream = reader.get::<Stream>(key)?;
-        let id = id_of_read(word)?;
+        let id = match **word == *LAST_ENTRY && reader.version >= ClusterVersion::V7 {
+            true => stream.and_then(|it| it.top_id().previous()).unwrap_or(StreamId::MIN),
+            false => id_of_read(word)?,
+        };
         unread.extend(stream.filter(|stream| stream.top_id() > id).map(|it| (key, it, id)));
     }
     let mut items = Vec::new();
@@ -155,13 +176,17 @@ fn id_of_read(word: &[u8]) -> Result<StreamId, Failure> {
 }
 
 /// The id after which XREADGROUP returns pending entries, or `None` for new entries.
-fn id_of_group_read(word: &[u8]) -> Result<Option<StreamId>, Failure> {
-    match word {
-        b"$" => Err(Failure::new(
-            "The $ ID is meaningless in the context of XREADGROUP: you want to read the history \
+fn id_of_group_read(word: &[u8], version: ClusterVersion) -> Result<Option<StreamId>, Failure> {
+    let meaningless = |id: char| {
+        Failure::new(&format!(
+            "The {id} ID is meaningless in the context of XREADGROUP: you want to read the history \
              of this consumer by specifying a proper ID, or use the > ID to get new messages. The \
-             $ ID would just return an empty result set.",
-        )),
+             {id} ID would just return an empty result set."
+        ))
+    };
+    match word {
+        b"$" => Err(meaningless('$')),
+        LAST_ENTRY if version >= ClusterVersion::V7 => Err(meaningless('+')),
         b">" => Ok(None),
         _ => words::id(word).map(|id| Some(id).filter(|id| *id != StreamId::MAX)),
     }
@@ -180,33 +205,34 @@ fn reply(items: Vec<Reply>) -> Reply {
 /// It works on copies of the groups, because a later key may exceed the budget or repeat this one.
 pub(super) fn read_group(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
     let (reader, words) = (writer.reader(), arguments.rest());
-    let read = StreamRead::parse(words, true)?;
+    let read = StreamRead::parse(words, true, reader.version)?;
     let group_at = read.group_at.ok_or_else(Failure::syntax)?;
     let (name, consumer) = (&words[group_at], &words[group_at + 1]);
     let mut requests = Vec::new();
     for (key, word) in read.streams(words) {
         let found = words::find_group(reader, [key, name], " in XREADGROUP with GROUP option")?;
-        requests.push((key, found, id_of_group_read(word)?));
+        requests.push((key, found, id_of_group_read(word, reader.version)?));
     }
     words::check_name(consumer)?;
-    let visit = Visit { read: &read, consumer, now_ms: reader.unix_ms(), budget: reader.budget };
+    let Reader { budget, version, .. } = reader;
+    let visit = Visit { read: &read, consumer, now_ms: reader.unix_ms(), budget, version };
     let (mut items, mut copies) = (Vec::new(), BTreeMap::<&Bytes, (Group, bool)>::new());
     for (key, (stream, group), history) in requests {
         let cursor = copies.get(key).map_or(group, |(copy, _)| copy).cursor;
-        if history.is_none() && stream.top_id() <= cursor.last_id {
+        let is_listed = history.is_some() || stream.top_id() > cursor.last_id;
+        // From cluster version 7 on, the consumer is created or seen even if nothing is new.
+        if !is_listed && version < ClusterVersion::V7 {
             continue;
         }
         let (group, has_delivered) = copies.entry(key).or_insert_with(|| (group.clone(), false));
         let entries = visit.deliver(stream, group, history)?;
         *has_delivered |= !entries.is_empty();
-        items.extend([key_reply(reader.budget, key)?, Reply::List(entries)]);
+        if is_listed {
+            items.extend([key_reply(budget, key)?, Reply::List(entries)]);
+        }
     }
     for (key, (group, has_delivered)) in copies {
-        super::groups::notify_new_consumer(writer, [key, name], &group);
-        writer.update(key, |stream: &mut Stream| {
-            stream.set_group(name, Some(group.clone()));
-            has_delivered
-        })?;
+        groups::replace(writer, [key, name], &group, has_delivered)?;
     }
     Ok(reply(items))
 }
@@ -217,6 +243,7 @@ struct Visit<'a> {
     consumer: &'a [u8],
     now_ms: u64,
     budget: &'a Budget,
+    version: ClusterVersion,
 }
 
 impl Visit<'_> {
@@ -229,7 +256,7 @@ impl Visit<'_> {
         self.budget.visit(SEEK_WORK)?;
         self.budget.create(self.consumer.len())?;
         self.budget.charge(Step::VisitGroup, 1)?;
-        group.see(self.consumer, self.now_ms);
+        groups::see(group, self.consumer, self.now_ms, self.version);
         match history {
             None => self.deliver_new(stream, group),
             Some(id) => self.deliver_pending(stream, group, id),
@@ -247,13 +274,16 @@ impl Visit<'_> {
                 break;
             }
             entries.push(entry_reply(self.budget, entry)?);
-            group.cursor = lag::advance(stream, group.cursor, entry.id);
+            group.cursor = lag::advance(stream, group.cursor, entry.id, self.version);
             if !self.read.is_noack {
                 self.budget.visit(SEEK_WORK)?;
                 self.budget.create(size_of::<(StreamId, Delivery)>())?;
                 self.budget.charge(Step::AddPending, 1)?;
                 group.assign(entry.id, self.consumer, Delivery { at_ms: self.now_ms, count: 1 });
             }
+        }
+        if !self.read.is_noack && !entries.is_empty() {
+            group.set_consumer(self.consumer, self.now_ms, Some(self.now_ms));
         }
         Ok(entries)
     }

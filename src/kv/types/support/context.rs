@@ -2,6 +2,7 @@
 
 use super::{Budget, Failure, Random};
 use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Collection, CollectionType};
 use crate::kv::database::Database;
 use crate::kv::request::KeySubset;
@@ -17,6 +18,8 @@ pub(crate) struct Reader<'a> {
     pub(in crate::kv::types) random: &'a Random,
     /// The log time of the entry or, for a read outside the log, the server's estimate of it.
     pub(in crate::kv::types) now_ms: u64,
+    /// The version whose rules apply: that of the entry, or the latest outside the log.
+    pub(in crate::kv::types) version: ClusterVersion,
 }
 
 /// What a command that writes is given.
@@ -78,6 +81,7 @@ impl<'entry> Writer<'_, 'entry> {
             budget: self.budget,
             random: self.random,
             now_ms: store.clock_ms(),
+            version: self.entry.version,
         }
     }
 

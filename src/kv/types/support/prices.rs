@@ -40,6 +40,8 @@ pub(in crate::kv) enum Step {
     /// Comparing 64 pairs of bytes for LCS.
     CompareSubsequences,
     EditBitField,
+    /// Encoding or counting all registers of a HyperLogLog.
+    ScanRegisters,
     PushToList,
     /// Removing adjacent elements from a list.
     RemoveFromList,
@@ -86,6 +88,7 @@ impl Step {
             Step::FormatScore => (10, 0, 0),
             Step::CompareSubsequences => (1, 8, 0),
             Step::EditBitField => (30, 160, 0),
+            Step::ScanRegisters => (400, 0, 0),
             Step::PushToList => (3, 0, 0),
             Step::RemoveFromList => (9, 0, 0),
             Step::AddToSet => (16, 0, 0),

@@ -115,6 +115,7 @@ pub(crate) enum Section {
     Set,
     SortedSet,
     Bitmap,
+    HyperLogLog,
     Stream,
     /// None, because only the log has this call. A server proposes it by itself, or for a form of
     /// the command of the same name that has no parsed form. Its options are in the order of its

@@ -1,7 +1,8 @@
 //! What HSCAN, SSCAN and ZSCAN share: their options, and where a page ends.
 
-use super::{Arguments, Budget, Executed, Failure, Step};
+use super::{Arguments, Executed, Failure, Reader, Step};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Member;
 use crate::kv::glob::Pattern;
 use crate::kv::reply::Reply;
@@ -20,21 +21,26 @@ pub(in crate::kv::types) fn empty_page() -> Reply {
     reply(0, Vec::new())
 }
 
-/// Reads `[MATCH glob] [COUNT n]`, and returns the next cursor and a page of `candidates`. Each has
-/// a cursor, a name, and a rest that `rest` turns into another item of the page, if any.
+/// Reads the options, and returns the next cursor and a page of `candidates`. Each has a cursor,
+/// a name, and a rest that `rest` turns into another item of the page, if any.
 pub(in crate::kv::types) fn page<'a, T>(
     mut arguments: Arguments<'_>,
-    budget: &Budget,
+    Reader { budget, version, .. }: Reader<'_>,
     candidates: impl Iterator<Item = (u64, impl Into<Member<'a>>, T)>,
     rest: impl Fn(T) -> Option<Executed>,
 ) -> Executed {
-    let (mut glob, mut count) = (None, COUNT);
+    let (mut glob, mut count, mut has_values) = (None, COUNT, true);
     while !arguments.rest().is_empty() {
         if arguments.keyword("MATCH") {
             glob = Some(arguments.word()?);
         } else if arguments.keyword("COUNT") {
             let positive = usize::try_from(arguments.integer()?).ok().filter(|count| *count > 0);
             count = positive.ok_or_else(Failure::syntax)?;
+        } else if version >= ClusterVersion::V7 && arguments.keyword("NOVALUES") {
+            if arguments.command() != "HSCAN" {
+                return Err(Failure::new("NOVALUES option can only be used in HSCAN"));
+            }
+            has_values = false;
         } else {
             return Err(Failure::syntax());
         }
@@ -57,7 +63,9 @@ pub(in crate::kv::types) fn page<'a, T>(
         budget.charge(Step::MatchGlob, if glob.is_some() { work * 2 } else { 0 })?;
         if pattern.as_ref().is_none_or(|pattern| pattern.matches(&name)) {
             items.push(budget.value(name)?);
-            items.extend(rest(other).transpose()?);
+            if has_values {
+                items.extend(rest(other).transpose()?);
+            }
         }
     }
     Ok(reply(0, items))

@@ -48,7 +48,7 @@ impl Library {
         for (name, value) in CONSTANTS {
             table.raw_set(name, value)?;
         }
-        table.raw_set("REDIS_VERSION", "7.2.0")?;
+        table.raw_set("REDIS_VERSION", crate::lua::REDIS_VERSION)?;
         arguments::define(
             lua,
             &table,

@@ -100,7 +100,7 @@ pub(super) fn blocking_call(request: &ClientRequest) -> Option<(Database, Blocki
     else {
         return None;
     };
-    Some((statement.database, BlockingCall::of(&statement.action)?))
+    Some((statement.database, BlockingCall::of(&statement.action)?.announcing_consumer()))
 }
 
 impl Connection {

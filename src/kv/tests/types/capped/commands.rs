@@ -36,6 +36,7 @@ pub(super) fn populate(client: &mut Client, len: usize) {
             pairs.flat_map(|(at, it)| [at.to_string().into(), it.clone()]).collect();
         run(&format!("RPUSH list-{size}"), &elements);
         run(&format!("SADD set-{size}"), &elements);
+        run(&format!("PFADD counter-{size}"), &elements);
         run(&format!("HSET hash-{size}"), &pairs);
         run(&format!("ZADD zset-{size}"), &pairs);
         for (at, pair) in pairs.chunks(2).enumerate().take(len.div_ceil(4).max(WIDE_LEN)) {
@@ -89,6 +90,7 @@ fn key(spec: &Spec, random: &Random) -> Bytes {
         Section::SortedSet => "zset zset zset set",
         Section::Stream => "stream",
         Section::Bitmap => "string",
+        Section::HyperLogLog => "counter",
         _ => "string string string hash list set zset stream",
     };
     let size = ["", "-long", "-long", "-wide"][random.below(4)];
