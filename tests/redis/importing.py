@@ -444,11 +444,14 @@ class Export(unittest.TestCase):
 class RoundTrip(unittest.TestCase):
     """From a Redis into a cluster, and out again into another Redis."""
 
-    DEBUG = ("--enable-debug-command", "yes")
+    @staticmethod
+    def redis(*options):
+        """An exported file with consumers may need Redis 7.2."""
+        return servers.redis("--enable-debug-command", "yes", *options, program=current.server())
 
     @classmethod
     def setUpClass(cls):
-        cls.port = cls.enterClassContext(servers.redis(*cls.DEBUG))
+        cls.port = cls.enterClassContext(cls.redis())
         cls.cluster = cls.enterClassContext(servers.Cluster(1))
         cls.directory = cls.cluster.config.parent
         source = servers.Client(cls.port)
@@ -468,19 +471,18 @@ class RoundTrip(unittest.TestCase):
         self.assertTrue(servers.contents(port) == servers.contents(self.port))
 
     def test_to_a_running_redis(self):
-        with servers.redis(*self.DEBUG) as port:
+        with self.redis() as port:
             self.export(url_of(port))
             self.assert_same_as_at_first(port)
 
     def test_through_an_rdb_file(self):
         self.export(self.directory / "dump.rdb")
-        options = [*self.DEBUG, "--dir", self.directory]
-        with servers.redis(*options, program=current.server()) as port:
+        with self.redis("--dir", self.directory) as port:
             self.assert_same_as_at_first(port)
 
     def test_through_json_lines(self):
         self.export(self.directory / "keys.jsonl")
-        with servers.Cluster(1) as second, servers.redis(*self.DEBUG) as port:
+        with servers.Cluster(1) as second, self.redis() as port:
             self.assertEqual(run_import(self.directory / "keys.jsonl", second)[0], 0)
             self.assertEqual(run(second, "export", "--to", url_of(port))[0], 0)
             self.assert_same_as_at_first(port)
