@@ -53,6 +53,8 @@ pub struct Redis {
     pub sentinel_name: String,
     /// Whether the servers present themselves as a Redis Cluster with one shard.
     pub cluster_mode: bool,
+    /// Whether a popped element returns to its key if its client may not have received it.
+    pub redeliver_pops: bool,
 }
 
 /// `[backup]`.
@@ -78,7 +80,7 @@ impl Default for Log {
 
 impl Default for Redis {
     fn default() -> Redis {
-        Redis { sentinel_name: "mymaster".to_owned(), cluster_mode: false }
+        Redis { sentinel_name: "mymaster".to_owned(), cluster_mode: false, redeliver_pops: false }
     }
 }
 

@@ -34,6 +34,7 @@ chapters! {
     clients = "use/clients.md",
     redis = "use/redis.md",
     applications = "use/applications.md",
+    redelivery = "use/redelivery.md",
     importing = "use/importing.md",
 
     operations = "operate/operations.md",

@@ -1,6 +1,6 @@
 //! A request as the gateway takes it.
 
-use crate::kv::request::{Cost, Growth, Proposal, Statement, StoreLimit, WorkKind, encoding};
+use crate::kv::request::{Annotations, Cost, Growth, Proposal, Statement, WorkKind, encoding};
 use crate::kv::users::UserChange;
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::raft::types::{Command, Index};
@@ -73,24 +73,22 @@ pub(crate) fn is_large(bytes: usize) -> bool {
 impl Request {
     /// A write that was authorized under this revision of its user.
     pub(crate) fn write(proposal: &Proposal, revision: u64) -> Request {
-        Request::write_costing(proposal, revision, Cost::of(proposal))
+        Request::annotated(proposal, revision, Cost::of(proposal), &Annotations::default())
     }
 
-    /// Like [`Request::write`], for a caller that has already worked out the cost.
-    pub(crate) fn write_costing(proposal: &Proposal, revision: u64, cost: Cost) -> Request {
-        Request { kind: RequestKind::Write(Command(encoding::encode(proposal, revision))), cost }
-    }
-
-    /// Like [`Request::write_costing`], for a write that [drains](Proposal::drains) the store. No
-    /// gateway refuses it for lack of space, because the state machine applies `limit` to it.
-    pub(crate) fn draining(
+    /// Like [`Request::write`], for a caller that has worked out the cost and the annotations.
+    pub(crate) fn annotated(
         proposal: &Proposal,
         revision: u64,
-        cost: Cost,
-        limit: StoreLimit,
+        mut cost: Cost,
+        annotations: &Annotations,
     ) -> Request {
-        let command = Command(encoding::encode_draining(proposal, revision, limit));
-        Request { kind: RequestKind::Write(command), cost: Cost { growth: Growth::NONE, ..cost } }
+        if annotations.limit.is_some() {
+            // No gateway refuses it for lack of space, because the state machine applies the limit.
+            cost.growth = Growth::NONE;
+        }
+        let command = Command(encoding::encode_annotated(proposal, revision, annotations));
+        Request { kind: RequestKind::Write(command), cost }
     }
 
     /// It needs no space: users have a limit of their own, and a full store must not keep an

@@ -1,5 +1,5 @@
 //! Executes the proposals that are more than one command: scripts, transactions, ONCE, and the
-//! writes that drain a full store.
+//! writes with annotations.
 
 use super::bytes::Bytes;
 use super::cluster::ClusterVersion;
@@ -7,30 +7,37 @@ use super::dedup::Capacity;
 use super::execution::{Exceeded, Execution};
 use super::machine::{Applied, StateMachine};
 use super::reply::Reply;
-use super::request::encoding::{Draining, Header};
-use super::request::{Action, Proposal, Statement, StoreLimit};
+use super::request::encoding::{Annotated, Header};
+use super::request::{Action, PopHold, Proposal, Statement, StoreLimit};
 use super::scripting::{self, Scripting};
-use super::store::{EntryContext, Event};
+use super::store::{EntryContext, Event, Host, PopId};
 use super::users::UsersError;
 use crate::limits::EXPIRED_PER_ENTRY_MAX;
 
 impl StateMachine {
     /// Applies the entry with this index and timestamp, like any other proposal.
-    pub(super) fn apply_draining(
+    pub(super) fn apply_annotated(
         &mut self,
         (index, timestamp_ms): (u64, u64),
         Header { request, low_water_mark, revision }: Header,
-        Draining { limit, proposal }: Draining,
+        Annotated { annotations, proposal }: Annotated,
         events: &mut Vec<Event>,
     ) -> Applied {
         let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
-        entry.store_limit = Some(limit);
+        entry.store_limit = annotations.limit;
         let reply = self.sessions.admit(request, low_water_mark).then(|| {
             if !self.users.allows_write(revision, timestamp_ms) {
                 UsersError::Revoked.into()
             } else if entry.version < ClusterVersion::V7 {
                 Reply::error("ERR this command needs cluster version 7")
             } else {
+                if let Some(PopHold { number, confirmed }) = annotations.hold {
+                    let host = Host { server: request.server, incarnation: request.incarnation };
+                    for number in confirmed {
+                        self.databases.confirm_pop(PopId { host, number });
+                    }
+                    entry.pop_id = Some(PopId { host, number });
+                }
                 self.execute_compound(&mut entry, revision, proposal)
             }
         });

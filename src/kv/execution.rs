@@ -207,8 +207,11 @@ impl Execution {
         entry: &mut EntryContext<'_>,
         statement: Statement,
     ) -> Result<Reply, Exceeded> {
+        // What a script pops is not held, because the script may store it elsewhere.
+        let pop_id = entry.pop_id.take();
         let run = || self.execute(databases, entry, statement).and_then(Exceeded::check);
         let (outcome, reply_bytes) = self.budget.with_separate_reply(run);
+        entry.pop_id = pop_id;
         self.charge_work(0, reply_bytes)?;
         outcome
     }

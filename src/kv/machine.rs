@@ -12,7 +12,8 @@ use super::request::encoding::{EntryBody, Header, legacy};
 use super::request::{Action, Command, Proposal, RequestId, Statement};
 use super::scripting::ScriptLog;
 use super::store::{
-    Change, Channels, Databases, EntryContext, Event, Garbage, Notifications, ScriptTable, Store,
+    Change, Channels, Databases, EntryContext, Event, Garbage, HeldPops, Notifications,
+    ScriptTable, Store,
 };
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
@@ -66,8 +67,8 @@ impl StateMachine {
                 });
                 Some(Applied { request, reply })
             }
-            EntryBody::Draining(header, draining) => {
-                Some(self.apply_draining((index, timestamp_ms), header, *draining, events))
+            EntryBody::Annotated(header, annotated) => {
+                Some(self.apply_annotated((index, timestamp_ms), header, *annotated, events))
             }
             EntryBody::UserChange(Header { request, low_water_mark, revision }, change) => {
                 let entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
@@ -261,6 +262,12 @@ impl StateMachine {
         &self.databases.channels
     }
 
+    /// A copy of the held pops of each database that has any.
+    pub(crate) fn held_pops(&self) -> Vec<HeldPops> {
+        let tables = self.databases().map(|(_, store)| &store.held_pops);
+        tables.filter(|table| !table.is_empty()).cloned().collect()
+    }
+
     /// The users and their rights.
     pub fn users(&self) -> &Users {
         &self.users
@@ -297,7 +304,8 @@ impl StateMachine {
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
     /// clients can still retry safely, and so are the users. No server id is retired, the roster
-    /// and the subscriptions are emptied, and two more things change.
+    /// and the subscriptions are emptied, held pops return to their keys, and two more things
+    /// change.
     ///
     /// The sessions are cleared, because new servers count incarnations from 1 again. If the old
     /// server 1 had reached incarnation 5, every write of the new server 1 would look stale and be
@@ -309,6 +317,9 @@ impl StateMachine {
     /// version 1234 with `SET … IFVER 1234`, and its `FEED … FROM 1234` would miss changes.
     pub fn reset_for_new_cluster_at(&mut self, index: u64) {
         assert!(index > self.applied_index, "a restored cluster reuses no index");
+        let (version, events) = (self.cluster.version(), &mut Vec::new());
+        let mut entry = EntryContext::new(self.visible_index(), version, events);
+        self.databases.return_all_pops(&mut entry);
         self.sessions = Sessions::default();
         self.cluster.forget_servers();
         self.databases.channels = Channels::default();

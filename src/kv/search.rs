@@ -47,7 +47,7 @@ impl Search {
     pub(crate) fn matches(&self, command: &ByteView) -> bool {
         let proposal = match encoding::decode(command) {
             Ok(EntryBody::Proposal(_, proposal)) => proposal,
-            Ok(EntryBody::Draining(_, draining)) => draining.proposal,
+            Ok(EntryBody::Annotated(_, annotated)) => annotated.proposal,
             Ok(EntryBody::UserChange(..)) => return self.keys.is_empty() && self.has_name("ACL"),
             Ok(EntryBody::Control(_)) | Err(_) => return self.is_empty(),
         };

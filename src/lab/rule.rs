@@ -73,4 +73,7 @@ rules! {
     BudgetCountsAbsentMembers ThrottledWriteKeepsItsPlace AdmissionIsCommitted SentWriteStaysSent
     DamagedIsNotEmpty DamageWaitsForAdmission StaleLeaderIsNoRollback RecordedCommitIsDurable
     ReplicaIsInNoMajority ReplicaSuccessorIsReplica ReplicaKnowsTheVoters
+    OnlyReceivedPopsAreConfirmed PopNumbersBelongToAnIncarnation PopInTransitStaysHeld
+    ConfirmationIsRepeated RestartReturnsPops LeaderReturnsPopsOfSilentServer HeldPopsTimeOut
+    PopsAreUndoneInReverse
 }

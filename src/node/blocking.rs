@@ -10,6 +10,7 @@ use super::client::{Client, Connection, Submission, WaitRequest, wake_all};
 use super::context::Node;
 use crate::gateway::ClientId;
 use crate::gateway::answer::Answered;
+use crate::kv::request::Annotations;
 use crate::server::Unhealthy;
 use crate::server::blocking::{Order, WaiterRequest, Waiters};
 
@@ -17,7 +18,7 @@ use crate::server::blocking::{Order, WaiterRequest, Waiters};
 pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
     let WaitRequest { slot, database, call, revision } = request;
     let first = node.waiters.update(|it| it.join(client, database, call, node.waiters.now_ms()));
-    (client, slot, first.encode(revision, None))
+    (client, slot, first.encode(revision, Annotations::default()))
 }
 
 /// Gives each answer to its waiter or its connection, and lets the waiters take their next steps.
@@ -107,8 +108,8 @@ fn admit(node: &Node, client: &Client, request: WaiterRequest) -> Option<Submiss
     }
     client.abort_if_waiter_is_gone();
     let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, now);
-    let (slot, revision) = client.with_connection(admit)?;
-    Some((client.id, slot, request.encode(revision, node.clients.settings.store_limit())))
+    let (slot, revision, annotations) = client.with_connection(admit)?;
+    Some((client.id, slot, request.encode(revision, annotations)))
 }
 
 fn dismiss(node: &Node, client: &Client, unhealthy: Unhealthy) {

@@ -180,7 +180,9 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
             port.stop_accepting();
             node.faults.stop();
             node.links.say_goodbye();
-            let result = shutdown::stop_gracefully(&node.server, &node.clients, &shutdown_reasons);
+            let has_pops = || threads::pop_settler::has_unsettled_pops(&node);
+            let result =
+                shutdown::stop_gracefully(&node.server, &node.clients, has_pops, &shutdown_reasons);
             node.links.wait_for_goodbyes();
             threads::commit_recorder::record(&node)?;
             threads::log_archiver::wait_until_archived(&node);

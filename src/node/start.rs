@@ -25,6 +25,7 @@ use super::shared::notifier::{Notifier, notifier};
 use super::shared::peers::{Peers, peer_tls};
 use super::shared::pubsub::PubSub;
 use super::shared::readiness::Readiness;
+use super::shared::redelivery::Redelivery;
 use super::shared::replay_watch::ReplayWatch;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
@@ -41,7 +42,8 @@ use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{
     applier, backup_writer, client_memory, client_timer, commit_recorder, default_password,
-    discovery, password_hasher, reclaimer, sampler, scrubber, subscription_reporter, ticker,
+    discovery, password_hasher, pop_settler, reclaimer, sampler, scrubber, subscription_reporter,
+    ticker,
 };
 use crate::config::{ConfigError, Password, Reads, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
@@ -133,6 +135,7 @@ pub fn start_threads(
     start(&node, "default-password", move |node| default_password::run(&node, &sighups))?;
     start(&node, "publisher", |node| Publisher::new(&node).run())?;
     start(&node, "subscription-reporter", |node| subscription_reporter::run(&node))?;
+    start(&node, "pop-settler", |node| pop_settler::run(&node))?;
     start(&node, "sampler", |node| sampler::run(&node))?;
     if let Some(poller) = poller {
         start(&node, "client-poller", |node| poller.run(&node))?;
@@ -185,7 +188,7 @@ fn build_node(
     state: RecoveredState,
     channels: Channels,
     poller: Option<PollQueue>,
-    clients: Clients,
+    mut clients: Clients,
     tls: Option<Arc<TlsCredentials>>,
     auth: Arc<Auth>,
 ) -> Node {
@@ -205,6 +208,7 @@ fn build_node(
     }
     server.observe_cluster(state_machine.cluster());
     clients.version().raise(state_machine.cluster().version());
+    clients.redelivery = Arc::new(Redelivery::new(config.redis.redeliver_pops, &server));
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
     server.observe_store_memory(state_machine.memory_bytes());
     let applied = Some((Index(state_machine.applied_index()), StoreStats::of(&state_machine)));

@@ -9,7 +9,7 @@ use super::context::Node;
 use crate::gateway::answer::Answer;
 use crate::gateway::request::{Request, RequestKind};
 use crate::kv::StateMachine;
-use crate::kv::request::{Action, Query, Statement};
+use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::kv::users::{UserChange, UsersError};
 use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::raft::types::Index;
@@ -56,6 +56,14 @@ pub fn catch_up(node: &Node, timeout: Duration) -> Answer {
 /// Whether a request could succeed now. One that waits for a leader would delay a shutdown.
 pub fn has_leader(node: &Node) -> bool {
     node.server.read(|server| server.raft().leader().is_some())
+}
+
+/// Executes a write with which the server cleans up after its clients.
+pub fn write_as_server(node: &Node, proposal: &Proposal) -> Answer {
+    // The revision of any user is valid, and `default` always exists.
+    let revision = node.auth.directory.current().users.default_user().revision();
+    let request = Request::write(proposal, revision);
+    node.clients.own_requests().clean_up(&node.server, request, gateway_timeout(node))
 }
 
 /// A timeout that leaves the decision to the gateway.

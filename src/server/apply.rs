@@ -242,7 +242,7 @@ impl Task {
             Task::Query(read) => std::slice::from_ref(&read.statement),
             Task::Apply(committed) => match committed.body_within(usize::MAX) {
                 Some(EntryBody::Proposal(_, proposal)) => proposal.statements(),
-                Some(EntryBody::Draining(_, draining)) => draining.proposal.statements(),
+                Some(EntryBody::Annotated(_, annotated)) => annotated.proposal.statements(),
                 Some(EntryBody::UserChange(..) | EntryBody::Control(_)) | None => &[],
             },
             Task::Restore(_) | Task::Freeze(_) => &[],
@@ -271,7 +271,7 @@ impl Task {
             Task::Restore(_) | Task::Freeze(_) => false,
             Task::Apply(committed) => match committed.short_body() {
                 Some(EntryBody::Proposal(_, proposal)) => proposal.is_short(),
-                Some(EntryBody::Draining(_, draining)) => draining.proposal.is_short(),
+                Some(EntryBody::Annotated(_, annotated)) => annotated.proposal.is_short(),
                 _ => !matches!(committed.entry.payload, Payload::Command(_)),
             },
             Task::Query(read) => read.statement.is_short(),

@@ -170,6 +170,12 @@ impl Server {
         self.relay();
     }
 
+    /// See [`crate::gateway::Gateway::submit_cleanup`].
+    pub(crate) fn submit_cleanup(&mut self, client: ClientId, request: Request) {
+        self.gateway.submit_cleanup(client, request);
+        self.relay();
+    }
+
     /// See [`crate::gateway::Gateway::end_pipeline`].
     pub fn end_pipeline(&mut self, client: ClientId) {
         self.gateway.end_pipeline(client);

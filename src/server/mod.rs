@@ -24,6 +24,7 @@
 //! | `write`, `read` | how a write and a read get from the gateway to the core |
 //! | `apply`, `executed` | how tasks run on the state machine, and their results |
 //! | `clock` | the timestamps of entries |
+//! | `blocking`, `redelivery` | pops that wait, and pops whose reply may be lost |
 //! | `ext` | everything else. A call into it is marked `// ext::name`, and a reader can skip it |
 //!
 //! # A write
@@ -71,6 +72,7 @@ mod handoff;
 mod inputs;
 mod outputs;
 mod read;
+pub(crate) mod redelivery;
 mod write;
 
 pub use self::apply::ApplyLimits;

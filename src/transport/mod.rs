@@ -24,6 +24,7 @@ pub mod handshake;
 pub mod link;
 pub mod listener;
 pub(crate) mod secure;
+pub(crate) mod send_queue;
 pub mod socket;
 
 mod compat;

@@ -2,7 +2,7 @@
 """Runs real libraries, unchanged, against a cluster of three. Each file in workloads/ uses one.
 
 The libraries are installed below target/applications, once. Needs python3 with venv, Node.js 20
-and npm. RAFT_CLUSTER_BINARY names the server; without it, one is built.
+with npm, and Debian's ruby-sidekiq. RAFT_CLUSTER_BINARY names the server; without it, one is built.
 """
 
 import argparse
@@ -24,7 +24,9 @@ import servers  # noqa: E402
 
 LIBRARIES = servers.TARGET / "applications"
 WORKLOADS = {it.stem: it for it in sorted(HERE.glob("workloads/*.*")) if it.stem != "support"}
-WITH_SENTINEL = ["bullmq_tasks", "celery_tasks"]
+WITH_SENTINEL = ["bullmq_tasks", "celery_tasks", "sidekiq_jobs"]
+PROGRAMS = {".py": LIBRARIES / "python/bin/python", ".js": "node", ".rb": "ruby"}
+SETTINGS = "[redis]\nredeliver_pops = true"
 KILL_INTERVAL_SECONDS = 3
 KILLS_MIN = 5
 
@@ -58,14 +60,13 @@ class Workload:
             "WORKLOAD_PORTS": ",".join(map(str, ports)),
             "WORKLOAD_JOBS": str(jobs),
             "WORKLOAD_DATABASE": str(list(WORKLOADS).index(name)),
-            "PYTHONPATH": f"{HERE / 'workloads'}:{servers.ROOT / 'src/docs/recipes'}",
+            "PYTHONPATH": str(HERE / "workloads"),
             "PYTHONPYCACHEPREFIX": str(LIBRARIES / "compiled"),
             "NODE_PATH": str(LIBRARIES / "node_modules"),
         } | ({"WORKLOAD_HAS_FAULTS": "true"} if has_faults else {})
-        program = LIBRARIES / "python/bin/python" if WORKLOADS[name].suffix == ".py" else "node"
         with open(self.output, "w") as output:
             self.process = subprocess.Popen(
-                [program, WORKLOADS[name]],
+                [PROGRAMS[WORKLOADS[name].suffix], WORKLOADS[name]],
                 cwd=self.directory.name,
                 env=os.environ | settings,
                 stdout=output,
@@ -108,7 +109,7 @@ def leader_of(cluster):
 
 def run_together(names, jobs):
     """Those that do not use Sentinel connect to a follower."""
-    with servers.Cluster(3) as cluster, contextlib.ExitStack() as stack:
+    with servers.Cluster(3, SETTINGS) as cluster, contextlib.ExitStack() as stack:
         leader = cluster.ports[leader_of(cluster)]
         ports = sorted(cluster.ports, key=lambda port: port == leader)
         workloads = [stack.enter_context(Workload(name, ports, jobs)) for name in names]
@@ -117,7 +118,10 @@ def run_together(names, jobs):
 
 def run_with_kills(name, jobs):
     """Two kills in three are of the leader."""
-    with servers.Cluster(3) as cluster, Workload(name, cluster.ports, jobs, True) as workload:
+    with (
+        servers.Cluster(3, SETTINGS) as cluster,
+        Workload(name, cluster.ports, jobs, True) as workload,
+    ):
         for kills in itertools.count():
             if workload.has_ended(KILL_INTERVAL_SECONDS):
                 break

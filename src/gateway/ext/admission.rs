@@ -2,13 +2,20 @@
 //! effect.
 
 use crate::gateway::answer::{Answer, Answered};
-use crate::gateway::request::{Footprint, RequestKind};
+use crate::gateway::request::{Footprint, Request, RequestKind};
 use crate::gateway::{ClientId, Gateway, Refusal, Slot};
 
 impl Gateway {
     /// Refuses all further requests, because the server is shutting down.
     pub fn stop(&mut self) {
         self.stopping = true;
+    }
+
+    /// Accepts a write with which the server cleans up after its clients, even while it stops.
+    pub(crate) fn submit_cleanup(&mut self, client: ClientId, request: Request) {
+        let was_stopping = std::mem::take(&mut self.stopping);
+        self.submit_request(client, Slot(0), request);
+        self.stopping = was_stopping;
     }
 
     /// Refuses a request on arrival, and with it the rest of its pipeline if a retry may succeed.

@@ -6,9 +6,10 @@
 //!        12  sequence number  u64
 //!        20  low-water mark   u64: the lowest sequence number the gateway is waiting for
 //!        28  0x7e revision    of the user who sent the request; left out if it is 0
+//!            0x7a PopHold     optional before a Proposal, from cluster version 7 on
+//!            0x7b StoreLimit  likewise
 //!            0x00 Command     one command in database 0, or
 //!            0x7c Proposal    any other write, or
-//!            0x7b Draining    a write with the store's limit, from cluster version 7 on, or
 //!            0x7d UserChange
 //! ```
 //!
@@ -35,7 +36,7 @@ use thiserror::Error;
 
 use self::bounded::Decoder;
 pub(crate) use self::failed::failed_in_place_of;
-use super::{Action, Command, Proposal, RequestId, Statement, StoreLimit};
+use super::{Action, Annotations, Command, Proposal, RequestId, Statement};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::database::Database;
@@ -46,7 +47,8 @@ use crate::limits::ARGUMENTS_CEILING;
 pub const HEADER_BYTES: usize = 28;
 
 const COMMAND_TAG: u8 = 0x00;
-const DRAINING_TAG: u8 = 0x7b;
+const HOLD_TAG: u8 = 0x7a;
+const LIMIT_TAG: u8 = 0x7b;
 const PROPOSAL_TAG: u8 = 0x7c;
 const USER_CHANGE_TAG: u8 = 0x7d;
 const REVISION_TAG: u8 = 0x7e;
@@ -69,13 +71,13 @@ pub(crate) enum EntryBody {
     Control(Control),
     UserChange(Header, UserChange),
     Proposal(Header, Proposal),
-    Draining(Header, Box<Draining>),
+    Annotated(Header, Box<Annotated>),
 }
 
-/// A write that [drains](Proposal::drains) the store, and is accepted even if the store is full.
+/// A write with at least one annotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Draining {
-    pub(crate) limit: StoreLimit,
+pub(crate) struct Annotated {
+    pub(crate) annotations: Annotations,
     pub(crate) proposal: Proposal,
 }
 
@@ -133,9 +135,21 @@ pub(crate) fn encode(proposal: &Proposal, revision: u64) -> ByteView {
     }
 }
 
-/// Like [`encode`], for a [`Draining`] write.
-pub(crate) fn encode_draining(proposal: &Proposal, revision: u64, limit: StoreLimit) -> ByteView {
-    encode_body(revision, &(DRAINING_TAG, limit, PROPOSAL_TAG, proposal))
+/// Like [`encode`], for a write that may have annotations.
+pub(crate) fn encode_annotated(
+    proposal: &Proposal,
+    revision: u64,
+    annotations: &Annotations,
+) -> ByteView {
+    let body = (PROPOSAL_TAG, proposal);
+    match (&annotations.hold, annotations.limit) {
+        (None, None) => encode(proposal, revision),
+        (None, Some(limit)) => encode_body(revision, &(LIMIT_TAG, limit, body)),
+        (Some(hold), None) => encode_body(revision, &(HOLD_TAG, hold, body)),
+        (Some(hold), Some(limit)) => {
+            encode_body(revision, &(HOLD_TAG, hold, LIMIT_TAG, limit, body))
+        }
+    }
 }
 
 /// Encodes a change to the users that was authorized under this revision of the requesting user.
@@ -209,8 +223,8 @@ pub(crate) fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
         [USER_CHANGE_TAG, change @ ..] => {
             decode_exactly(change).map(|change| EntryBody::UserChange(header, change))
         }
-        [DRAINING_TAG, fields @ ..] => {
-            decode_draining(command, fields).map(|it| EntryBody::Draining(header, Box::new(it)))
+        [HOLD_TAG | LIMIT_TAG, ..] => {
+            decode_annotated(command, body).map(|it| EntryBody::Annotated(header, Box::new(it)))
         }
         _ => decode_proposal(command, body).map(|proposal| EntryBody::Proposal(header, proposal)),
     };
@@ -228,9 +242,17 @@ pub(crate) fn decode_committed(index: u64, command: &ByteView) -> EntryBody {
     })
 }
 
-fn decode_draining(command: &ByteView, fields: &[u8]) -> Option<Draining> {
-    let (limit, body) = postcard::take_from_bytes(fields).ok()?;
-    Some(Draining { limit, proposal: decode_proposal(command, body)? })
+fn decode_annotated(command: &ByteView, body: &[u8]) -> Option<Annotated> {
+    let (hold, body) = split_annotation(HOLD_TAG, body)?;
+    let (limit, body) = split_annotation(LIMIT_TAG, body)?;
+    let annotations = Annotations { hold, limit };
+    Some(Annotated { annotations, proposal: decode_proposal(command, body)? })
+}
+
+/// Splits off the annotation with this tag, if `body` starts with it. `None` if it is malformed.
+fn split_annotation<T: DeserializeOwned>(tag: u8, body: &[u8]) -> Option<(Option<T>, &[u8])> {
+    let Some(fields) = body.strip_prefix(&[tag]) else { return Some((None, body)) };
+    postcard::take_from_bytes(fields).ok().map(|(annotation, rest)| (Some(annotation), rest))
 }
 
 /// `body` is a suffix of `command`.
@@ -340,7 +362,7 @@ fn describe_with(bytes: &[u8], show: fn(&dyn Display) -> String) -> Result<Strin
         EntryBody::Control(_) => return Err(DecodeError::Header { serial: 0, floor: 0 }),
         EntryBody::UserChange(header, change) => (header, show(&change)),
         EntryBody::Proposal(header, proposal) => (header, show(&proposal)),
-        EntryBody::Draining(header, draining) => (header, show(&draining.proposal)),
+        EntryBody::Annotated(header, annotated) => (header, show(&annotated.proposal)),
     };
     Ok(match header.revision {
         0 => text,
@@ -356,7 +378,7 @@ pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
 /// Like [`version_needed`], without a copy.
 pub(crate) fn version_needed_shared(command: &ByteView) -> ClusterVersion {
     match split_revision(command).1 {
-        [DRAINING_TAG, ..] => return ClusterVersion::V7,
+        [HOLD_TAG | LIMIT_TAG, ..] => return ClusterVersion::V7,
         body @ [PROPOSAL_TAG, ..] => {
             let proposal = decode_proposal(command, body);
             let statements = proposal.iter().flat_map(Proposal::statements);
@@ -375,10 +397,7 @@ pub(crate) fn version_needed_shared(command: &ByteView) -> ClusterVersion {
 
 /// The write in a command whose header may not be filled in yet.
 pub(crate) fn decode_untagged(command: &ByteView) -> Option<Proposal> {
-    match split_revision(command).1 {
-        [DRAINING_TAG, fields @ ..] => decode_draining(command, fields).map(|it| it.proposal),
-        body => decode_proposal(command, body),
-    }
+    decode_annotated(command, split_revision(command).1).map(|it| it.proposal)
 }
 
 /// Splits what follows the header into the revision and the write or change. A malformed revision

@@ -116,6 +116,24 @@ pub(crate) struct StoreLimit {
     pub(crate) reserve_bytes: u64,
 }
 
+/// Makes the state machine hold what a write pops, until its client has received it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PopHold {
+    /// Identifies the write among the pops of its server's incarnation.
+    pub(crate) number: u64,
+    /// The numbers of earlier pops that have been received.
+    pub(crate) confirmed: Vec<u64>,
+}
+
+/// What the server that has accepted a write adds to it, from cluster version 7 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Annotations {
+    /// For a write that [pops](Proposal::pops), with `redeliver_pops`.
+    pub(crate) hold: Option<PopHold>,
+    /// For a write that [drains](Proposal::drains) the store, and is accepted even if that is full.
+    pub(crate) limit: Option<StoreLimit>,
+}
+
 /// Identifies a write uniquely, so that the state machine executes it at most once no matter how
 /// often it is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -139,6 +157,11 @@ impl Proposal {
         }
     }
 
+    /// Whether losing its reply would lose popped elements. The reply to a ONCE is cached instead.
+    pub(crate) fn pops(&self) -> bool {
+        !matches!(self, Proposal::Once { .. }) && self.statements().iter().any(Statement::pops)
+    }
+
     /// Its calls of scripts, in order.
     pub(crate) fn script_calls(&mut self) -> impl Iterator<Item = &mut ScriptCall> {
         let statements = match self {
@@ -155,6 +178,11 @@ impl Proposal {
 }
 
 impl Statement {
+    /// Whether it pops elements from a list or a sorted set.
+    pub(crate) fn pops(&self) -> bool {
+        matches!(&self.action, Action::Call(call) if call.spec().pops)
+    }
+
     /// An action in database 0.
     pub(crate) fn in_first(action: Action) -> Statement {
         Statement { database: Database::FIRST, action }

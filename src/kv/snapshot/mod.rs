@@ -20,7 +20,8 @@
 //!    From version 6 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or
 //!    `Scored` for each of its elements, in order, or by a `Stream` for each [`StreamPart`].
 //!    A large collection therefore spans many items.
-//! 4. A `Tombstone` per tombstone, in key order, and `Swapped` if SWAPDB has involved the database.
+//! 4. A `Tombstone` per tombstone, in key order; a `HeldPop` per held pop, in the order of their
+//!    ids, each followed by its `HeldElement`s; and `Swapped` if SWAPDB has involved the database.
 //!    For each further database that has been used, `Database` follows, and 3 and 4 again.
 //!    Then a `Script` per stored script follows, in the order of the digests.
 //! 5. A `Server` per session, in server order, each followed by its `Range`s, ascending.

@@ -8,7 +8,7 @@ use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
-use crate::kv::store::{Host, Reserve, ScriptStatus, Subscription};
+use crate::kv::store::{HeldPop, Host, PopId, PopOrigin, Reserve, ScriptStatus, Subscription};
 use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
@@ -118,6 +118,9 @@ pub(in crate::kv) enum Record<'a> {
     Budgets(MemberBudgets),
     /// How much of the `applied_index` in the header is the index offset.
     IndexOffset(u64),
+    /// A `HeldElement` follows for each of its elements.
+    HeldPop(PopId, HeldPop),
+    HeldElement(PopOrigin, ByteSlice<'a>),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

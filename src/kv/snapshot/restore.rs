@@ -88,6 +88,7 @@ enum Stage {
     Users,
     Pairs,
     Tombstones,
+    HeldPops,
     Swapped,
     Scripts,
     Sessions,
@@ -188,6 +189,15 @@ impl Restore {
             Record::Collection(head) => {
                 self.advance(Stage::Pairs)?;
                 self.keys.start_collection(head)
+            }
+            Record::HeldPop(id, pop) => {
+                self.advance(Stage::HeldPops)?;
+                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")?;
+                self.keys.store.held_pop(id, pop)
+            }
+            Record::HeldElement(origin, ByteSlice(element)) => {
+                self.advance(Stage::HeldPops)?;
+                self.keys.store.held_element(origin, element)
             }
             Record::Swapped { index } => {
                 ensure(self.stage < Stage::Swapped, "a record is out of order")?;

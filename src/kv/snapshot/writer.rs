@@ -8,7 +8,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::digest::Sum;
 use crate::kv::machine::StateMachine;
-use crate::kv::store::{Store, StoredScript, Value};
+use crate::kv::store::{HeldPop, Store, StoredScript, Value};
 use crate::kv::users::{User, Users};
 use crate::limits::SNAPSHOT_ITEM_BYTES;
 
@@ -95,7 +95,8 @@ fn cluster_records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
     [Record::Encoding(version.0), header].into_iter().chain(since_version_6.into_iter().flatten())
 }
 
-/// Writes the keys and tombstones of a database. Returns the recomputed sum of the keys' hashes.
+/// Writes the keys, tombstones and held pops of a database. Returns the recomputed sum of the keys'
+/// hashes.
 fn put_keys<E>(
     store: &Store,
     put: &mut impl FnMut(&Record<'_>) -> Result<(), E>,
@@ -118,6 +119,12 @@ fn put_keys<E>(
     }
     for (key, index) in store.tombstones().iter() {
         put(&Record::Tombstone { key: ByteSlice(key), index })?;
+    }
+    for (id, pop) in store.held_pops.iter() {
+        put(&Record::HeldPop(id, HeldPop { key: pop.key.clone(), elements: Vec::new(), ..*pop }))?;
+        for (origin, element) in &pop.elements {
+            put(&Record::HeldElement(*origin, ByteSlice(element)))?;
+        }
     }
     Ok(sum)
 }

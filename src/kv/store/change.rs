@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
-use super::{Class, Notifications, SubscriptionChange, Value};
+use super::{Class, Notifications, PopId, SubscriptionChange, Value};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
@@ -119,6 +119,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) budget: EntryBudget,
     /// The limit of a write that drains the store.
     pub(in crate::kv) store_limit: Option<StoreLimit>,
+    /// The id under which popped elements are held, if they are.
+    pub(in crate::kv) pop_id: Option<PopId>,
     /// The database that changes are recorded for. Set it before writing to that database.
     pub(in crate::kv) database: Database,
     /// The setting at the start of the entry.
@@ -162,6 +164,7 @@ impl<'a> EntryContext<'a> {
             version,
             budget: EntryBudget::default(),
             store_limit: None,
+            pop_id: None,
             database: Database::FIRST,
             notifications: Notifications(0),
             events,

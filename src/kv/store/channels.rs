@@ -37,7 +37,9 @@ pub(crate) struct Subscription {
 }
 
 /// One incarnation of a server.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub(crate) struct Host {
     pub(crate) server: u32,
     pub(crate) incarnation: u64,

@@ -9,7 +9,7 @@
 
 use super::clock::{Clock, is_time_of_day, without_mark};
 use super::table::{Header, Large, NewValue, RowNumber};
-use super::{Store, Tombstones};
+use super::{HeldPop, PopId, PopOrigin, Store, Tombstones};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Collection;
 use crate::kv::validate::{Validation, ensure};
@@ -20,6 +20,8 @@ pub(in crate::kv) struct Loader {
     applied_index: u64,
     store: Store,
     last_row: Option<RowNumber>,
+    /// The held pop whose elements are being read.
+    open_pop: Option<(PopId, HeldPop)>,
 }
 
 impl Loader {
@@ -28,7 +30,7 @@ impl Loader {
         let tombstones = Tombstones::with_horizon(horizon);
         let clock = Clock { log_ms: clock_ms, ..Clock::default() };
         let store = Store { clock, tombstones, ..Store::default() };
-        Loader { applied_index, store, last_row: None }
+        Loader { applied_index, store, last_row: None, open_pop: None }
     }
 
     /// Sets the offset of the time of day. Must precede the pairs.
@@ -67,13 +69,10 @@ impl Loader {
         deadline_ms: Option<u64>,
     ) -> Validation {
         ensure(self.is_applied(version), "a key's version is out of range")?;
+        self.check_deadline(deadline_ms)?;
         let store = &mut self.store;
         let is_next = self.last_row.is_none_or(|last| *store.table.get(last).key < *key);
         ensure(is_next, "keys are not in order")?;
-        // 0 was never in the future.
-        let has_clock = |at_ms| !is_time_of_day(at_ms) || store.clock.offset_ms.is_some();
-        let is_time = |at_ms| without_mark(at_ms) > 0 && has_clock(at_ms);
-        ensure(deadline_ms.is_none_or(is_time), "a deadline is out of range")?;
 
         let row = store.table.load(key, Header::of(key, &value, version, deadline_ms), value);
         store.totals.add(&store.table.get(row));
@@ -88,13 +87,47 @@ impl Loader {
         self.store.tombstones.load(key, index)
     }
 
+    /// Validates and starts the next held pop, whose elements follow.
+    pub(in crate::kv) fn held_pop(&mut self, id: PopId, pop: HeldPop) -> Validation {
+        let is_next = self.open_pop.as_ref().is_none_or(|(last, _)| *last <= id);
+        ensure(is_next, "held pops are not in order")?;
+        ensure(self.is_applied(pop.index), "a held pop's index is out of range")?;
+        self.check_deadline(pop.deadline_ms)?;
+        self.finish_pop()?;
+        self.open_pop = Some((id, pop));
+        Ok(())
+    }
+
+    /// Validates and adds the next element of a held pop.
+    pub(in crate::kv) fn held_element(&mut self, origin: PopOrigin, element: &[u8]) -> Validation {
+        let (_, pop) = self.open_pop.as_mut().ok_or("an element belongs to no held pop")?;
+        pop.elements.push((origin, element.into()));
+        let is_nan = matches!(origin, PopOrigin::Score(bits) if f64::from_le_bytes(bits).is_nan());
+        ensure(!is_nan, "a score is not a number")
+    }
+
+    fn finish_pop(&mut self) -> Validation {
+        let Some((id, pop)) = self.open_pop.take() else { return Ok(()) };
+        ensure(pop.element_count() > 0, "a held pop is empty")?;
+        self.store.held_pops.push(id, pop);
+        Ok(())
+    }
+
     /// Builds the ordered indexes and returns the store.
-    pub(in crate::kv) fn finish(self) -> Result<Store, &'static str> {
+    pub(in crate::kv) fn finish(mut self) -> Result<Store, &'static str> {
+        self.finish_pop()?;
         let mut store = self.store;
         store.table.finish_loading();
         let is_gone = store.tombstones.iter().all(|(key, _)| store.table.row_of(key).is_none());
         ensure(is_gone, "a key that exists has a tombstone")?;
         Ok(store)
+    }
+
+    fn check_deadline(&self, deadline_ms: Option<u64>) -> Validation {
+        // 0 was never in the future.
+        let has_clock = |at_ms| !is_time_of_day(at_ms) || self.store.clock.offset_ms.is_some();
+        let is_time = |at_ms| without_mark(at_ms) > 0 && has_clock(at_ms);
+        ensure(deadline_ms.is_none_or(is_time), "a deadline is out of range")
     }
 
     fn is_applied(&self, index: u64) -> bool {

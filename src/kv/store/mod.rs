@@ -21,6 +21,7 @@ mod clock;
 mod databases;
 mod deadlines;
 mod garbage;
+mod held_pops;
 mod key;
 mod loader;
 mod memory;
@@ -55,6 +56,8 @@ pub(super) use checkpoint::Checkpoint;
 pub(super) use clock::{Clock, is_time_of_day, without_mark};
 pub(super) use databases::Databases;
 pub use garbage::Garbage;
+pub(super) use held_pops::PopOrigin;
+pub(crate) use held_pops::{HeldPop, HeldPops, PopId};
 pub(super) use loader::Loader;
 pub(super) use notifications::Class;
 pub(crate) use notifications::Notifications;
@@ -85,6 +88,7 @@ pub struct Store {
     tombstones: Tombstones,
     clock: Clock,
     garbage: Garbage,
+    pub(super) held_pops: HeldPops,
 }
 
 impl Store {
@@ -242,7 +246,7 @@ impl Store {
     /// The memory that the keys and values take on this server, with their indexes. Tombstones,
     /// which are bounded, do not count. No outcome of a write may depend on it.
     pub fn memory_bytes(&self) -> u64 {
-        self.totals.memory_bytes.0
+        self.totals.memory_bytes.0 + self.held_pops.memory_bytes
     }
 
     /// A rough measure of `memory_bytes` that depends only on the replicated state.

@@ -92,7 +92,7 @@ impl Store {
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Table).number(self.clock.log_ms);
         let digest = digest.number(self.totals.hashes.value()).number(self.table.len() as u64);
-        digest.number(self.tombstones.hash()).value()
+        self.held_pops.add_to(digest.number(self.tombstones.hash())).value()
     }
 
     pub(in crate::kv) fn tombstones(&self) -> &Tombstones {
@@ -104,10 +104,11 @@ impl Store {
         self.table.rows().map(|row| row.found.recomputed_hash(&row.key)).collect()
     }
 
-    /// Replaces the sum of the pairs' hashes and recomputes that of the tombstones.
+    /// Replaces the sum of the pairs' hashes and recomputes the other sums.
     pub(in crate::kv) fn recompute_sums(&mut self, pairs: Sum) {
         self.totals.hashes = pairs;
         self.tombstones.recompute_sums();
+        self.held_pops.recompute_sum();
     }
 
     /// Makes the maintained hash disagree with the contents.

@@ -7,7 +7,7 @@ use byteview::ByteView;
 use super::key::Key;
 use super::table::{Header, Large, NewValue, RowNumber};
 use super::tombstones::Tombstones;
-use super::{Class, EntryContext, Store, Value};
+use super::{Class, EntryContext, HeldPops, Store, Value};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::limits::FLUSH_TOMBSTONES_MAX;
@@ -88,6 +88,7 @@ impl Store {
     /// rises to this entry, which takes constant time. Every key then counts as modified, even one
     /// that did not exist.
     pub(in crate::kv) fn clear(&mut self, entry: &mut EntryContext<'_>) {
+        self.held_pops = HeldPops::default();
         let keys = || self.table.skip_keys(0).map(|row| self.table.get(row).key.get());
         entry.record_flush(self.table.len(), keys());
         self.flushes.0 += 1;

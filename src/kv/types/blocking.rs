@@ -22,14 +22,14 @@ use crate::kv::reply::Reply;
 pub(super) const COMMANDS: &[Row] = commands! {
     since V6 in List;
     "BLPOP" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_element(w, a, End::Left)),
-        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element,
+        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
         "waits for one of the lists, and returns its key and its leftmost element";
     "BRPOP" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_element(w, a, End::Right)),
-        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element,
+        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
         "waits for one of the lists, and returns its key and its rightmost element";
     "BLMPOP" "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]", at_least(4),
         Shrink(|w, a| list::pop_first(w, after_timeout(a)?)),
-        [Write List Slow Blocking] [Counted(1): ReadAndWrite],
+        [Write List Slow Blocking] [Counted(1): ReadAndWrite] + pops,
         "like LMPOP, but waits for an element";
     "BLMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT timeout", exactly(5),
         Grow(|w, a| list::move_element(w, checked(a)?)),
@@ -42,14 +42,14 @@ pub(super) const COMMANDS: &[Row] = commands! {
 
     since V6 in SortedSet;
     "BZPOPMIN" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_member(w, a, false)),
-        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element,
+        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
         "waits for one of the sorted sets, and returns its key, lowest member and score";
     "BZPOPMAX" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_member(w, a, true)),
-        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element,
+        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
         "waits for one of the sorted sets, and returns its key, highest member and score";
     "BZMPOP" "timeout numkeys key [key ...] MIN|MAX [COUNT n]", at_least(4),
         Shrink(|w, a| sorted_set::pop_first(w, after_timeout(a)?)),
-        [Write SortedSet Slow Blocking] [Counted(1): ReadAndWrite],
+        [Write SortedSet Slow Blocking] [Counted(1): ReadAndWrite] + pops,
         "like ZMPOP, but waits for a member";
 };
 

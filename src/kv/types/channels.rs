@@ -3,7 +3,7 @@
 //! A message is not stored. The entry reports it as an event, and every server passes it to its own
 //! subscribers. The state machine only counts them.
 
-mod subscriptions;
+pub(super) mod subscriptions;
 
 use std::collections::BTreeSet;
 

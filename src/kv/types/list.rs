@@ -10,6 +10,7 @@ use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::List;
 use crate::kv::reply::Reply;
+use crate::kv::store::PopOrigin;
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V6 in List;
@@ -28,13 +29,13 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Write List Fast] [At(0): Write] Arguments,
         "like RPUSH, but only if the list exists";
     "LPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Left)),
-        [Write List Fast] [At(0): ReadAndWrite] Element or Linear,
+        [Write List Fast] [At(0): ReadAndWrite] Element or Linear + pops,
         "removes and returns the leftmost element, or that many";
     "RPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Right)),
-        [Write List Fast] [At(0): ReadAndWrite] Element or Linear,
+        [Write List Fast] [At(0): ReadAndWrite] Element or Linear + pops,
         "removes and returns the rightmost element, or that many";
     "LMPOP" "numkeys key [key ...] LEFT|RIGHT [COUNT count]", at_least(3), Shrink(pop_first),
-        [Write List Slow] [Counted(0): ReadAndWrite],
+        [Write List Slow] [Counted(0): ReadAndWrite] + pops,
         "pops from the first list that exists, and returns its key and the elements";
     "LMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT", exactly(4), Grow(move_element),
         [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + moves_data,
@@ -107,7 +108,7 @@ impl End {
         })
     }
 
-    fn push_event(self) -> &'static str {
+    pub(super) fn push_event(self) -> &'static str {
         if let End::Left = self { "lpush" } else { "rpush" }
     }
 
@@ -115,7 +116,7 @@ impl End {
         if let End::Left = self { "lpop" } else { "rpop" }
     }
 
-    fn push(self, list: &mut List, element: &[u8]) {
+    pub(super) fn push(self, list: &mut List, element: &[u8]) {
         list.insert(if let End::Left = self { 0 } else { list.len() }, element);
     }
 }
@@ -180,6 +181,11 @@ pub(super) fn take(
 ) -> Result<Option<Vec<Reply>>, Failure> {
     let Some(list) = writer.get::<List>(key)? else { return Ok(None) };
     let popped = writer.budget.values(end.elements(list, count).map(|(_, element)| element))?;
+    // ext::redelivery
+    if let Some(id) = writer.entry.pop_id {
+        let origin = if let End::Left = end { PopOrigin::Left } else { PopOrigin::Right };
+        writer.hold(id, key, popped.iter().map(|element| (origin, element)));
+    }
     writer.update_as(end.pop_event(), key, |list: &mut List| {
         list.remove_range(end.positions(list, count));
         count > 0

@@ -7,6 +7,7 @@
 //! | `bits`, `hyperloglog` | structures within a string |
 //! | `keys`, `expiry`, `scan`, `range`, `sort`, `dump` | the commands on keys of any type |
 //! | `blocking`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
+//! | `redelivery` | popped elements that are held until their client has them |
 //! | `table` | all rows, and their index by name |
 //! | `execute` | from an action to its function |
 //! | `support` | the row, the argument cursor, the budget and the errors |
@@ -37,6 +38,7 @@ mod hyperloglog;
 mod keys;
 mod list;
 mod range;
+mod redelivery;
 mod scan;
 mod set;
 mod settings;
@@ -55,6 +57,7 @@ pub(crate) use channels::{
 pub(crate) use expiry::positive_expiry;
 pub(crate) use keys::sampled_key;
 pub(crate) use range::after_prefix;
+pub(crate) use redelivery::Settlement;
 pub(super) use stream::StreamRead;
 #[doc(hidden)]
 pub use support::excerpt;

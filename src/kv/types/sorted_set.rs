@@ -14,6 +14,7 @@ use super::support::{
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
 use crate::kv::reply::Reply;
+use crate::kv::store::PopOrigin;
 use algebra::Operator::{Difference, Intersection, Union};
 use algebra::{Aggregate, Operator, Scored, Source};
 use interval::{By, Interval, reverse_if};
@@ -100,13 +101,13 @@ pub(super) const COMMANDS: &[Row] = commands! {
         "removes the members in a range of names and returns their number";
 
     "ZPOPMIN" "key [count]", at_least(1), Shrink(|it, words| pop(it, words, false)),
-        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear,
+        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear + pops,
         "removes and returns the members with the lowest scores";
     "ZPOPMAX" "key [count]", at_least(1), Shrink(|it, words| pop(it, words, true)),
-        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear,
+        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear + pops,
         "removes and returns the members with the highest scores";
     "ZMPOP" "numkeys key [key ...] MIN|MAX [COUNT n]", at_least(3), Shrink(pop_first),
-        [Write SortedSet Slow] [Counted(0): ReadAndWrite],
+        [Write SortedSet Slow] [Counted(0): ReadAndWrite] + pops,
         "pops from the first key that exists, and returns that key and the members";
 
     "ZUNION" "numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
@@ -478,6 +479,12 @@ pub(super) fn take(
     writer.budget.charge(Step::RemoveFromSortedSet, ranks.len())?;
     let pairs = set.range(ranks.clone()).map(|it| pair(writer.budget, it));
     let mut pairs = pairs.collect::<Result<Vec<_>, _>>()?;
+    // ext::redelivery
+    if let Some(id) = writer.entry.pop_id {
+        let origins = set.range(ranks.clone()).map(|(_, it)| PopOrigin::Score(it.to_le_bytes()));
+        let members: Vec<_> = origins.zip(pairs.iter().map(|[member, _]| member)).collect();
+        writer.hold(id, key, members.into_iter());
+    }
     if is_max {
         pairs.reverse();
     }

@@ -5,8 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Keys, ParseLimits, Parsed, Row, Run, Section, Spec};
 use super::{
-    bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, list, range, scan, set,
-    settings, sort, sorted_set, stream, string,
+    bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, list, range, redelivery, scan,
+    set, settings, sort, sorted_set, stream, string,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::bytes::Bytes;
@@ -26,6 +26,7 @@ const FILES: &[&[Row]] = &[
     sort::COMMANDS,
     channels::COMMANDS,
     blocking::COMMANDS,
+    redelivery::COMMANDS,
     stream::COMMANDS,
     settings::COMMANDS,
     dump::COMMANDS,

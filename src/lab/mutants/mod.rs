@@ -29,6 +29,7 @@ const FILES: &[(&str, &str)] = &[
     ("jobs/scripts.diff", include_str!("jobs/scripts.diff")),
     ("jobs/groups.diff", include_str!("jobs/groups.diff")),
     ("jobs/blocking.diff", include_str!("jobs/blocking.diff")),
+    ("jobs/redelivery.diff", include_str!("jobs/redelivery.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];
 

@@ -30,7 +30,7 @@ impl Client {
     /// The driver has read the end of the input.
     pub fn end_of_input(&self) {
         self.with_connection(|connection| connection.end_of_input());
-        if self.outlives_input() && self.probe().is_err() {
+        if self.outlives_input() && self.fails_probe() {
             self.abort();
         }
         self.abort_if_waiter_is_gone();
@@ -48,7 +48,7 @@ impl Client {
 
     /// Closes such a connection if its socket has failed.
     pub fn abort_if_gone(&self) {
-        if self.outlives_input() && self.has_failed() {
+        if self.outlives_input() && self.take_socket_error() {
             self.abort();
         }
         self.abort_if_waiter_is_gone();
@@ -64,8 +64,8 @@ impl Client {
         let is_gone = match self.with_connection(|it| it.half_close(is_read_closed)) {
             None => false,
             Some(HalfClose::IsGone) => true,
-            Some(HalfClose::Probe) => self.probe().is_err() || self.has_failed(),
-            Some(HalfClose::IsProbed) => self.has_failed(),
+            Some(HalfClose::Probe) => self.fails_probe() || self.take_socket_error(),
+            Some(HalfClose::IsProbed) => self.take_socket_error(),
         };
         if is_gone {
             self.abort();
@@ -80,7 +80,7 @@ impl Client {
         if is_queued {
             // A closed socket answers the earlier replies with a reset.
             self.flush(changes, &mut Vec::new(), ClientSocket::send_nonblocking);
-            if self.has_failed() || self.with_connection(|it| it.is_closed()) {
+            if self.take_socket_error() || self.with_connection(|it| it.is_closed()) {
                 return self.abort();
             }
             self.wake();
@@ -90,7 +90,10 @@ impl Client {
                     self.with_connection(Connection::refuse_attempt);
                 }
                 Ok(_) => {}
-                Err(_) => self.abort(),
+                Err(error) => {
+                    self.report_socket_error(error.kind());
+                    self.abort();
+                }
             }
         }
     }
@@ -102,8 +105,8 @@ impl Client {
         last.unwrap_or(Ok(ReadAheadStatus::More))
     }
 
-    fn has_failed(&self) -> bool {
-        !matches!(self.socket.tcp().take_error(), Ok(None))
+    fn fails_probe(&self) -> bool {
+        self.probe().inspect_err(|error| self.report_socket_error(error.kind())).is_err()
     }
 
     /// Makes the socket fail soon if the client has closed it.

@@ -205,6 +205,10 @@ impl Client {
             connection.set_write_buffer_bytes(buffer.len());
             connection.charge_memory();
         }
+        if self.socket.tls().is_some() {
+            // ext::redelivery
+            self.socket.omits_close_notify.store(connection.has_pops_in_transit(), Relaxed);
+        }
         state.is_writing = true;
         drop(state);
         self.finish_write(write(&self.socket, buffer))
@@ -213,6 +217,11 @@ impl Client {
     /// For how long the socket has accepted no output, and the client has sent next to nothing.
     pub fn stalled_for(&self) -> Duration {
         self.state.lock().stalled_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// Whether a thread is writing to the socket.
+    pub(super) fn is_writing(&self) -> bool {
+        self.state.lock().is_writing
     }
 
     fn finish_write(&self, written: io::Result<usize>) -> Flushed {
@@ -229,7 +238,10 @@ impl Client {
                 connection.consume(bytes);
             }
             Err(ErrorKind::Interrupted) => {}
-            Err(_) => connection.abort(),
+            Err(kind) => {
+                connection.observe_socket_error(kind);
+                connection.abort();
+            }
         }
         connection.set_write_buffer_bytes(0);
         connection.set_tls_buffer_bytes(self.socket.buffered_bytes());

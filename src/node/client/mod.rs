@@ -27,6 +27,7 @@ mod output;
 mod own_logins;
 mod own_requests;
 mod poll_queue;
+mod pops;
 mod read_ahead;
 mod registry;
 mod reply_queue;

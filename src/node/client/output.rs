@@ -5,6 +5,7 @@
 //! value therefore take the memory of one.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::memory::{ChargedValue, MemoryBudget};
@@ -97,6 +98,12 @@ impl Output {
     /// The bytes to be sent. A value counts with its own length until all of it has been sent.
     pub fn unsent_bytes(&self) -> usize {
         self.buffer.len() - self.written + self.values_bytes
+    }
+
+    /// Where the unsent bytes lie among all that were ever encoded. Inserted values do not count,
+    /// but each is followed by a line ending that does.
+    pub fn unsent_positions(&self) -> Range<u64> {
+        self.removed + self.written as u64..self.end()
     }
 
     pub fn size(&self) -> OutputBuffer {

@@ -13,6 +13,7 @@ use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
 use crate::gateway::{ClientId, Slot};
 use crate::node::shared::SharedServer;
+use crate::server::Server;
 
 /// The requests whose threads wait for an answer.
 #[derive(Default)]
@@ -25,10 +26,24 @@ pub struct OwnRequests {
 impl OwnRequests {
     /// Submits `request` and blocks for its answer, which is unknown after `timeout`.
     pub fn execute(&self, server: &SharedServer, request: Request, timeout: Duration) -> Answer {
+        self.run(server, timeout, |server, id| server.submit_requests([(id, Slot(0), request)]))
+    }
+
+    /// Like `execute`, for a write that is accepted even while the server stops.
+    pub fn clean_up(&self, server: &SharedServer, request: Request, timeout: Duration) -> Answer {
+        self.run(server, timeout, |server, id| server.submit_cleanup(id, request))
+    }
+
+    fn run(
+        &self,
+        server: &SharedServer,
+        timeout: Duration,
+        submit: impl FnOnce(&mut Server, ClientId),
+    ) -> Answer {
         let id = ClientId(u64::MAX - self.started.fetch_add(1, Ordering::Relaxed));
         let (sender, answers) = bounded(1);
         self.waiting.lock().insert(id, sender);
-        server.update(|server| server.submit_requests([(id, Slot(0), request)]));
+        server.update(|server| submit(server, id));
         let answer = answers.recv_timeout(timeout).unwrap_or(Answer::Unknown);
         self.waiting.lock().remove(&id);
         server.update(|server| server.hang_up(id));

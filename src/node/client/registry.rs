@@ -20,12 +20,14 @@ use crate::gateway::answer::Answered;
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::node::auth::Auth;
 use crate::node::shared::pubsub::PubSubStatus;
+use crate::node::shared::redelivery::Redelivery;
 use crate::protocol::{self, Session};
 
 /// All open client connections.
 pub struct Clients {
     /// What CONFIG SET has changed.
     pub settings: Arc<RuntimeSettings>,
+    pub redelivery: Arc<Redelivery>,
     table: RwLock<Table>,
     own_requests: OwnRequests,
     own_logins: OwnLogins,
@@ -63,6 +65,7 @@ impl Clients {
     ) -> Clients {
         Clients {
             settings: Arc::default(),
+            redelivery: Arc::default(),
             table: RwLock::default(),
             own_requests: OwnRequests::default(),
             own_logins: OwnLogins::default(),
@@ -111,6 +114,7 @@ impl Clients {
         let Clients { limits, memory, settings, activity, .. } = self;
         let connection = Connection::new(id, session, limits, memory, settings, activity)
             .with_users(auth)
+            .with_redelivery(&self.redelivery)
             .with_pubsub(&self.pubsub);
         Arc::new(Client::new(id, address, socket, connection, Arc::clone(&self.activity)))
     }

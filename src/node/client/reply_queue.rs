@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 use std::iter;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -352,6 +353,16 @@ impl ReplyQueue {
     /// The slot of the latest request.
     pub fn last_slot(&self) -> Option<Slot> {
         self.next_slot().0.checked_sub(1).map(Slot)
+    }
+
+    /// Whether the client has asked for no reply to this unanswered request.
+    pub fn is_silent(&self, slot: Slot) -> bool {
+        matches!(self.places[self.offset(slot)].protocol, Protocol::Silence)
+    }
+
+    /// See [`Output::unsent_positions`].
+    pub fn unsent_positions(&self) -> Range<u64> {
+        self.output.unsent_positions()
     }
 
     /// The slot that the next request will get.

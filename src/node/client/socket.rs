@@ -4,6 +4,8 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use crate::tls::Encryption;
 use crate::transport::socket::{
@@ -18,6 +20,9 @@ pub struct ClientSocket {
     tcp: TcpStream,
     tls: Option<Box<Encryption>>,
     relay: Option<Relay>,
+    /// Set while the reply to a pop is in transit. A client that has read the reply and has closed
+    /// its socket would answer `close_notify` with a reset, which means that the reply was lost.
+    pub(super) omits_close_notify: AtomicBool,
     /// The client has connected to the Sentinel port.
     pub is_sentinel: bool,
 }
@@ -30,12 +35,24 @@ struct Relay {
 impl ClientSocket {
     /// A connection without TLS.
     pub fn plain(tcp: TcpStream) -> ClientSocket {
-        ClientSocket { tcp, tls: None, relay: None, is_sentinel: false }
+        ClientSocket {
+            tcp,
+            tls: None,
+            relay: None,
+            is_sentinel: false,
+            omits_close_notify: false.into(),
+        }
     }
 
     /// A connection whose handshake is complete.
     pub fn encrypted(tcp: TcpStream, encryption: Encryption) -> ClientSocket {
-        ClientSocket { tcp, tls: Some(Box::new(encryption)), relay: None, is_sentinel: false }
+        ClientSocket {
+            tcp,
+            tls: Some(Box::new(encryption)),
+            relay: None,
+            is_sentinel: false,
+            omits_close_notify: false.into(),
+        }
     }
 
     /// A connection for an HTTP client, and its other end. Both ends are Unix sockets, for which
@@ -44,7 +61,16 @@ impl ClientSocket {
         let ends: [UnixStream; 2] = UnixStream::pair()?.into();
         let [tcp, other_end] = ends.map(|end| TcpStream::from(OwnedFd::from(end)));
         let relay = Some(Relay { is_client_local });
-        Ok((ClientSocket { tcp, tls: None, relay, is_sentinel: false }, other_end))
+        Ok((
+            ClientSocket {
+                tcp,
+                tls: None,
+                relay,
+                is_sentinel: false,
+                omits_close_notify: false.into(),
+            },
+            other_end,
+        ))
     }
 
     /// Whether it comes from [`relayed`](Self::relayed), and so has no TCP options or addresses.
@@ -128,7 +154,9 @@ impl ClientSocket {
 
     /// Sends `close_notify`, by which a TLS client tells the end of the replies from a failure.
     pub fn end_tls(&self) {
-        if let Some(tls) = &self.tls {
+        if let Some(tls) = &self.tls
+            && !self.omits_close_notify.load(Relaxed)
+        {
             tls.close(|bytes| send_nonblocking(&self.tcp, bytes));
         }
     }

@@ -83,17 +83,20 @@ pub fn exit_on_panic(logger: Logger) {
     }));
 }
 
-/// Transfers leadership, then answers the requests that were accepted. Returns early at a second
-/// signal, and with an error if the disk fails in the meantime.
+/// Transfers leadership, then answers the requests that were accepted, and waits for the pops of
+/// its clients to be settled. Returns early at a second signal, and with an error if the disk fails
+/// in the meantime.
 pub fn stop_gracefully(
     server: &SharedServer,
     clients: &Clients,
+    has_unsettled_pops: impl Fn() -> bool,
     reasons: &Receiver<ShutdownReason>,
 ) -> Result<(), ServeError> {
     let shutdown = Shutdown { server, reasons, deadline: Instant::now() + SHUTDOWN_TIMEOUT };
     let run = || {
         shutdown.transfer_leadership()?;
-        shutdown.drain(clients)
+        shutdown.drain(clients)?;
+        shutdown.wait_until(|| !has_unsettled_pops())
     };
     let result = run().break_value().unwrap_or(Ok(()));
     clients.all().iter().for_each(|client| client.socket.end_tls());
@@ -208,7 +211,7 @@ mod tests {
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
         let clients = Clients::new(LimitsSection::default(), 1, MemoryBudget::unlimited());
-        let result = stop_gracefully(&harness.server, &clients, &reasons);
+        let result = stop_gracefully(&harness.server, &clients, || false, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
     }

@@ -1,4 +1,4 @@
-//! The metrics of the process, its certificates, the scrub, scheduled backups and the log archive.
+//! The metrics of the process, its certificates, the scrub, backups, the log archive and held pops.
 
 use std::fs;
 use std::sync::OnceLock;
@@ -21,6 +21,17 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     scrub(node, out);
     backups(node, out);
     archive(node, out);
+    pops(node, out);
+}
+
+fn pops(node: &Node, out: &mut Scrape) {
+    let redelivery = &node.clients.redelivery;
+    let help = "Popped elements that the cluster holds until their clients have them.";
+    out.gauge("pops_held", help, redelivery.held_elements.load(Relaxed));
+    let help = "Popped elements that this server has returned to their keys.";
+    out.counter("pops_returned", help, redelivery.returned_elements.load(Relaxed));
+    let help = "Popped elements that could not return: their key had expired or changed its type.";
+    out.counter("pops_dropped", help, redelivery.dropped_elements.load(Relaxed));
 }
 
 fn process(node: &Node, out: &mut Scrape) {

@@ -27,6 +27,7 @@ pub mod presence;
 pub mod process;
 pub mod pubsub;
 pub mod readiness;
+pub mod redelivery;
 pub mod replay_time;
 pub mod replay_watch;
 pub mod round_trip;

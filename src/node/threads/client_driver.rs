@@ -69,6 +69,9 @@ pub fn advance(
         let action = connection.advance(received, now, requests);
         (action, connection.take_turn_report())
     });
+    if report.has_pop_to_check {
+        node.clients.check_pops(client, None, now); // ext::redelivery
+    }
     if report.requests_parsed > 0 {
         node.clients.count_requests(report.requests_parsed);
     }
@@ -176,6 +179,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
         let address = client.address;
         log::warn!("closing the connection of client {address} times={times}: TLS failed: {error}");
     }
+    client.report_socket_error(error.kind());
     client.abort();
 }
 
@@ -189,7 +193,12 @@ pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     if client.with_connection(|connection| connection.has_subscribed()) {
         node.pubsub.report_closed(client.id);
     }
-    node.clients.remove(client.id);
+    if client.with_connection(|connection| connection.has_pops_in_transit()) {
+        let is_serving = node.server.read(|it| it.raft().leader().is_some() && it.health().is_ok());
+        node.clients.remove_after_pops(client, is_serving);
+    } else {
+        node.clients.remove(client.id);
+    }
     if node.backups.is_open(client.id) {
         // Closing an unlinked snapshot frees its blocks, which is slow.
         let owner = Arc::clone(node);

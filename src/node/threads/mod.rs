@@ -27,6 +27,7 @@ pub mod password_hasher;
 pub mod peer_acceptor;
 mod peer_receiver;
 pub mod peer_sender;
+pub mod pop_settler;
 pub mod publisher;
 pub mod reclaimer;
 pub mod sampler;

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use crate::gateway::ClientId;
 use crate::gateway::answer::Answer;
-use crate::gateway::request::Request;
 use crate::kv::reply::Reply;
 use crate::kv::store::Host;
 use crate::kv::types::SubscriptionUpdate;
@@ -64,10 +63,6 @@ fn propose(node: &Node, host: Host, update: SubscriptionUpdate) -> bool {
     if !users::has_leader(node) || node.changes.health().is_err() {
         return false;
     }
-    // The revision of any user is valid, and `default` always exists.
-    let revision = node.auth.directory.current().users.default_user().revision();
-    let request = Request::write(&update.into_proposal(host), revision);
-    let (requests, timeout) = (node.clients.own_requests(), users::gateway_timeout(node));
-    let answer = requests.execute(&node.server, request, timeout);
+    let answer = users::write_as_server(node, &update.into_proposal(host));
     matches!(answer, Answer::Done(Reply::Ok))
 }

@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_call_that_only_the_log_has_is_no_command() {
-        for name in ["SUBSCRIPTIONS", "XLASTIDS"] {
+        for name in ["SUBSCRIPTIONS", "SETTLEPOPS", "XLASTIDS"] {
             assert!(TABLE.iter().any(|row| row.spec.name == name));
             assert_eq!(CommandId::find(name.as_bytes()), None);
         }

@@ -56,7 +56,7 @@ use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
 use crate::kv::StateMachine;
 use crate::kv::database::Database;
-use crate::kv::request::{Action, Call, Cost, Proposal, Query, Statement, StoreLimit};
+use crate::kv::request::{Action, Annotations, Call, Cost, Proposal, Query, Statement};
 use crate::kv::store::Event;
 use crate::kv::types::BlockingCall;
 
@@ -113,13 +113,11 @@ impl WaiterRequest {
     }
 
     /// The request as the gateway takes it. `revision` is that of the user who has authorized it.
-    pub(crate) fn encode(self, revision: u64, limit: Option<StoreLimit>) -> Request {
+    pub(crate) fn encode(self, revision: u64, mut annotations: Annotations) -> Request {
         if self.writes() {
             let proposal = Proposal::Single(self.statement);
-            match limit.filter(|_| proposal.drains()) {
-                Some(it) => Request::draining(&proposal, revision, Cost::of(&proposal), it),
-                None => Request::write(&proposal, revision),
-            }
+            annotations.limit = annotations.limit.filter(|_| proposal.drains());
+            Request::annotated(&proposal, revision, Cost::of(&proposal), &annotations)
         } else if self.is_stale {
             Request::stale_read(self.statement)
         } else {

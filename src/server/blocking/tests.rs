@@ -62,7 +62,7 @@ impl Harness {
     }
 
     fn execute(&mut self, request: WaiterRequest) -> Answer {
-        match request.encode(0, None).kind {
+        match request.encode(0, Default::default()).kind {
             RequestKind::Write(Command(mut command)) => {
                 let index = self.machine.applied_index() + 1;
                 let id = RequestId { server: 1, incarnation: 1, serial: index };

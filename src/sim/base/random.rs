@@ -28,6 +28,7 @@ pub(crate) mod stream {
     pub(crate) const READ_REPLICAS: u64 = 4_210;
     pub(crate) const STRIKES: u64 = 36;
     pub(crate) const RESPITE: u64 = 37;
+    pub(crate) const REDELIVERY: u64 = 38;
     pub(crate) const DAMAGE: u64 = 4_113_475;
     pub(crate) const USERS: u64 = 107_115;
     pub(crate) const TYPES: u64 = 12_151_523;

@@ -7,6 +7,8 @@
 //!   which voters each server and snapshot has, and `bounds` checks that queues stay bounded.
 //! - `outcomes` checks that all servers make the same random choices.
 //! - `waits` checks the order in which a server serves its blocked clients, and their timeouts.
+//! - `deliveries` checks that a held pop is confirmed only if received, and returned only after a
+//!   failure.
 //! - `true_time` compares every timestamp with the world's time.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
@@ -21,6 +23,7 @@
 pub(super) mod bootstrap;
 pub(super) mod bounds;
 pub(super) mod budget;
+mod deliveries;
 mod durable;
 mod expiry;
 mod history;

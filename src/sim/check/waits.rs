@@ -4,6 +4,7 @@
 //! which log indexes a server let a client sleep or made an attempt for it, and `history/waits.rs`
 //! checks those decisions at the end of the run.
 
+use super::deliveries::DeliveryChecker;
 use crate::gateway::answer::Answer;
 use crate::kv::StateMachine;
 use crate::kv::reply::Reply;
@@ -23,6 +24,7 @@ pub(crate) struct WaitChecker {
     waits: Vec<Wait>,
     /// The numbers of each host's unfinished waits, in the order of arrival.
     waiting: [Vec<usize>; HOSTS_MAX],
+    pub(crate) deliveries: DeliveryChecker,
 }
 
 /// One blocking pop.

@@ -6,6 +6,7 @@
 use super::{World, describe};
 use crate::gateway::{ClientId, Slot};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::request::Annotations;
 use crate::kv::types::BlockingCall;
 use crate::server::blocking::{Order, WaiterRequest};
 use crate::sim::base::{CheckResult, HostId, PerTenThousand, Random, id_of, stream};
@@ -86,6 +87,7 @@ impl World {
             self.process(host).waiters.leave(client);
             self.server(host).hang_up(client);
             self.waits.on_leave(number);
+            self.end_pop(host, client, None);
         } else {
             self.trace(|| format!("waiter {number} is unblocked"));
             let with_error = self.consumers.random.chance(5_000);
@@ -113,6 +115,9 @@ impl World {
                 Order::Finish(_) | Order::Dismiss(_) => {
                     self.trace(|| format!("waiter {number} ends: {order:?}"));
                     self.server(host).hang_up(client_of(number));
+                    let answer =
+                        if let Order::Finish(answer) = &order { Some(answer) } else { None };
+                    self.end_pop(host, client_of(number), answer);
                 }
             }
         }
@@ -120,7 +125,9 @@ impl World {
     }
 
     fn submit_for_waiter(&mut self, host: HostId, number: usize, request: WaiterRequest) {
-        let request = [(Slot(0), request.encode(0, None))];
+        let hold = self.begin_pop(host, client_of(number), &request.statement);
+        let annotations = Annotations { hold, limit: None };
+        let request = [(Slot(0), request.encode(0, annotations))];
         self.trace(|| format!("for waiter {number}: {}", describe::requests(&request)));
         self.server(host).submit_requests(request.map(|(slot, it)| (client_of(number), slot, it)));
     }

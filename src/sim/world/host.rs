@@ -4,6 +4,7 @@ use super::World;
 use super::disk::{Disk, Startup};
 use super::moments::Noticed;
 use super::queue::Event;
+use super::redelivery::Settler;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
@@ -46,6 +47,7 @@ pub(super) struct Process {
     pub(super) server: Server,
     pub(super) state: StateMachine,
     pub(super) waiters: Waiters,
+    pub(super) settler: Settler,
     pub(super) handoff: LocalHandoff,
     pub(super) snapshotter: Snapshotter,
     pub(super) checker: ServerChecker,
@@ -140,6 +142,7 @@ impl World {
             server,
             state,
             waiters: Waiters::default(),
+            settler: Settler::default(),
             handoff: LocalHandoff::default(),
             snapshotter,
             tasks: Vec::new(),

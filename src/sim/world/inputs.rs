@@ -39,6 +39,7 @@ impl World {
         self.run_read_replicas(host)?;
         self.run_users(host);
         self.run_consumers(host, now_ms)?;
+        self.run_redelivery(host)?;
         self.finish_step(host)
     }
 

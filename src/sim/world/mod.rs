@@ -32,6 +32,7 @@ mod notices;
 mod progress;
 mod queue;
 mod recovery;
+mod redelivery;
 mod replay;
 mod rollout;
 mod snapshotter;
@@ -72,6 +73,7 @@ use blocking::Consumers;
 use bootstrap::BootstrapRun;
 use host::{Host, Process};
 use moments::Occurrence;
+use redelivery::Deliveries;
 use rollout::Rollout;
 
 /// The id of every simulated cluster.
@@ -89,6 +91,7 @@ pub struct World {
     clients: Clients,
     user_requests: UserRequests,
     consumers: Consumers,
+    deliveries: Option<Deliveries>,
     nemesis: Nemesis,
     /// The faults from this position on were added to the plan during the run.
     planned_faults: usize,
@@ -153,6 +156,7 @@ impl World {
             hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
             network: Network::new(servers, plan.seed),
             consumers: Consumers::new(plan.seed, clients.typed.emphasis),
+            deliveries: Deliveries::draw(plan.seed, clients.typed.emphasis),
             clients,
             nemesis: Nemesis::new(plan.seed, &strikes),
             planned_faults: plan.faults.len(),

@@ -23,10 +23,12 @@ impl World {
         self.stop_faults()?;
         let Some(outage) = self.plan.absence else {
             self.run_until_converged()?;
+            self.run_until_pops_settle()?;
             return self.check_loss();
         };
         self.start_outage(outage);
         self.run_until_converged()?;
+        self.run_until_pops_settle()?;
         self.run_with_stable_leader()?;
         let leader = self.view().leader_with_quorum();
         let is_harmless = self.end_outage(outage)?;
@@ -142,7 +144,7 @@ impl World {
         self.record_outage(outage);
     }
 
-    fn freeze_minority_until(&mut self, until: Micros) {
+    pub(super) fn freeze_minority_until(&mut self, until: Micros) {
         if let Some(Outage::Frozen(hosts)) = self.nemesis.outage {
             hosts_in(hosts).for_each(|host| self.host_mut(host).frozen_until = until);
         }

@@ -12,6 +12,7 @@ use super::blocking::wait_of;
 use super::moments::notice_answer;
 use super::network::Sent;
 use super::queue::{Event, Worker};
+use super::redelivery::SETTLER_CLIENT;
 use super::time_trials::TRIAL_CLIENT;
 use super::users::USERS_CLIENT;
 use crate::coverage::{self, Branch};
@@ -165,6 +166,8 @@ impl World {
                     coverage::reached(Branch::PopFailed);
                 }
                 self.process(host).waiters.answered(reply.client, reply.answer);
+            } else if reply.client == SETTLER_CLIENT {
+                self.process(host).settler.unanswered -= 1;
             } else if reply.client != USERS_CLIENT {
                 self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
             }

@@ -1,7 +1,6 @@
 """Celery through Sentinel, with the manual's settings: lists, BRPOP, transactions, channels."""
 
 import contextlib
-import importlib
 import os
 
 import celery
@@ -10,10 +9,7 @@ import support
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-# Without faults, Celery runs unchanged. With them, it needs the manual's recipe to lose no job.
 HAS_FAULTS = "WORKLOAD_HAS_FAULTS" in os.environ
-if HAS_FAULTS and "WORKLOAD_WITHOUT_RECIPE" not in os.environ:
-    importlib.import_module("celery_atomic_pop")
 
 SENTINELS = ";".join(f"sentinel://127.0.0.1:{port}/{support.DATABASE}" for port in support.PORTS)
 OPTIONS = {
@@ -58,8 +54,11 @@ def send(number):
 
 
 if __name__ == "__main__":
+    backlog = support.JOBS // 2  # a worker with a backlog always has a job in transit
+    for number in range(backlog):
+        send(number)
     with support.worker("celery", "-A", "celery_tasks", "worker", "-c", "1", "--without-mingle"):
-        for number in range(support.JOBS):
+        for number in range(backlog, support.JOBS):
             send(number)
         if HAS_FAULTS:
             assert (lost := support.wait_for_jobs(range(support.JOBS))) == [], f"lost: {lost}"

@@ -7,6 +7,7 @@ mod feed;
 mod keys;
 mod notifications;
 mod pubsub;
+mod redelivery;
 mod scripts;
 mod snapshots;
 mod streams;

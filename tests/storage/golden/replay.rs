@@ -53,6 +53,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                 }
                 Some(("call", words)) => encoding::encode_proposal(call(words), revision),
                 Some(("draining", words)) => draining(words),
+                Some(("holding", words)) => holding(words),
                 Some(("eval", json)) => encoding::encode_proposal(eval(json), revision),
                 _ => encoding::encode_as(&serde_json::from_str(json).expect(json), revision),
             };
@@ -96,8 +97,19 @@ fn call(line: &str) -> Proposal {
 fn draining(line: &str) -> byteview::ByteView {
     let words: Vec<&str> = line.splitn(3, ' ').collect();
     let [limit, reserve] = [words[0], words[1]].map(|it| it.parse::<u64>().expect("a size"));
-    let prefix = postcard::to_stdvec(&(0x7b_u8, limit, reserve)).expect("memory");
-    let plain = encoding::encode_proposal(call(words[2]), 0);
+    annotated((0x7b_u8, limit, reserve), words[2])
+}
+
+/// The same for `NUMBER[,CONFIRMED…] CALL`.
+fn holding(line: &str) -> byteview::ByteView {
+    let (numbers, line) = line.split_once(' ').expect("numbers and a call");
+    let numbers: Vec<u64> = numbers.split(',').map(|it| it.parse().expect("a number")).collect();
+    annotated((0x7a_u8, numbers[0], &numbers[1..]), line)
+}
+
+fn annotated(annotation: impl serde::Serialize, line: &str) -> byteview::ByteView {
+    let prefix = postcard::to_stdvec(&annotation).expect("memory");
+    let plain = encoding::encode_proposal(call(line), 0);
     let (header, proposal) = plain.split_at(pinned("commands.txt", "request-header").len());
     [header, &prefix, proposal].concat().into()
 }
@@ -142,6 +154,7 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
         "v7_dump",
         "v6_replies",
         "v7_replies",
+        "v7_pops",
     ];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {

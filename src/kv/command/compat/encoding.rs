@@ -38,7 +38,7 @@ pub fn decode_proposal(command: &ByteView) -> Result<(RequestId, u64, Proposal),
     request_id(command)?;
     match encoding::decode(command)? {
         EntryBody::Proposal(header, it) => Ok((header.request, header.low_water_mark, it.into())),
-        EntryBody::Draining(header, it) => {
+        EntryBody::Annotated(header, it) => {
             Ok((header.request, header.low_water_mark, it.proposal.into()))
         }
         _ => Err(DecodeError::Command),

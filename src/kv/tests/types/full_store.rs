@@ -7,8 +7,8 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::encoding;
 use crate::kv::request::{
-    Action, Call, Cost, Proposal, RequestId, ScriptAction, ScriptCall, ScriptLimits, Statement,
-    StoreLimit,
+    Action, Annotations, Call, Cost, Proposal, RequestId, ScriptAction, ScriptCall, ScriptLimits,
+    Statement, StoreLimit,
 };
 use crate::kv::tests::snapshot::round_trip;
 use crate::kv::types::{self, ParseLimits, TABLE};
@@ -50,7 +50,12 @@ const ACCEPTED: &str = "
     XCLAIM stream group NEW 0 1-0, XAUTOCLAIM stream group NEW 0 0,
     XCLAIM stream g# old 0 1-0 1-1 1-2 1-3 1-4 FORCE, XGROUP SETID stream group 0,
     XGROUP DELCONSUMER stream group old, XGROUP DESTROY stream g#, PUBLISH NEW NEW,
-    SPUBLISH NEW NEW, SUBSCRIPTIONS 1 1 ADD 1 # CHANNEL NEW, CONFIG SET NOTIFY-KEYSPACE-EVENTS KEA";
+    SPUBLISH NEW NEW, SUBSCRIPTIONS 1 1 ADD 1 # CHANNEL NEW, CONFIG SET NOTIFY-KEYSPACE-EVENTS KEA,
+    SETTLEPOPS RETURN 1 1 #";
+
+fn draining(limit: StoreLimit) -> Annotations {
+    Annotations { hold: None, limit: Some(limit) }
+}
 
 fn cases(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim)
@@ -102,7 +107,7 @@ impl FullStore {
     /// Admits a proposal as a server with a full store does, and applies it.
     fn propose(&mut self, proposal: Proposal) -> String {
         let mut bytes = match proposal.drains() {
-            true => encoding::encode_draining(&proposal, 0, self.limit),
+            true => encoding::encode_annotated(&proposal, 0, &draining(self.limit)),
             false if Cost::of(&proposal).needs_space() => return "-NOSPACE".into(),
             false => encoding::encode(&proposal, 0),
         };
@@ -260,7 +265,7 @@ fn a_refused_move_changes_nothing_and_succeeds_once_space_is_freed() {
 fn only_version_7_may_have_a_draining_entry_in_its_log() {
     let (proposal, limit) = (Proposal::Single(parsed("RENAME a b")), FullStore::new().limit);
     for revision in [0, 300] {
-        let bytes = encoding::encode_draining(&proposal, revision, limit);
+        let bytes = encoding::encode_annotated(&proposal, revision, &draining(limit));
         assert_eq!(encoding::version_needed(&bytes), ClusterVersion::V7);
         assert_eq!(encoding::decode_untagged(&bytes), Some(proposal.clone()));
     }

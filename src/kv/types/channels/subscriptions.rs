@@ -143,8 +143,7 @@ impl SubscriptionUpdate {
 }
 
 pub(super) fn update(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let server = u32::try_from(unsigned(&mut arguments)?).map_err(|_| Failure::not_integer())?;
-    let host = Host { server, incarnation: unsigned(&mut arguments)? };
+    let host = parse_host(&mut arguments)?;
     let update = SubscriptionUpdate::parse(arguments)?;
     let change = writer.databases.channels.update(host, |table| update.apply(table, host));
     let change = change.ok_or_else(|| Failure::new("the server has restarted"))??;
@@ -152,7 +151,13 @@ pub(super) fn update(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     Ok(Reply::Ok)
 }
 
-fn unsigned(arguments: &mut Arguments<'_>) -> Result<u64, Failure> {
+/// Reads `server incarnation`.
+pub(in crate::kv::types) fn parse_host(arguments: &mut Arguments<'_>) -> Result<Host, Failure> {
+    let server = u32::try_from(unsigned(arguments)?).map_err(|_| Failure::not_integer())?;
+    Ok(Host { server, incarnation: unsigned(arguments)? })
+}
+
+pub(in crate::kv::types) fn unsigned(arguments: &mut Arguments<'_>) -> Result<u64, Failure> {
     let text = str::from_utf8(arguments.word()?).ok();
     text.and_then(|text| text.parse().ok()).ok_or_else(Failure::not_integer)
 }

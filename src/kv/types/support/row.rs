@@ -55,6 +55,8 @@ pub(crate) struct Spec {
 
     /// It only moves what is stored, or hands it to a consumer, but may need a new key or record.
     pub(crate) moves_data: bool,
+    /// It removes elements from a list or a sorted set, and only its reply has them afterwards.
+    pub(crate) pops: bool,
     /// It may write to a database other than the selected one.
     pub(crate) crosses_databases: bool,
     /// Its options may name keys, so a client must ask COMMAND GETKEYS.
@@ -219,6 +221,7 @@ impl Spec {
         writes: false,
         may_grow: false,
         moves_data: false,
+        pops: false,
         crosses_databases: false,
         has_keys_in_options: false,
         accepts_stale: false,

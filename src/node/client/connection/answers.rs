@@ -64,6 +64,9 @@ impl Connection {
         if matches!(reply, Reply::Error(_)) {
             self.pipeline.observe_reply(&reply); // ext::pipeline
         }
+        if !self.pops.in_transit.is_empty() {
+            self.observe_pop_reply(slot, &reply); // ext::redelivery
+        }
         self.replies.complete(slot, reply);
     }
 

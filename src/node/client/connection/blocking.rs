@@ -12,7 +12,7 @@ use crate::gateway::Slot;
 use crate::gateway::answer::Answer;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::request::{self, Proposal, Statement};
+use crate::kv::request::{self, Annotations, Proposal, Statement};
 use crate::kv::types::BlockingCall;
 use crate::node::client::reply_queue::{Completion, PendingReply, Response};
 use crate::protocol::Protocol;
@@ -163,14 +163,23 @@ impl Connection {
         })
     }
 
-    /// The slot and the revision for a request of the wait. `None` if the wait has ended instead.
-    pub fn admit_for_wait(&mut self, request: &Statement, now: Instant) -> Option<(Slot, u64)> {
+    /// The slot, the revision and the annotations for a request of the wait. `None` if the wait has
+    /// ended instead.
+    pub fn admit_for_wait(
+        &mut self,
+        request: &Statement,
+        now: Instant,
+    ) -> Option<(Slot, u64, Annotations)> {
         self.meter().set_time(now);
         let wait = self.wait_mut()?;
         wait.woken_at = Some(now);
         let slot = wait.slot;
-        let authorized = self.authorize(&request.action);
-        authorized.map(|revision| (slot, revision)).map_err(|it| self.end_wait_with(it)).ok()
+        let admitted = self.authorize(&request.action).and_then(|revision| {
+            let statements = std::slice::from_ref(request);
+            let hold = if request.pops() { self.begin_pop(slot, statements)? } else { None };
+            Ok((slot, revision, Annotations { hold, limit: self.settings.store_limit() }))
+        });
+        admitted.map_err(|it| self.end_wait_with(it)).ok()
     }
 
     /// A wait can outlast any number of changes to its user. It has nothing in flight here, so it

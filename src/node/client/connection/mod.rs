@@ -29,6 +29,7 @@ mod login;
 mod memory;
 mod monitor;
 mod pipeline;
+mod pops;
 mod read_ahead;
 mod report;
 mod requests;
@@ -56,6 +57,8 @@ use self::memory::Memory;
 pub use self::memory::Stall;
 use self::monitor::Monitoring;
 use self::pipeline::Pipeline;
+use self::pops::Pops;
+pub use self::pops::Transmission;
 pub use self::read_ahead::Intake;
 use self::read_ahead::ReadAhead;
 pub use self::report::ConnectionReport;
@@ -118,6 +121,8 @@ pub struct TurnReport {
     pub is_publishing: bool,
     pub is_unauthenticated: bool,
     pub is_blocked_on_keys: bool,
+    /// The client has probably received the reply to a pop.
+    pub has_pop_to_check: bool,
     /// An answer may yet arrive, and with it a refusal that needs a call to `advance`.
     pub may_be_refused: bool,
 }
@@ -163,6 +168,7 @@ pub struct Connection {
     /// The last action was [`DriverAction::Wait`].
     is_waiting: bool,
     held_up: HeldUp,
+    pops: Pops,
     read_ahead: ReadAhead,
     requests_parsed: u64,
     /// Why the server is closing the connection, until the driver has logged it.
@@ -219,6 +225,7 @@ impl Connection {
             request_timeout: Duration::from_millis(limits.request_arrival_ms),
             is_waiting: false,
             held_up: HeldUp::default(),
+            pops: Pops::default(),
             read_ahead: ReadAhead::default(),
             requests_parsed: 0,
             protocol_error: None,
@@ -399,6 +406,9 @@ impl Connection {
             return;
         }
         self.replies.consume(bytes);
+        if !self.pops.in_transit.is_empty() {
+            self.observe_pops_sent(bytes); // ext::redelivery
+        }
         self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
         if self.feed.is_some() {
             self.retry_postponed_changes(); // ext::feed
@@ -488,6 +498,7 @@ impl Connection {
             is_publishing: self.subscriber.is_publishing,
             is_unauthenticated: self.access.registration.is_some(),
             is_blocked_on_keys: self.blocked.is_some() && self.is_blocked_on_keys(),
+            has_pop_to_check: !self.pops.in_transit.is_empty() && self.is_pop_followed_by_input(),
             may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
         }
     }

@@ -8,9 +8,10 @@ use std::time::Instant;
 
 use super::{Connection, DriverAction, Phase, Submission};
 use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
 use crate::gateway::request::{Request, RequestKind};
 use crate::kv::reply::Reply;
-use crate::kv::request::{Cost, Proposal};
+use crate::kv::request::{Annotations, Cost, Proposal};
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::node::client::reply_queue::PendingReply;
 use crate::protocol::session::{Incoming, Step};
@@ -56,6 +57,9 @@ impl Connection {
         let mut turn = Turn { requests, last: None, reply_bytes: 0 };
         if !received.is_empty() {
             self.observe_input(now);
+            if !self.pops.in_transit.is_empty() {
+                self.observe_input_after_pops(); // ext::redelivery
+            }
         }
         (self.subscriber.is_publishing, self.pipeline.is_timing_pause) = (false, false);
         self.session.lend_buffer(received);
@@ -212,17 +216,22 @@ impl Connection {
     }
 
     /// Encodes the last read or write, into which nothing more will be merged.
-    pub(super) fn submit_last(&self, turn: &mut Turn<'_>) {
+    pub(super) fn submit_last(&mut self, turn: &mut Turn<'_>) {
         let Some(Unsubmitted { slot, request, cost }) = turn.last.take() else { return };
         let revision = self.access.revision.expect("only a user's request is submitted");
         let request = match request {
-            ClientRequest::Write(proposal)
-                if proposal.drains()
-                    && let Some(limit) = self.settings.store_limit() =>
-            {
-                Request::draining(&proposal, revision, cost, limit)
+            ClientRequest::Write(proposal) => {
+                let limit = proposal.drains().then(|| self.settings.store_limit()).flatten();
+                let mut annotations = Annotations { hold: None, limit };
+                // ext::redelivery
+                if self.pops.redelivery.is_some() && proposal.pops() {
+                    match self.begin_pop(slot, proposal.statements()) {
+                        Ok(hold) => annotations.hold = hold,
+                        Err(refusal) => return self.complete(slot, Answer::Done(refusal)),
+                    }
+                }
+                Request::annotated(&proposal, revision, cost, &annotations)
             }
-            ClientRequest::Write(proposal) => Request::write_costing(&proposal, revision, cost),
             ClientRequest::Read(it) => Request { kind: RequestKind::Read(it), cost },
             ClientRequest::StaleRead(it) => Request { kind: RequestKind::StaleRead(it), cost },
             _ => unreachable!("only reads and writes are held back"),

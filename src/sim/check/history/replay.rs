@@ -24,6 +24,7 @@ use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::Control;
 use crate::kv::reply::Reply;
+use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, DeadlineFormat, Proposal, Query, Statement, encoding};
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
@@ -175,6 +176,11 @@ impl Replay {
         let is_new = self.model.admit(request, encoding::low_water_mark(bytes));
         if !is_new || is_revoked || encoding::is_user_change(bytes) {
             return;
+        }
+        if let Ok(EntryBody::Annotated(_, annotated)) = encoding::decode(bytes)
+            && let Some(hold) = &annotated.annotations.hold
+        {
+            self.model.begin_hold(request, hold);
         }
         let write = encoding::decode_untagged(bytes).expect("the servers decoded it");
         let outcome = self.model.execute_like(&write, seen.unwrap_or(&Reply::Nothing));

@@ -9,6 +9,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
+use crate::kv::store::HeldPops;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 use crate::sim::workload::{GROUPS, call_with_id};
 
@@ -20,6 +21,12 @@ pub(super) fn check_state(
     let (id, index, mut state) = (id_of(host), state.applied_index(), state.clone());
     ensure(state.recomputed_hash() == state.state_hash(), "A state matches its hash", || {
         format!("{id} has a wrong hash at index {index}")
+    })?;
+    let mut held: Vec<_> =
+        state.held_pops().iter().flat_map(HeldPops::iter).map(|it| it.0).collect();
+    held.sort();
+    ensure(index < model.index() || held == model.held_ids(), "No popped element is lost", || {
+        format!("{id} holds {held:?}\n    expected {:?}", model.held_ids())
     })?;
     for database in (0..).map_while(Database::new) {
         let mut compare = |action| {

@@ -12,6 +12,7 @@ use crate::sim::check::waits::{Ending, Wait, WaitChecker};
 
 impl Replay {
     pub(super) fn check_waits(&self, waits: &WaitChecker) -> CheckResult {
+        waits.deliveries.check_confirmed(&self.model.confirmed_pops)?;
         waits.all().iter().enumerate().try_for_each(|(number, wait)| {
             let name =
                 || format!("waiter {number} at {}, {},", id_of(wait.host), wait.pop.statement);

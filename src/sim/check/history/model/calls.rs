@@ -105,6 +105,7 @@ impl ReferenceModel {
         match (call.name(), call.arguments()) {
             ("PUBLISH", [channel, message]) => Ok(self.channels.publish(channel, message)),
             ("SUBSCRIPTIONS", words) => Ok(self.channels.update(words, seen)),
+            ("SETTLEPOPS", [verb, ids @ ..]) => Ok(self.settle(verb, ids)),
             ("FLUSHDB", []) => Ok(self.flush()),
             ("FLUSHALL", []) => Ok(self.flush_all()),
             ("SWAPDB", [one, other]) => Ok(self.swap(database(one), database(other))),

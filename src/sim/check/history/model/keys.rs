@@ -38,6 +38,7 @@ impl ReferenceModel {
 
     /// Deletes the keys of the selected database.
     pub(super) fn flush(&mut self) -> Reply {
+        self.held.retain(|pop| pop.database != self.selected);
         for key in self.current().all_keys().cloned().collect::<Vec<_>>() {
             self.delete(&key);
         }
@@ -63,6 +64,9 @@ impl ReferenceModel {
                 let keys = self.databases.entry(database).or_default();
                 keys.entry(key.clone()).or_default().push((index, record));
             }
+        }
+        for pop in self.held.iter_mut().filter(|pop| [one, other].contains(&pop.database)) {
+            pop.database = if pop.database == one { other } else { one };
         }
         self.swapped_at.extend([(one, index), (other, index)]);
         Reply::Ok

@@ -30,6 +30,7 @@ mod hash;
 mod keys;
 mod list;
 mod queries;
+mod redelivery;
 mod scripts;
 mod set;
 mod sorted_set;
@@ -44,6 +45,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Action, Proposal, RequestId, Statement, Watch};
+use crate::kv::store::PopId;
 use crate::limits::ONCE_REPLIES_MAX;
 use crate::sim::check::outcomes::Messages;
 use crate::sim::workload::is_not_executed;
@@ -64,6 +66,12 @@ pub struct ReferenceModel {
     selected: Database,
     scripts: scripts::Table,
     channels: channels::Channels,
+    /// The held pops, oldest first.
+    held: Vec<redelivery::Held>,
+    /// The id under which the last entry's pop is held, if it is.
+    pop_id: Option<PopId>,
+    /// The pops whose elements a confirmation has discarded.
+    pub(super) confirmed_pops: Vec<PopId>,
     /// The results of each ONCE client, by sequence number.
     once: BTreeMap<Bytes, Vec<Reply>>,
     /// The requests that were executed.
@@ -108,6 +116,7 @@ impl ReferenceModel {
     pub fn append(&mut self, timestamp_ms: u64) {
         self.timeline.append(timestamp_ms);
         self.channels.published.clear();
+        self.pop_id = None;
     }
 
     /// What the last entry has published.
@@ -177,11 +186,13 @@ impl ReferenceModel {
     /// A script that reaches a limit undoes the whole transaction.
     fn transaction(&mut self, statements: &[Statement], seen: &Reply) -> Reply {
         let before = (self.swapped_at.clone(), self.scripts.clone(), self.channels.clone());
+        let held_before = self.held.clone();
         let mut outcomes = Vec::new();
         for (position, statement) in statements.iter().enumerate() {
             let outcome = self.statement(statement, item(seen, position));
             if is_error(&outcome, scripts::LIMIT_REACHED) {
                 (self.swapped_at, self.scripts, self.channels) = before;
+                self.held = held_before;
                 let index = self.index();
                 let keys = self.databases.values_mut().flat_map(BTreeMap::values_mut);
                 keys.for_each(|versions| versions.retain(|(written, _)| *written < index));
@@ -203,7 +214,7 @@ impl ReferenceModel {
     }
 
     /// The index of the last entry.
-    fn index(&self) -> u64 {
+    pub(super) fn index(&self) -> u64 {
         self.timeline.last_index()
     }
 

@@ -1,0 +1,121 @@
+//! Held pops: what a return restores, whatever has happened to the key meanwhile.
+
+use super::{Client, render, unescape};
+use crate::kv::command::{Action, Proposal, ScriptAction, ScriptCall, Statement};
+use crate::kv::request::{Annotations, PopHold, RequestId, encoding};
+
+impl Client {
+    /// Applies a write as server 1's pop with this number.
+    fn hold(&mut self, number: u64, confirmed: &[u64], proposal: Proposal) -> String {
+        let hold = Some(PopHold { number, confirmed: confirmed.to_vec() });
+        let annotations = Annotations { hold, limit: None };
+        let mut bytes = encoding::encode_annotated(&proposal.into(), 0, &annotations);
+        let (machine, now_ms) = (&mut self.server.machine, self.server.now_ms);
+        let index = machine.applied_index() + 1;
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
+        let applied = machine.apply_entry(index, now_ms, &bytes, &mut self.events);
+        render(&applied.outcome.expect("each request is new"))
+    }
+
+    fn pop(&mut self, number: u64, line: &str) -> String {
+        let proposal = Proposal::Single(self.statement_of(line));
+        assert!(crate::kv::request::Proposal::from(proposal.clone()).pops(), "{line}");
+        self.hold(number, &[], proposal)
+    }
+
+    fn statement_of(&self, line: &str) -> Statement {
+        let words: Vec<_> = line.split(' ').map(unescape).collect();
+        Statement { database: self.database, action: self.action(&words) }
+    }
+}
+
+const UNCHANGED: &str = "
+    LRANGE q 0 -1 => [a b c]
+    ZRANGE z 0 -1 WITHSCORES => Scored[a -inf b 0.1 c 3]";
+
+fn filled() -> Client {
+    let mut client = Client::new();
+    client.check("RPUSH q a b c \n ZADD z -inf a 0.1 b 3 c");
+    client
+}
+
+#[test]
+fn every_pop_has_its_usual_reply_and_is_undone_once() {
+    let pops = "LPOP q, RPOP q, LPOP q 2, RPOP q 9, LPOP q 0, LMPOP 2 no q RIGHT COUNT 2, \
+        BLPOP no q 0, BRPOP q 0, BLMPOP 0 1 q LEFT COUNT 2, ZPOPMIN z, ZPOPMAX z 2, \
+        ZMPOP 1 z MAX COUNT 9, BZPOPMIN z 0, BZPOPMAX z 0, BZMPOP 0 1 z MIN, LPOP z";
+    for line in pops.split(", ") {
+        let (mut client, mut plain) = (filled(), filled());
+        for number in 1..=2 {
+            assert_eq!(client.pop(number, line), plain.run(line));
+        }
+        client.check("SETTLEPOPS RETURN 1 1 1 1 1 2 \n SETTLEPOPS RETURN 1 1 1 1 1 2 => [:0 :0]");
+        client.check(UNCHANGED);
+    }
+}
+
+#[test]
+fn a_confirmed_pop_frees_its_memory_and_cannot_return() {
+    let mut client = filled();
+    client.pop(1, "LPOP q 3");
+    client.hold(2, &[1], Proposal::Single(client.statement_of("ZPOPMIN z 3")));
+    client.check("SETTLEPOPS CONFIRM 1 2 2 2 1 2"); // another incarnation, and another server
+    assert!(client.server.machine.memory_bytes() > 0);
+    client.check("SETTLEPOPS CONFIRM 1 1 2 \n SETTLEPOPS RETURN 1 1 1 1 1 2 => [:0 :0]");
+    assert_eq!(client.server.machine.memory_bytes(), 0);
+}
+
+#[test]
+fn a_return_respects_what_has_happened_to_the_key() {
+    for (meanwhile, counts, afterwards) in [
+        ("RPUSH q d", ":2 :0", "LRANGE q 0 -1 => [a b d c]"),
+        ("DEL q z", ":2 :0", "LRANGE q 0 -1 => [c] \n ZSCORE z c => Double[3]"),
+        ("ZADD z 7 c", ":2 :0", "ZSCORE z c => Double[7]"),
+        ("SET q text", ":1 :1", "GET q => text"),
+        ("FLUSHDB", ":0 :0", "EXISTS q z => :0"),
+        ("SWAPDB 0 1", ":2 :0", "EXISTS q z => :0 \n SELECT 1 \n LLEN q => :3"),
+    ] {
+        let mut client = filled();
+        client.pop(1, "RPOP q");
+        client.pop(2, "ZPOPMAX z");
+        client.check(meanwhile);
+        client.check(&format!("SETTLEPOPS RETURN 1 1 1 1 1 2 => [{counts}] \n {afterwards}"));
+    }
+}
+
+#[test]
+fn a_key_that_a_return_creates_has_its_former_deadline() {
+    let mut client = filled();
+    client.check("PEXPIRE q 100");
+    client.pop(1, "LPOP q 3");
+    client.check("SETTLEPOPS RETURN 1 1 1 => [:3 :0] \n PTTL q => :99");
+    client.pop(2, "LPOP q");
+    client.server.now_ms += 100;
+    client.check("SETTLEPOPS RETURN 1 1 2 => [:0 :1] \n EXISTS q => :0");
+}
+
+#[test]
+fn a_transaction_holds_its_own_pops_but_not_those_of_its_scripts() {
+    let mut client = filled();
+    let call = ScriptCall::of_text("return redis.call('RPOP', 'q')".into(), vec![], vec![]);
+    let action = Action::Script(ScriptAction::Run(Box::new(call)));
+    let (script, pop) =
+        (Statement { database: client.database, action }, client.statement_of("LPOP q"));
+    let statements = vec![pop.clone(), script, pop];
+    assert_eq!(
+        client.hold(1, &[], Proposal::Transaction { watches: vec![], statements }),
+        "[a c b]"
+    );
+    client.check("SETTLEPOPS RETURN 1 1 1 => [:2 :0] \n LRANGE q 0 -1 => [a b]");
+}
+
+/// The new servers count their incarnations and pops from 1 again.
+#[test]
+fn a_restored_cluster_starts_with_the_held_elements_in_their_keys() {
+    let mut client = filled();
+    client.pop(1, "LPOP q 3");
+    client.pop(2, "ZPOPMIN z");
+    client.server.machine.reset_for_new_cluster();
+    assert_eq!(client.server.machine.held_pops(), []);
+    client.check(UNCHANGED);
+}

@@ -1,0 +1,171 @@
+//! Holds popped elements, and later discards them or returns them to their keys.
+//!
+//! A pop is settled by the first entry that confirms or returns it. A later entry finds nothing, so
+//! any server may repeat a [`Settlement`] whose outcome is unknown.
+
+use std::cmp::Reverse;
+
+use super::channels::subscriptions::{parse_host, unsigned};
+use super::list::End;
+use super::support::{
+    Arguments, Budget, Executed, Failure, Random, Row, Writer, commands, integer,
+};
+use crate::kv::bytes::Bytes;
+use crate::kv::collections::{List, SortedSet};
+use crate::kv::database::Database;
+use crate::kv::reply::Reply;
+use crate::kv::request::{Action, Call, Proposal, Statement};
+use crate::kv::store::{Databases, EntryContext, HeldPop, PopId, PopOrigin};
+
+pub(super) const COMMANDS: &[Row] = commands! {
+    // It is never refused: the store has counted the elements while they were held.
+    since V7 in Log;
+    "SETTLEPOPS" "CONFIRM|RETURN server incarnation number [server incarnation number ...]",
+        at_least(4), Shrink(settle),
+        [Write Slow] [Keyless],
+        "discards held elements, or returns them to their keys";
+};
+
+/// What a server has decided about some held pops.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Settlement {
+    /// The clients have received the elements.
+    Confirm(Vec<PopId>),
+    /// They may not have. The reply is the number of elements that have returned, and the number of
+    /// those whose key has expired or changed its type.
+    Return(Vec<PopId>),
+}
+
+impl Settlement {
+    /// The settlement must name a pop.
+    pub(crate) fn into_proposal(self) -> Proposal {
+        let (verb, ids) = match self {
+            Settlement::Confirm(ids) => ("CONFIRM", ids),
+            Settlement::Return(ids) => ("RETURN", ids),
+        };
+        let numbers = |id: PopId| [id.host.server.into(), id.host.incarnation, id.number];
+        let mut words = vec![Bytes::from(verb)];
+        words.extend(ids.into_iter().flat_map(numbers).map(|it| Bytes::from(it.to_string())));
+        let call = Call::new(b"SETTLEPOPS", words, 0).expect("the call is in the table");
+        Proposal::Single(Statement::in_first(Action::Call(call)))
+    }
+}
+
+impl Writer<'_, '_> {
+    /// Keeps the elements that a command is about to pop from `key`. They share their memory with
+    /// the reply, which the budget has been charged for.
+    pub(super) fn hold<'r>(
+        &mut self,
+        id: PopId,
+        key: &[u8],
+        popped: impl Iterator<Item = (PopOrigin, &'r Reply)>,
+    ) {
+        let element = |(origin, reply): (PopOrigin, &Reply)| match reply {
+            Reply::Value(element) => (origin, element.clone()),
+            _ => unreachable!("a popped element is a value"),
+        };
+        let elements: Vec<_> = popped.map(element).collect();
+        if elements.is_empty() {
+            return;
+        }
+        let (store, entry) = self.select(self.database);
+        let deadline_ms = store.find(key).and_then(|found| found.deadline_ms);
+        let (index, popped_ms) = (entry.index, store.clock_ms());
+        let pop = HeldPop { index, popped_ms, key: key.into(), deadline_ms, elements };
+        store.held_pops.push(id, pop);
+    }
+}
+
+impl Databases {
+    /// Discards what a request has popped.
+    pub(in crate::kv) fn confirm_pop(&mut self, id: PopId) {
+        for store in self.stores_mut() {
+            while store.held_pops.take_last(id).is_some() {}
+        }
+    }
+
+    /// Returns every held element to its key.
+    pub(in crate::kv) fn return_all_pops(&mut self, entry: &mut EntryContext<'_>) {
+        let held = self.iter().flat_map(|(_, store)| store.held_pops.iter());
+        let ids: Vec<PopId> = held.map(|(id, _)| id).collect();
+        let (budget, random) = (&Budget::of_entry(entry.budget), &Random::new(0));
+        let database = Database::FIRST;
+        let mut writer =
+            Writer { databases: self, database, entry, budget, random, value_bytes_max: 0 };
+        return_pops(&mut writer, &ids);
+    }
+}
+
+fn settle(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (verb, mut ids) = (arguments.word()?, Vec::new());
+    while !arguments.rest().is_empty() {
+        ids.push(PopId { host: parse_host(&mut arguments)?, number: unsigned(&mut arguments)? });
+    }
+    match &verb[..] {
+        b"CONFIRM" => {
+            ids.into_iter().for_each(|id| writer.databases.confirm_pop(id));
+            Ok(Reply::Ok)
+        }
+        b"RETURN" => Ok(return_pops(writer, &ids)),
+        _ => Err(Failure::syntax()),
+    }
+}
+
+/// Undoes the latest pop first, so that a list gets its former order back.
+fn return_pops(writer: &mut Writer<'_, '_>, ids: &[PopId]) -> Reply {
+    let mut pops = Vec::new();
+    for database in writer.databases.iter().map(|(database, _)| database).collect::<Vec<_>>() {
+        let held = &mut writer.select(database).0.held_pops;
+        for id in ids {
+            pops.extend(std::iter::from_fn(|| held.take_last(*id)).map(|pop| (database, pop)));
+        }
+    }
+    pops.sort_by_key(|(_, pop)| Reverse(pop.index));
+    let (mut returned, mut dropped) = (0, 0);
+    for (database, pop) in pops {
+        writer.database = database;
+        let count = if put_back(writer, &pop) { &mut returned } else { &mut dropped };
+        *count += pop.element_count();
+    }
+    Reply::List(vec![integer(returned), integer(dropped)])
+}
+
+/// Returns `false` if the key has expired or has another type. A key that is merely absent is
+/// created again, because popping the last element deletes a key.
+fn put_back(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> bool {
+    let store = writer.reader().store;
+    let lost_deadline_ms = pop.deadline_ms.filter(|_| store.find(&pop.key).is_none());
+    if lost_deadline_ms.is_some_and(|it| store.clock().has_reached(it)) {
+        return false;
+    }
+    let written = match pop.elements[0].0 {
+        PopOrigin::Left => push_elements(writer, pop, End::Left),
+        PopOrigin::Right => push_elements(writer, pop, End::Right),
+        PopOrigin::Score(_) => add_members(writer, pop),
+    };
+    if lost_deadline_ms.is_some() {
+        let (store, entry) = writer.select(writer.database);
+        store.set_deadline(entry, &pop.key, lost_deadline_ms);
+    }
+    written.is_ok()
+}
+
+fn push_elements(writer: &mut Writer<'_, '_>, pop: &HeldPop, end: End) -> Result<(), Failure> {
+    writer.update_as(end.push_event(), &pop.key, |list: &mut List| {
+        pop.elements.iter().rev().for_each(|(_, element)| end.push(list, element));
+        true
+    })
+}
+
+/// A member that was added again in the meantime keeps its newer score.
+fn add_members(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> Result<(), Failure> {
+    writer.update_as("zadd", &pop.key, |set: &mut SortedSet| {
+        let len_before = set.len();
+        for (origin, member) in &pop.elements {
+            if let (PopOrigin::Score(bits), None) = (origin, set.score(member)) {
+                set.insert(member, f64::from_le_bytes(*bits));
+            }
+        }
+        set.len() > len_before
+    })
+}

@@ -1,0 +1,188 @@
+//! `redeliver_pops`: which popped elements return to their keys, and which do not.
+
+use std::time::Duration;
+
+use rustix::process::Signal;
+use socket2::SockRef;
+
+use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
+
+fn start(count: usize) -> Cluster {
+    let cluster = Cluster::prepare(count);
+    cluster.set("redis", "redeliver_pops = true");
+    cluster.enable_http();
+    cluster.start_all();
+    for id in 1..=count {
+        let mut client = open(&cluster, id);
+        wait_for("cluster version 7", REPLY_TIMEOUT, || {
+            (client.call("DUMP nothing") == "_").then_some(())
+        });
+    }
+    cluster
+}
+
+fn open(cluster: &Cluster, id: usize) -> Connection {
+    Connection::open(&cluster.address(id))
+}
+
+fn text(client: &mut Connection, request: &str) -> String {
+    client.request(request).join(" ")
+}
+
+fn wait_for_reply(cluster: &Cluster, id: usize, request: &str, expected: &str) {
+    wait_for(&format!("{request} returns {expected}"), REPLY_TIMEOUT, || {
+        (text(&mut open(cluster, id), request) == expected).then_some(())
+    });
+}
+
+/// Held elements count as data, and this figure is current at every reply.
+fn dataset(client: &mut Connection) -> String {
+    let fields = client.request("INFO memory");
+    fields.into_iter().find(|it| it.contains("used_memory_dataset:")).expect("INFO has the field")
+}
+
+fn wait_for_dataset(client: &mut Connection, expected: &str) {
+    wait_for(expected, REPLY_TIMEOUT, || (dataset(client) == expected).then_some(()));
+}
+
+#[test]
+fn an_element_that_has_arrived_never_returns_however_its_client_leaves() {
+    let cluster = start(1);
+    let mut operator = open(&cluster, 1);
+    let empty = dataset(&mut operator);
+    let mut silent = Vec::new();
+    for driver in [Driver::Blocking, Driver::Polling] {
+        let _idle = driver.select(&cluster);
+        let mut connect = || {
+            assert_eq!(operator.integer("RPUSH q job"), 1, "an earlier job has returned");
+            open(&cluster, 1)
+        };
+        for _ in 0..10 {
+            assert_eq!(connect().call("LPOP q"), "+job");
+
+            let mut jedis = connect();
+            SockRef::from(jedis.socket()).set_linger(Some(Duration::ZERO)).expect("it is open");
+            assert_eq!(text(&mut jedis, "BRPOP q 0"), "*2 +q +job");
+            drop(jedis);
+
+            let mut netcat = connect();
+            netcat.send("RPOP q\n");
+            netcat.half_close();
+            assert_eq!(netcat.line(), "+job");
+            drop(netcat);
+
+            let mut quitting = connect();
+            quitting.send("LPOP q\nQUIT\n");
+            assert_eq!([quitting.line(), quitting.line()], ["+job", "+OK"]);
+        }
+        silent.push(connect());
+        assert_eq!(silent.last_mut().expect("it was added").call("LPOP q"), "+job");
+    }
+    wait_for_dataset(&mut operator, &empty);
+    assert_eq!(cluster.metrics(1).get("pops_returned_total"), 0.0);
+}
+
+#[test]
+fn an_element_returns_if_its_client_has_left_before_the_reply() {
+    let cluster = start(1);
+    let mut operator = open(&cluster, 1);
+    assert_eq!(operator.integer("RPUSH q a b c"), 3);
+    for (driver, returned) in [(Driver::Blocking, 2.0), (Driver::Polling, 4.0)] {
+        let _idle = driver.select(&cluster);
+        let mut client = open(&cluster, 1);
+        assert_eq!(client.call("PING"), "+PONG");
+        cluster.pause(1);
+        client.send("RPOP q 2\n");
+        drop(client);
+        cluster.resume(1);
+        wait_for("the elements return", REPLY_TIMEOUT, || {
+            (cluster.metrics(1).get("pops_returned_total") == returned).then_some(())
+        });
+        assert_eq!(text(&mut operator, "LRANGE q 0 -1"), "*3 +a +b +c");
+    }
+}
+
+/// The client's window is closed, so the reply stays in the server's kernel.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_later_request_does_not_confirm_a_reply_that_has_not_arrived() {
+    let cluster = start(1);
+    let address = cluster.address(1);
+    let mut operator =
+        Connection::try_open(&address, Protocol::Resp, REPLY_TIMEOUT).expect("connect");
+    assert_eq!(operator.integer(&format!("RPUSH large {}", "x".repeat(400_000))), 1);
+    assert_eq!(operator.integer("RPUSH q a b c"), 3);
+    let mut client = open(&cluster, 1);
+    SockRef::from(client.socket()).set_recv_buffer_size(4096).expect("it is open");
+    client.send("LPOP large\n");
+    wait_for_reply(&cluster, 1, "LLEN large", ":0");
+    for left in (0..3).rev() {
+        client.send("LPOP q\n"); // its entry would carry the confirmations
+        wait_for_reply(&cluster, 1, "LLEN q", &format!(":{left}"));
+    }
+    cluster.kill(1);
+    cluster.serve(1);
+    cluster.leader();
+    wait_for_reply(&cluster, 1, "LLEN large", ":1");
+    wait_for_reply(&cluster, 1, "LRANGE q 0 -1", "*3 +a +b +c");
+
+    // Nor does the reset with which such a client closes.
+    let mut client = open(&cluster, 1);
+    SockRef::from(client.socket()).set_recv_buffer_size(4096).expect("it is open");
+    client.send("LPOP large\n");
+    wait_for_reply(&cluster, 1, "LLEN large", ":0");
+    std::thread::sleep(Duration::from_secs(2)); // a stall is defined by its length
+    drop(client);
+    wait_for_reply(&cluster, 1, "LLEN large", ":1");
+}
+
+#[test]
+fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
+    let cluster = start(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let mut worker = open(&cluster, leader);
+    assert_eq!(worker.integer("RPUSH q a b c"), 3);
+    assert_eq!(worker.integer("ZADD z 1.5 low 2 high"), 2);
+    assert_eq!(worker.integer("RPUSH done x x x x x"), 5);
+    for _ in 0..5 {
+        assert_eq!(text(&mut worker, "BLPOP done 0"), "*2 +done +x");
+    }
+    worker.send("MULTI\nLPOP q\nRPOP q\nZPOPMIN z 2\nEXEC\n");
+    let replies = [(); 5].map(|()| worker.reply().join(" "));
+    assert!(replies[4].starts_with("*3 +a +c "), "{replies:?}");
+    cluster.kill(leader);
+    let mut other = open(&cluster, follower);
+    assert_eq!(text(&mut other, "BZPOPMIN z 0"), "*3 +z +low +1.5");
+    assert_eq!(text(&mut other, "LRANGE q 0 -1"), "*3 +a +b +c");
+    assert!(other.integer("LLEN done") <= 1, "a later pop has confirmed all but the last");
+}
+
+#[test]
+fn a_pop_that_commits_after_its_client_got_unknown_is_undone() {
+    let cluster = start(2);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let mut worker = open(&cluster, leader);
+    assert_eq!(worker.integer("RPUSH q a"), 1);
+    cluster.pause(follower);
+    assert!(worker.call("LPOP q").starts_with("-UNKNOWN"));
+    cluster.resume(follower);
+    wait_for("the element returns", REPLY_TIMEOUT, || {
+        let returned = [1, 2].map(|id| cluster.metrics(id).get("pops_returned_total"));
+        returned.contains(&1.0).then_some(())
+    });
+    wait_for_reply(&cluster, follower, "LRANGE q 0 -1", "*1 +a");
+}
+
+#[test]
+fn a_graceful_stop_confirms_what_its_clients_have_received() {
+    let cluster = start(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let (mut worker, mut other) = (open(&cluster, leader), open(&cluster, follower));
+    let empty = dataset(&mut other);
+    assert_eq!(worker.integer("RPUSH q a"), 1);
+    assert_eq!(text(&mut worker, "BRPOP q 0"), "*2 +q +a");
+    cluster.signal(leader, Signal::TERM);
+    assert!(cluster.wait_exit(leader, REPLY_TIMEOUT).success());
+    assert_eq!(other.integer("LLEN q"), 0);
+    assert_eq!(dataset(&mut other), empty, "the element is still held");
+}
