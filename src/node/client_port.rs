@@ -34,7 +34,7 @@ use crate::transport::listener::{Listener, ListenerCloser};
 pub struct ClientPort {
     gate: StartupGate,
     /// What the Sentinel port is bound to.
-    sentinel_address: Option<SocketAddr>,
+    pub sentinel_address: Option<SocketAddr>,
     closers: Vec<ListenerCloser>,
     /// Set when the server begins to serve.
     node: OnceLock<Arc<Node>>,

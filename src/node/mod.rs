@@ -167,7 +167,8 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
         shutdown_sender,
     )?;
     let needs_password = node.auth.directory.requires_authentication();
-    listen::warn_if_unprotected(config, addresses, http.address(), needs_password);
+    let optional_ports = [http.address(), port.sentinel_address];
+    listen::warn_if_unprotected(config, addresses, optional_ports, needs_password);
     port.open(&node);
     http.open(&node);
     service_manager::report_ready();

@@ -65,7 +65,7 @@ pub fn covers(address: SocketAddr, other: SocketAddr) -> bool {
 pub fn warn_if_unprotected(
     config: &ServerConfig,
     [clients, peers]: [SocketAddr; 2],
-    http: Option<SocketAddr>,
+    [http, sentinel]: [Option<SocketAddr>; 2],
     needs_password: bool,
 ) {
     let has_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
@@ -75,6 +75,7 @@ pub fn warn_if_unprotected(
     let exposures = [
         ("client", Some(clients), client_exposure(tls, is_authenticated)),
         ("peer", Some(peers), peer_exposure(config.peer_tls())),
+        ("Sentinel", sentinel, sentinel_exposure(tls, is_authenticated)),
         ("HTTP", http, http_exposure(tls, is_authenticated, has_console)),
     ];
     for (kind, address, exposure) in exposures {
@@ -101,6 +102,13 @@ fn client_exposure(tls: TlsMode, is_authenticated: bool) -> Option<&'static str>
              \"required\", or use a firewall to admit only hosts that may read and write \
              everything",
         ),
+    }
+}
+
+fn sentinel_exposure(tls: TlsMode, is_authenticated: bool) -> Option<&'static str> {
+    match is_authenticated {
+        true => client_exposure(tls, true),
+        false => Some("anyone can force a failover: set [auth] password_file, or use a firewall"),
     }
 }
 

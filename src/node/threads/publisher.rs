@@ -25,6 +25,7 @@ use crate::node::context::Node;
 use crate::node::shared::pubsub::{Item, SubscriberIndex};
 use crate::node::tracking::Invalidator;
 use crate::protocol::types::Invalidation;
+use crate::server::Unhealthy;
 
 /// How often the server's health is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -260,6 +261,10 @@ impl<'a> Publisher<'a> {
         if let Err(trouble) = health {
             self.end_tracking(&trouble.to_string());
             self.end(self.clients_where(Connection::is_subscribed), &trouble.to_string());
+        }
+        // This server will never announce another master to the subscribers of Sentinel's events.
+        if let Err(removal @ Unhealthy::Excluded(_)) = health {
+            self.end(self.clients_where(Connection::awaits_messages), &removal.to_string());
         }
         if health.is_err() || !has_master || node.clients.version().get() < ClusterVersion::V6 {
             self.leaderless_at = self.checked_at;

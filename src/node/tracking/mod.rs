@@ -57,11 +57,13 @@ fn leave_if_off(node: &Node, client: &Client) {
     }
 }
 
-/// The connection with this id, if it is open and has the same user as `client`.
+/// The connection with this id, if it is open on the client port and has the same user as `client`.
 fn redirect_target(node: &Node, client: &Client, id: u64) -> Option<Arc<Client>> {
     let user_of = |client: &Client| client.with_connection(|it| it.listening_user());
     let user = user_of(client)?;
-    node.clients.get(ClientId(id)).filter(|target| user_of(target) == Some(user))
+    node.clients
+        .get(ClientId(id))
+        .filter(|target| !target.socket.is_sentinel && user_of(target) == Some(user))
 }
 
 /// Passes invalidations to their connections, and collects the clients that must then be woken.
@@ -88,7 +90,13 @@ impl<'a> Invalidator<'a> {
         match redirect.map(|id| redirect_target(self.node, &client, id)) {
             None => self.deliver(client, push),
             Some(Some(target)) => self.deliver(target, push),
-            Some(None) => self.deliver(client, |it| it.report_broken_redirect(share_bytes)),
+            Some(None) => {
+                // If one of the two has changed its user, the target may no longer see the key.
+                if let Some(target) = redirect.and_then(|id| self.node.clients.get(ClientId(id))) {
+                    self.deliver(target, |it| it.push_invalidation(Invalidation::All, share_bytes));
+                }
+                self.deliver(client, |it| it.report_broken_redirect(share_bytes));
+            }
         }
     }
 

@@ -17,6 +17,10 @@ use crate::raft::types::Index;
 use crate::server::apply::{Observer, Task};
 use crate::server::executed::Executed;
 
+/// The applier records at most this many keys for one request. A request that reads more
+/// invalidates its client's whole cache instead.
+const REQUEST_KEYS_MAX: usize = 10_000;
+
 /// Adds tracking to another observer.
 pub struct TrackingObserver<'a, 'node, O> {
     inner: O,
@@ -29,6 +33,8 @@ pub struct TrackingObserver<'a, 'node, O> {
     /// The state machine's count of flushes before the current task, if that applies an entry.
     flushes_before: Option<u64>,
     is_restoring: bool,
+    /// The number of keys that the current task has read.
+    keys_read: usize,
 }
 
 impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
@@ -49,7 +55,16 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
             origins.collect()
         });
         let (requester, flushes_before, is_restoring) = (None, None, false);
-        Self { inner, node, invalidator, origins, requester, flushes_before, is_restoring }
+        Self {
+            inner,
+            node,
+            invalidator,
+            origins,
+            requester,
+            flushes_before,
+            is_restoring,
+            keys_read: 0,
+        }
     }
 
     fn begin_request(&self, task: &Task) -> Option<(ClientId, RequestTracking)> {
@@ -65,6 +80,10 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
     }
 
     fn remember(&mut self, client: ClientId, key: &[u8]) {
+        self.keys_read += 1;
+        if self.keys_read > REQUEST_KEYS_MAX {
+            return;
+        }
         for (evicted, reader) in self.node.tracking.update(|table| table.remember(client, key)) {
             self.invalidator.invalidate(reader, Invalidation::Keys(vec![evicted]));
         }
@@ -122,6 +141,11 @@ impl<O: Observer> Observer for TrackingObserver<'_, '_, O> {
                 Some(keys) => keys.iter().for_each(|key| self.remember(client, key)),
                 None => self.invalidator.invalidate(client, Invalidation::All),
             }
+        }
+        if std::mem::take(&mut self.keys_read) > REQUEST_KEYS_MAX
+            && let Some((client, _)) = self.requester
+        {
+            self.invalidator.invalidate(client, Invalidation::All);
         }
         if self.is_restoring {
             users::publish(self.node, machine);

@@ -30,9 +30,11 @@ fn only_applications_are_sent_away(driver: Driver) {
         [id, id, id % 3 + 1].map(|id| after_request(cluster, id, "PING"));
     let (mut netcat, mut silent) = (Connection::open(&address), Connection::open(&address));
     assert_eq!(netcat.call("PING"), "+PONG");
+    let mut worker = after_request(cluster, id, "RPUSH jobs a");
     let mut operator = after_request(cluster, id, &format!("FAULT ISOLATE {id}"));
     // This request is still pending when the server begins to close its connection.
     busy.send(&Protocol::Resp.encode("INCR pending"));
+    worker.send(&Protocol::Resp.encode("BRPOP jobs 0"));
 
     wait_for("no master is named", LEADER_TIMEOUT, || {
         (netcat.request(FIND_MASTER) == ["_"]).then_some(())
@@ -41,6 +43,7 @@ fn only_applications_are_sent_away(driver: Driver) {
     assert!(busy.line().starts_with('-'));
     assert_eq!([idle.read_to_end(), busy.read_to_end()], ["", ""]);
 
+    assert!(worker.read_to_end().starts_with('-'));
     let mut stale = after_request(cluster, id, "GET n STALE");
     assert_pipeline_is_refused_and_closed(connect(cluster, &address));
     assert_closed_without_reply(connect(cluster, &address), FIND_MASTER);
@@ -71,7 +74,9 @@ fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients_when_polled()
 #[test]
 fn a_removed_server_sends_its_redis_clients_away() {
     let cluster = &Cluster::start(2);
+    let mut listener = after_request(cluster, 2, "SUBSCRIBE +switch-master");
     run(cluster, "member remove 2", 0);
+    listener.read_to_end(); // it fails if the connection stays open
     let mut netcat = Connection::open(&cluster.address(2));
     wait_for("it knows", LEADER_TIMEOUT, || {
         (netcat.request(FIND_MASTER) == ["_"] && netcat.call("PING") != "+PONG").then_some(())

@@ -77,3 +77,24 @@ fn a_server_that_is_cut_off_empties_the_caches_and_closes_their_connections() {
     assert_eq!(reader.0.read_to_end(), "");
     assert!(Client::resp2(&cluster, 1).0.call("CLIENT TRACKING ON").contains("cut off"));
 }
+
+#[test]
+fn a_read_of_too_many_keys_invalidates_everything() {
+    let (cluster, _writer) = super::single_server();
+    let mut reader = Client::tracking(&cluster, 1, "");
+    let keys: String = (0..=10_000).map(|it| format!(" {it}")).collect();
+    assert_eq!(reader.call(&format!("EXISTS{keys}")), "0");
+    assert_eq!(reader.pushes(), ALL);
+}
+
+#[test]
+fn a_redirected_cache_is_emptied_once_its_connections_have_different_users() {
+    let (cluster, mut writer) = super::single_server();
+    let [mut target, mut reader] = [(); 2].map(|()| Client::resp2(&cluster, 1));
+    let id = target.call("CLIENT ID");
+    target.run("SUBSCRIBE __redis__:invalidate");
+    writer.run("ACL SETUSER ann on nopass ~* +@all");
+    reader.run(&format!("CLIENT TRACKING ON REDIRECT {id}; GET a; AUTH ann any"));
+    writer.run("SET a 1");
+    assert_eq!(target.read(), "[message __redis__:invalidate _]");
+}

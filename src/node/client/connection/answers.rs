@@ -54,6 +54,10 @@ impl Connection {
                 self.drop_if_far_over_budget(slot, reply) // ext::memory
             }
             Answer::Done(reply) => reply,
+            Answer::Unknown => {
+                self.send_away_if_cut_off(); // ext::cut_off
+                to_reply(Answer::Unknown)
+            }
             failure => to_reply(failure),
         };
         self.reply(slot, reply);

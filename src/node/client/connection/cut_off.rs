@@ -2,7 +2,7 @@
 //!
 //! Many libraries pass an error to the application and keep their connection. They look for the
 //! master again only when it ends. So the server closes the connections that it has when it finds
-//! itself cut off, and from then on each one whose request it refuses. It first answers what it has
+//! itself cut off, and from then on each one whose request fails. It first answers what it has
 //! accepted, so the client knows what was executed.
 //!
 //! A new connection that needs no leader stays open, for metrics or stale reads. So does a line
@@ -30,6 +30,14 @@ impl Connection {
         let then_linger = self.is_waiting || self.replies.awaits_answer();
         self.phase = Phase::Draining { then_linger };
         true
+    }
+
+    /// A write has timed out. Its connection may have been too young or in a blocking command when
+    /// the server found itself cut off.
+    pub(super) fn send_away_if_cut_off(&mut self) {
+        if self.settings.is_cut_off.load(Relaxed) {
+            self.send_away();
+        }
     }
 
     /// A refused pipeline has ended. A removed server refuses even PING, with which tools begin.

@@ -208,6 +208,11 @@ impl Connection {
             && self.session.has_replicated_subscriptions()
     }
 
+    /// Whether a Redis client has any subscription, including those that are not replicated.
+    pub fn awaits_messages(&self) -> bool {
+        self.session.is_redis_client() && self.session.subscription_counts() != (0, 0)
+    }
+
     /// Whether the cluster has ever recorded a change of its subscriptions.
     pub fn has_subscribed(&self) -> bool {
         self.subscriber.confirmed.is_some()

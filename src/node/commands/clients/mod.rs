@@ -33,6 +33,9 @@ pub fn kill(node: &Node, caller: &Client, filter: &ClientFilter, returns_count: 
     }
     let mut killed = local::kill(node, Some(caller), filter);
     if killed == 0 && names_one_connection(filter) {
+        if is_address_ambiguous(node, filter) {
+            return Reply::err("clients of several servers have this address; use CLIENT KILL ID");
+        }
         match remote::change(node, filter.ids.as_ref(), &ClientsRequest::Kill(filter.clone())) {
             Ok(count) => killed = count,
             Err(unknown) => return unknown,
@@ -53,6 +56,13 @@ fn names_one_connection(filter: &ClientFilter) -> bool {
         |text: &[u8]| str::from_utf8(text).is_ok_and(|it| it.parse::<SocketAddr>().is_ok());
     (filter.ids.is_some() || filter.address.is_some())
         && filter.address.iter().chain(&filter.local_address).all(|it| is_valid(it))
+}
+
+/// A loopback address, for example, can be in use on several hosts.
+fn is_address_ambiguous(node: &Node, filter: &ClientFilter) -> bool {
+    let (None, Some(address)) = (&filter.ids, &filter.address) else { return false };
+    let field = format!(" addr={} ", String::from_utf8_lossy(address));
+    remote::lines(node, filter).iter().filter(|line| line.contains(&field)).count() > 1
 }
 
 /// CLIENT UNBLOCK

@@ -32,7 +32,7 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 /// TCP's slow start needs several round trips for a full page.
 const ROUND_TRIPS: u32 = 6;
 
-/// How long a peer is skipped after a timeout, so that the queued commands do not each wait.
+/// How long CLIENT LIST skips a peer after a timeout, so that queued commands do not each wait.
 const BACKOFF: Duration = Duration::from_secs(1);
 
 /// A page ends with the line that reaches this size.
@@ -155,7 +155,8 @@ fn inquire<T: DeserializeOwned>(
     let link = node.links.get(ServerId(peer.id)).ok_or(Failure::NotSent)?;
     let timeout = TIMEOUT + link.round_trip.lock().estimate().unwrap_or_default() * ROUND_TRIPS;
     let mut state = link.client_inquiries.lock();
-    if state.timed_out_at.is_some_and(|at| at.elapsed() < BACKOFF) {
+    let is_listing = matches!(request, ClientsRequest::List { .. });
+    if is_listing && state.timed_out_at.is_some_and(|at| at.elapsed() < BACKOFF) {
         return Err(Failure::NotSent);
     }
     let (inquiry, start) = (Relayed::inquiry(node, peer, Topic::Clients, request), Instant::now());
