@@ -42,9 +42,11 @@ pub fn assert_closed_without_reply(mut connection: Connection, request: &str) {
 }
 
 fn await_others(cluster: &Cluster, address: &str, expected: &[&String]) {
-    let mut connection = connect(cluster, address);
     wait_for(&format!("{address} lists {expected:?}"), LEADER_TIMEOUT, || {
-        let reply = connection.request("SENTINEL SENTINELS mymaster");
+        // A server that is slow to start closes the connection.
+        let mut connection = connect(cluster, address);
+        connection.send(&Protocol::Resp.encode("SENTINEL SENTINELS mymaster"));
+        let reply = connection.try_reply().ok().filter(|it| it[0].starts_with('*'))?;
         let fields = reply.windows(4).filter(|it| it[0] == "+ip");
         let listed: BTreeSet<_> =
             fields.map(|it| format!("{}:{}", &it[1][1..], &it[3][1..])).collect();
