@@ -159,3 +159,23 @@ fn invalid_options_change_nothing_and_valid_ones_are_reported() {
     client.run("RESET");
     assert!(client.call("CLIENT INFO").contains(" flags=N "));
 }
+
+#[test]
+fn a_revocation_hides_the_keys_of_later_entries_in_the_same_batch() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("teaching", "faults = true");
+    cluster.start_all();
+    let (mut writer, follower) = (Client::resp2(&cluster, cluster.leader()), cluster.follower());
+    let mut other = Client::resp2(&cluster, cluster.leader());
+    writer.run("ACL SETUSER app on nopass +@all ~*");
+    let mut user = Client::resp2(&cluster, follower);
+    user.run("HELLO 3 AUTH app any; CLIENT TRACKING ON BCAST");
+    // The follower gets the next entries all at once.
+    writer.run(&format!("FAULT PARTITION {follower}; DEL nothing"));
+    other.send("ACL SETUSER app resetkeys");
+    wait_for("the revocation", REPLY_TIMEOUT, || {
+        (!writer.call("ACL GETUSER app").contains("~*")).then_some(())
+    });
+    writer.run("SET secret 1; FAULT HEAL");
+    assert_eq!(user.read(), ALL);
+}
