@@ -1,6 +1,6 @@
 //! What a server does when it cannot name or deliver every invalidation.
 
-use super::{ALL, Client, invalidations, single_server};
+use super::{ALL, Client, invalidations};
 use crate::support::{Cluster, LEADER_TIMEOUT, REPLY_TIMEOUT, wait_for};
 
 fn long_key(number: usize) -> String {
@@ -35,8 +35,12 @@ fn the_table_and_the_unread_invalidations_are_bounded() {
 
 #[test]
 fn a_script_that_reads_too_many_keys_invalidates_the_whole_cache() {
-    let (cluster, _) = single_server();
+    // On a busy machine, the script can take longer than the usual deadline.
+    let cluster = Cluster::prepare(1);
+    cluster.limit("request_deadline_ms = 60000");
+    cluster.start_all();
     let mut reader = Client::tracking(&cluster, 1, "");
+    reader.0.socket().set_read_timeout(Some(4 * REPLY_TIMEOUT)).expect("set the timeout");
     reader
         .run(&format!("EVAL for\ti=1,600\tdo\tredis.call('GET',ARGV[1]..i)end 0 {}", long_key(0)));
     assert_eq!(reader.pushes(), ALL);
@@ -47,19 +51,18 @@ fn a_server_that_installs_a_snapshot_invalidates_everything() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
     cluster.set("storage", "segment_bytes = 4096\nsnapshot_entries = 40\nlog_tail_bytes = 0");
+    cluster.limit("request_deadline_ms = 60000"); // the follower must not count as cut off
     cluster.start_all();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let mut writer = Client::resp2(&cluster, leader);
     let mut reader = Client::tracking(&cluster, follower, "");
     reader.run(&format!("GET a; FAULT PARTITION {follower}"));
-    cluster.pause(follower); // its clock stops, so it does not count itself as cut off
     writer.run("SET a 1");
     let written: u64 = writer.call("LASTINDEX").parse().expect("an index");
     wait_for("compaction", LEADER_TIMEOUT, || {
         writer.run(&["INCR n"; 50].join("; "));
         cluster.status(leader).filter(|status| status.first_index > written)
     });
-    cluster.resume(follower);
     writer.run("FAULT HEAL");
     assert_eq!(reader.read(), ALL);
     assert_eq!(reader.call("GET a STALE"), "1");

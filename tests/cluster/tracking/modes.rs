@@ -164,6 +164,7 @@ fn invalid_options_change_nothing_and_valid_ones_are_reported() {
 fn a_revocation_hides_the_keys_of_later_entries_in_the_same_batch() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
+    cluster.limit("request_deadline_ms = 60000"); // the follower must not count as cut off
     cluster.start_all();
     let (mut writer, follower) = (Client::resp2(&cluster, cluster.leader()), cluster.follower());
     let mut other = Client::resp2(&cluster, cluster.leader());
