@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::client::Connection;
 use super::context::Node;
+use super::tracking::Invalidator;
 use crate::server::{Server, Unhealthy};
 
 /// A younger connection may be a tool's that has only logged in so far. If it is an application's,
@@ -35,6 +36,11 @@ fn timeout_ticks(server: &Server) -> u64 {
 }
 
 fn close_connections(node: &Node, reason: Unhealthy) {
+    // ext::tracking: a library may go on using its cache until it has reconnected.
+    let mut invalidator = Invalidator::new(node);
+    invalidator.invalidate_all();
+    invalidator.into_receivers().iter().for_each(|client| client.wake());
+
     let mut clients = node.clients.all();
     clients
         .retain(|it| it.opened.elapsed() >= AGE_MIN && it.with_connection(Connection::send_away));

@@ -24,7 +24,6 @@ use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::context::Node;
 use crate::node::shared::pubsub::{Item, SubscriberIndex};
 use crate::node::tracking::Invalidator;
-use crate::protocol::types::Invalidation;
 use crate::server::Unhealthy;
 
 /// How often the server's health is checked.
@@ -278,11 +277,10 @@ impl<'a> Publisher<'a> {
 
     /// Empties the caches of the tracking clients, and disconnects them.
     fn end_tracking(&mut self, reason: &str) {
-        let clients = self.clients_where(|it| it.tracking().is_some());
         let mut invalidator = Invalidator::new(self.node);
-        clients.iter().for_each(|client| invalidator.invalidate(*client, Invalidation::All));
+        invalidator.invalidate_all();
         invalidator.into_receivers().iter().for_each(|client| self.send(client));
-        self.end(clients, reason);
+        self.end(self.clients_where(|it| it.tracking().is_some()), reason);
     }
 
     fn clients_where(&self, holds: fn(&Connection) -> bool) -> BTreeSet<ClientId> {

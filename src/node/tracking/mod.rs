@@ -101,7 +101,7 @@ impl<'a> Invalidator<'a> {
     }
 
     /// Makes every tracking client drop its whole cache.
-    fn invalidate_all(&mut self) {
+    pub fn invalidate_all(&mut self) {
         let clients = self.node.tracking.update(|table| {
             table.clear_reads();
             table.clients()

@@ -73,11 +73,15 @@ fn a_server_that_is_cut_off_empties_the_caches_and_closes_their_connections() {
     let cluster = Cluster::prepare(3);
     cluster.limit("request_deadline_ms = 1500");
     cluster.start_all();
-    let mut reader = Client::tracking(&cluster, 1, "");
+    let mut readers = [(); 2].map(|()| Client::tracking(&cluster, 1, ""));
+    readers[1].run("STATUS"); // without tracking, an operator's connection would stay open
     cluster.kill(2);
     cluster.kill(3);
-    assert_eq!(reader.read(), ALL);
-    assert_eq!(reader.0.read_to_end(), "");
+    for reader in &mut readers {
+        assert_eq!(reader.read(), ALL);
+        let repetition = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
+        assert_eq!(reader.0.read_to_end().replace(repetition, ""), "");
+    }
     assert!(Client::resp2(&cluster, 1).0.call("CLIENT TRACKING ON").contains("cut off"));
 }
 

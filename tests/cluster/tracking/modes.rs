@@ -14,6 +14,7 @@ fn a_write_at_another_server_invalidates_a_key_of_any_type_once() {
         ("GET c STALE", "SETBIT c 1 1", "c"),
         ("TTL c", "EXPIRE c 1000", "c"),
         ("HGETALL h; LLEN l", "HSET h f v; RPUSH l x", "h l"),
+        ("PFCOUNT p", "PFADD p x", "p"),
         ("LRANGE l 0 -1", "BLPOP l 0", "l"),
         ("SUNION s t; ZCARD z", "SADD t x; ZADD z 1 x", "t z"),
         ("XRANGE x - +; XREAD STREAMS y 0", "XADD x * f v; XADD y * f v", "x y"),
