@@ -43,6 +43,8 @@ pub(crate) struct Wait {
     pub(crate) attempts: Vec<(u64, usize)>,
     /// By its server's clock.
     deadline_ms: u64,
+    /// Its next attempt announces a consumer, and so needs neither an element nor a turn.
+    announces: bool,
     is_unblocked: bool,
     is_blocked: bool,
     is_in_flight: bool,
@@ -80,7 +82,14 @@ impl WaitChecker {
     }
 
     /// Adds the next wait, whose first request is in flight.
-    pub(crate) fn on_join(&mut self, host: HostId, pop: BlockingPop, now_ms: u64, step: u64) {
+    pub(crate) fn on_join(
+        &mut self,
+        host: HostId,
+        pop: BlockingPop,
+        announces: bool,
+        now_ms: u64,
+        step: u64,
+    ) {
         self.waiting[usize::from(host)].push(self.waits.len());
         self.waits.push(Wait {
             host,
@@ -90,6 +99,7 @@ impl WaitChecker {
             ending: None,
             asleep_at: Vec::new(),
             attempts: Vec::new(),
+            announces,
             is_unblocked: false,
             is_blocked: false,
             is_in_flight: true,
@@ -133,7 +143,10 @@ impl WaitChecker {
                 Order::Submit(request) => {
                     wait.is_in_flight = true;
                     // After the timeout, an attempt may be the only way to learn that null is true.
-                    if matches!(request.statement.action, Action::Call(_)) && !is_over {
+                    if matches!(request.statement.action, Action::Call(_))
+                        && !std::mem::take(&mut wait.announces)
+                        && !is_over
+                    {
                         self.on_attempt(*number, state)?;
                     }
                     continue;

@@ -73,9 +73,12 @@ impl World {
         let pop = self.clients.typed.blocking_pop(&mut self.consumers.random, number);
         self.trace(|| format!("waiter {number} sends to {}: {}", id_of(host), pop.statement));
         let call = BlockingCall::of(&pop.statement.action).expect("the command blocks");
+        // A real node always announces. The other runs keep the stricter check of attempts.
+        let call = if self.deliveries.is_some() { call.announcing_consumer() } else { call };
+        let announces = call.announces_consumer();
         let waiters = &mut self.process(host).waiters;
         let request = waiters.join(client_of(number), pop.statement.database, call, now_ms);
-        self.waits.on_join(host, pop, now_ms, self.stats.steps);
+        self.waits.on_join(host, pop, announces, now_ms, self.stats.steps);
         self.submit_for_waiter(host, number, request);
     }
 
