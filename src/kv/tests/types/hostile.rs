@@ -162,6 +162,8 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
 fn no_call_panics_fails_halfway_or_writes_to_a_key_that_it_does_not_name() {
     let mut client = Client::new();
     client.check(&SETUP.replace("LONG", LONG));
+    client.check("RPUSH list held");
+    client.pop(1, "RPOP list");
     let start = &client.server.machine;
     let hash = start.recomputed_hash();
     let mut never_effective = Vec::new();

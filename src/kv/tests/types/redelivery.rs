@@ -17,7 +17,7 @@ impl Client {
         render(&applied.outcome.expect("each request is new"))
     }
 
-    fn pop(&mut self, number: u64, line: &str) -> String {
+    pub(super) fn pop(&mut self, number: u64, line: &str) -> String {
         let proposal = Proposal::Single(self.statement_of(line));
         assert!(crate::kv::request::Proposal::from(proposal.clone()).pops(), "{line}");
         self.hold(number, &[], proposal)
