@@ -75,7 +75,12 @@ impl Server {
     fn check_has_committed(&self, theirs: EntryId) -> Result<(), AdmissionReply> {
         let log = self.raft.log();
         let ours = log.id_at(theirs.index.min(self.raft.commit_index()).max(log.base().index));
-        if ours.index <= theirs.index && ours.term > theirs.term
+        // A leader has every entry of its term, unless the cluster has forgotten that term and is
+        // using it again.
+        let is_term_reused =
+            theirs.term == self.raft.current_term() && theirs.index > log.last_index();
+        if is_term_reused
+            || ours.index <= theirs.index && ours.term > theirs.term
             || ours.index >= theirs.index && ours.term < theirs.term
         {
             return Err(AdmissionReply::Contradicts(ours));

@@ -107,6 +107,22 @@ fn a_restarted_server_installs_no_snapshot_over_what_a_rolled_back_majority_has_
 fn a_damaged_server_keeps_what_a_rolled_back_majority_has_lost() {
     let cluster = Cluster::start(3);
     let keys = copy_and_write(&cluster, &[2, 3]);
+    damage_and_roll_back(cluster, keys);
+}
+
+#[test]
+fn a_damaged_server_notices_that_a_rolled_back_majority_uses_a_term_again() {
+    let cluster = Cluster::start(3);
+    let mut keys = copy_and_write(&cluster, &[2, 3]);
+    let leader = cluster.leader();
+    let successor = if leader == 2 { 3 } else { 2 };
+    cluster.client(leader).retry(&format!("RAFT TRANSFER {successor}"));
+    wait_for("the next term", TIMEOUT, || (cluster.leader() == successor).then_some(()));
+    write_and_check(&cluster, 3, &mut keys);
+    damage_and_roll_back(cluster, keys);
+}
+
+fn damage_and_roll_back(cluster: Cluster, keys: Vec<String>) {
     cluster.signal(1, Signal::TERM);
     assert!(cluster.wait_exit(1, TIMEOUT).success());
     roll_back(&cluster, &[2, 3]);
