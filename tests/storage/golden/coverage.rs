@@ -33,7 +33,7 @@ const AREAS: [(&str, &[&str]); 10] = [
     ("src/server", &["messages.txt"]),
     ("src/transport", &["messages.txt"]),
     ("src/storage", &["journal.txt"]),
-    ("src/node", &[]),
+    ("src/node", &["messages.txt"]),
 ];
 
 fn sources(directory: &Path) -> Vec<PathBuf> {
