@@ -44,11 +44,19 @@ pub(crate) struct HeldPop {
     pub(in crate::kv) elements: Vec<(PopOrigin, Bytes)>,
 }
 
+/// What one request has popped in one database. Only a transaction has later pops.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::kv) struct RequestPops {
+    first: HeldPop,
+    later: Vec<HeldPop>,
+    /// The sum of their hashes.
+    sum: Sum,
+}
+
 /// The held pops of one database. A clone is cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct HeldPops {
-    /// By request and by position within the request, each with its hash.
-    pops: OrdMap<(PopId, u32), (Arc<HeldPop>, u64)>,
+    requests: OrdMap<PopId, Arc<RequestPops>>,
     sum: Sum,
     pub(super) memory_bytes: u64,
 }
@@ -66,8 +74,8 @@ impl HeldPop {
         (HeldPop::OVERHEAD_BYTES + self.key.len() + elements.sum::<usize>()) as u64
     }
 
-    fn hash_at(&self, (PopId { host, number }, position): (PopId, u32)) -> u64 {
-        let id = [host.server.into(), host.incarnation, number, position.into()];
+    fn hash_at(&self, PopId { host, number }: PopId, position: usize) -> u64 {
+        let id = [host.server.into(), host.incarnation, number, position as u64];
         let numbers = id.into_iter().chain([self.index, self.popped_ms]).chain(self.deadline_ms);
         let mut digest = numbers.fold(Digest::of(Kind::Element), Digest::number).bytes(&self.key);
         for (origin, element) in &self.elements {
@@ -82,36 +90,45 @@ impl HeldPop {
     }
 }
 
+impl RequestPops {
+    /// In the order of their execution.
+    pub(in crate::kv) fn iter(&self) -> impl DoubleEndedIterator<Item = &HeldPop> {
+        std::iter::once(&self.first).chain(&self.later)
+    }
+}
+
 impl HeldPops {
     /// In the order of their ids, and of their execution within one request.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PopId, &HeldPop)> {
-        self.pops.iter().map(|((id, _), (pop, _))| (*id, &**pop))
+        self.requests.iter().flat_map(|(id, request)| request.iter().map(|pop| (*id, pop)))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.pops.is_empty()
+        self.requests.is_empty()
     }
 
     /// Adds the next pop of a request.
     pub(in crate::kv) fn push(&mut self, id: PopId, pop: HeldPop) {
-        let key = (id, self.last_position(id).map_or(0, |last| last + 1));
-        let hash = pop.hash_at(key);
+        let position = self.requests.get(&id).map_or(0, |request| 1 + request.later.len());
+        let hash = pop.hash_at(id, position);
         self.sum.add(hash);
         self.memory_bytes += pop.memory_bytes();
-        self.pops.insert(key, (Arc::new(pop), hash));
+        if position == 0 {
+            let sum = Sum::from_iter([hash]);
+            self.requests.insert(id, Arc::new(RequestPops { first: pop, later: Vec::new(), sum }));
+        } else {
+            let request = Arc::make_mut(&mut self.requests[&id]);
+            request.later.push(pop);
+            request.sum.add(hash);
+        }
     }
 
-    /// Removes the last pop of a request.
-    pub(in crate::kv) fn take_last(&mut self, id: PopId) -> Option<Arc<HeldPop>> {
-        let (pop, hash) = self.pops.remove(&(id, self.last_position(id)?))?;
-        self.sum.subtract(hash);
-        self.memory_bytes -= pop.memory_bytes();
-        Some(pop)
-    }
-
-    fn last_position(&self, id: PopId) -> Option<u32> {
-        let ((found, position), _) = self.pops.get_prev(&(id, u32::MAX))?;
-        (*found == id).then_some(*position)
+    /// Removes the pops of a request.
+    pub(in crate::kv) fn remove(&mut self, id: PopId) -> Option<Arc<RequestPops>> {
+        let request = self.requests.remove(&id)?;
+        self.sum.subtract(request.sum.value());
+        self.memory_bytes -= request.iter().map(HeldPop::memory_bytes).sum::<u64>();
+        Some(request)
     }
 
     /// An empty table leaves the digest unchanged, as earlier cluster versions require.
@@ -120,6 +137,9 @@ impl HeldPops {
     }
 
     pub(super) fn recompute_sum(&mut self) {
-        self.sum = self.pops.iter().map(|(key, (pop, _))| pop.hash_at(*key)).collect();
+        let hashes = self.requests.iter().flat_map(|(id, request)| {
+            request.iter().enumerate().map(|(position, pop)| pop.hash_at(*id, position))
+        });
+        self.sum = hashes.collect();
     }
 }

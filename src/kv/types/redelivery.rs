@@ -80,7 +80,7 @@ impl Databases {
     /// Discards what a request has popped.
     pub(in crate::kv) fn confirm_pop(&mut self, id: PopId) {
         for store in self.stores_mut() {
-            while store.held_pops.take_last(id).is_some() {}
+            store.held_pops.remove(id);
         }
     }
 
@@ -113,18 +113,20 @@ fn settle(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
 
 /// Undoes the latest pop first, so that a list gets its former order back.
 fn return_pops(writer: &mut Writer<'_, '_>, ids: &[PopId]) -> Reply {
-    let mut pops = Vec::new();
+    let mut requests = Vec::new();
     for database in writer.databases.iter().map(|(database, _)| database).collect::<Vec<_>>() {
         let held = &mut writer.select(database).0.held_pops;
-        for id in ids {
-            pops.extend(std::iter::from_fn(|| held.take_last(*id)).map(|pop| (database, pop)));
-        }
+        requests.extend(ids.iter().filter_map(|id| Some((database, held.remove(*id)?))));
+    }
+    let mut pops = Vec::new();
+    for (database, request) in &requests {
+        pops.extend(request.iter().rev().map(|pop| (*database, pop)));
     }
     pops.sort_by_key(|(_, pop)| Reverse(pop.index));
     let (mut returned, mut dropped) = (0, 0);
     for (database, pop) in pops {
         writer.database = database;
-        let count = if put_back(writer, &pop) { &mut returned } else { &mut dropped };
+        let count = if put_back(writer, pop) { &mut returned } else { &mut dropped };
         *count += pop.element_count();
     }
     Reply::List(vec![integer(returned), integer(dropped)])

@@ -143,8 +143,8 @@ fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
     let mut worker = open(&cluster, leader);
     assert_eq!(worker.integer("RPUSH q a b c"), 3);
     assert_eq!(worker.integer("ZADD z 1.5 low 2 high"), 2);
-    assert_eq!(worker.integer("RPUSH done x x x x x"), 5);
-    for _ in 0..5 {
+    assert_eq!(worker.integer(&format!("RPUSH done{}", " x".repeat(20))), 20);
+    for _ in 0..20 {
         assert_eq!(text(&mut worker, "BLPOP done 0"), "*2 +done +x");
     }
     worker.send("MULTI\nLPOP q\nRPOP q\nZPOPMIN z 2\nEXEC\n");
@@ -154,7 +154,7 @@ fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
     let mut other = open(&cluster, follower);
     assert_eq!(text(&mut other, "BZPOPMIN z 0"), "*3 +z +low +1.5");
     assert_eq!(text(&mut other, "LRANGE q 0 -1"), "*3 +a +b +c");
-    assert!(other.integer("LLEN done") <= 1, "a later pop has confirmed all but the last");
+    assert!(other.integer("LLEN done") <= 3, "later pops have confirmed all but the last few");
 }
 
 #[test]

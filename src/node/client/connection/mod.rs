@@ -498,7 +498,7 @@ impl Connection {
             is_publishing: self.subscriber.is_publishing,
             is_unauthenticated: self.access.registration.is_some(),
             is_blocked_on_keys: self.blocked.is_some() && self.is_blocked_on_keys(),
-            has_pop_to_check: !self.pops.in_transit.is_empty() && self.is_pop_followed_by_input(),
+            has_pop_to_check: !self.pops.in_transit.is_empty() && self.is_pop_check_due(),
             may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
         }
     }

@@ -26,6 +26,11 @@ use crate::server::redelivery::{HELD_MS_MAX, IN_TRANSIT_BYTES_MAX};
 /// Longer than TCP delays an acknowledgement.
 const STALL_MIN: Duration = Duration::from_millis(250);
 
+/// A check of the acknowledgements takes four system calls. So within this time of the last one, a
+/// busy worker's next request causes another only if that covers several pops.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+const POPS_PER_EARLY_CHECK: usize = 3;
+
 /// The pops of one connection that are in transit.
 #[derive(Default)]
 pub(super) struct Pops {
@@ -39,7 +44,8 @@ pub(super) struct Pops {
     followed_by_input: Option<Slot>,
     /// While a pop waits for its acknowledgement: the acknowledged bytes, and when they last grew.
     progress: Option<(u64, Instant)>,
-    /// At the last check, they had not grown for [`STALL_MIN`].
+    checked_at: Option<Instant>,
+    /// At the last check, the acknowledged bytes had not grown for [`STALL_MIN`].
     is_stalled: bool,
     socket_error: Option<SocketError>,
     /// When the driver let go of the connection.
@@ -164,10 +170,12 @@ impl Connection {
         !self.pops.in_transit.is_empty()
     }
 
-    /// Whether the oldest pop in transit lacks only its TCP acknowledgement.
-    pub(super) fn is_pop_followed_by_input(&self) -> bool {
-        let oldest = self.pops.in_transit.front();
-        oldest.is_some_and(|pop| pop.is_sent() && Some(pop.slot) <= self.pops.followed_by_input)
+    /// Whether enough pops lack only their TCP acknowledgement. The settler checks the others.
+    pub(super) fn is_pop_check_due(&self) -> bool {
+        let now = self.replies.meter.now();
+        let is_early = self.pops.checked_at.is_some_and(|at| now < at + CHECK_INTERVAL);
+        let needed = self.pops.in_transit.get(if is_early { POPS_PER_EARLY_CHECK - 1 } else { 0 });
+        needed.is_some_and(|pop| pop.is_sent() && Some(pop.slot) <= self.pops.followed_by_input)
     }
 
     /// The number of bytes sent, if a pop waits for its acknowledgement.
@@ -178,6 +186,7 @@ impl Connection {
 
     pub fn observe_transmission(&mut self, transmission: Transmission, now: Instant) {
         let pops = &mut self.pops;
+        pops.checked_at = Some(now);
         let acknowledged_bytes = match transmission {
             Transmission::Acknowledged(bytes) => bytes,
             Transmission::Ended if pops.has_lost_output() => {
