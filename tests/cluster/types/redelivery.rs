@@ -47,12 +47,11 @@ fn wait_for_dataset(client: &mut Connection, expected: &str) {
 
 #[test]
 fn an_element_that_has_arrived_never_returns_however_its_client_leaves() {
-    let cluster = start(1);
-    let mut operator = open(&cluster, 1);
-    let empty = dataset(&mut operator);
-    let mut silent = Vec::new();
     for driver in [Driver::Blocking, Driver::Polling] {
+        let cluster = start(1);
         let _idle = driver.select(&cluster);
+        let mut operator = open(&cluster, 1);
+        let empty = dataset(&mut operator);
         let mut connect = || {
             assert_eq!(operator.integer("RPUSH q job"), 1, "an earlier job has returned");
             open(&cluster, 1)
@@ -75,20 +74,20 @@ fn an_element_that_has_arrived_never_returns_however_its_client_leaves() {
             quitting.send("LPOP q\nQUIT\n");
             assert_eq!([quitting.line(), quitting.line()], ["+job", "+OK"]);
         }
-        silent.push(connect());
-        assert_eq!(silent.last_mut().expect("it was added").call("LPOP q"), "+job");
+        let mut silent = connect();
+        assert_eq!(silent.call("LPOP q"), "+job");
+        wait_for_dataset(&mut operator, &empty);
+        assert_eq!(cluster.metrics(1).get("pops_returned_total"), 0.0);
     }
-    wait_for_dataset(&mut operator, &empty);
-    assert_eq!(cluster.metrics(1).get("pops_returned_total"), 0.0);
 }
 
 #[test]
 fn an_element_returns_if_its_client_has_left_before_the_reply() {
-    let cluster = start(1);
-    let mut operator = open(&cluster, 1);
-    assert_eq!(operator.integer("RPUSH q a b c"), 3);
-    for (driver, returned) in [(Driver::Blocking, 2.0), (Driver::Polling, 4.0)] {
+    for driver in [Driver::Blocking, Driver::Polling] {
+        let cluster = start(1);
         let _idle = driver.select(&cluster);
+        let mut operator = open(&cluster, 1);
+        assert_eq!(operator.integer("RPUSH q a b c"), 3);
         let mut client = open(&cluster, 1);
         assert_eq!(client.call("PING"), "+PONG");
         cluster.pause(1);
@@ -96,7 +95,7 @@ fn an_element_returns_if_its_client_has_left_before_the_reply() {
         drop(client);
         cluster.resume(1);
         wait_for("the elements return", REPLY_TIMEOUT, || {
-            (cluster.metrics(1).get("pops_returned_total") == returned).then_some(())
+            (cluster.metrics(1).get("pops_returned_total") == 2.0).then_some(())
         });
         assert_eq!(text(&mut operator, "LRANGE q 0 -1"), "*3 +a +b +c");
     }
