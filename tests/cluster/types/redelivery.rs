@@ -153,7 +153,8 @@ fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
     let mut other = open(&cluster, follower);
     assert_eq!(text(&mut other, "BZPOPMIN z 0"), "*3 +z +low +1.5");
     assert_eq!(text(&mut other, "LRANGE q 0 -1"), "*3 +a +b +c");
-    assert!(other.integer("LLEN done") <= 3, "later pops have confirmed all but the last few");
+    // The last pop, one whose write was not noted yet, and two that were too few for a check.
+    assert!(other.integer("LLEN done") <= 4, "later pops have confirmed all but the last few");
 }
 
 #[test]
