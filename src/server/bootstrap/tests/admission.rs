@@ -124,7 +124,8 @@ fn a_damaged_server_is_not_replaced_by_a_leader_that_lacks_its_committed_entry()
     let (term, index) = (term.0, index.0);
     assert!(matches!(reply("blue", term + 1, index), AdmissionReply::Contradicts(_)));
     assert!(matches!(reply("blue", term - 1, index + 99), AdmissionReply::Contradicts(_)));
-    assert!(matches!(reply("blue", term, index + 99), AdmissionReply::Refused(_)));
+    assert!(matches!(reply("blue", term, index + 99), AdmissionReply::Contradicts(_)));
+    assert!(matches!(reply("blue", term + 1, index + 99), AdmissionReply::Refused(_)));
     assert!(matches!(reply("blue", term, index), AdmissionReply::Admitted { .. }));
     assert!(matches!(reply("blue~x", term + 1, index), AdmissionReply::Admitted { .. }));
 }
