@@ -12,7 +12,7 @@ use crate::transport::send_queue::SendQueues;
 /// The default has `redeliver_pops` off.
 #[derive(Default)]
 pub struct Redelivery {
-    /// The setting. Without it, a server still returns the pops of others and of its earlier runs.
+    /// The setting. Without it, a server still returns the pops of other servers and incarnations.
     pub is_enabled: bool,
     /// The recovered log allows held pops, even before the server has applied it.
     pub log_had_version: bool,
