@@ -29,6 +29,7 @@ use crate::gateway::ClientId;
 use crate::kv::request::{PopHold, Statement};
 use crate::kv::store::{HeldPop, HeldPops, Host, PopId};
 use crate::kv::types::Settlement;
+use crate::raft::types::ServerId;
 
 /// The leader returns any pop that has been held for this long. Its server may be in contact and
 /// yet unable to settle it, for example because its disk hangs.
@@ -146,7 +147,10 @@ impl Server {
     pub(crate) fn settlement_context(&self) -> SettlementContext {
         let id = self.raft.id();
         let is_live = |server: &_| self.contact(*server).is_some_and(|it| it != Contact::Silent);
-        let live = || self.raft.peers().chain([id]).filter(is_live).map(|it| it.0).collect();
+        // A new leader has yet to make peers of the servers that do not vote.
+        let placed = self.roster().iter().map(|record| ServerId(record.server));
+        let live =
+            || self.raft.peers().chain([id]).chain(placed).filter(is_live).map(|it| it.0).collect();
         SettlementContext {
             own: Host { server: id.0, incarnation: self.gateway.incarnation() },
             now_ms: self.log_time().0,

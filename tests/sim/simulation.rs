@@ -37,6 +37,13 @@ fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
 }
 
+/// In this run, a new leader settles pops before it has made a peer of a server that does not vote.
+#[test]
+fn a_new_leader_does_not_return_the_pops_of_a_running_learner() {
+    let first_seed = bootstrap_seed(265);
+    expect_no_failure(&Options { seeds: 1, first_seed, steps: 10_000, ..Options::default() });
+}
+
 /// The clocks drift as far as leases allow.
 #[test]
 fn nothing_breaks_with_lease_reads() {
