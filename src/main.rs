@@ -1,11 +1,44 @@
-//! The `raft-server` binary. The subcommands are in `cli`.
+//! The `raft-server` binary and its allocator. The subcommands are in `cli`.
 
-use std::process::ExitCode;
+use std::env;
+use std::ffi::c_long;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
+
+use rustix::process::{Resource, getrlimit};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Free pages go back to the system after a small multiple of this time. With the default of
+/// seconds, the buffers of busy clients would add up to much more than their budget.
+const PURGE_DELAY_MS: c_long = 25;
+
+/// With these variables, mimalloc and glibc map little more memory than they use.
+const SMALL_RESERVATIONS: [(&str, &str); 3] = [
+    ("MIMALLOC_ARENA_RESERVE", "32MiB"),
+    ("MIMALLOC_ARENA_EAGER_COMMIT", "0"),
+    ("MALLOC_ARENA_MAX", "1"),
+];
 
 fn main() -> ExitCode {
-    // A huge page is resident as a whole, however little of it is in use. A failure costs memory
-    // and nothing else.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    restart_if_memory_is_limited();
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MS);
     raft_server::cli::run()
+}
+
+/// The allocator maps up to 1 GiB before `main` starts. `ulimit -d` and `ulimit -v` count all of
+/// that, which can leave nothing for stacks. Only the environment can change it early enough, so
+/// the program replaces itself once, in the same process.
+fn restart_if_memory_is_limited() {
+    let is_limited =
+        [Resource::Data, Resource::As].map(getrlimit).iter().any(|it| it.current.is_some());
+    let unset = || SMALL_RESERVATIONS.into_iter().filter(|(name, _)| env::var_os(name).is_none());
+    let mut arguments = env::args_os();
+    if is_limited
+        && unset().next().is_some()
+        && let (Ok(program), Some(name)) = (env::current_exe(), arguments.next())
+    {
+        let _continue_as_is = Command::new(program).arg0(name).args(arguments).envs(unset()).exec();
+    }
 }

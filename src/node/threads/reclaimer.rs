@@ -1,11 +1,12 @@
-//! The reclaimer: frees the large values that the applier has removed.
+//! The reclaimer: frees the large values that the applier has removed, and returns free memory to
+//! the system.
 //!
-//! It frees them in parts and pauses in between, because other threads wait for the allocator too.
+//! It frees a value in parts and pauses in between, because other threads allocate too.
 
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::Receiver;
+use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use crate::kv::store::Garbage;
 
@@ -17,9 +18,20 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// With more garbage than this in the queue, the rate is not limited.
 const BACKLOG_MAX: usize = 16;
 
+/// The allocator returns free pages only while it is being used, so an idle server must ask it to.
+const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The body of the thread.
 pub fn run(queue: &Receiver<Garbage>) {
-    for mut garbage in queue {
+    loop {
+        let mut garbage = match queue.recv_timeout(COLLECT_INTERVAL) {
+            Ok(garbage) => garbage,
+            Err(RecvTimeoutError::Timeout) => {
+                mimalloc::collect(false);
+                continue;
+            }
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
         while !garbage.is_empty() {
             let bytes = garbage.free_part();
             if queue.len() <= BACKLOG_MAX {

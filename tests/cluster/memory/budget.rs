@@ -35,10 +35,7 @@ impl Server {
         let timeout = "request_arrival_ms = 600000";
         cluster.limit(&format!("client_memory_bytes = {BUDGET_BYTES}\n{timeout}\n{limits}"));
         cluster.init(1);
-        // By default glibc keeps a few MiB of freed buffers in each arena, and has up to eight
-        // arenas per core. The peak would then depend on the machine, and on which threads happened
-        // to run. With a fixed threshold it returns large buffers, so the peak is what is in use.
-        cluster.serve_after(1, "export MALLOC_MMAP_THRESHOLD_=131072");
+        cluster.serve(1);
         cluster.wait_until_settled();
         let (client, baseline_kib) = (open(&cluster), cluster.peak_memory_kib(1));
         Server { cluster, client, baseline_kib }

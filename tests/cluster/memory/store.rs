@@ -1,4 +1,4 @@
-//! The resident memory of a server with a million keys.
+//! The resident memory of a server with many keys, and after they are deleted.
 
 use std::time::Duration;
 
@@ -47,5 +47,33 @@ fn a_million_keys_take_little_memory() {
         wait_until_below("little is not reported", dataset_bytes * 6 / 5 + 4 * TAIL_BYTES);
         let used_bytes = info(client, "used_memory");
         assert!(used_bytes.abs_diff(cluster.resident_bytes(1)) <= used_bytes / 5);
+    }
+}
+
+#[test]
+fn the_memory_of_deleted_keys_returns_to_the_system() {
+    const KEYS: usize = 30_000;
+    let cluster = Cluster::prepare(1);
+    cluster.set("storage", &format!("log_tail_bytes = {TAIL_BYTES}"));
+    cluster.start_all();
+    cluster.client(1).retry("SET started yes");
+    let client = &mut Connection::open(&cluster.address(1));
+    let idle_bytes = cluster.resident_bytes(1);
+    let growth = || cluster.resident_bytes(1).saturating_sub(idle_bytes);
+
+    for_all_keys(client, "MSET", &"v".repeat(3000), KEYS);
+    assert!(growth() > 3000 * KEYS);
+    for_all_keys(client, "DEL", "", KEYS);
+    wait_for("the memory has been returned", TIMEOUT, || (growth() < 1000 * KEYS).then_some(()));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_allocator_leaves_space_for_stacks_under_a_resource_limit() {
+    for limit in ["-d 160000", "-d 1070000", "-v 524288"] {
+        let cluster = Cluster::prepare(1);
+        cluster.init(1);
+        cluster.serve_after(1, &format!("ulimit {limit}"));
+        assert_eq!(cluster.client(1).retry("SET k v"), "+OK", "ulimit {limit}");
     }
 }

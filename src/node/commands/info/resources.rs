@@ -73,7 +73,7 @@ pub fn memory(node: &Node) -> Vec<String> {
         // These two compare `used_memory_rss` with `used_memory`, which is the same figure here.
         "mem_fragmentation_ratio:1.00".to_owned(),
         "mem_fragmentation_bytes:0".to_owned(),
-        "mem_allocator:libc".to_owned(),
+        "mem_allocator:mimalloc".to_owned(),
         "active_defrag_running:0".to_owned(),
         "number_of_functions:0".to_owned(),
         "number_of_libraries:0".to_owned(),
