@@ -17,8 +17,7 @@ const POWER_STEPS: u64 = 8;
 /// A guard with at most three arguments and no result.
 type Check = fn(&Lua, Value, Value, Value) -> Result<()>;
 
-const CHECKS: [(Guard, Check); 9] = [
-    (Guard::Allocate, |lua, bytes, _, _| meter::allocate(lua, size(&bytes))),
+const CHECKS: [(Guard, Check); 8] = [
     (Guard::Arithmetic, |lua, a, b, c| {
         meter::charge(lua, [a, b, c].iter().map(reading_steps).sum())
     }),
@@ -54,6 +53,12 @@ const CHECKS: [(Guard, Check); 9] = [
 type Operator = fn(&Lua, Value, Value) -> Result<Option<Value>>;
 
 pub(super) fn install(lua: &Lua, environment: &Table) -> Result<()> {
+    // This guard runs for every table and closure, and each argument takes time to convert.
+    let allocate = lua.create_function(|lua, bytes: Value| {
+        meter::charge(lua, GUARD_STEPS)?;
+        meter::allocate(lua, size(&bytes))
+    })?;
+    environment.raw_set(Guard::Allocate.variable(), allocate)?;
     for (guard, check) in CHECKS {
         let function = lua.create_function(move |lua, (a, b, c)| {
             meter::charge(lua, GUARD_STEPS)?;

@@ -3,7 +3,9 @@
 //! Lua 5.1's hash functions have no seed, and read at most 32 bytes of a string. Thousands of keys
 //! can thus share one chain, by malice or by accident, and make a single instruction slow.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
+
+use foldhash::HashSet;
 
 /// Up to this many keys, no chain is long enough to matter.
 const KEYS_UNCOUNTED: usize = 16;

@@ -135,8 +135,11 @@ fn count_object(lua: &Lua, bytes: usize, units_per_step: u64) -> Result<()> {
 }
 
 /// Counts a string that has just been made. It may collect garbage.
-pub(super) fn count_string_bytes(lua: &Lua, bytes: usize) -> Result<()> {
-    let mut meter = meter(lua);
+pub(super) fn count_string_bytes(
+    lua: &Lua,
+    mut meter: mlua::AppDataRefMut<'_, Meter>,
+    bytes: usize,
+) -> Result<()> {
     let steps = bytes as u64 / 16 / meter.tariff.light_units_per_step;
     meter.measure(lua, bytes);
     meter.claim(0)?;

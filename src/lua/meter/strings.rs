@@ -86,7 +86,7 @@ impl Constants {
 
 /// How far C's `strtod` might read. An exponent makes a short number as slow as a long one.
 fn numeral_len(bytes: &[u8]) -> usize {
-    let has_exponent = || bytes.iter().any(|byte| b"eEpP".contains(byte));
+    let has_exponent = || bytes.iter().any(|byte| matches!(byte, b'e' | b'E' | b'p' | b'P'));
     match bytes {
         [b'0'..=b'9' | b'+' | b'-' | b'.' | b' ' | b'\t'..=b'\r', ..]
         | [b'n' | b'N', b'a' | b'A', b'n' | b'N', ..]
@@ -136,12 +136,16 @@ fn count(lua: &Lua, string: &LuaString, bytes: &[u8]) -> Result<()> {
     let new_steps = if meter.strings.chains.len() > known { meter.tariff.new_string } else { 0 };
     meter.spend(steps + new_steps)?;
     meter.object_bytes += STRING_BYTES;
-    drop(meter);
-    if is_short_unusual_numeral(bytes) {
-        note_unusual_numeral(lua)?;
+    let numeral_len = numeral_len(bytes);
+    if numeral_len > 0 || bytes.len() > SHORT_STRING_BYTES {
+        drop(meter);
+        if is_short_unusual_numeral(bytes) {
+            note_unusual_numeral(lua)?;
+        }
+        note_lengths(lua, bytes.len(), numeral_len)?;
+        meter = super::meter(lua);
     }
-    note_lengths(lua, bytes.len(), numeral_len(bytes))?;
-    count_string_bytes(lua, STRING_BYTES + bytes.len())
+    count_string_bytes(lua, meter, STRING_BYTES + bytes.len())
 }
 
 /// Charges for `<` on `text` and a string that is at least as long.

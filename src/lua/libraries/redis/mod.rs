@@ -83,7 +83,7 @@ impl Library {
         script: impl FnOnce() -> Result<R>,
     ) -> Result<R> {
         self.resp.set(Resp::Two);
-        let mut link = Link { host, resp: &self.resp, words: Words::default() };
+        let mut link = Link { host, resp: &self.resp, words: Words::new() };
         lua.scope(|scope| {
             let function = scope.create_function_mut(|lua, all| link.dispatch(lua, all))?;
             self.slot.raw_seti(1, function)?;
@@ -161,13 +161,17 @@ impl Link<'_> {
 }
 
 /// The words of a command. The buffers serve all commands of a script.
-#[derive(Default)]
 struct Words {
     bytes: Vec<u8>,
     ranges: Vec<Range<usize>>,
 }
 
 impl Words {
+    /// With space for an ordinary command.
+    fn new() -> Words {
+        Words { bytes: Vec::with_capacity(512), ranges: Vec::with_capacity(16) }
+    }
+
     /// Returns the text of an error if the arguments are no command.
     fn read(
         &mut self,
