@@ -5,7 +5,7 @@ use triomphe::Arc;
 use super::sequence::{Entry, INLINE_BYTES_MAX, Layout, Packed, Sequence, Text, Tree};
 use super::set::{decode_integer, encode_integer, parse_integer};
 use super::sorted_set::{INLINE_MEMBER_BYTES_MAX, Members, Trees, encode_score, score_order};
-use super::table::{Table, entry_hash, name_order};
+use super::table::{Table, entry_hash, named, sorted_by_name};
 use super::{Collection, Element, Form, Hash, List, Set, SortedSet};
 use crate::kv::digest::Sum;
 use crate::kv::validate::{Validation, ensure};
@@ -94,25 +94,7 @@ impl Builder {
                 Set { table: table(), is_binary: form == Form::IntegerSet }.into()
             }
             Form::PackedSortedSet => SortedSet(Members::Packed(packed())).into(),
-            Form::SortedSet => {
-                let mut by_name = Tree::new(Trees::LAYOUT);
-                sorted_by_name(&tree)?.into_iter().for_each(|entry| by_name.push(entry));
-                let trees = Trees { sum: sum(), by_score: tree, by_name };
-                SortedSet(Members::Trees(Arc::new(trees))).into()
-            }
+            Form::SortedSet => SortedSet(Members::Trees(Arc::new(Trees::of(tree)?))).into(),
         })
     }
-}
-
-fn named<'a>(name: Text<'a>, value: Text<'a>) -> Entry<'a> {
-    Entry { order: name_order(name.digest()), name, value }
-}
-
-/// The entries in the order of a table. Fails if two have the same name.
-fn sorted_by_name(tree: &Tree) -> Result<Vec<Entry<'_>>, &'static str> {
-    let mut entries: Vec<_> = tree.iter().map(|entry| named(entry.name, entry.value)).collect();
-    entries.sort_unstable_by(|a, b| a.key().cmp(&b.key()));
-    let is_unique = entries.windows(2).all(|pair| pair[0].key() != pair[1].key());
-    ensure(is_unique, "a collection has a name twice")?;
-    Ok(entries)
 }

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::ops::Deref;
 
 use super::partition_point;
-use super::sequence::{Entry, Text};
+use super::sequence::{Entry, Text, Tree};
 use super::table::{Table, entry_hash};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::limits::{PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX};
@@ -36,6 +36,17 @@ impl Set {
 
     pub(in crate::kv) fn contains(&self, member: &[u8]) -> bool {
         self.find(member).1.is_some()
+    }
+
+    /// Like `contains`, for what `source.scan` yields, in that order. Large sets all have the same
+    /// order, so this set is then read once from front to back.
+    pub(in crate::kv) fn contains_each(&self, source: &Set) -> impl FnMut(u64, &[u8]) -> bool {
+        let mut ascending =
+            source.table.0.tree().and(self.table.0.tree()).map(Tree::contains_ascending);
+        move |cursor, member| match &mut ascending {
+            Some(contains) => contains(cursor, member),
+            None => self.contains(member),
+        }
     }
 
     /// Returns whether the member is new.

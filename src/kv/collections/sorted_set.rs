@@ -9,7 +9,7 @@ use std::ops::Range;
 use triomphe::Arc;
 
 use super::sequence::{Entry, Iter, Layout, Packed, Text, Tree, digest};
-use super::table::{entry_hash, name_order, scan_tree};
+use super::table::{entry_hash, name_order, scan_tree, sorted_by_name};
 use super::{Member, partition_point};
 use crate::kv::digest::Sum;
 use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_SORTED_SET_MEMBERS_MAX};
@@ -71,6 +71,9 @@ impl SortedSet {
 
     /// Returns the previous score.
     pub(in crate::kv) fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
+        if let Members::Trees(trees) = &mut self.0 {
+            return Trees::set_score(trees, member, score);
+        }
         let old = self.score(member);
         if old.map(f64::to_bits) == Some(score.to_bits()) {
             return old;
@@ -81,21 +84,19 @@ impl SortedSet {
         if member.len() > PACKED_ELEMENT_BYTES_MAX || self.len() >= PACKED_SORTED_SET_MEMBERS_MAX {
             self.unpack();
         }
-        let (mut long, mut bytes) = (None, [0; 8]);
-        let name = Text::new(member, INLINE_MEMBER_BYTES_MAX, &mut long);
-        let new = Entry { order: score_order(score), name, value: encode_score(score, &mut bytes) };
-        match &mut self.0 {
-            Members::Packed(packed) => {
-                let rank = partition_point(packed.len(), &|rank| {
-                    let entry = packed.nth(rank);
-                    (score_of(entry), entry.name.get()) < (score, member)
-                });
-                let mut sum = packed.sum();
-                sum.add(entry_hash(new));
-                packed.splice(rank..rank, Some(new), sum);
-            }
-            Members::Trees(trees) => Arc::make_mut(trees).insert(new),
-        }
+        let Members::Packed(packed) = &mut self.0 else {
+            self.insert(member, score);
+            return old;
+        };
+        let rank = partition_point(packed.len(), &|rank| {
+            let entry = packed.nth(rank);
+            (score_of(entry), entry.name.get()) < (score, member)
+        });
+        let (mut sum, mut bytes) = (packed.sum(), [0; 8]);
+        let new =
+            Entry { order: 0, name: Text::Inline(member), value: encode_score(score, &mut bytes) };
+        sum.add(entry_hash(new));
+        packed.splice(rank..rank, Some(new), sum);
         old
     }
 
@@ -105,6 +106,15 @@ impl SortedSet {
         let score = self.nth(rank).1;
         self.remove_range(rank..rank + 1);
         Some(score)
+    }
+
+    /// The number of members with a lower score, or also with an equal one.
+    pub(in crate::kv) fn count_below(&self, score: f64, or_equal: bool) -> usize {
+        let order = score_order(score) + u64::from(or_equal);
+        match &self.0 {
+            Members::Packed(_) => self.partition_point(&|_, it| score_order(it) < order),
+            Members::Trees(trees) => trees.by_score.search(order, b"").0,
+        }
     }
 
     /// The number of members for which `is_before` holds. They must precede all others; if they do
@@ -171,20 +181,63 @@ impl SortedSet {
     }
 }
 
+/// Like `insert` for each, but builds the tree by name in one pass. The members must be distinct.
+impl<'a> FromIterator<(Member<'a>, f64)> for SortedSet {
+    fn from_iter<I: IntoIterator<Item = (Member<'a>, f64)>>(members: I) -> SortedSet {
+        let (mut set, mut members) = (SortedSet::default(), members.into_iter());
+        let mut by_score = loop {
+            if let Members::Trees(trees) = &set.0 {
+                break trees.by_score.clone();
+            }
+            let Some((member, score)) = members.next() else { return set };
+            set.insert(&member, score);
+        };
+        for (member, score) in members {
+            let (mut long, mut bytes) = (None, [0; 8]);
+            let name = Text::new(&member, INLINE_MEMBER_BYTES_MAX, &mut long);
+            let value = encode_score(score, &mut bytes);
+            by_score.insert_sorted(Entry { order: score_order(score), name, value });
+        }
+        SortedSet(Members::Trees(Arc::new(Trees::of(by_score).expect("the members are distinct"))))
+    }
+}
+
 impl Trees {
     pub(super) const LAYOUT: Layout = Layout { has_orders: true, has_values: true };
 
+    /// The entries must be in the order of a sorted set.
     fn collect<'a>(entries: impl Iterator<Item = Entry<'a>>) -> Trees {
-        let (by_score, by_name) = (Tree::new(Trees::LAYOUT), Tree::new(Trees::LAYOUT));
-        let mut trees = Trees { by_score, by_name, sum: Sum::default() };
-        entries.for_each(|entry| trees.insert(entry));
-        trees
+        let entries = entries.map(|entry| Entry { order: score_order(score_of(entry)), ..entry });
+        let by_score = Tree::collect(Trees::LAYOUT, entries);
+        Trees::of(by_score).expect("the members are distinct")
     }
 
-    fn insert(&mut self, entry: Entry<'_>) {
-        self.by_score.insert_sorted(Entry { order: score_order(score_of(entry)), ..entry });
-        self.by_name.insert_sorted(Entry { order: name_order(entry.name.digest()), ..entry });
-        self.sum.add(entry_hash(entry));
+    /// Adds the other tree. Fails if two entries have the same name.
+    pub(super) fn of(by_score: Tree) -> Result<Trees, &'static str> {
+        let by_name = Tree::collect(Trees::LAYOUT, sorted_by_name(&by_score)?.into_iter());
+        Ok(Trees { sum: by_score.iter().map(entry_hash).collect(), by_score, by_name })
+    }
+
+    /// Returns the previous score.
+    fn set_score(trees: &mut Arc<Trees>, member: &[u8], score: f64) -> Option<f64> {
+        let order = name_order(digest(member));
+        let (position, old) = trees.by_name.search(order, member);
+        let (old, old_hash) = (old.map(score_of), old.map_or(0, entry_hash));
+        if old.map(f64::to_bits) == Some(score.to_bits()) {
+            return old;
+        }
+        let (mut long, mut bytes) = (None, [0; 8]);
+        let name = Text::new(member, INLINE_MEMBER_BYTES_MAX, &mut long);
+        let new = Entry { order, name, value: encode_score(score, &mut bytes) };
+        let Trees { by_score, by_name, sum } = Arc::make_mut(trees);
+        by_name.splice(position..position + usize::from(old.is_some()), Some(new));
+        if let Some(old) = old {
+            by_score.remove_sorted(score_order(old), member);
+        }
+        by_score.insert_sorted(Entry { order: score_order(score), ..new });
+        sum.subtract(old_hash);
+        sum.add(entry_hash(new));
+        old
     }
 
     fn remove_range(&mut self, ranks: Range<usize>) {
@@ -201,14 +254,14 @@ impl Trees {
     /// Like `remove_range`, in one pass over `by_name` instead of a search for each member.
     fn filter_out(&mut self, ranks: Range<usize>) {
         let removed = self.by_score.nth(ranks.start).key()..=self.by_score.nth(ranks.end - 1).key();
-        let mut kept = Tree::new(Trees::LAYOUT);
-        for entry in self.by_name.iter() {
-            match removed.contains(&(score_order(score_of(entry)), entry.name.get())) {
-                true => self.sum.subtract(entry_hash(entry)),
-                false => kept.push(entry),
+        let kept = self.by_name.iter().filter(|entry| {
+            let is_removed = removed.contains(&(score_order(score_of(*entry)), entry.name.get()));
+            if is_removed {
+                self.sum.subtract(entry_hash(*entry));
             }
-        }
-        self.by_name = kept;
+            !is_removed
+        });
+        self.by_name = Tree::collect(Trees::LAYOUT, kept);
         self.by_score.splice(ranks, None);
     }
 }

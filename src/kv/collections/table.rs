@@ -9,6 +9,7 @@ use super::sequence::{
 };
 use crate::kv::bytes::Slice;
 use crate::kv::digest::{Digest, Kind};
+use crate::kv::validate::ensure;
 use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_HASH_FIELDS_MAX};
 
 /// A map from fields to values.
@@ -74,6 +75,19 @@ pub(super) fn entry_hash(entry: Entry<'_>) -> u64 {
 /// Combines two digests. Their order matters.
 pub(super) fn pair_hash(first: u64, second: u64) -> u64 {
     Digest::of(Kind::Element).number(first).number(second).value()
+}
+
+pub(super) fn named<'a>(name: Text<'a>, value: Text<'a>) -> Entry<'a> {
+    Entry { order: name_order(name.digest()), name, value }
+}
+
+/// The entries in the order of a table. Fails if two have the same name.
+pub(super) fn sorted_by_name(tree: &Tree) -> Result<Vec<Entry<'_>>, &'static str> {
+    let mut entries: Vec<_> = tree.iter().map(|entry| named(entry.name, entry.value)).collect();
+    entries.sort_unstable_by(|a, b| a.order.cmp(&b.order).then_with(|| a.key().cmp(&b.key())));
+    let is_unique = entries.windows(2).all(|pair| pair[0].key() != pair[1].key());
+    ensure(is_unique, "a collection has a name twice")?;
+    Ok(entries)
 }
 
 /// The entries of a tree sorted by [`name_order`], from a cursor on.

@@ -10,6 +10,7 @@ use fastrand::Rng;
 
 use super::sequence::{Entry, Layout, Text, Tree};
 use super::*;
+use crate::kv::bytes::Slice;
 
 /// The number of steps, and of different names. The collection grows, and then shrinks.
 const SIZES: [(usize, usize); 4] = [(200, 10), (500, 100), (1200, 600), (3000, 4000)];
@@ -290,4 +291,48 @@ fn a_tree_fills_its_leaves_and_shrinks_with_its_contents() {
 #[test]
 fn a_collection_is_three_words() {
     assert_eq!(size_of::<Collection>(), 3 * size_of::<usize>());
+}
+
+/// Few different orders stand in for names whose hashes collide.
+#[test]
+fn ascending_lookups_find_what_single_ones_find() {
+    let mut random = Rng::with_seed(1);
+    for (orders, one_in) in [(3, 2), (2000, 2), (1 << 40, 1), (1 << 40, 2), (1 << 40, 300)] {
+        let keys: BTreeSet<_> =
+            (0..3000).map(|it| (random.u64(..orders), name(it, true))).collect();
+        let keys: Vec<_> = keys.iter().filter(|(_, name)| name.len() < 255).collect();
+        let stored: BTreeSet<_> = keys.iter().filter(|_| random.bool()).collect();
+        let entries = stored.iter().map(|(order, name)| Entry {
+            order: *order,
+            name: Text::Inline(name),
+            value: Text::EMPTY,
+        });
+        let tree = Tree::collect(Layout { has_orders: true, has_values: false }, entries);
+        assert!(tree.shape().0 > 2);
+        let mut contains = tree.contains_ascending();
+        for key in keys.iter().filter(|_| random.usize(..one_in) == 0) {
+            assert_eq!(contains(key.0, &key.1), stored.contains(key), "{orders} orders: {key:?}");
+        }
+    }
+}
+
+#[test]
+fn a_collected_sorted_set_equals_one_that_is_built_member_by_member() {
+    for (len, may_be_long) in [(128, false), (129, false), (3000, false), (7, true), (3000, true)] {
+        let names: Vec<_> = (0..len).map(|it| name(it, may_be_long)).collect();
+        let members = names.iter().zip([2.5, f64::INFINITY, 0.0, -1.0].into_iter().cycle());
+        let mut inserted = SortedSet::default();
+        members.clone().for_each(|(name, score)| _ = inserted.insert(name, score));
+        let members = members.map(|(name, score)| (Slice::Packed(name).into(), score));
+        let collected: SortedSet = members.collect();
+        assert!(collected.scan(0).eq(inserted.scan(0)));
+        for bound in [f64::NEG_INFINITY, -1.0, -0.0, 1.0, f64::INFINITY] {
+            let counts = [false, true].map(|or_equal| collected.count_below(bound, or_equal));
+            let below = inserted.partition_point(&|_, it| it < bound);
+            assert_eq!(counts, [below, inserted.partition_point(&|_, it| it <= bound)]);
+        }
+        let [collected, inserted] = [collected, inserted].map(Collection::from);
+        assert_eq!(collected.state_hash(), inserted.state_hash());
+        assert_eq!((collected.form(), collected.bytes()), (inserted.form(), inserted.bytes()));
+    }
 }

@@ -253,12 +253,13 @@ fn select<'a>(
     budget: &Budget,
 ) -> Members<'a> {
     let mut selected = Vec::new();
-    for member in set.iter() {
+    let mut others: Vec<_> = others.iter().map(|other| other.contains_each(set)).collect();
+    for (cursor, member) in set.scan(0) {
         let mut agreeing = 0;
-        for other in others {
+        for other_contains in &mut others {
             budget.charge(Step::LookUp, 1)?;
             budget.charge(Step::CopyBlock, member.len() / BLOCK_BYTES)?;
-            if other.contains(&member) != contains {
+            if other_contains(cursor, &member) != contains {
                 break;
             }
             agreeing += 1;

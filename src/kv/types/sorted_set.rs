@@ -572,14 +572,13 @@ fn collect(
     members: &mut dyn Iterator<Item = Scored<'_>>,
 ) -> Result<SortedSet, Failure> {
     budget.charge(Step::AddToSortedSet, len)?;
-    let mut set = SortedSet::default();
-    for (member, score) in members {
+    let charge = |member: &[u8]| {
         budget.visit(1)?;
         budget.create(member.len() + size_of::<f64>())?;
-        budget.charge(Step::SortBlock, member.len() / BLOCK_BYTES)?;
-        insert(&mut set, &member, score);
-    }
-    Ok(set)
+        budget.charge(Step::SortBlock, member.len() / BLOCK_BYTES)
+    };
+    // The addition turns -0 into 0.
+    members.map(|(member, score)| charge(&member).map(|()| (member, score + 0.0))).collect()
 }
 
 fn store(writer: &mut Writer<'_, '_>, event: &str, destination: &Bytes, set: SortedSet) -> Reply {

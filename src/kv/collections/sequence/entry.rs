@@ -143,6 +143,7 @@ impl<'a> Entries<'a> {
     }
 
     /// The entries before this index, and the others.
+    #[inline]
     pub(super) fn split_at(&self, index: usize) -> (Entries<'a>, Entries<'a>) {
         let (at, has_values) = (self.offsets(index), self.has_values);
         let (orders, orders_after) = self.orders.split_at(at.orders);
@@ -158,10 +159,17 @@ impl<'a> Entries<'a> {
         self.split_at(indexes.start).1.split_at(indexes.len()).0
     }
 
+    /// Reads from each cache line that a search may need, so that the misses overlap.
+    pub(super) fn prefetch(&self) {
+        let orders = self.orders.iter().step_by(8).fold(0, |all, order| all ^ order);
+        std::hint::black_box((orders, self.lengths.first().copied(), self.lengths.last().copied()));
+    }
+
     pub(super) fn nth(&self, index: usize) -> Entry<'a> {
         self.split_at(index).1.pop_front().expect("the index is in range")
     }
 
+    #[inline]
     pub(super) fn pop_front(&mut self) -> Option<Entry<'a>> {
         let name = self.pop_front_text()?;
         let value = if self.has_values { self.pop_front_text()? } else { Text::EMPTY };

@@ -78,6 +78,17 @@ impl Leaf {
         }
     }
 
+    /// Appends an entry. Unlike `splice`, it may leave much spare capacity.
+    pub(super) fn push(&mut self, entry: Entry<'_>) {
+        self.orders.extend(self.layout.has_orders.then_some(entry.order));
+        for text in &[entry.name, entry.value][..=usize::from(self.layout.has_values)] {
+            let (length, inline, long) = text.columns();
+            self.lengths.push(length);
+            self.inline.extend_from_slice(inline);
+            self.long.extend_from_slice(long);
+        }
+    }
+
     /// Moves the entries from this index on to a new leaf.
     pub(super) fn split_off(&mut self, index: usize) -> Leaf {
         let (kept, moved) = self.entries().split_at(index);
@@ -104,8 +115,7 @@ fn insert<T: Clone>(column: &mut Vec<T>, at: usize, items: &[T]) {
     if column.len() + items.len() > column.capacity() {
         column.reserve_exact(items.len() + spare::<T>(column.len()));
     }
-    column.extend_from_slice(items);
-    column[at..].rotate_right(items.len());
+    column.splice(at..at, items.iter().cloned());
 }
 
 fn shrink<T>(column: &mut Vec<T>) {

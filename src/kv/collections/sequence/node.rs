@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use triomphe::Arc;
 
-use super::entry::{Entries, Entry};
+use super::entry::{Entries, Entry, Layout};
 use super::leaf::Leaf;
 
 /// The capacity of a leaf.
@@ -62,6 +62,24 @@ impl Node {
 impl Subtree {
     pub(super) fn of_leaf(leaf: Leaf) -> Subtree {
         Subtree::new(Node::Leaf(leaf))
+    }
+
+    /// Builds a tree of full nodes from the bottom up.
+    pub(super) fn collect<'a>(layout: Layout, entries: impl Iterator<Item = Entry<'a>>) -> Subtree {
+        let (mut level, mut leaf) = (Vec::new(), Leaf::new(layout));
+        for entry in entries {
+            leaf.push(entry);
+            if leaf.bytes() > LEAF_BYTES {
+                let next = leaf.split_off(leaf.entries().len() - 1);
+                level.push(Subtree::of_leaf(std::mem::replace(&mut leaf, next)));
+            }
+        }
+        level.push(Subtree::of_leaf(leaf.clone())); // without the spare capacity
+        while level.len() > 1 {
+            let branch = |children: &[Subtree]| Subtree::new(Node::Branch(children.to_vec()));
+            level = level.chunks(BRANCH_CHILDREN).map(branch).collect();
+        }
+        level.remove(0)
     }
 
     fn new(node: Node) -> Subtree {

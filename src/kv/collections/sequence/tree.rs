@@ -52,6 +52,12 @@ impl Tree {
         Tree { root: Subtree::of_leaf(Leaf::new(layout)), layout, size: Size::default() }
     }
 
+    pub fn collect<'a>(layout: Layout, entries: impl Iterator<Item = Entry<'a>>) -> Tree {
+        let mut size = Size::default();
+        let root = Subtree::collect(layout, entries.inspect(|entry| size.add(*entry, layout)));
+        Tree { root, layout, size }
+    }
+
     pub fn len(&self) -> usize {
         self.root.len
     }
@@ -91,6 +97,7 @@ impl Tree {
     /// In a tree sorted by [`Entry::key`], the number of smaller keys, and the entry with this one.
     pub fn search(&self, order: u64, name: &[u8]) -> (usize, Option<Entry<'_>>) {
         let (leaf, start) = self.root.leaf_for(order, name);
+        leaf.prefetch();
         let mut low = leaf.orders.partition_point(|it| *it < order);
         let mut high = low + leaf.orders[low..].iter().take_while(|it| **it == order).count();
         while low < high {
@@ -103,6 +110,32 @@ impl Tree {
             }
         }
         (start + low, None)
+    }
+
+    /// Tests for keys that come in ascending order. That takes one descent per leaf, not per key.
+    pub fn contains_ascending(&self) -> impl FnMut(u64, &[u8]) -> bool {
+        let mut rest = Entries::default();
+        move |order, name| {
+            if rest.orders.last().is_none_or(|last| *last <= order) {
+                rest = self.root.leaf_for(order, name).0;
+            }
+            let smaller = rest.orders.iter().take_while(|it| **it < order).count();
+            if smaller > 0 {
+                rest = rest.split_at(smaller).1;
+            }
+            match rest.orders {
+                [first, second, ..] if first == second => self.search(order, name).1.is_some(),
+                [first, ..] if *first == order => {
+                    let mut after = rest;
+                    let is_found = after.pop_front().is_some_and(|entry| entry.name.get() == name);
+                    if is_found {
+                        rest = after;
+                    }
+                    is_found
+                }
+                _ => false,
+            }
+        }
     }
 
     /// Inserts an entry into a sorted tree, or replaces the one with its key.
@@ -173,6 +206,7 @@ impl<'a> Iter<'a> {
 impl<'a> Iterator for Iter<'a> {
     type Item = Entry<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Entry<'a>> {
         if self.front.lengths.is_empty() {
             if self.unread.is_empty() {

@@ -89,9 +89,7 @@ impl<'a> Cut<'a> {
         match *self {
             Cut::Start => 0,
             Cut::End => set.len(),
-            Cut::Score { score, is_after } => {
-                set.partition_point(&|_, it| if is_after { it <= score } else { it < score })
-            }
+            Cut::Score { score, is_after } => set.count_below(score, is_after),
             Cut::Member { member, is_after } => {
                 set.partition_point(&|it, _| if is_after { it <= member } else { it < member })
             }
