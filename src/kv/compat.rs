@@ -78,7 +78,10 @@ impl StateMachine {
         events: &mut Vec<Event>,
     ) -> Applied {
         let body = decode_committed(index, command);
-        match self.apply_body(index, timestamp_ms, body, events) {
+        let earlier = events.len();
+        let applied = self.apply_body(index, timestamp_ms, body, events);
+        events[earlier..].iter_mut().for_each(Event::join_string);
+        match applied {
             Some(it) => Applied { request: it.request, outcome: it.reply.map(Outcome::from) },
             None => Applied {
                 request: RequestId { server: 0, incarnation: 0, serial: 0 },

@@ -67,6 +67,8 @@ pub(super) enum Kind {
     CollectionPair,
     /// An element of a collection, or all of them.
     Element,
+    /// A key with its patched string.
+    PatchedPair,
 }
 
 /// A hash in progress.

@@ -20,6 +20,9 @@ use crate::limits::{
     SCRIPT_MEMORY_BYTES_MAX, SCRIPT_STEPS_MAX,
 };
 
+/// Writing this many consecutive bytes of a string takes about as long as an edit in a new place.
+const BYTES_PER_EDIT: usize = 1024;
+
 /// The part of an entry's budget that a statement does not fit in.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Exceeded {
@@ -174,7 +177,12 @@ impl Execution {
             }
             Action::Query(query) => {
                 let reply = self.evaluate(store, &query, entry)?;
-                return Ok(if self.fits_reply(reply.bytes())? { reply } else { too_big() });
+                if self.fits_reply(reply.bytes())? {
+                    return Ok(reply);
+                }
+                // Patched strings have been joined for it all the same.
+                self.budget.charge(Step::CopyBlock, reply.bytes() / BLOCK_BYTES)?;
+                return Ok(too_big());
             }
             // Check before executing, because GETDEL deletes the only copy of the value.
             Action::Command(it) if !self.fits_reply(store.returned_bytes(&it))? => {
@@ -182,7 +190,7 @@ impl Execution {
             }
             Action::Command(Command::Flush) => databases.execute_flush(entry, database),
             Action::Command(command) => {
-                self.charge(store, &command, entry.index)?;
+                self.charge(store, &command, entry)?;
                 databases.select(entry, database).execute(entry, command)
             }
             Action::Script(_) => unreachable!("`Scripting::run` executes scripts"),
@@ -295,10 +303,16 @@ impl Execution {
     }
 
     /// Charges for the stored data that a command is about to copy or hash. A call does so itself.
-    fn charge(&self, store: &Store, command: &Command, index: u64) -> Result<(), Exceeded> {
+    fn charge(
+        &self,
+        store: &Store,
+        command: &Command,
+        entry: &EntryContext<'_>,
+    ) -> Result<(), Exceeded> {
         let (processed_bytes, created_bytes) = match command {
-            Command::Append { key, .. } | Command::Rename { key, .. } => {
-                (store.string_bytes(key), 0)
+            Command::Append { key, .. } => (store.string_bytes(key), 0),
+            Command::Rename { key, .. } => {
+                (store.find(key).map_or(0, |it| it.value.rehashed_bytes()), 0)
             }
             Command::SetRange { key, offset, value, value_bytes_max } => {
                 let is_written = !value.is_empty() && offset < value_bytes_max;
@@ -319,17 +333,18 @@ impl Execution {
             let left = self.string_bytes_left.get().checked_sub(created_bytes);
             self.string_bytes_left.set(left.ok_or(Exceeded::CreatedStringBytes)?);
         }
+        if let Command::Append { key, value, .. } | Command::SetRange { key, value, .. } = command {
+            let old = store.find(key);
+            self.budget.edit(entry, old, processed_bytes, 1 + value.len() / BYTES_PER_EDIT)?;
+            self.budget.create(created_bytes)?;
+            return Ok(self.budget.rewrite(old, processed_bytes, entry.index)?);
+        }
         self.budget.process(processed_bytes)?;
         self.budget.create(created_bytes)?;
-        Ok(match command {
-            Command::Append { key, .. } | Command::SetRange { key, .. } => {
-                self.budget.rewrite(store.find(key), processed_bytes, index)
-            }
-            Command::Copy { .. } => {
-                self.budget.charge(Step::CopyBlock, processed_bytes / BLOCK_BYTES)
-            }
-            _ => Ok(()),
-        }?)
+        if let Command::Copy { .. } = command {
+            self.budget.charge(Step::CopyBlock, processed_bytes / BLOCK_BYTES)?;
+        }
+        Ok(())
     }
 }
 

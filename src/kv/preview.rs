@@ -37,7 +37,10 @@ impl StateMachine {
         let examined = self.store().in_key_order(b"").take(keys_max * EXAMINED_PER_KEY);
         let pairs = examined.filter_map(|(key, found)| {
             let value = match found?.value {
-                Value::String(string) => PreviewedValue::String(excerpt(&string)),
+                Value::String(string) => {
+                    let start = string.copy_range(0..string.len().min(bytes_max + 1));
+                    PreviewedValue::String(excerpt(&start))
+                }
                 collection => PreviewedValue::Collection(collection.type_name()),
             };
             Some((excerpt(&key), value))

@@ -172,7 +172,7 @@ pub(crate) fn run_tasks(
             executed.finished.push(done);
         }
         observer.after(machine, &executed, &events[events_counted..]);
-        bytes += events[events_counted..].iter().map(Event::bytes).sum::<usize>();
+        bytes += events[events_counted..].iter().map(Event::new_bytes).sum::<usize>();
         events_counted = events.len();
     }
     if machine.applied_index() != index_before || executed.restored_at.is_some() {
@@ -265,7 +265,7 @@ impl Task {
         committed.short_body()?.key_to_set()
     }
 
-    /// Whether the task is sure to cost about as little as a key lookup.
+    /// Whether the task costs about as little as a key lookup: see [`Statement::is_short`].
     pub(crate) fn is_short(&self) -> bool {
         match self {
             Task::Restore(_) | Task::Freeze(_) => false,

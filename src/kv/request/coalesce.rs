@@ -4,7 +4,7 @@
 //! log entry on every server, a pending reply) is paid once. The client still gets one reply per
 //! request. The only visible difference is that other clients never see half of a batch.
 
-use std::slice;
+use std::mem::take;
 
 use super::{Action, Command, Condition, Expiry, Query, SetReply, Statement};
 use crate::kv::bytes::Bytes;
@@ -18,9 +18,9 @@ const BYTES_MAX: usize = 16 * 1024;
 
 impl Statement {
     /// Merges the client's next statement into this one. Returns `false`, and changes nothing, if
-    /// the two cannot be merged.
-    pub(crate) fn coalesce(&mut self, next: &Statement) -> bool {
-        match (&mut self.action, &next.action) {
+    /// the two cannot be merged. Otherwise it takes the key and the value out of `next`.
+    pub(crate) fn coalesce(&mut self, next: &mut Statement) -> bool {
+        match (&mut self.action, &mut next.action) {
             _ if self.database != next.database => false,
             (Action::Command(batch), Action::Command(next)) => batch.coalesce(next),
             (Action::Query(batch), Action::Query(next)) => batch.coalesce(next),
@@ -31,17 +31,20 @@ impl Statement {
 
 impl Command {
     /// A batch writes each key at most once, because FEED reports one change per key and entry.
-    fn coalesce(&mut self, next: &Command) -> bool {
-        let Some(next) = plain_pair(next) else { return false };
-        if let Some(first) = plain_pair(self)
-            && fits(slice::from_ref(&first), &next)
+    fn coalesce(&mut self, next: &mut Command) -> bool {
+        let Some((key, value)) = plain_pair(next) else { return false };
+        if let Some((first_key, first_value)) = plain_pair(self)
+            && fits([(&*first_key, &*first_value)].into_iter(), key, value)
         {
-            *self = Command::SetMany { pairs: vec![first, next], if_absent: false };
-            return true;
+            let mut pairs = Vec::with_capacity(COALESCED_KEYS_MAX / 2);
+            pairs.push((take(first_key), take(first_value)));
+            *self = Command::SetMany { pairs, if_absent: false };
         }
         match self {
-            Command::SetMany { pairs, if_absent: false } if fits(pairs, &next) => {
-                pairs.push(next);
+            Command::SetMany { pairs, if_absent: false }
+                if fits(pairs.iter().map(|(key, value)| (key, value)), key, value) =>
+            {
+                pairs.push((take(key), take(value)));
                 true
             }
             _ => false,
@@ -50,15 +53,15 @@ impl Command {
 }
 
 impl Query {
-    fn coalesce(&mut self, next: &Query) -> bool {
+    fn coalesce(&mut self, next: &mut Query) -> bool {
         let Query::Get { key: next } = next else { return false };
         match self {
             Query::Get { key } => {
-                *self = Query::GetEach { keys: vec![key.clone(), next.clone()] };
+                *self = Query::GetEach { keys: vec![take(key), take(next)] };
                 true
             }
             Query::GetEach { keys } if keys.len() < COALESCED_KEYS_MAX => {
-                keys.push(next.clone());
+                keys.push(take(next));
                 true
             }
             _ => false,
@@ -67,7 +70,7 @@ impl Query {
 }
 
 /// The key and value of a SET without options, which is equivalent to an MSET of one pair.
-fn plain_pair(command: &Command) -> Option<(Bytes, Bytes)> {
+fn plain_pair(command: &mut Command) -> Option<(&mut Bytes, &mut Bytes)> {
     match command {
         Command::Set {
             key,
@@ -75,14 +78,21 @@ fn plain_pair(command: &Command) -> Option<(Bytes, Bytes)> {
             condition: Condition::Always,
             expiry: Expiry::Never,
             answer: SetReply::Done,
-        } => Some((key.clone(), value.clone())),
+        } => Some((key, value)),
         _ => None,
     }
 }
 
-fn fits(pairs: &[(Bytes, Bytes)], next: &(Bytes, Bytes)) -> bool {
-    let bytes = |(key, value): &(Bytes, Bytes)| key.len() + value.len();
+fn fits<'a>(
+    mut pairs: impl ExactSizeIterator<Item = (&'a Bytes, &'a Bytes)>,
+    key: &[u8],
+    value: &[u8],
+) -> bool {
+    let mut bytes = key.len() + value.len();
     pairs.len() < COALESCED_KEYS_MAX
-        && pairs.iter().map(bytes).sum::<usize>() + bytes(next) <= BYTES_MAX
-        && pairs.iter().all(|(key, _)| *key != next.0)
+        && pairs.all(|(other, value)| {
+            bytes += other.len() + value.len();
+            // Keys tend to share a prefix, so their last bytes are compared first.
+            bytes <= BYTES_MAX && (other.last() != key.last() || **other != *key)
+        })
 }

@@ -238,7 +238,8 @@ impl Statement {
         }
     }
 
-    /// Whether the statement is sure to take about as long as a few key lookups.
+    /// Whether the statement takes about as long as a few key lookups. The exception is the first
+    /// read of a whole string after it has been patched, which copies it.
     pub(crate) fn is_short(&self) -> bool {
         let is_lookup = match &self.action {
             Action::Command(Command::Flush) => false,

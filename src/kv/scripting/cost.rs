@@ -124,6 +124,8 @@ pub(super) fn charge_write(
     budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
     if parsed.spec.name == "XADD" {
         budget.hold(STREAM_ENTRY_COPIES * bytes)?;
+    } else if stores {
+        budget.hold(bytes)?; // the stored copy exists before `Footprint::after` charges for it
     }
     let is_at_end = match parsed.spec.name {
         "XADD" | "XTRIM" | "XREADGROUP" => true,

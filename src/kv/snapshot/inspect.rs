@@ -94,7 +94,13 @@ pub fn contents<E: From<RestoreError>>(
 fn content_of(record: Record<'_>) -> Option<Content<'_>> {
     Some(match record {
         Record::Database { database, .. } => Content::Database(database),
-        Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
+        Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms }
+        | Record::PatchedPair {
+            key: ByteSlice(key),
+            value: ByteSlice(value),
+            version,
+            deadline_ms,
+        } => {
             Content::Pair(Pair { key, value, version, deadline_ms: deadline_ms.map(without_mark) })
         }
         Record::Collection(head) => Content::Collection(CollectionKey {

@@ -19,7 +19,8 @@
 //!    removed are included, because they are part of the state.
 //!    From version 6 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or
 //!    `Scored` for each of its elements, in order, or by a `Stream` for each [`StreamPart`].
-//!    A large collection therefore spans many items.
+//!    A large collection therefore spans many items. From version 7 on, a long string that has
+//!    been edited or moved is a `PatchedPair`.
 //! 4. A `Tombstone` per tombstone, in key order; a `HeldPop` per held pop, in the order of their
 //!    ids, each followed by its `HeldElement`s; and `Swapped` if SWAPDB has involved the database.
 //!    For each further database that has been used, `Database` follows, and 3 and 4 again.

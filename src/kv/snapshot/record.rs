@@ -121,6 +121,13 @@ pub(in crate::kv) enum Record<'a> {
     /// A `HeldElement` follows for each of its elements.
     HeldPop(PopId, HeldPop),
     HeldElement(PopOrigin, ByteSlice<'a>),
+    /// Like `Pair`, for a string that is hashed page by page.
+    PatchedPair {
+        key: ByteSlice<'a>,
+        value: ByteSlice<'a>,
+        version: u64,
+        deadline_ms: Option<u64>,
+    },
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

@@ -182,6 +182,11 @@ impl Restore {
                 self.advance(Stage::Pairs)?;
                 self.keys.store.pair(key, value, version, deadline_ms)
             }
+            Record::PatchedPair { key, value, version, deadline_ms } => {
+                self.advance(Stage::Pairs)?;
+                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")?;
+                self.keys.store.patched_pair(key.0, value.0, version, deadline_ms)
+            }
             Record::Tombstone { key: ByteSlice(key), index } => {
                 self.advance(Stage::Tombstones)?;
                 self.keys.store.tombstone(key, index)

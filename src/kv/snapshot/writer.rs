@@ -105,8 +105,12 @@ fn put_keys<E>(
     for (name, found) in store.contents() {
         let (key, version, deadline_ms) = (ByteSlice(name), found.version, found.deadline_ms);
         match found.value {
-            Value::String(value) => {
-                put(&Record::Pair { key, value: ByteSlice(&value), version, deadline_ms })?;
+            Value::String(string) => {
+                let value = ByteSlice(string.joined().get());
+                put(&match string.is_patched() {
+                    true => Record::PatchedPair { key, value, version, deadline_ms },
+                    false => Record::Pair { key, value, version, deadline_ms },
+                })?;
             }
             Value::Collection(collection) => {
                 let (form, len) = (collection.form(), collection.len() as u64);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
-use super::{Class, Notifications, PopId, SubscriptionChange, Value};
+use super::{Class, Notifications, PatchedString, PopId, StoredString, SubscriptionChange, Value};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
@@ -72,6 +72,10 @@ pub enum Effect {
     MessageGap,
     /// The subscriptions of a server have changed. The key is empty.
     Subscriptions(Box<SubscriptionChange>),
+    /// Like `String`, within the server. No public function returns it. It is `None` in the change
+    /// buffer, which keeps such strings apart from their events.
+    #[doc(hidden)]
+    Patched(Option<PatchedString>),
 }
 
 impl Event {
@@ -80,7 +84,23 @@ impl Event {
         use Effect::{Message, ShardMessage, String};
         match &self.effect {
             String(value) | Message(value) | ShardMessage(value) => self.key.len() + value.len(),
+            Effect::Patched(Some(value)) => self.key.len() + value.len(),
             _ => self.key.len(),
+        }
+    }
+
+    /// Like `bytes`, without what the value shares with its earlier versions.
+    pub(crate) fn new_bytes(&self) -> usize {
+        match &self.effect {
+            Effect::Patched(Some(value)) => self.key.len() + value.new_bytes(),
+            _ => self.bytes(),
+        }
+    }
+
+    /// Turns a patched string into an [`Effect::String`].
+    pub(crate) fn join_string(&mut self) {
+        if let Effect::Patched(Some(value)) = &self.effect {
+            self.effect = Effect::String(value.joined().clone());
         }
     }
 
@@ -95,6 +115,7 @@ impl Event {
         let value = match self.effect {
             _ if self.database != Database::FIRST => return None,
             Effect::String(value) => Some(value),
+            Effect::Patched(Some(value)) => Some(value.joined().clone()),
             Effect::Collection(_) | Effect::Deleted => None,
             _ => return None,
         };
@@ -357,6 +378,7 @@ impl<'a> EntryContext<'a> {
 
 fn effect_of(value: Value<'_>) -> Effect {
     match value {
+        Value::String(StoredString::Patched(string)) => Effect::Patched(Some(string.clone())),
         Value::String(string) => Effect::String(string.to_bytes()),
         Value::Collection(collection) => Effect::Collection(collection.type_name()),
     }

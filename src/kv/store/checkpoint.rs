@@ -6,7 +6,7 @@
 
 use super::table::{Header, Large, NewValue};
 use super::tombstones::Tombstones;
-use super::{Databases, Store, Value};
+use super::{Databases, Store, StoredString, Value};
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 
@@ -65,6 +65,7 @@ impl Store {
     fn copy_of_row(&self, key: &[u8]) -> Option<(Header, Large)> {
         let row = self.table.get(self.table.row_of(key)?);
         let value = match row.found.value {
+            Value::String(StoredString::Patched(string)) => Large::Patched(string.clone()),
             Value::String(string) => Large::String(string.to_bytes()),
             Value::Collection(collection) => Large::Collection(collection.clone()),
         };
@@ -78,7 +79,7 @@ impl Store {
         let Some((header, value)) = saved else { return };
         let value = match &value {
             Large::String(string) => NewValue::string(string, || string.clone()),
-            collection => NewValue::Large(collection.clone()),
+            shared => NewValue::Large(shared.clone()),
         };
         let row = self.table.insert(key, header, value);
         self.totals.add(&self.table.get(row));

@@ -9,7 +9,7 @@
 
 use super::clock::{Clock, is_time_of_day, without_mark};
 use super::table::{Header, Large, NewValue, RowNumber};
-use super::{HeldPop, PopId, PopOrigin, Store, Tombstones};
+use super::{COPIED_STRING_BYTES_MAX, HeldPop, PatchedString, PopId, PopOrigin, Store, Tombstones};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Collection;
 use crate::kv::validate::{Validation, ensure};
@@ -47,6 +47,19 @@ impl Loader {
         deadline_ms: Option<u64>,
     ) -> Validation {
         self.add(key, NewValue::string(value, || Bytes::from(value)), version, deadline_ms)
+    }
+
+    /// Validates and adds the next key, which holds a patched string.
+    pub(in crate::kv) fn patched_pair(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        version: u64,
+        deadline_ms: Option<u64>,
+    ) -> Validation {
+        ensure(value.len() > COPIED_STRING_BYTES_MAX, "a patched string is too short")?;
+        let value = Large::Patched(PatchedString::new(value.into()));
+        self.add(key, NewValue::Large(value), version, deadline_ms)
     }
 
     /// Validates and adds the next key, which holds a collection.

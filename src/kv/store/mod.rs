@@ -26,6 +26,7 @@ mod key;
 mod loader;
 mod memory;
 mod notifications;
+mod patched;
 mod read;
 mod reserve;
 mod scan_order;
@@ -61,13 +62,15 @@ pub(crate) use held_pops::{HeldPop, HeldPops, PopId};
 pub(super) use loader::Loader;
 pub(super) use notifications::Class;
 pub(crate) use notifications::Notifications;
+pub(crate) use patched::PatchedString;
+pub(super) use patched::{COPIED_STRING_BYTES_MAX, Edit, PAGES_DIVISOR};
 pub(super) use reserve::{Claim, Deliveries, Reserve};
 #[cfg(test)]
 pub(super) use scan_order::scan_position;
 pub(crate) use scripts::ScriptTable;
 pub(super) use scripts::{ScriptStatus, StoredScript};
 pub use value::Versioned;
-pub(super) use value::{Found, Value};
+pub(super) use value::{Found, StoredString, Value};
 
 /// What a key and an element count in the nominal size. Both are part of the log format.
 const NOMINAL_KEY_BYTES: u64 = 100;

@@ -9,13 +9,10 @@ use crate::kv::digest::{Digest, Kind, Sum};
 impl Store {
     /// Like `find` for each key, with overlapping cache misses.
     pub(in crate::kv) fn find_each(
-        &mut self,
+        &self,
         keys: &[Bytes],
     ) -> impl Iterator<Item = Option<Found<'_>>> {
-        self.prefetch_gets(&keys.iter().map(|key| &key[..]).collect::<Vec<_>>());
-        let rows: Vec<_> = keys.iter().map(|key| self.table.row_to_get(key)).collect();
-        let store = &*self;
-        rows.into_iter().map(move |row| store.row(row?).1)
+        self.table.rows_of(keys).into_iter().map(|row| self.row(row?).1)
     }
 
     /// Prefetches the memory that GETs of these keys will read.

@@ -62,7 +62,9 @@ fn the_hash_and_the_sizes_follow_every_write() {
         assert_eq!((&found.value, found.deadline_ms), (&value.unwrap_or_default(), deadline_ms));
         applier.apply(0, |store, entry| store.set_deadline(entry, &key, deadline_ms.xor(Some(8))));
         applier.apply(0, |store, entry| match length {
-            Some(_) => store.edit_string(entry, &key, 20, &mut |bytes| bytes[19] = 255),
+            Some(_) => {
+                store.edit_string(entry, &key, store.string_bytes(&key).max(20), &[(19, &[255])])
+            }
             None => store.modify_collection(entry, &key, &mut |collection| {
                 List::of_mut(collection).expect("a list").insert(0, b"first");
                 true

@@ -1,5 +1,10 @@
 //! What the store holds under a key, and its hash.
 
+use std::ops::Range;
+
+use byteview::ByteView;
+
+use super::patched::PatchedString;
 use super::table::{collection_digest, finish_hash, pair_digest};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
@@ -31,8 +36,86 @@ pub(in crate::kv) struct Found<'a> {
 /// A value of any type.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::kv) enum Value<'a> {
-    String(Slice<'a>),
+    String(StoredString<'a>),
     Collection(&'a Collection),
+}
+
+/// The string of a key.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) enum StoredString<'a> {
+    Plain(Slice<'a>),
+    Patched(&'a PatchedString),
+}
+
+impl<'a> StoredString<'a> {
+    pub(in crate::kv) const EMPTY: StoredString<'static> = StoredString::Plain(Slice::Packed(&[]));
+
+    #[inline]
+    pub(in crate::kv) fn len(self) -> usize {
+        match self {
+            StoredString::Plain(string) => string.len(),
+            StoredString::Patched(string) => string.len(),
+        }
+    }
+
+    pub(in crate::kv) fn is_patched(self) -> bool {
+        matches!(self, StoredString::Patched(_))
+    }
+
+    /// All bytes in one piece. A patched string may have to be copied, which an entry must pay for.
+    #[inline]
+    pub(in crate::kv) fn joined(self) -> Slice<'a> {
+        match self {
+            StoredString::Plain(string) => string,
+            StoredString::Patched(string) => Slice::Shared(string.joined()),
+        }
+    }
+
+    /// Like [`joined`](Self::joined), it may copy all of a patched string.
+    pub(in crate::kv) fn to_bytes(self) -> Bytes {
+        self.joined().to_bytes()
+    }
+
+    pub(in crate::kv) fn to_patched(self) -> PatchedString {
+        match self {
+            StoredString::Plain(string) => PatchedString::new(string.to_bytes()),
+            StoredString::Patched(string) => string.clone(),
+        }
+    }
+
+    /// Takes no longer than reading `other`.
+    pub(in crate::kv) fn equals(self, other: &[u8]) -> bool {
+        self.len() == other.len() && *self.joined() == *other
+    }
+
+    /// Calls `visit` with consecutive pieces of a range within the string.
+    pub(in crate::kv) fn for_each_piece(self, range: Range<usize>, mut visit: impl FnMut(&[u8])) {
+        match self {
+            StoredString::Plain(string) => visit(&string[range]),
+            StoredString::Patched(string) => string.for_each_piece(range, &mut visit),
+        }
+    }
+
+    /// A copy of a range within the string.
+    pub(in crate::kv) fn copy_range(self, range: Range<usize>) -> Bytes {
+        let mut copy = ByteView::with_size(range.len());
+        let (mut buffer, mut end) = (copy.get_mut().expect("a new buffer is not shared"), 0);
+        self.for_each_piece(range, |piece| {
+            buffer[end..end + piece.len()].copy_from_slice(piece);
+            end += piece.len();
+        });
+        drop(buffer);
+        copy.into()
+    }
+
+    /// 0 beyond the end of the string.
+    pub(in crate::kv) fn byte(self, index: usize) -> u8 {
+        let mut byte = 0;
+        if index < self.len() {
+            self.for_each_piece(index..index + 1, |piece| byte |= piece.first().unwrap_or(&0));
+        }
+        byte
+    }
 }
 
 impl From<Found<'_>> for Versioned {
@@ -43,6 +126,11 @@ impl From<Found<'_>> for Versioned {
 }
 
 impl Value<'_> {
+    /// How many bytes are hashed when the value moves to another key.
+    pub(in crate::kv) fn rehashed_bytes(self) -> usize {
+        if let Value::String(StoredString::Plain(it)) = self { it.len() } else { 0 }
+    }
+
     /// What TYPE returns.
     pub(in crate::kv) fn type_name(self) -> &'static str {
         match self {
@@ -54,7 +142,7 @@ impl Value<'_> {
     /// A copy in the form that DUMP and an export encode.
     pub(in crate::kv) fn to_rdb(self) -> rdb::Value {
         match self {
-            Value::String(string) => rdb::Value::String(string.to_vec()),
+            Value::String(string) => rdb::Value::String(string.joined().to_vec()),
             Value::Collection(collection) => collection.to_rdb(),
         }
     }
@@ -64,7 +152,8 @@ impl Found<'_> {
     /// The contribution of the key to the state hash, recomputed from every byte.
     pub(in crate::kv) fn recomputed_hash(&self, key: &[u8]) -> u64 {
         let digest = match self.value {
-            Value::String(string) => pair_digest(key, &string),
+            Value::String(StoredString::Plain(string)) => pair_digest(key, &string),
+            Value::String(patched) => PatchedString::new(patched.to_bytes()).digest(key),
             Value::Collection(it) => collection_digest(key, it.recomputed_hash()),
         };
         finish_hash(digest, self.version, self.deadline_ms)

@@ -7,7 +7,10 @@ use byteview::ByteView;
 use super::key::Key;
 use super::table::{Header, Large, NewValue, RowNumber};
 use super::tombstones::Tombstones;
-use super::{Class, EntryContext, HeldPops, Store, Value};
+use super::{
+    COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
+    StoredString, Value,
+};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::limits::FLUSH_TOMBSTONES_MAX;
@@ -15,41 +18,59 @@ use crate::limits::FLUSH_TOMBSTONES_MAX;
 /// Maximum total size of the keys of a flush that leaves tombstones. Part of the log format.
 const FLUSH_TOMBSTONE_BYTES_MAX: usize = 1024 * 1024;
 
+impl EntryContext<'_> {
+    /// Whether a string of this length becomes [patched](super::patched) by an edit or a move.
+    pub(in crate::kv) fn patches(&self, length: usize) -> bool {
+        self.version >= ClusterVersion::V7 && length > COPIED_STRING_BYTES_MAX
+    }
+}
+
 impl Store {
     /// Replaces the string of an existing key and keeps its deadline.
-    pub(in crate::kv) fn modify(
-        &mut self,
-        entry: &mut EntryContext<'_>,
-        key: Bytes,
-        modify: impl FnOnce(&[u8]) -> Bytes,
-    ) {
+    pub(in crate::kv) fn modify(&mut self, entry: &mut EntryContext<'_>, key: Bytes, value: Bytes) {
         let row = self.table.row_of(&key).expect("only a key that exists is changed");
-        let found = self.table.get(row).found;
-        let Value::String(old) = found.value else { panic!("only a string is changed") };
-        let (value, deadline_ms) = (modify(&old), found.deadline_ms);
+        let deadline_ms = self.table.get(row).found.deadline_ms;
         self.write(entry, Some(row), &key, NewValue::string(&value, || value.clone()), deadline_ms);
         entry.record_change(key, Some(value));
     }
 
-    /// Edits the string of a key, after padding it with zeros to at least `length_min` bytes, and
-    /// keeps its deadline. An absent key starts empty. The key must not hold a collection.
-    ///
-    /// The edit goes to a copy, because the change that FEED reports shares the old string.
+    /// Edits the string of a key, after padding it with zeros to `length` bytes, and keeps its
+    /// deadline. An absent key starts empty. The key must not hold a collection.
     pub(in crate::kv) fn edit_string(
         &mut self,
         entry: &mut EntryContext<'_>,
         key: &Bytes,
-        length_min: usize,
-        edit: &mut dyn FnMut(&mut [u8]),
+        length: usize,
+        edits: &[Edit<'_>],
     ) {
         let found = self.find(key);
+        let deadline_ms = found.and_then(|found| found.deadline_ms);
         let old = match found.map(|found| found.value) {
-            Some(Value::String(string)) => string.get(),
-            _ => &[],
+            Some(Value::String(string)) => string,
+            _ => StoredString::EMPTY,
         };
-        let mut value = ByteView::fused(old, &vec![0; length_min.saturating_sub(old.len())]);
-        edit(&mut value.get_mut().expect("the copy is not shared yet"));
-        self.put(entry, key.clone(), value.into(), found.and_then(|found| found.deadline_ms));
+        if entry.patches(length) {
+            let string = old.to_patched().edited(length, edits, entry.index);
+            return self.put_patched(entry, key.clone(), string, deadline_ms);
+        }
+        let mut copy = ByteView::fused(&old.joined(), &vec![0; length - old.len()]);
+        let mut bytes = copy.get_mut().expect("the copy is not shared yet");
+        edits.iter().for_each(|(at, part)| bytes[*at..at + part.len()].copy_from_slice(part));
+        drop(bytes);
+        self.put(entry, key.clone(), copy.into(), deadline_ms);
+    }
+
+    /// Sets a key to a patched string. The deadline must be in the future.
+    pub(in crate::kv) fn put_patched(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        string: PatchedString,
+        deadline_ms: Option<u64>,
+    ) {
+        let value = NewValue::Large(Large::Patched(string));
+        let row = self.write(entry, self.table.row_of(&key), &key, value, deadline_ms);
+        entry.record_value(key, self.table.get(row).found.value);
     }
 
     /// Sets or removes the deadline of an existing key. The deadline must be in the future. As in

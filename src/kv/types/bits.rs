@@ -1,16 +1,22 @@
 //! The commands on the bits of strings. Bit 0 is the highest bit of the first byte, and a string
 //! reads as if it were followed by zeros.
 
+mod popcount;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::slice;
+
+use byteview::ByteView;
 
 use super::support::{
     self, Arguments, BLOCK_BYTES, Class, Executed, Failure, Reader, Row, Writer, commands, flag,
     integer, is,
 };
-use crate::kv::bytes::{Bytes, Slice, parse_integer};
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
+use crate::kv::store::StoredString;
 
 /// Maximum offset of a bit in a string, as in Redis. A write is also bound by the value limit.
 const BIT_OFFSET_MAX: u64 = (1 << 32) - 1;
@@ -49,7 +55,7 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let mut bits = Bits::of(writer.reader(), key)?;
     let old = bits.get(offset);
     bits.set(offset, bit == 1);
-    bits.patch.apply(writer, key)?;
+    bits.changes.apply(writer, key)?;
     Ok(flag(old))
 }
 
@@ -84,13 +90,12 @@ fn count(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     }
     let unit = parse_unit(arguments.rest().first())?;
     let Some(string) = reader.string(key)?.filter(|_| !is_empty) else { return Ok(integer(0)) };
-    let span = Span::new(&string, start, end, unit);
+    let span = Span::new(string.len(), start, end, unit);
     reader.budget.process(span.inner.len())?;
-    let (words, rest) = span.inner.as_chunks::<8>();
-    let ones = words.iter().map(|word| u64::from_ne_bytes(*word).count_ones());
-    let ones = ones.chain(rest.iter().map(|byte| byte.count_ones())).map(|ones| ones as usize);
-    let edges = span.head.chain(span.tail).filter(|offset| bit(&string, *offset));
-    Ok(integer(ones.sum::<usize>() + edges.count()))
+    let mut ones = 0;
+    string.for_each_piece(span.inner, |piece| ones += popcount::count_ones(piece));
+    let edges = span.head.chain(span.tail).filter(|offset| bit(string, *offset));
+    Ok(integer(ones + edges.count()))
 }
 
 fn position(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -111,22 +116,36 @@ fn position(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let unit = parse_unit(arguments.rest().get(1))?;
     let end = if given > 1 { arguments.integer()? } else { -1 };
     let Some(string) = reader.string(key)? else { return Ok(if_absent) };
-    let span = Span::new(&string, start, end, unit);
+    let span = Span::new(string.len(), start, end, unit);
     // Without an end, the search for a 0 continues past the string.
     let beyond = (!wanted && given < 2 && !span.inner.is_empty()).then_some(span.tail.end);
-    let mut skipped = 0;
-    let other = if wanted { 0x00 } else { 0xff };
-    for chunk in span.inner.chunks(4096) {
-        reader.budget.process(chunk.len())?;
-        if chunk.iter().fold(0, |differences, byte| differences | (byte ^ other)) != 0 {
-            break;
-        }
-        skipped += chunk.len();
-    }
-    skipped += span.inner[skipped..].iter().take_while(|byte| **byte == other).count();
+    let skipped = count_leading(reader, string, span.inner, if wanted { 0x00 } else { 0xff })?;
     let rest = span.head.end + 8 * skipped as u64..span.tail.end;
-    let found = span.head.chain(rest).find(|offset| bit(&string, *offset) == wanted);
+    let found = span.head.chain(rest).find(|offset| bit(string, *offset) == wanted);
     Ok(Reply::Integer(found.or(beyond).map_or(-1, u64::cast_signed)))
+}
+
+/// How many bytes at the start of a range equal `value`.
+fn count_leading(
+    reader: Reader<'_>,
+    string: StoredString<'_>,
+    range: Range<usize>,
+    value: u8,
+) -> Result<usize, Failure> {
+    const CHUNK_BYTES: usize = 4096;
+    for start in range.clone().step_by(CHUNK_BYTES) {
+        let chunk = start..range.end.min(start + CHUNK_BYTES);
+        reader.budget.process(chunk.len())?;
+        let mut differences = 0;
+        string.for_each_piece(chunk.clone(), |piece| {
+            differences |= piece.iter().fold(0, |all, byte| all | (byte ^ value));
+        });
+        if differences != 0 {
+            let equal = string.copy_range(chunk).iter().take_while(|it| **it == value).count();
+            return Ok(start - range.start + equal);
+        }
+    }
+    Ok(range.len())
 }
 
 /// The number of bits in `[BYTE|BIT]`.
@@ -139,27 +158,27 @@ fn parse_unit(word: Option<&Bytes>) -> Result<u64, Failure> {
 }
 
 /// A range of a string's bits: whole bytes, and the offsets of the few bits before and after them.
-struct Span<'a> {
+struct Span {
     head: Range<u64>,
-    inner: &'a [u8],
+    inner: Range<usize>,
     tail: Range<u64>,
 }
 
-impl<'a> Span<'a> {
+impl Span {
     /// `start` and `end` are inclusive, and count in units of `unit` bits. A negative one counts
     /// from the end, and stops at the first unit.
-    fn new(string: &'a [u8], start: i64, end: i64, unit: u64) -> Span<'a> {
-        let units = string.len() as u64 * 8 / unit;
+    fn new(string_bytes: usize, start: i64, end: i64, unit: u64) -> Span {
+        let units = string_bytes as u64 * 8 / unit;
         let from_left = |at: i64| u64::try_from(at).unwrap_or(units.saturating_add_signed(at));
         let end = (from_left(end) + 1).min(units) * unit;
         let start = (from_left(start).min(units) * unit).min(end);
         let head = start..start.next_multiple_of(8).min(end);
         let tail = (end - end % 8).max(head.end)..end;
-        Span { inner: &string[(head.end / 8) as usize..(tail.start / 8) as usize], head, tail }
+        Span { inner: (head.end / 8) as usize..(tail.start / 8) as usize, head, tail }
     }
 }
 
-/// Merges a source into a result that is at least as long.
+/// Merges a source into a result that is at least as long. The compiler vectorizes these loops.
 type Merge = fn(&mut [u8], &[u8]);
 
 fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -187,8 +206,13 @@ fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     writer.budget.create(length)?;
     writer.budget.hold(length)?;
     writer.budget.charge(support::Step::CopyBlock, 2 * length / BLOCK_BYTES)?;
-    let mut result = vec![initial; length];
-    sources.into_iter().for_each(|source| merge(&mut result, source));
+    let mut result = ByteView::with_size(length);
+    let mut bytes = result.get_mut().expect("a new buffer is not shared");
+    bytes.fill(initial);
+    for source in sources {
+        merge(&mut bytes, &writer.budget.join(source)?);
+    }
+    drop(bytes);
     if length > 0 {
         writer.replace_string(destination, result.into());
         writer.notify(Class::String, "set", destination);
@@ -204,8 +228,8 @@ fn xor(result: &mut [u8], source: &[u8]) {
 
 fn edit_fields(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, steps) = (arguments.word()?, Step::parse_all(arguments)?);
-    let (outcome, patch) = run_steps(writer.reader(), key, &steps)?;
-    patch.apply(writer, key)?;
+    let (outcome, changes) = run_steps(writer.reader(), key, &steps)?;
+    changes.apply(writer, key)?;
     Ok(outcome)
 }
 
@@ -222,7 +246,7 @@ fn key_if_edited(arguments: &[Bytes]) -> Range<usize> {
     0..usize::from(arguments.iter().skip(1).any(|word| is(word, "SET") || is(word, "INCRBY")))
 }
 
-fn run_steps(reader: Reader<'_>, key: &[u8], steps: &[Step]) -> Result<(Reply, Patch), Failure> {
+fn run_steps(reader: Reader<'_>, key: &[u8], steps: &[Step]) -> Result<(Reply, Changes), Failure> {
     let mut bits = Bits::of(reader, key)?;
     reader.budget.visit(steps.len())?;
     reader.budget.reply(steps.len(), 0)?;
@@ -231,7 +255,7 @@ fn run_steps(reader: Reader<'_>, key: &[u8], steps: &[Step]) -> Result<(Reply, P
     let outcome =
         |value: Option<i128>| value.map_or(Reply::Nothing, |it| Reply::Integer(it as i64));
     let outcomes = steps.iter().map(|step| outcome(step.run(&mut bits))).collect();
-    Ok((Reply::List(outcomes), bits.patch))
+    Ok((Reply::List(outcomes), bits.changes))
 }
 
 /// One subcommand of BITFIELD.
@@ -312,7 +336,7 @@ impl Step {
         let flipped = ((old ^ new) & ((1 << self.width) - 1)) << shift;
         for (index, place) in indexes.rev().zip((0..).step_by(8)) {
             if (flipped >> place) as u8 != 0 {
-                bits.patch.bytes.insert(index, ((window ^ flipped) >> place) as u8);
+                bits.changes.bytes.insert(index, ((window ^ flipped) >> place) as u8);
             }
         }
         Some(if matches!(self.operation, Operation::Set(_)) { old } else { new })
@@ -342,25 +366,25 @@ fn parse_type(word: &[u8]) -> Result<(bool, u32), Failure> {
 
 /// A string, with changes that have not been stored yet.
 struct Bits<'a> {
-    string: &'a [u8],
-    patch: Patch,
+    string: StoredString<'a>,
+    changes: Changes,
 }
 
-/// Changes to a string. They are collected first, so that a command which changes no bit neither
-/// copies the string nor counts as a write.
+/// Changes to a string. They are collected first, so that a command which changes no bit does not
+/// count as a write.
 #[derive(Default)]
-struct Patch {
+struct Changes {
     bytes: BTreeMap<usize, u8>,
     length_min: usize,
 }
 
 impl<'a> Bits<'a> {
     fn of(reader: Reader<'a>, key: &[u8]) -> Result<Bits<'a>, Failure> {
-        Ok(Bits { string: string_or_empty(reader, key)?, patch: Patch::default() })
+        Ok(Bits { string: string_or_empty(reader, key)?, changes: Changes::default() })
     }
 
     fn byte(&self, index: usize) -> u8 {
-        self.patch.bytes.get(&index).or(self.string.get(index)).copied().unwrap_or(0)
+        self.changes.bytes.get(&index).copied().unwrap_or_else(|| self.string.byte(index))
     }
 
     fn get(&self, offset: u64) -> bool {
@@ -372,17 +396,17 @@ impl<'a> Bits<'a> {
         self.reach(offset);
         if self.get(offset) != is_one {
             let (index, mask) = locate(offset);
-            self.patch.bytes.insert(index, self.byte(index) ^ mask);
+            self.changes.bytes.insert(index, self.byte(index) ^ mask);
         }
     }
 
     /// Lengthens the string, if necessary, to include this bit.
     fn reach(&mut self, offset: u64) {
-        self.patch.length_min = self.patch.length_min.max(locate(offset).0 + 1);
+        self.changes.length_min = self.changes.length_min.max(locate(offset).0 + 1);
     }
 }
 
-impl Patch {
+impl Changes {
     fn apply(self, writer: &mut Writer<'_, '_>, key: &Bytes) -> Result<(), Failure> {
         let old = string_or_empty(writer.reader(), key)?;
         let (length, bytes_max) = (self.length_min.max(old.len()), writer.value_bytes_max);
@@ -391,20 +415,20 @@ impl Patch {
         } else if length > old.len().max(bytes_max) {
             return Err(Failure(Reply::value_too_big(length, bytes_max)));
         }
-        writer.budget.process(length)?;
+        let found = writer.reader().store.find(key);
+        writer.budget.edit(writer.entry, found, length, self.bytes.len())?;
         writer.budget.create(length - old.len())?;
-        writer.budget.rewrite(writer.reader().store.find(key), length, writer.entry.index)?;
+        writer.budget.rewrite(found, length, writer.entry.index)?;
+        let edits: Vec<_> = self.bytes.iter().map(|(at, it)| (*at, slice::from_ref(it))).collect();
         let (store, entry) = writer.select(writer.database);
-        store.edit_string(entry, key, length, &mut |string| {
-            self.bytes.iter().for_each(|(index, byte)| string[*index] = *byte);
-        });
+        store.edit_string(entry, key, length, &edits);
         writer.notify(Class::String, "setbit", key);
         Ok(())
     }
 }
 
-fn string_or_empty<'a>(reader: Reader<'a>, key: &[u8]) -> Result<&'a [u8], Failure> {
-    Ok(reader.string(key)?.map(Slice::get).unwrap_or_default())
+fn string_or_empty<'a>(reader: Reader<'a>, key: &[u8]) -> Result<StoredString<'a>, Failure> {
+    Ok(reader.string(key)?.unwrap_or(StoredString::EMPTY))
 }
 
 /// The index of a bit's byte, and its mask in that byte.
@@ -413,7 +437,7 @@ fn locate(offset: u64) -> (usize, u8) {
 }
 
 /// A bit within the string.
-fn bit(string: &[u8], offset: u64) -> bool {
+fn bit(string: StoredString<'_>, offset: u64) -> bool {
     let (index, mask) = locate(offset);
-    string[index] & mask != 0
+    string.byte(index) & mask != 0
 }

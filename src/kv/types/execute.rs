@@ -121,8 +121,8 @@ impl Store {
 }
 
 impl QueryContext {
-    /// Replaces an oversized outcome with an error. An outcome only references its values, so
-    /// nothing large has been allocated yet.
+    /// Replaces an oversized outcome with an error. An outcome shares its long values with the
+    /// store, so it has taken little memory of its own.
     pub(in crate::kv) fn bounded(&self, outcome: Reply) -> Reply {
         match outcome.bytes() > self.reply_bytes_max {
             true => Reply::reply_too_big(self.reply_bytes_max),

@@ -13,7 +13,8 @@ mod format;
 mod registers;
 
 use super::support::{
-    Arguments, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands, flag,
+    Arguments, BLOCK_BYTES, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands,
+    flag,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
@@ -75,7 +76,10 @@ fn merge(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed 
 fn find<'a>(reader: Reader<'a>, key: &[u8]) -> Result<Option<Encoded<'a>>, Failure> {
     let invalid =
         || Failure(Reply::error("WRONGTYPE Key is not a valid HyperLogLog string value."));
-    reader.string(key)?.map(|string| Encoded::new(string.get()).ok_or_else(invalid)).transpose()
+    reader
+        .joined_string(key)?
+        .map(|string| Encoded::new(string.get()).ok_or_else(invalid))
+        .transpose()
 }
 
 /// Skips the keys that are absent.
@@ -102,6 +106,7 @@ fn store(writer: &mut Writer<'_, '_>, key: &Bytes, string: Vec<u8>) -> Result<()
         return Err(Failure(Reply::value_too_big(length, writer.value_bytes_max)));
     }
     writer.budget.process(length)?;
+    writer.budget.charge(Step::CopyBlock, length / BLOCK_BYTES)?;
     writer.budget.create(length.saturating_sub(old_length))?;
     writer.budget.rewrite(store.find(key), length, writer.entry.index)?;
     writer.update_string(key, string.into());

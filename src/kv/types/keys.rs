@@ -10,7 +10,7 @@ use crate::kv::collections::Collection;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
-use crate::kv::store::{EntryContext, Found, Store, Value};
+use crate::kv::store::{EntryContext, Found, PatchedString, Store, StoredString, Value};
 use crate::limits::{FLUSHED_KEYS_MAX, LISTED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
 
 /// The memory of the event for a flushed key, besides its name. Part of the log format.
@@ -152,6 +152,7 @@ struct Detached {
 
 enum OwnedValue {
     String(Bytes),
+    Patched(PatchedString),
     /// A clone, which takes constant time.
     Collection(Collection),
 }
@@ -159,6 +160,7 @@ enum OwnedValue {
 impl From<Found<'_>> for Detached {
     fn from(found: Found<'_>) -> Detached {
         let value = match found.value {
+            Value::String(StoredString::Patched(string)) => OwnedValue::Patched(string.clone()),
             Value::String(string) => OwnedValue::String(string.to_bytes()),
             Value::Collection(collection) => OwnedValue::Collection(collection.clone()),
         };
@@ -248,7 +250,12 @@ impl Store {
         Detached { value, deadline_ms }: Detached,
     ) {
         match value {
+            // A plain string is hashed together with its key, so each move would read all of it.
+            OwnedValue::String(it) if entry.patches(it.len()) => {
+                self.put_patched(entry, key, PatchedString::new(it), deadline_ms);
+            }
             OwnedValue::String(string) => self.put(entry, key, string, deadline_ms),
+            OwnedValue::Patched(it) => self.put_patched(entry, key, it, deadline_ms),
             OwnedValue::Collection(it) => self.put_collection(entry, &key, it, deadline_ms),
         }
     }
@@ -262,6 +269,9 @@ impl Store {
         self.notify_replaced(entry, &key);
         match copied.value {
             OwnedValue::String(it) => self.put_copy(entry, key.clone(), it, copied.deadline_ms),
+            OwnedValue::Patched(it) => {
+                self.put_copy(entry, key.clone(), it.joined().clone(), copied.deadline_ms);
+            }
             OwnedValue::Collection(_) => self.put_moved(entry, key.clone(), copied),
         }
         entry.notify(Class::Generic, "copy_to", &key);
@@ -306,9 +316,7 @@ fn move_key(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execut
     let Some(found) = writer.reader().store.find(key).filter(|_| is_free) else {
         return Ok(flag(false));
     };
-    if let Value::String(string) = found.value {
-        writer.budget.process(string.len())?;
-    }
+    writer.budget.process(found.value.rehashed_bytes())?;
     let moved = Detached::from(found);
     let (store, entry) = writer.select(writer.database);
     store.remove(entry, key);
@@ -459,7 +467,7 @@ fn object(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 fn encoding(value: Value<'_>) -> &'static str {
     match value {
         Value::String(string) if string.len() > EMBEDDED_BYTES_MAX => "raw",
-        Value::String(string) if parse_integer(&string).is_some() => "int",
+        Value::String(string) if parse_integer(&string.joined()).is_some() => "int",
         Value::String(_) => "embstr",
         Value::Collection(collection) => collection.encoding(),
     }

@@ -9,7 +9,7 @@ use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::range::{cursor_after, cursor_start};
 use crate::kv::request::{Action, Query, RangeLimit};
-use crate::kv::store::{Store, Value};
+use crate::kv::store::{Store, StoredString, Value};
 use crate::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
 
 pub(super) const COMMANDS: &[Row] = commands! {
@@ -96,9 +96,9 @@ fn bound(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Result<Bytes, In
 }
 
 /// The start of a range.
-struct Collected {
-    /// Key, value, key, value …
-    list: Vec<Reply>,
+struct Collected<'a> {
+    /// Key, value, key, value … They are copied only for a reply, which an entry pays for.
+    list: Vec<StoredString<'a>>,
     /// The last key that is in the list or was skipped.
     last_visited: Option<Bytes>,
     /// The limit that was reached before the end of the range.
@@ -171,7 +171,7 @@ impl Store {
         pairs_max: usize,
         bytes_max: usize,
         context: &mut QueryContext,
-    ) -> Collected {
+    ) -> Collected<'_> {
         let (mut list, mut bytes, mut last_visited, mut cut) = (Vec::new(), 0, None, None);
         let range = self.in_key_order(from).take_while(|(key, _)| to.is_none_or(|to| **key < **to));
         for (key, found) in range {
@@ -190,7 +190,7 @@ impl Store {
                     cut = Some(Cut::Bytes(bytes_max));
                     break;
                 }
-                list.extend([key, value].map(|it| Reply::Value(it.to_bytes())));
+                list.extend([StoredString::Plain(key), value]);
             }
             last_visited = Some(key);
         }
@@ -198,30 +198,31 @@ impl Store {
     }
 }
 
-impl Collected {
+impl Collected<'_> {
     fn bytes(&self) -> usize {
-        self.list.iter().map(Reply::bytes).sum()
+        self.list.iter().map(|it| it.len()).sum()
     }
 
     fn truncate(&mut self, pairs_max: usize) {
         if self.list.len() > 2 * pairs_max {
             self.list.truncate(2 * pairs_max);
             self.cut = Some(Cut::Pairs(pairs_max));
-            if let [.., Reply::Value(key), _] = &self.list[..] {
-                self.last_visited = Some(key.clone());
+            if let [.., key, _] = &self.list[..] {
+                self.last_visited = Some(key.to_bytes());
             }
         }
     }
 
     fn into_outcome(self, limit: RangeLimit) -> Reply {
         let Collected { list, last_visited, cut } = self;
+        let replies = || Reply::List(list.iter().map(|it| Reply::Value(it.to_bytes())).collect());
         match (limit, cut) {
             (RangeLimit::Page(_), _) if cut.is_none() || last_visited.is_some() => {
                 let cursor = cursor_after(cut.and(last_visited.as_ref()));
-                Reply::List(vec![Reply::Value(cursor), Reply::List(list)])
+                Reply::List(vec![Reply::Value(cursor), replies()])
             }
-            (_, None) => Reply::List(list),
-            (RangeLimit::First(pairs), _) if list.len() == 2 * pairs => Reply::List(list),
+            (_, None) => replies(),
+            (RangeLimit::First(pairs), _) if list.len() == 2 * pairs => replies(),
             (_, Some(Cut::Pairs(keys_max))) => Reply::too_many_keys(keys_max),
             (_, Some(Cut::Bytes(bytes_max))) => Reply::reply_too_big(bytes_max),
             // Outside a transaction the query is then deferred, and runs without a work budget.

@@ -209,7 +209,10 @@ fn sorted<'a>(
         let (number, text) = match weight.as_deref() {
             _ if options.is_text => (0.0, weight),
             None | Some(b"") => (0.0, None),
-            Some(text) => (parse_double(text.trim_ascii_start()).ok_or_else(not_a_number)?, None),
+            Some(text) => {
+                reader.budget.charge(Step::SortBlock, 2 * text.len() / BLOCK_BYTES)?;
+                (parse_double(text.trim_ascii_start()).ok_or_else(not_a_number)?, None)
+            }
         };
         rows.push((number, text, element));
     }
@@ -236,7 +239,7 @@ fn look_up<'a>(
     let arrow = rest.windows(2).position(|it| it == b"->").filter(|at| at + 2 < rest.len());
     let suffix = &rest[..arrow.unwrap_or(rest.len())];
     Ok(match (reader.value(&[prefix, &element, suffix].concat()), arrow) {
-        (Some(Value::String(value)), None) => Some(value.into()),
+        (Some(Value::String(value)), None) => Some(reader.budget.join(value)?.into()),
         (Some(Value::Collection(Collection::Hash(hash))), Some(at)) => {
             hash.get(&rest[at + 2..]).map(Member::from)
         }

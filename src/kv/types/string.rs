@@ -20,7 +20,7 @@ use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::coalesce::COALESCED_KEYS_MAX;
 use crate::kv::request::{Action, Command, Condition, Deadline, Expiry, Query, SetReply};
-use crate::kv::store::{EntryContext, Found, Store, Value};
+use crate::kv::store::{EntryContext, Found, Store, StoredString, Value};
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Data;
@@ -175,7 +175,7 @@ pub(super) fn get(found: Option<Found<'_>>) -> Reply {
 }
 
 #[inline]
-fn string_of(found: Option<Found<'_>>) -> Result<Option<Slice<'_>>, WrongType> {
+fn string_of(found: Option<Found<'_>>) -> Result<Option<StoredString<'_>>, WrongType> {
     match found.map(|found| found.value) {
         None => Ok(None),
         Some(Value::String(string)) => Ok(Some(string)),
@@ -183,7 +183,7 @@ fn string_of(found: Option<Found<'_>>) -> Result<Option<Slice<'_>>, WrongType> {
     }
 }
 
-fn value_or_nothing(string: Option<Slice<'_>>) -> Reply {
+fn value_or_nothing(string: Option<StoredString<'_>>) -> Reply {
     string.map_or(Reply::Nothing, |string| Reply::Value(string.to_bytes()))
 }
 
@@ -359,7 +359,7 @@ impl Store {
             Condition::Always => true,
             Condition::IfAbsent => found.is_none(),
             Condition::IfPresent => found.is_some(),
-            Condition::IfEqual(old) => string_of(found)?.is_some_and(|it| *it == **old),
+            Condition::IfEqual(old) => string_of(found)?.is_some_and(|it| it.equals(old)),
             Condition::IfVersion(version) => found.map_or(0, |found| found.version) == *version,
         };
         let outcome = match (answer, holds) {
@@ -428,8 +428,9 @@ fn set_if_different(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
     let answer = if arguments.keyword("GET") { SetReply::Old } else { SetReply::Done };
     let expiry = logged_expiry(arguments)?;
     let current = writer.reader().string(&key)?;
-    let returned = writer.budget.optional(current.filter(|_| answer == SetReply::Old))?;
-    if current.map(Slice::get) == Some(old) {
+    let returned = current.filter(|_| answer == SetReply::Old).map(StoredString::joined);
+    let returned = writer.budget.optional(returned)?;
+    if current.is_some_and(|current| current.equals(old)) {
         return Ok(returned);
     }
     let (store, entry) = writer.select(writer.database);
@@ -493,7 +494,8 @@ impl Store {
     /// MGET, for which a key of another type is absent.
     /// Short values are copied, so the reply is measured first.
     pub(super) fn get_many(&self, keys: &[Bytes], context: &QueryContext) -> Reply {
-        let strings: Vec<_> = keys.iter().map(|key| self.string(key).unwrap_or(None)).collect();
+        let strings: Vec<_> =
+            self.find_each(keys).map(|it| string_of(it).unwrap_or(None)).collect();
         let bytes: usize = strings.iter().flatten().map(|string| string.len()).sum();
         match bytes > context.reply_bytes_max {
             true => Reply::reply_too_big(context.reply_bytes_max),
@@ -501,9 +503,10 @@ impl Store {
         }
     }
 
-    pub(super) fn get_each(&mut self, keys: &[Bytes], context: &QueryContext) -> Reply {
+    pub(super) fn get_each(&self, keys: &[Bytes], context: &QueryContext) -> Reply {
         let strings: Vec<_> = self.find_each(keys).map(string_of).collect();
-        let mut values = Slice::to_bytes_together(strings.iter().flatten().flatten().copied());
+        let mut values =
+            Slice::to_bytes_together(strings.iter().flatten().flatten().map(|it| it.joined()));
         let outcomes = strings.iter().map(|string| match string {
             Ok(Some(_)) => Reply::Value(values.next().expect("each string has a value")),
             Ok(None) => Reply::Nothing,
@@ -592,7 +595,7 @@ impl Store {
                 usize::try_from(value_bytes_max).expect("the limit is below a length in memory");
             return Reply::value_too_big(bytes, bytes_max);
         }
-        self.edit_string(entry, key, bytes, &mut |value| value[start..end].copy_from_slice(part));
+        self.edit_string(entry, key, bytes, &[(start, part)]);
         entry.notify(Class::String, event, key);
         integer(bytes)
     }
@@ -610,7 +613,8 @@ impl Store {
         }
         let at = |at: i64| usize::try_from(at).expect("the offset is within the value");
         let is_all = start == 0 && end == length - 1;
-        let range = if is_all { value.to_bytes() } else { value[at(start)..=at(end)].into() };
+        let range =
+            if is_all { value.to_bytes() } else { value.copy_range(at(start)..at(end) + 1) };
         Ok(Reply::Value(range))
     }
 
@@ -645,12 +649,15 @@ impl Store {
         key: Bytes,
         delta: i64,
     ) -> Result<Reply, WrongType> {
-        let current = self.string(&key)?.map(|string| parse_integer(&string));
+        let current = self.string(&key)?.map(|string| match string {
+            StoredString::Plain(string) => parse_integer(&string),
+            StoredString::Patched(_) => None, // far too long
+        });
         let Some(number) = current.unwrap_or(Some(0)) else { return Ok(Reply::not_integer()) };
         let Some(sum) = number.checked_add(delta) else { return Ok(Reply::overflow()) };
-        let value = Bytes::from(sum.to_string());
+        let value = Bytes::from(itoa::Buffer::new().format(sum));
         match current {
-            Some(_) => self.modify(entry, key.clone(), |_| value),
+            Some(_) => self.modify(entry, key.clone(), value),
             None => self.put(entry, key.clone(), value, None),
         }
         entry.notify(Class::String, "incrby", &key);
@@ -664,7 +671,7 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
             .ok_or_else(|| Failure::new("value is not a valid float"))
     };
     let key = arguments.word()?;
-    let current = writer.reader().string(key)?.map(|text| parse(&text)).transpose()?;
+    let current = writer.reader().joined_string(key)?.map(|text| parse(&text)).transpose()?;
     let sum = parse(arguments.word()?)?.add_to(current, writer.budget)?;
     if sum.len() > writer.value_bytes_max {
         let (bytes, bytes_max) = (sum.len(), writer.value_bytes_max);
@@ -712,9 +719,9 @@ impl Store {
     ) -> Result<Reply, WrongType> {
         Ok(match self.string(&key)? {
             None => Reply::Nothing,
-            Some(current) if *current != *old => Reply::Integer(0),
+            Some(current) if !current.equals(old) => Reply::Integer(0),
             Some(_) => {
-                self.modify(entry, key.clone(), |_| new);
+                self.modify(entry, key.clone(), new);
                 entry.notify(Class::String, "set", &key);
                 Reply::Integer(1)
             }
@@ -727,7 +734,7 @@ impl Store {
         key: &Bytes,
         old: &[u8],
     ) -> Result<Reply, WrongType> {
-        let is_equal = self.string(key)?.is_some_and(|current| *current == *old);
+        let is_equal = self.string(key)?.is_some_and(|current| current.equals(old));
         if is_equal {
             self.delete_existing(entry, key);
         }
@@ -741,7 +748,7 @@ fn delete_if(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let Some(current) = writer.reader().string(key).map_err(not_string)? else {
         return Ok(flag(false));
     };
-    let is_equal = current.get() == &old[..];
+    let is_equal = current.equals(old);
     let holds = if is(condition, "IFEQ") { is_equal } else { is(condition, "IFNE") && !is_equal };
     Ok(flag(holds && writer.delete(key)))
 }
@@ -792,7 +799,7 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: &Bytes,
     ) -> Result<Reply, WrongType> {
-        let Some(value) = self.string(key)?.map(Slice::to_bytes) else {
+        let Some(value) = self.string(key)?.map(StoredString::to_bytes) else {
             return Ok(Reply::Nothing);
         };
         self.delete_existing(entry, key);
@@ -807,7 +814,7 @@ impl Store {
     }
 
     /// A key's string, if the key exists.
-    fn string(&self, key: &[u8]) -> Result<Option<Slice<'_>>, WrongType> {
+    fn string(&self, key: &[u8]) -> Result<Option<StoredString<'_>>, WrongType> {
         string_of(self.find(key))
     }
 }

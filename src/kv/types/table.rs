@@ -42,6 +42,9 @@ const BUCKETS: usize = 1024;
 /// Only this much of a name is hashed.
 const HASHED_BYTES_MAX: usize = 16;
 
+/// Distinguishes the two cases of an ASCII letter.
+const CASE_BIT: u8 = b'a' ^ b'A';
+
 /// A hash table from names to rows, with linear probing. It is built at compile time.
 static INDEX: [Option<u16>; BUCKETS] = {
     assert!(TABLE.len() < BUCKETS / 2, "the index needs more buckets");
@@ -60,7 +63,7 @@ static INDEX: [Option<u16>; BUCKETS] = {
 const fn first_bucket(name: &[u8]) -> usize {
     let (mut hash, mut at) = (0usize, 0);
     while at < name.len() && at < HASHED_BYTES_MAX {
-        hash = hash.wrapping_mul(31).wrapping_add(name[at].to_ascii_uppercase() as usize);
+        hash = hash.wrapping_mul(31).wrapping_add((name[at] & !CASE_BIT) as usize);
         at += 1;
     }
     hash % BUCKETS
@@ -74,7 +77,13 @@ fn candidates(name: &[u8]) -> impl Iterator<Item = (usize, &'static Spec)> {
 
 /// The row of the command that a client or a script sends under this name, in any case.
 pub(crate) fn find(name: &[u8]) -> Option<usize> {
-    let is_named = |spec: &Spec| name.eq_ignore_ascii_case(spec.name.as_bytes());
+    let is_named = |spec: &Spec| {
+        name.len() == spec.name.len()
+            && name
+                .iter()
+                .zip(spec.name.bytes())
+                .all(|(a, b)| *a == b || a.eq_ignore_ascii_case(&b))
+    };
     let is_sent = |spec: &Spec| !matches!(spec.section, Section::Log);
     candidates(name).find(|(_, spec)| is_named(spec) && is_sent(spec)).map(|(row, _)| row)
 }

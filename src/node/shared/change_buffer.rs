@@ -13,6 +13,7 @@
 //! of its progress can never overtake a change.
 
 mod queue;
+mod versions;
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 use thiserror::Error;
 
 use self::queue::{EventQueue, Queued};
+use self::versions::StringVersions;
 use super::prefix_map::{PrefixMap, for_each_match};
 use crate::gateway::ClientId;
 use crate::kv::bytes::Bytes;
@@ -34,8 +36,8 @@ const SCANNED_MAX: usize = 1000;
 /// Bytes returned by one read, unless a single change is larger.
 const READ_BYTES_MAX: usize = 256 * 1024;
 
-/// Compacted changes dropped in one append, or two per new change if that is more. Bounds the pause
-/// for the applier.
+/// Compacted changes dropped at once, or two per new change if that is more. Bounds the pause for
+/// the applier and the ticker.
 const DROPPED_MAX: usize = 4096;
 
 /// A tick that cannot get the lock within this time is skipped.
@@ -83,8 +85,10 @@ pub struct ChangeBuffer {
 #[derive(Default)]
 struct State {
     changes: EventQueue,
+    versions: StringVersions,
     /// The position of the oldest change. Positions count all changes, including dropped ones.
     start: u64,
+    /// The size of `changes`, without `versions`.
     bytes: usize,
     /// All changes from this log index to `applied_index` are in `changes`.
     complete_from: u64,
@@ -143,7 +147,13 @@ impl ChangeBuffer {
         let dropped_max = DROPPED_MAX.max(2 * changes.len());
         let mut woken = Vec::new();
         let mut state = self.state.lock();
-        for change in changes {
+        for mut change in changes {
+            if let Effect::Patched(value) = &mut change.effect
+                && let Some(value) = value.take()
+            {
+                let position = state.end();
+                state.versions.push(position, value);
+            }
             state.wake_matching(Queued::from(&change), &mut woken);
             state.bytes += weight(change.bytes());
             state.changes.push(change);
@@ -151,6 +161,13 @@ impl ChangeBuffer {
         state.applied_index = applied_index;
         state.drop_old(compacted_index, dropped_max, self.bytes_max);
         woken
+    }
+
+    /// Drops old changes like `append`, which an idle server never calls. Never waits.
+    pub fn drop_compacted(&self, compacted_index: u64) {
+        if let Some(mut state) = self.state.try_lock() {
+            state.drop_old(compacted_index, DROPPED_MAX, self.bytes_max);
+        }
     }
 
     /// The index up to which the changes have been appended.
@@ -165,7 +182,7 @@ impl ChangeBuffer {
         // The unknown changes count as one dropped change that matches every prefix.
         let end = state.end();
         state.start = end + 1;
-        state.changes = EventQueue::default();
+        (state.changes, state.versions) = Default::default();
         state.bytes = 0;
         (state.complete_from, state.applied_index) = (applied_index + 1, applied_index);
         for group in state.groups.iter_mut().flat_map(|groups| groups.values_mut()) {
@@ -259,11 +276,12 @@ impl ChangeBuffer {
     ) -> Result<Page, Gone> {
         let mut page = self.state.lock().read(client, has_memory)?;
         // Copy, or a slow client would keep whole log entries alive after their compaction.
-        for Event { key, effect, .. } in &mut page.changes {
-            *key = Bytes::from(&key[..]);
-            if let Effect::String(value) = effect {
+        for change in &mut page.changes {
+            change.key = Bytes::from(&change.key[..]);
+            if let Effect::String(value) = &mut change.effect {
                 *value = Bytes::from(&value[..]);
             }
+            change.join_string();
         }
         Ok(page)
     }
@@ -288,9 +306,14 @@ impl State {
     }
 
     fn drop_old(&mut self, compacted_index: u64, dropped_max: usize, bytes_max: usize) {
+        if self.versions.bytes > 0 {
+            // They give way to other changes, down to half of the space.
+            self.versions.trim(self.start, bytes_max.saturating_sub(self.bytes).max(bytes_max / 2));
+        }
         let mut dropped = 0;
         while let Some(oldest) = self.changes.front()
-            && (oldest.index <= compacted_index && dropped < dropped_max || self.bytes > bytes_max)
+            && (oldest.index <= compacted_index && dropped < dropped_max
+                || self.bytes + self.versions.bytes > bytes_max)
         {
             if dropped % PREFETCHED_CHANGES == 0 {
                 Bytes::prefetch_ref_counts(
@@ -303,6 +326,9 @@ impl State {
             self.complete_from = oldest.index + 1;
             self.changes.drop_front();
             self.start += 1;
+            if self.versions.bytes > 0 {
+                self.versions.trim(self.start, bytes_max);
+            }
             dropped += 1;
         }
     }
@@ -349,12 +375,14 @@ impl State {
         let (mut bytes, mut next_position) = (0, None);
         for (scanned, (position, change)) in unread.enumerate() {
             let is_covered = change.index >= from && change.database == database;
-            let is_gap = is_covered && change.is_gap();
+            let is_wanted = is_covered && change.key.starts_with(prefix);
+            let version = (is_wanted && change.is_patched()).then(|| self.versions.get(position));
+            let is_gap = is_covered && change.is_gap() || matches!(version, Some(None));
             if is_gap && bytes == 0 {
                 return Err(Gone { complete_from: change.index + 1 });
             }
-            let is_wanted = is_covered && change.key.starts_with(prefix);
-            let more_bytes = if is_wanted { weight(change.bytes()) } else { 0 };
+            let version_bytes = version.flatten().map_or(0, |value| value.len());
+            let more_bytes = if is_wanted { weight(change.bytes() + version_bytes) } else { 0 };
             if is_gap || scanned == SCANNED_MAX || bytes > 0 && bytes + more_bytes > READ_BYTES_MAX
             {
                 (page.is_caught_up, page.resume_from) = (false, from.max(change.index));
@@ -362,7 +390,11 @@ impl State {
                 break;
             }
             if is_wanted {
-                page.changes.push(change.to_event());
+                let mut event = change.to_event();
+                if let Some(value) = version {
+                    event.effect = Effect::Patched(value.cloned());
+                }
+                page.changes.push(event);
                 bytes += more_bytes;
             }
         }

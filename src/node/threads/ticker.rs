@@ -49,11 +49,17 @@ pub fn run(node: &Node, client_timer: &Sender<Due>, commit_recorder: &Notifier) 
         }
         node.clients.sample_rates(now);
         node.server.read(|server| node.clients.settings.scripts.follow_limits(server.gateway()));
-        let (health, committed) =
-            node.server.read(|it| (it.health(), (it.last_durable_commit(), it.lost_entries())));
+        let (health, committed, compacted) = node.server.read(|it| {
+            (
+                it.health(),
+                (it.last_durable_commit(), it.lost_entries()),
+                it.raft().log().base().index,
+            )
+        });
         if recorded.replace(committed) != Some(committed) {
             commit_recorder.notify(); // ext::rollback
         }
+        node.changes.drop_compacted(compacted.0 + node.clients.settings.index_offset.load(Relaxed));
         let subscribers = node.changes.tick(health);
         if node.waiters.tick(health) || !answers.is_empty() || !subscribers.is_empty() {
             client_timer.send(Due { answers, subscribers }).expect("the thread never ends");

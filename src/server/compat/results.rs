@@ -123,7 +123,8 @@ pub fn execute_with_events(
     handoff: &mut impl SnapshotHandoff,
 ) -> (Executed, Vec<Event>) {
     let mut current = tasks.iter().cloned().map(Into::into).collect();
-    let (executed, events) = run_tasks(machine, &mut current, clock, limits, handoff, ());
+    let (executed, mut events) = run_tasks(machine, &mut current, clock, limits, handoff, ());
+    events.iter_mut().for_each(Event::join_string);
     tasks.drain(..tasks.len() - current.len());
     let executed::Executed { finished, restored_at, hash, .. } = executed;
     let (finished, store) =

@@ -34,3 +34,37 @@ fn a_feed_reports_every_type_in_its_own_database() {
     assert_eq!(push[..2], ["$8", "modified"]);
     assert_eq!(push[3..], ["$2", "k2", "$4", "hash"]);
 }
+
+#[test]
+fn a_feed_reports_each_version_of_a_long_string_that_is_edited() {
+    let cluster = Cluster::start(1);
+    let mut value = "x".repeat(100_000);
+    cluster.client(1).retry(&format!("SET k {value}"));
+    let mut client = Connection::open(&cluster.address(1));
+    let from = client.integer("LASTINDEX") + 1;
+    for digit in 0..5 {
+        client.integer(&format!("APPEND k {digit}"));
+    }
+    client.integer(&format!("FEED k FROM {from}"));
+    for digit in 0..5 {
+        value += &digit.to_string();
+        assert!(client.line().ends_with(&format!(" SET k {value}")), "version {digit}");
+    }
+}
+
+#[test]
+fn edits_of_a_large_bitmap_end_only_the_feeds_that_want_it() {
+    let cluster = Cluster::start(1);
+    cluster.client(1).retry("SETBIT bitmap 100000000 1");
+    let [mut client, mut other] = [(); 2].map(|()| Connection::open(&cluster.address(1)));
+    let from = client.integer("LASTINDEX") + 1;
+    assert_eq!(client.call("SET k before"), "+OK");
+    (0..50).for_each(|bit| assert_eq!(client.integer(&format!("SETBIT bitmap {bit} 1")), 0));
+    assert_eq!(client.call("SET k after"), "+OK");
+
+    client.integer(&format!("FEED k FROM {from}"));
+    assert!(client.line().ends_with(" SET k before") && client.line().ends_with(" SET k after"));
+    other.integer(&format!("FEED bitmap FROM {from}"));
+    let line = other.line();
+    assert!(line.contains("are no longer kept here"), "{line:.200}");
+}

@@ -19,6 +19,7 @@ const AREAS: [(&str, &[&str]); 10] = [
             "snapshot_v6.txt",
             "snapshot_v7.txt",
             "snapshot_v7_pops.txt",
+            "snapshot_v7_patched.txt",
             "snapshot_replies.txt",
         ],
     ),

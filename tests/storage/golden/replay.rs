@@ -155,6 +155,7 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
         "v6_replies",
         "v7_replies",
         "v7_pops",
+        "v7_patched",
     ];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {

@@ -43,7 +43,7 @@ impl Write {
     pub fn coalesce(&mut self, next: &Write) -> bool {
         let (Write::Command(batch), Write::Command(next)) = (self, next) else { return false };
         let mut merged = batch.statement();
-        let is_merged = merged.coalesce(&next.statement());
+        let is_merged = merged.coalesce(&mut next.statement());
         if let request::Action::Command(merged) = merged.action {
             *batch = merged.into();
         }
@@ -103,7 +103,7 @@ impl Query {
 
     pub fn coalesce(&mut self, next: &Query) -> bool {
         let mut merged = self.statement();
-        let is_merged = merged.coalesce(&next.statement());
+        let is_merged = merged.coalesce(&mut next.statement());
         if is_merged {
             *self = merged.into();
         }

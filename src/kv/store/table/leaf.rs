@@ -20,6 +20,8 @@ use std::{array, mem};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
 use crate::kv::digest::{Digest, Kind};
+use crate::kv::store::patched::PatchedString;
+use crate::kv::store::value::StoredString::{Patched, Plain};
 use crate::kv::store::value::{Found, Value, Versioned};
 
 /// The first write to a leaf after a clone copies all of its rows.
@@ -73,6 +75,7 @@ pub(in crate::kv::store) struct Header {
 #[derive(Clone, Debug)]
 pub(in crate::kv::store) enum Large {
     String(Bytes),
+    Patched(PatchedString),
     Collection(Collection),
 }
 
@@ -92,7 +95,8 @@ impl Row<'_> {
     #[inline]
     pub(in crate::kv::store) fn hash(&self) -> u64 {
         let digest = self.digest.unwrap_or_else(|| match self.found.value {
-            Value::String(string) => pair_digest(&self.key, &string),
+            Value::String(Plain(string)) => pair_digest(&self.key, &string),
+            Value::String(Patched(string)) => string.digest(&self.key),
             Value::Collection(collection) => collection_digest(&self.key, collection.state_hash()),
         });
         finish_hash(digest, self.found.version, self.found.deadline_ms)
@@ -117,7 +121,8 @@ impl Row<'_> {
     pub(in crate::kv::store) fn memory_bytes(&self) -> u64 {
         let key = string_bytes(self.key);
         let value = match self.found.value {
-            Value::String(string) => string_bytes(string),
+            Value::String(Plain(string)) => string_bytes(string),
+            Value::String(Patched(string)) => long_string_bytes(string.len()),
             Value::Collection(collection) => size_of::<Large>() + collection.memory_bytes(),
         };
         let header = with_rounding(1 + header_bytes(self.header()));
@@ -147,7 +152,8 @@ impl Large {
     #[inline]
     pub(in crate::kv::store) fn as_value(&self) -> Value<'_> {
         match self {
-            Large::String(string) => Value::String(Slice::Shared(string)),
+            Large::String(string) => Value::String(Plain(Slice::Shared(string))),
+            Large::Patched(string) => Value::String(Patched(string)),
             Large::Collection(collection) => Value::Collection(collection),
         }
     }
@@ -230,7 +236,7 @@ impl Leaf {
         let deadline_ms = (flags & HAS_DEADLINE != 0).then(&mut number);
         let digest = (flags & HAS_DIGEST != 0).then(number).map(Digest::from_bits);
         let value = self.large(value_bit(at));
-        let value = value.map_or(Value::String(Slice::Packed(rest)), Large::as_value);
+        let value = value.map_or(Value::String(Plain(Slice::Packed(rest))), Large::as_value);
         Row { key: self.key(at), found: Found { value, version, deadline_ms }, digest }
     }
 
@@ -358,6 +364,9 @@ impl Leaf {
 
     #[inline]
     fn large(&self, bit: u32) -> Option<&Large> {
+        if self.large_bits & bit == 0 {
+            return None;
+        }
         self.large_position(bit).ok().map(|position| &self.large[position])
     }
 
@@ -443,11 +452,13 @@ pub(in crate::kv::store) fn finish_hash(
 fn string_bytes(string: Slice<'_>) -> usize {
     match string {
         Slice::Packed(bytes) => with_rounding(bytes.len()),
-        Slice::Shared(bytes) => {
-            let bytes = REFERENCE_COUNT_BYTES + bytes.len();
-            size_of::<Large>() + allocated_bytes(bytes).min(bytes + PAGE_BYTES)
-        }
+        Slice::Shared(bytes) => long_string_bytes(bytes.len()),
     }
+}
+
+fn long_string_bytes(length: usize) -> usize {
+    let bytes = REFERENCE_COUNT_BYTES + length;
+    size_of::<Large>() + allocated_bytes(bytes).min(bytes + PAGE_BYTES)
 }
 
 /// Packed bytes, with their average share of the unused end of their buffer.

@@ -9,6 +9,9 @@ use crate::kv::bytes::Bytes;
 /// Rows prefetched together when iterating over the whole table.
 const PREFETCH_ROWS: usize = 16;
 
+/// Keys of one request that are prefetched together.
+const PREFETCH_KEYS: usize = 32;
+
 /// Size of a CPU cache line.
 const CACHE_LINE_BYTES: usize = 64;
 
@@ -24,6 +27,18 @@ impl Table {
     /// Prefetches the rows of these keys. A SET does not wait for the bytes of a long string.
     pub(in crate::kv::store) fn prefetch_sets(&mut self, keys: &[&[u8]]) {
         self.to_set = self.prefetch(keys, false);
+    }
+
+    /// The row of each key.
+    pub(in crate::kv::store) fn rows_of(&self, keys: &[Bytes]) -> Vec<Option<RowNumber>> {
+        let mut rows = Vec::with_capacity(keys.len());
+        for keys in keys.chunks(PREFETCH_KEYS) {
+            let mut hints = self.prefetch(&Vec::from_iter(keys.iter().map(|key| &key[..])), true);
+            rows.extend(
+                keys.iter().map(|key| hints.next(key, &self.rows).or_else(|| self.row_of(key))),
+            );
+        }
+        rows
     }
 
     fn prefetch(&self, keys: &[&[u8]], with_long_strings: bool) -> Prefetched {
@@ -73,7 +88,7 @@ impl Rows {
         let long_strings = || {
             leaves.iter().filter_map(|(leaf, at)| match leaf.large_value(*at)? {
                 Large::String(string) => Some(string),
-                Large::Collection(_) => None,
+                Large::Patched(_) | Large::Collection(_) => None,
             })
         };
         Bytes::prefetch_ref_counts(long_strings());

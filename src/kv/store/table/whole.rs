@@ -78,7 +78,7 @@ impl Table {
         self.skip_keys(0).map(|row| {
             let Row { key, found, .. } = self.get(row);
             let (string, collection) = match found.value {
-                Value::String(string) => (Some(string.get()), None),
+                Value::String(string) => (Some((string.joined().get(), string.is_patched())), None),
                 Value::Collection(collection) => (None, Some(collection)),
             };
             (key.get(), string, collection, found.version, found.deadline_ms)

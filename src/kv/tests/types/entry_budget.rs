@@ -37,7 +37,7 @@ impl Client {
         client
     }
 
-    fn control(&mut self, control: &Control) {
+    pub(super) fn control(&mut self, control: &Control) {
         let machine = &mut self.server.machine;
         machine.apply_control(machine.applied_index() + 1, 0, control, &mut Vec::new());
     }
@@ -101,8 +101,8 @@ fn a_slow_command_is_refused_by_its_price() {
         "DEL k0; KEYS *x",
         "DEL k0; SSCAN s 0 MATCH *x COUNT 9999",
         "DEL k0; LCS text text LEN",
-        &repeated(20, "APPEND big x;"),
-        &repeated(20, "SETBIT big # 1;"),
+        &repeated(400, "APPEND big x;"),
+        &repeated(400, "SETBIT big # 1;"),
         &repeated(40, "INCRBYFLOAT f 1e-4900;"),
         &format!("BITFIELD b{}", repeated(1000, " SET u8 # 1")),
     ];

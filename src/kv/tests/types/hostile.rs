@@ -107,7 +107,7 @@ pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
 fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, Option<u64>, Vec<u8>)> {
     let found = machine.store().find(key)?;
     let contents = match found.value {
-        Value::String(string) => string.to_vec(),
+        Value::String(string) => string.joined().to_vec(),
         Value::Collection(collection) => {
             assert!(!collection.is_void(), "an empty collection stays");
             collection.recomputed_hash().to_le_bytes().into()

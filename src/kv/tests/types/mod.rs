@@ -26,6 +26,7 @@ mod hyperloglog;
 mod list;
 mod notifications;
 mod once;
+mod patched;
 mod redelivery;
 mod script_budget;
 mod script_replicas;

@@ -31,8 +31,8 @@ const RANKED_RUN_MAX: usize = 4;
 const SPARSE_RANK_MAX: u8 = 32;
 
 /// Decoding this many bytes counts as one visit. Both are part of the log format.
-const DENSE_BYTES_PER_VISIT: usize = 32;
-const SPARSE_BYTES_PER_VISIT: usize = 8;
+const DENSE_BYTES_PER_VISIT: usize = 12;
+const SPARSE_BYTES_PER_VISIT: usize = 4;
 
 /// The string does not have exactly one possible rank for each register.
 pub(super) struct Corrupt;

@@ -2,6 +2,7 @@
 
 use crate::kv::bytes::Slice;
 use crate::kv::reply::{Reply, in_pairs};
+use crate::kv::store::StoredString;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Step, integer, is};
 
 /// Maximum product of the lengths of the two strings of an LCS, as in Redis. Its table takes one
@@ -23,7 +24,7 @@ struct Match {
 
 pub(super) fn describe(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let string = |key: &[u8]| match reader.string(key) {
-        Ok(string) => Ok(string.map(Slice::get).unwrap_or_default()),
+        Ok(string) => reader.budget.join(string.unwrap_or(StoredString::EMPTY)).map(Slice::get),
         Err(_) => Err(Failure::new("The specified keys must contain string values")),
     };
     let (a, b) = (string(arguments.word()?)?, string(arguments.word()?)?);

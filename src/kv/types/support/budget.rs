@@ -11,7 +11,7 @@ use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Slice;
 use crate::kv::collections::Member;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::store::{Deliveries, Found, Value};
+use crate::kv::store::{Deliveries, EntryContext, Found, PAGES_DIVISOR, StoredString, Value};
 use crate::limits::ENTRY_REPLY_BYTES_MAX;
 
 /// What each item of a reply counts in addition to its length.
@@ -129,6 +129,7 @@ impl Budget {
 
     /// Charges for visiting this many stored elements. A read that runs out of work on the applier
     /// starts again on another thread.
+    #[inline]
     pub(in crate::kv) fn visit(&self, elements: usize) -> Result<(), Failure> {
         let failure = || Failure(InvalidRequest::OutOfWork { keys_max: self.work.max }.into());
         self.work.take(elements).then_some(()).ok_or_else(failure)
@@ -145,7 +146,11 @@ impl Budget {
     }
 
     /// Charges for taking a step this many times.
+    #[inline]
     pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
+        if !self.has_prices() {
+            return Ok(());
+        }
         let price = step.price();
         self.surcharge(count.saturating_mul(price.visits))?;
         self.hold(count.saturating_mul(price.temporary_bytes))?;
@@ -190,22 +195,54 @@ impl Budget {
         Ok(())
     }
 
-    /// Charges for replacing what a key holds with an edited copy, a string of `length` bytes, in
-    /// the entry at `index`. A transaction or script keeps the original in case it is undone.
+    /// Charges for the work of editing what a key holds, in this many places. The result has
+    /// `length` bytes, apart from those that the command's arguments add.
+    pub(in crate::kv) fn edit(
+        &self,
+        entry: &EntryContext<'_>,
+        old: Option<Found<'_>>,
+        length: usize,
+        places: usize,
+    ) -> Result<(), Failure> {
+        if !entry.patches(length) {
+            self.process(length)?;
+            return self.charge(Step::CopyBlock, length / BLOCK_BYTES);
+        }
+        if let Some(Value::String(StoredString::Plain(unhashed))) = old.map(|old| old.value) {
+            self.process(unhashed.len())?;
+        }
+        self.charge(Step::EditPage, places)
+    }
+
+    /// Charges for the memory of an edited copy of what a key holds. Even a patched string is
+    /// copied now and then. A transaction or script keeps the original in case it is undone.
     pub(in crate::kv) fn rewrite(
         &self,
         old: Option<Found<'_>>,
         length: usize,
         index: u64,
     ) -> Result<(), Failure> {
-        self.charge(Step::CopyBlock, length / BLOCK_BYTES)?;
         let (old_bytes, is_original) = match old.map(|old| (old.value, old.version)) {
+            Some((Value::String(StoredString::Patched(old)), _)) => {
+                (old.len(), !old.was_edited_at(index))
+            }
             Some((Value::String(old), version)) => (old.len(), version != index),
             _ => (0, false),
         };
-        // The zeros that pad the string are copied from a buffer of their own.
-        self.hold(length.saturating_sub(old_bytes))?;
-        if is_original { self.keep(old_bytes) } else { self.hold(old_bytes) }
+        if is_original {
+            self.keep(old_bytes)
+        } else {
+            self.hold(old_bytes + length / PAGES_DIVISOR)
+        }
+    }
+
+    /// All bytes of a string in one piece, charged for.
+    pub(in crate::kv) fn join<'a>(&self, string: StoredString<'a>) -> Result<Slice<'a>, Failure> {
+        if string.is_patched() {
+            self.process(string.len())?;
+            self.charge(Step::CopyBlock, string.len() / BLOCK_BYTES)?;
+        }
+        Ok(string.joined())
     }
 
     /// Charges for items of the reply, which have `bytes` in total.

@@ -6,7 +6,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Collection, CollectionType};
 use crate::kv::database::Database;
 use crate::kv::request::KeySubset;
-use crate::kv::store::{Class, Databases, EntryContext, Store, Value};
+use crate::kv::store::{Class, Databases, EntryContext, Store, StoredString, Value};
 
 /// What a command that only reads is given.
 #[derive(Clone, Copy)]
@@ -62,8 +62,19 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Like `string`, for a command that needs all bytes in one piece.
+    pub(in crate::kv::types) fn joined_string(
+        self,
+        key: &[u8],
+    ) -> Result<Option<Slice<'a>>, Failure> {
+        self.string(key)?.map(|string| self.budget.join(string)).transpose()
+    }
+
     /// The string at a key. Fails if the key has another type.
-    pub(in crate::kv::types) fn string(self, key: &[u8]) -> Result<Option<Slice<'a>>, Failure> {
+    pub(in crate::kv::types) fn string(
+        self,
+        key: &[u8],
+    ) -> Result<Option<StoredString<'a>>, Failure> {
         match self.value(key) {
             None => Ok(None),
             Some(Value::String(string)) => Ok(Some(string)),

@@ -40,6 +40,8 @@ pub(in crate::kv) enum Step {
     /// Comparing 64 pairs of bytes for LCS.
     CompareSubsequences,
     EditBitField,
+    /// Replacing a page of a patched string, with its share of joining the pages.
+    EditPage,
     /// Encoding or counting all registers of a HyperLogLog.
     ScanRegisters,
     PushToList,
@@ -88,12 +90,13 @@ impl Step {
             Step::FormatScore => (10, 0, 0),
             Step::CompareSubsequences => (1, 8, 0),
             Step::EditBitField => (30, 160, 0),
+            Step::EditPage => (60, 0, 0),
             Step::ScanRegisters => (400, 0, 0),
             Step::PushToList => (3, 0, 0),
             Step::RemoveFromList => (9, 0, 0),
             Step::AddToSet => (16, 0, 0),
             Step::RemoveFromSet => (26, 0, 0),
-            Step::AddToSortedSet => (34, 0, 32),
+            Step::AddToSortedSet => (34, 48, 32),
             Step::RemoveFromSortedSet => (28, 0, 0),
             Step::AddToStream => (30, 0, 0),
             Step::VisitGroup => (30, 0, 400),

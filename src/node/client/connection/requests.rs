@@ -190,14 +190,14 @@ impl Connection {
     /// Gives a read or write its place, and merges it into the one before it if possible.
     pub(super) fn submit(
         &mut self,
-        request: ClientRequest,
+        mut request: ClientRequest,
         cost: Cost,
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
         use ClientRequest::{Read, Write};
         let is_merged = turn.last.as_mut().is_some_and(|last| {
-            let is_merged = match (&mut last.request, &request) {
+            let is_merged = match (&mut last.request, &mut request) {
                 (Write(Proposal::Single(batch)), Write(Proposal::Single(next)))
                 | (Read(batch), Read(next)) => batch.coalesce(next),
                 _ => false,

@@ -189,6 +189,10 @@ impl Queued<'_> {
         matches!(self.effect, QueuedEffect::Whole(Event { effect: Effect::Gap, .. }))
     }
 
+    pub fn is_patched(self) -> bool {
+        matches!(self.effect, QueuedEffect::Whole(Event { effect: Effect::Patched(_), .. }))
+    }
+
     /// See [`Event::bytes`].
     pub fn bytes(self) -> usize {
         match self.effect {

@@ -29,6 +29,21 @@ fn read_from(buffer: &ChangeBuffer, from: u64) -> Result<Vec<u64>, Gone> {
 }
 
 #[test]
+fn an_idle_buffer_drops_the_changes_of_compacted_entries() {
+    let buffer = ChangeBuffer::new(0, usize::MAX);
+    let deletion = |index| Event {
+        index,
+        database: Database::FIRST,
+        key: "k".into(),
+        effect: Effect::Deleted,
+    };
+    buffer.append((1..=3).map(deletion).collect(), 3, 0);
+    buffer.drop_compacted(2);
+    let subscribed = buffer.subscribe(ClientId(1), (Database::FIRST, b""), 2, None);
+    assert_eq!(subscribed, Err(Gone { complete_from: 3 }));
+}
+
+#[test]
 fn a_subscriber_continues_where_it_stopped() {
     let buffer = ChangeBuffer::new(0, 10_000);
     append(&buffer, vec![change(1, "a1"), change(2, "b1"), change(2, "a2")], 0);

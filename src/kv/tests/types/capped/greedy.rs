@@ -17,6 +17,8 @@ const STATEMENTS: &str = r"
     s = s .. s:sub(1, #s / 8) redis.call('ECHO', s)
     s = s .. s:sub(1, #s / 8) redis.call('PUBLISH', 'c', s)
     s = s .. s:sub(1, #s / 8) redis.call('XADD', 'k', 'MAXLEN', 0, '*', 'f', s)
+    redis.call('ZADD', 'zset-long', -i, i .. s) s = s .. s
+    redis.call('APPEND', 'k' .. i % 3, s)
     t[i] = s .. i
     t[i] = 'k' .. i
     t[i] = { x = i }
