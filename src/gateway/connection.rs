@@ -141,7 +141,10 @@ impl Connection {
 
 /// Removes `slot` from a queue in slot order, if it is there.
 fn remove_slot<T>(queue: &mut VecDeque<(Slot, T)>, slot: Slot) {
-    if let Ok(position) = queue.binary_search_by_key(&slot, |(slot, _)| *slot) {
+    // Requests mostly complete in order.
+    if queue.pop_front_if(|(first, _)| *first == slot).is_none()
+        && let Ok(position) = queue.binary_search_by_key(&slot, |(slot, _)| *slot)
+    {
         queue.remove(position);
     }
 }

@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::memory::{ChargedValue, MemoryBudget};
+use crate::kv::reply::Reply;
 use crate::protocol::wire::{DeferredValue, Sink};
 
 /// A value up to this length is always copied. The store hands out copies of such values anyway
@@ -124,6 +125,12 @@ impl Output {
         self.shared_bytes
     }
 
+    /// Makes space for the short values among these replies, so that the buffer grows only once.
+    pub fn reserve_for(&mut self, replies: &[Reply]) {
+        let lengths = replies.iter().map(Reply::bytes).filter(|it| *it <= SHORT_VALUE_BYTES_MAX);
+        self.buffer.reserve(lengths.map(|length| length + "$512\r\n\r\n".len()).sum());
+    }
+
     /// Appends an output of which nothing has been sent.
     pub fn append(&mut self, other: Output) {
         let end = self.end();
@@ -174,6 +181,9 @@ impl Output {
         if self.written >= self.buffer.len() / 2 {
             self.buffer.drain(..self.written);
             self.removed += std::mem::take(&mut self.written) as u64;
+            if self.buffer.is_empty() && self.buffer.capacity() > IDLE_BYTES_MAX {
+                self.buffer = Vec::new(); // shrinking would copy
+            }
             self.buffer.shrink_to(IDLE_BYTES_MAX.max(4 * self.buffer.len()));
             self.values.shrink_to(4 * self.values.len());
         }

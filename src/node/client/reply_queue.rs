@@ -217,6 +217,9 @@ impl ReplyQueue {
         let mut merged = places.take_while(|place| place.is_merged).peekable();
         match reply {
             Reply::List(replies) if merged.peek().is_some() => {
+                if offset == 0 {
+                    self.output.reserve_for(&replies);
+                }
                 for (place, reply) in iter::once(first).chain(merged).zip(replies) {
                     place.response = Some(Response::Reply(reply));
                 }

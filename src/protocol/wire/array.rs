@@ -90,6 +90,10 @@ impl Array {
     pub fn consume(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Progress) {
         let mut used = 0;
         loop {
+            used += self.consume_ordinary_arguments(&bytes[used..], limits);
+            if used > 0 && self.remaining == 0 {
+                return (used, self.take_result());
+            }
             match self.consume_part(&bytes[used..], limits) {
                 Ok(None) => return (used, Progress::Incomplete),
                 Ok(Some(part_bytes)) => used += part_bytes,
@@ -151,6 +155,29 @@ impl Array {
             true => Progress::Empty,
             false => Progress::Arguments(std::mem::take(&mut self.arguments)),
         }
+    }
+
+    /// Consumes the next arguments for as long as they are complete, valid and within all limits,
+    /// and returns their length in bytes. Everything else is left to `consume_part`.
+    fn consume_ordinary_arguments(&mut self, bytes: &[u8], limits: &Limits) -> usize {
+        if !matches!(self.expected, Expected::Length) || self.too_big.is_some() {
+            return 0;
+        }
+        let length_max = limits.key_bytes.min(limits.value_bytes);
+        let declared_max = limits.request_bytes.min(SKIPPED_BYTES_MAX);
+        let mut rest = bytes;
+        while self.remaining > 0
+            && let Some((argument, after)) = split_short_argument(rest)
+            && argument.len() <= length_max
+            && self.declared_bytes + argument.len() <= declared_max
+        {
+            self.arguments.push(Bytes::from(argument));
+            self.arguments_bytes += argument.len();
+            self.declared_bytes += argument.len();
+            (self.remaining, self.has_name, rest) = (self.remaining - 1, true, after);
+        }
+        self.consumed_bytes += bytes.len() - rest.len();
+        bytes.len() - rest.len()
     }
 
     /// Consumes one part and returns its length in bytes, or `None` if it is incomplete.
@@ -277,6 +304,23 @@ impl Array {
         self.arguments.retain(|name| name.len() <= NAME_BYTES_MAX);
         self.arguments_bytes = 0;
     }
+}
+
+/// A complete argument whose length has up to three digits, and the bytes after it.
+fn split_short_argument(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let digit = |byte: &u8| usize::from(byte - b'0');
+    let (length, rest) = match bytes.strip_prefix(b"$")? {
+        [a @ b'0'..=b'9', b'\r', b'\n', rest @ ..] => (digit(a), rest),
+        [a @ b'1'..=b'9', b @ b'0'..=b'9', b'\r', b'\n', rest @ ..] => {
+            (10 * digit(a) + digit(b), rest)
+        }
+        [a @ b'1'..=b'9', b @ b'0'..=b'9', c @ b'0'..=b'9', b'\r', b'\n', rest @ ..] => {
+            (100 * digit(a) + 10 * digit(b) + digit(c), rest)
+        }
+        _ => return None,
+    };
+    let (argument, rest) = rest.split_at_checked(length)?;
+    Some((argument, rest.strip_prefix(b"\r\n")?))
 }
 
 /// The number in `*3\r\n` or `$3\r\n` and the length of that line, or `None` if it is incomplete.
