@@ -10,14 +10,16 @@
 //! | write replies to a client | client writer | the client is on the blocking driver |
 //!
 //! Whatever a shortcut cannot finish at once goes to the step's own thread. No shortcut changes
-//! what is sent, stored or applied, or in which order, and none delays a request.
+//! what is sent, stored or applied, or in which order.
+//!
+//! [`submit`] also saves frames: it leaves a busy follower's messages to the next input.
 
 use std::sync::Arc;
 
 use super::apply;
 use super::client::{Client, ClientSocket, wake_all};
 use super::context::Node;
-use super::shared::{ApplyBatch, SharedServer, links::Link};
+use super::shared::{ApplyBatch, Outputs, SharedServer, links::Link};
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use crate::server::apply::Task;
@@ -25,15 +27,32 @@ use crate::transport::link::Sent;
 
 /// The largest batch that the calling thread executes. With more, that thread would be kept too
 /// long from the next commit.
-const INLINE_ENTRIES_MAX: usize = 4;
 const INLINE_TASKS_MAX: usize = 256;
+const INLINE_ENTRY_BYTES_MAX: usize = 64 * 1024;
 
 /// [`SharedServer::update`], with shortcuts for the work that results.
 pub fn update<R>(node: &Node, input: impl FnOnce(&mut Server) -> R) -> R {
     if !node.config.tuning.fast_paths {
         return node.server.update(input);
     }
-    let (result, mut outputs) = node.server.update_and_collect(input);
+    let (result, outputs) = node.server.update_and_collect(input);
+    perform(node, outputs);
+    result
+}
+
+/// [`update`] for clients' requests. While both this server and a follower are still busy with
+/// earlier entries, its messages wait for whichever finishes first, and then share a frame.
+pub fn submit(node: &Node, input: impl FnOnce(&mut Server)) {
+    let (busy, mut outputs) = node.server.update_and_collect(|server| {
+        input(server);
+        let raft = server.raft();
+        Vec::from_iter(raft.peers().filter(|peer| raft.can_batch_entries(*peer)))
+    });
+    outputs.send.retain(|peer| !busy.contains(peer));
+    perform(node, outputs);
+}
+
+fn perform(node: &Node, mut outputs: Outputs) {
     let peers = std::mem::take(&mut outputs.send);
     let small_batch = outputs.apply.take_if(|batch| is_small(batch));
     node.server.dispatch(outputs); // first, so that the disk works while this thread sends
@@ -47,7 +66,6 @@ pub fn update<R>(node: &Node, input: impl FnOnce(&mut Server) -> R) -> R {
     if let Some(batch) = small_batch {
         apply::execute(node, batch, &|clients| send_replies(node, clients));
     }
-    result
 }
 
 /// [`wake_all`], after writing what the clients' sockets accept without blocking.
@@ -88,9 +106,9 @@ fn try_send(server: &SharedServer, link: &Link, peer: ServerId) -> bool {
 }
 
 fn is_small(batch: &ApplyBatch) -> bool {
-    let entries = batch.tasks.iter().filter(|task| matches!(task, Task::Apply(_)));
+    let bytes = |task: &Task| if let Task::Apply(it) = task { it.entry.bytes() } else { 0 };
     batch.tasks.len() <= INLINE_TASKS_MAX
-        && entries.count() <= INLINE_ENTRIES_MAX
+        && batch.tasks.iter().map(bytes).sum::<usize>() <= INLINE_ENTRY_BYTES_MAX
         && batch.tasks.iter().all(Task::is_short)
 }
 

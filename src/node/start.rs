@@ -77,7 +77,7 @@ pub fn start_threads(
     let (memory_monitor, memory_wakeups) = notifier();
     let (reset_check, sighups) = notifier();
     let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
-    let (applier, apply_batches) = bounded(1);
+    let (applier, apply_batches) = notifier();
     let (client_timer, due_work) = unbounded();
     let (reclaimer, garbage) = bounded(GARBAGE_QUEUE_MAX);
     let (discovery, discovery_wakeups) = notifier();

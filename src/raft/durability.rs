@@ -154,6 +154,11 @@ impl Raft {
             || self.durable.pending_base.is_some()
     }
 
+    /// Whether a write has been taken and is not yet durable.
+    pub(super) fn is_writing(&self) -> bool {
+        self.durable.in_flight.is_some()
+    }
+
     /// Whether a write is in flight or waiting to be taken.
     pub fn waits_for_disk(&self) -> bool {
         self.durable.in_flight.is_some() || self.has_write()

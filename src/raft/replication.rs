@@ -179,7 +179,7 @@ impl Raft {
     /// Whether the next request needs an immediate reply: for a heartbeat, a probe or a read.
     /// Otherwise the follower replies only once the entries are on its disk, and does not reply to
     /// a request that carries only a new commit index.
-    fn needs_heartbeat_ack(&self, leader: &Leader, to: ServerId) -> bool {
+    pub(super) fn needs_heartbeat_ack(&self, leader: &Leader, to: ServerId) -> bool {
         let progress = &leader.progress[&to];
         progress.echo_due
             || progress.mode == (Mode::Probe { sent: false })

@@ -4,6 +4,7 @@
 //! also wake it. One wake-up can follow many events.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use crossbeam_channel::Sender;
 use mio::Waker;
@@ -25,6 +26,8 @@ pub struct PollQueue {
     pub events: Sender<PollEvent>,
     /// Interrupts the poll call.
     pub waker: Waker,
+    /// While this is false, the thread will look at the channel before it sleeps.
+    pub may_sleep: Arc<AtomicBool>,
 }
 
 impl PollQueue {
@@ -33,7 +36,9 @@ impl PollQueue {
     }
 
     pub(super) fn wake(&self) {
-        if let Err(error) = self.waker.wake() {
+        if self.may_sleep.swap(false, SeqCst)
+            && let Err(error) = self.waker.wake()
+        {
             log::error!("cannot wake the polling thread: {error}");
         }
     }

@@ -1,9 +1,9 @@
 use std::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::gateway::request::PendingRead;
+use crate::gateway::request::{PendingRead, Request};
 use crate::gateway::{ClientId, Slot};
-use crate::kv::request::{Action, Query, Statement};
+use crate::kv::request::{Action, Command, Proposal, Query, RequestId, Statement, encoding};
 use crate::node::shared::testing::{Harness, persist_all, server};
 use crate::raft::types::{Entry, EntryId, HardState, Index, Payload, SnapshotId, Term, Timestamp};
 use crate::raft::{Recovered, SnapshotOptions};
@@ -28,8 +28,17 @@ fn only_a_few_short_tasks_are_executed_inline() {
             statement: Statement::in_first(Action::Query(query)),
         })
     };
-    assert!(is_small(&batch(&entry, INLINE_ENTRIES_MAX)));
-    assert!(!is_small(&batch(&entry, INLINE_ENTRIES_MAX + 1)));
+    assert!(is_small(&batch(&entry, INLINE_TASKS_MAX)));
+    assert!(!is_small(&batch(&entry, INLINE_TASKS_MAX + 1)));
+    let pairs = vec![("key".into(), vec![0; 1000].into())];
+    let set = Statement::in_first(Action::Command(Command::SetMany { pairs, if_absent: false }));
+    let mut bytes = encoding::encode(&Proposal::Single(set), 0);
+    encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+    let payload = Payload::Command(crate::raft::types::Command(bytes));
+    let entry = Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload };
+    let (count, entry) = (INLINE_ENTRY_BYTES_MAX / entry.bytes(), Task::Apply(entry.into()));
+    assert!(is_small(&batch(&entry, count)));
+    assert!(!is_small(&batch(&entry, count + 1)));
     assert!(is_small(&batch(&read(Query::AppliedIndex), INLINE_TASKS_MAX)));
     assert!(!is_small(&batch(&read(Query::AppliedIndex), INLINE_TASKS_MAX + 1)));
     assert!(!is_small(&batch(&read(Query::Keys { pattern: "*".into() }), 1)));
@@ -56,6 +65,39 @@ fn leader_with_pending_chunk() -> Server {
         }
     }
     panic!("the follower is never sent the snapshot");
+}
+
+#[test]
+fn entries_are_batched_only_while_two_inputs_are_certain_and_no_read_waits() {
+    let [mut leader, mut follower] =
+        [1, 2].map(|id| server(id, 2, Recovered::default(), SnapshotOptions::NEVER));
+    let mut exchange = |leader: &mut Server, messages| {
+        follower.receive(ServerId(1), messages);
+        persist_all(&mut follower);
+        leader.receive(PEER, follower.take_outgoing(ServerId(1)));
+    };
+    for now_ms in 1..200 {
+        leader.tick(now_ms);
+        persist_all(&mut leader);
+        let messages = leader.take_outgoing(PEER);
+        exchange(&mut leader, messages);
+    }
+    let flush = Proposal::Single(Statement::in_first(Action::Command(Command::Flush)));
+    leader.submit_requests([(ClientId(1), Slot(0), Request::write(&flush, 0))]);
+    let write = leader.take_write(usize::MAX).expect("it has appended the entry");
+    assert!(!leader.raft().can_batch_entries(PEER), "the follower has nothing to acknowledge");
+    let messages = leader.take_outgoing(PEER);
+    assert!(leader.raft().can_batch_entries(PEER));
+
+    let [mut synced, mut acknowledged, mut reading] = [(); 3].map(|()| leader.clone());
+    synced.persisted(write.ticket);
+    exchange(&mut acknowledged, messages);
+    let read = Request::read(Statement::in_first(Action::Query(Query::Count)));
+    reading.submit_requests([(ClientId(2), Slot(0), read)]);
+    assert_eq!(
+        [synced, acknowledged, reading].map(|it| it.raft().can_batch_entries(PEER)),
+        [false; 3]
+    );
 }
 
 /// The peer's end of a link that is up.

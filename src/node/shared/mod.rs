@@ -43,7 +43,7 @@ pub mod waiters;
 
 use std::thread;
 
-pub use self::server::{ApplyBatch, Channels, SharedServer};
+pub use self::server::{ApplyBatch, Channels, Outputs, SharedServer};
 use super::error::ServeError;
 
 /// Starts a named thread that the server cannot run without.

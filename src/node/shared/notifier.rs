@@ -1,58 +1,132 @@
-//! A channel that only wakes a thread.
+//! A channel that wakes a thread, and holds at most one message.
 //!
-//! A notification carries no data: the woken thread takes all the work that has accumulated. The
-//! channel therefore holds at most one, and sending never blocks.
+//! A notification usually carries no data: the woken thread takes all the work that has
+//! accumulated. Sending never blocks.
+//!
+//! The receiver parks its thread instead of blocking in the channel. `Receiver::recv` yields the
+//! processor several times before it sleeps, and on a busy host each yield gives away a whole time
+//! slice. A thread that `Select` wakes needs a lock that the sender still holds, and sleeps again.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::thread::{self, Thread};
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Select, Sender, bounded};
+use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError, bounded};
+use parking_lot::Mutex;
 
 /// The sending end. Any number of threads may hold a clone.
-#[derive(Clone, Debug)]
-pub struct Notifier(Sender<()>);
-
-/// The receiving end, owned by the thread to be woken.
 #[derive(Debug)]
-pub struct Wakeups(Receiver<()>);
+pub struct Notifier<T = ()>(Arc<(Sender<T>, Unparker)>);
+
+/// The receiving end, owned by the thread to be woken. Only one thread may wait at a time.
+#[derive(Debug)]
+pub struct Wakeups<T = ()> {
+    messages: Receiver<T>,
+    parked: Parked,
+}
+
+/// The receiving thread, if it may be asleep.
+type Parked = Arc<Mutex<Option<Thread>>>;
+
+/// Also wakes the thread when it is dropped, which is after the channel has been closed.
+#[derive(Debug)]
+struct Unparker(Parked);
 
 /// Creates both ends.
-pub fn notifier() -> (Notifier, Wakeups) {
-    let (sender, receiver) = bounded(1);
-    (Notifier(sender), Wakeups(receiver))
+pub fn notifier<T>() -> (Notifier<T>, Wakeups<T>) {
+    let ((sender, messages), parked) = (bounded(1), Parked::default());
+    (Notifier(Arc::new((sender, Unparker(Arc::clone(&parked))))), Wakeups { messages, parked })
+}
+
+impl<T> Notifier<T> {
+    /// Fails if the last message has not been received.
+    pub fn try_send(&self, message: T) -> Result<(), TrySendError<T>> {
+        let (sender, unparker) = &*self.0;
+        sender.try_send(message).inspect(|()| unparker.unpark())
+    }
 }
 
 impl Notifier {
     /// Wakes the thread, or makes its next wait return at once.
     pub fn notify(&self) {
-        let _already_pending = self.0.try_send(());
+        let _already_pending = self.try_send(());
+    }
+}
+
+impl<T> Clone for Notifier<T> {
+    fn clone(&self) -> Notifier<T> {
+        Notifier(Arc::clone(&self.0))
+    }
+}
+
+impl Unparker {
+    fn unpark(&self) {
+        let parked = self.0.lock().take();
+        parked.inspect(Thread::unpark);
+    }
+}
+
+impl Drop for Unparker {
+    fn drop(&mut self) {
+        self.unpark();
+    }
+}
+
+impl<T> Wakeups<T> {
+    /// Blocks until there is a message. Returns `None` at the deadline, or once every [`Notifier`]
+    /// has been dropped.
+    pub fn receive(&self, deadline: Option<Instant>) -> Option<T> {
+        loop {
+            // First, so that whoever sends after the check finds the thread.
+            self.parked.lock().replace(thread::current());
+            match (self.messages.try_recv(), deadline) {
+                (Err(TryRecvError::Empty), None) => thread::park(),
+                (Err(TryRecvError::Empty), Some(deadline)) => {
+                    thread::park_timeout(deadline.checked_duration_since(Instant::now())?);
+                }
+                (result, _) => return result.ok(),
+            }
+        }
+    }
+
+    /// Whether the next wait would return at once.
+    pub fn is_pending(&self) -> bool {
+        !self.messages.is_empty()
     }
 }
 
 impl Wakeups {
     /// Blocks until notified. Returns `false` once every [`Notifier`] has been dropped.
     pub fn wait(&self) -> bool {
-        receive(&self.0).is_some()
-    }
-
-    /// Whether the next wait would return at once.
-    pub fn is_pending(&self) -> bool {
-        !self.0.is_empty()
+        self.receive(None).is_some()
     }
 
     /// Blocks until notified, for at most `timeout`. Returns whether it was notified.
     pub fn wait_timeout(&self, timeout: Duration) -> bool {
-        let mut select = Select::new();
-        select.recv(&self.0);
-        select.select_timeout(timeout).is_ok_and(|ready| ready.recv(&self.0).is_ok())
+        self.receive(Instant::now().checked_add(timeout)).is_some()
     }
 }
 
-/// A blocking receive; `None` once all senders are gone.
-///
-/// `Receiver::recv` yields the processor several times before it sleeps. On a busy host each yield
-/// gives away a whole time slice, which a message cannot cut short. `Select` sleeps at once.
-pub fn receive<T>(receiver: &Receiver<T>) -> Option<T> {
-    let mut select = Select::new();
-    select.recv(receiver);
-    select.select().recv(receiver).ok()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_wakeup_is_lost_and_the_last_notifier_ends_the_wait() {
+        let ((ping, pings), (pong, pongs)) = (notifier(), notifier());
+        thread::spawn(move || {
+            while pings.wait() {
+                pong.notify();
+            }
+        });
+        let (started, timeout) = (Instant::now(), Duration::from_secs(60));
+        for _ in 0..2_000 {
+            ping.notify();
+            assert!(pongs.wait_timeout(timeout));
+        }
+        assert!(!pongs.wait_timeout(Duration::from_millis(5)));
+        drop(ping);
+        assert!(!pongs.wait_timeout(timeout));
+        assert!(started.elapsed() < timeout);
+    }
 }

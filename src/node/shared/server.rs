@@ -49,7 +49,7 @@ pub struct Channels {
     /// Wakes each peer's sender.
     pub links: Arc<Links>,
     /// Carries work to the applier. Its capacity is one: only one batch is ever in flight.
-    pub applier: Sender<ApplyBatch>,
+    pub applier: Notifier<ApplyBatch>,
     /// Wakes the snapshotter.
     pub snapshotter: Notifier,
     /// Large values to be freed.
@@ -388,12 +388,15 @@ mod tests {
         let harness = Harness::new(leader_of_one());
         let read = |id| [(ClientId(id), Slot(0), Request::StaleRead(Query::Count))];
         harness.server.update(|server| server.submit(read(1)));
-        harness.batches.try_recv().expect("the first batch");
+        harness.batches.receive(Some(Instant::now())).expect("the first batch");
         harness.server.update(|server| server.submit(read(2)));
         harness.server.report_executed(Executed::default(), None, false);
-        assert!(harness.batches.try_recv().is_err(), "the first batch is not complete");
+        assert!(!harness.batches.is_pending(), "the first batch is not complete");
         harness.server.report_executed(Executed::default(), None, true);
-        assert_eq!(harness.batches.try_recv().expect("the second batch").tasks.len(), 1);
+        assert_eq!(
+            harness.batches.receive(Some(Instant::now())).expect("the second batch").tasks.len(),
+            1
+        );
     }
 
     #[test]
@@ -419,7 +422,7 @@ mod tests {
             }
         });
         harness.server.update(submit_oversized_write);
-        (harness.batches.try_recv().is_ok(), !harness.shutdown.is_empty())
+        (harness.batches.receive(Some(Instant::now())).is_some(), !harness.shutdown.is_empty())
     }
 
     #[test]

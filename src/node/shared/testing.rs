@@ -19,7 +19,7 @@ pub struct Harness {
     pub server: Arc<SharedServer>,
     pub links: Arc<Links>,
     pub log_writer: Wakeups,
-    pub batches: Receiver<ApplyBatch>,
+    pub batches: Wakeups<ApplyBatch>,
     pub shutdown: Receiver<ShutdownReason>,
 }
 
@@ -31,7 +31,7 @@ impl Harness {
             links.add(peer, Link::new(notifier().0, notifier().0));
         }
         let (log_writer, log_writer_wakeups) = notifier();
-        let (applier, batches) = bounded(1);
+        let (applier, batches) = notifier();
         let (shutdown, reasons) = bounded(4);
         let snapshotter = notifier().0;
         let channels = Channels {

@@ -3,17 +3,15 @@
 //! It works outside the server mutex, so a slow command delays no heartbeat. Entries that commit
 //! in the meantime arrive together as its next batch.
 
-use crossbeam_channel::Receiver;
-
 use crate::node::client::wake_all;
 use crate::node::context::Node;
 use crate::node::shared::ApplyBatch;
-use crate::node::shared::notifier::receive;
+use crate::node::shared::notifier::Wakeups;
 use crate::node::{apply, fast_path};
 
 /// The body of the thread.
-pub fn run(node: &Node, batches: &Receiver<ApplyBatch>) {
-    while let Some(batch) = receive(batches) {
+pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
+    while let Some(batch) = batches.receive(None) {
         apply::execute(node, batch, &|clients| match node.config.tuning.fast_paths {
             true => fast_path::send_replies(node, clients), // ext::fast_path
             false => wake_all(clients.iter().map(AsRef::as_ref)),

@@ -156,7 +156,7 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
     }
     let submit = |server: &mut Server| server.submit_requests(requests.drain(..));
     match node.config.tuning.fast_paths {
-        true => fast_path::update(node, submit), // ext::fast_path
+        true => fast_path::submit(node, submit), // ext::fast_path
         false => node.server.update(submit),
     }
 }

@@ -7,14 +7,16 @@
 //! Readiness is edge-triggered: the system reports a socket once, and the poller must remember that
 //! it may hold more. Input that waits inside TLS is never reported at all.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::mem;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, unbounded};
+use foldhash::HashMap;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
 
@@ -41,6 +43,8 @@ const WAKER: Token = Token(0);
 pub struct Poller {
     poll: Poll,
     queue: Receiver<PollEvent>,
+    /// See [`PollQueue::may_sleep`].
+    may_sleep: Arc<AtomicBool>,
     entries: HashMap<ClientId, Entry>,
     /// Clients to be served in the next round without waiting for an event.
     runnable: Vec<ClientId>,
@@ -148,10 +152,12 @@ impl Poller {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
         let (events, queue) = unbounded();
+        let may_sleep = Arc::default();
         let poller = Poller {
             poll,
             queue,
-            entries: HashMap::new(),
+            may_sleep: Arc::clone(&may_sleep),
+            entries: HashMap::default(),
             runnable: Vec::new(),
             deadlines: BTreeSet::new(),
             requests: Vec::new(),
@@ -159,7 +165,7 @@ impl Poller {
             read_buffer: vec![0; READ_BYTES],
             write_buffer: Vec::new(),
         };
-        Ok((poller, PollQueue { events, waker }))
+        Ok((poller, PollQueue { events, waker, may_sleep }))
     }
 
     /// The body of the thread.
@@ -179,12 +185,15 @@ impl Poller {
 
     fn wait(&mut self, events: &mut Events) {
         let until = |(at, _): &(Instant, _)| at.saturating_duration_since(Instant::now());
-        let is_busy = !self.runnable.is_empty();
+        // In this order, so that a sender sees the flag or this thread sees the event.
+        self.may_sleep.store(true, SeqCst);
+        let is_busy = !self.runnable.is_empty() || !self.queue.is_empty();
         let timeout =
             if is_busy { Some(Duration::ZERO) } else { self.deadlines.first().map(until) };
         if let Err(error) = self.poll.poll(events, timeout) {
             assert_eq!(error.kind(), ErrorKind::Interrupted, "cannot poll the clients: {error}");
         }
+        self.may_sleep.store(false, SeqCst);
     }
 
     fn take_socket_events(&mut self, events: &Events) {

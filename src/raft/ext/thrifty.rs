@@ -12,6 +12,8 @@
 //!
 //! A follower that lacks committed entries cannot win an election (§5.4.1). If it times out first,
 //! its pre-vote prompts a better candidate to campaign (`fast_retry`).
+//!
+//! A caller can also batch entries for the majority, for a much shorter time: `can_batch_entries`.
 
 use std::cmp::Reverse;
 
@@ -21,7 +23,7 @@ use crate::raft::{Leader, Raft, Role};
 
 /// A batch of this size is sent without waiting for the tick. A larger one would save little and
 /// cause a burst of work on the follower.
-const DEFERRED_BYTES_MAX: u64 = 8 * 1024;
+const DEFERRED_BYTES_MAX: u64 = 256 * 1024;
 
 /// How often the commit index advances.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -47,6 +49,15 @@ impl Raft {
         for progress in leader.progress.values_mut() {
             progress.may_get_entries = true;
         }
+    }
+
+    /// Whether the caller may leave new entries for this follower until the next input. One is sure
+    /// to come soon: the end of the leader's own write, or the follower's acknowledgement.
+    pub(crate) fn can_batch_entries(&self, follower: ServerId) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        self.is_writing()
+            && leader.progress.get(&follower).is_some_and(|it| it.in_flight_bytes() > 0)
+            && !self.needs_heartbeat_ack(leader, follower)
     }
 
     /// Whether this follower's unsent entries can wait for the next tick.

@@ -150,7 +150,7 @@ fn a_large_batch_is_sent_to_all_at_once() {
         (options.quick_commits, options.backlog_bytes_max) = (0, 1 << 20);
     });
     leader
-        .propose(Command::from(vec![0; 8 * 1024].as_slice()))
+        .propose(Command::from(vec![0; 256 * 1024].as_slice()))
         .expect("the entry is within the limits");
     assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
 }

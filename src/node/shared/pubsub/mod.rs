@@ -94,6 +94,11 @@ impl PubSub {
     /// Moves the messages and the changes of subscriptions from `events` to the queue. `channels`
     /// is the table after the events. Call it before the next batch can start.
     pub fn append(&self, events: &mut Vec<Event>, channels: &Channels, restored_at: Option<u64>) {
+        let is_change = |event: &Event| matches!(event.effect, Effect::Subscriptions(_));
+        let is_unchanged = restored_at.is_none() && !events.iter().any(is_change);
+        if is_unchanged && channels.clients(self.status.host).next().is_none() {
+            return events.retain(|event| !event.is_message()); // nobody here subscribes
+        }
         let mut queue = self.queue.lock();
         let (mut restore, mut has_changed) = (restored_at, restored_at.is_some());
         // A batch is admitted whole, so that one large entry does not overflow the queue.
