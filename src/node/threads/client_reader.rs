@@ -68,6 +68,11 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         if report.has_output {
             fast_path::send_own_replies(node, client); // replies to PING and the like
         }
+        if !node.clients.memory().is_plentiful(0) {
+            // ext::memory: the budget covers neither these nor the thread's free pages.
+            (received, requests) = (Vec::new(), Vec::new());
+            mimalloc::collect(true);
+        }
         match next {
             Next::Read { deadline } => match client_driver::poller_if_busy(node) {
                 None => input.read(node, client, &report, deadline, &mut received),

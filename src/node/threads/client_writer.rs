@@ -29,6 +29,9 @@ pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         if buffer.capacity() > IDLE_BYTES_MAX {
             buffer = Vec::new();
         }
+        if !node.clients.memory().is_plentiful(0) {
+            mimalloc::collect(true); // ext::memory: see `client_reader`
+        }
         match flushed {
             Flushed::Done => {}
             Flushed::Stalled if client.stalled_for() >= timeout => {

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::io::{self, Read, Write};
 use std::thread;
 
-use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, fast_paths, wait_for};
 
 const MIB: usize = 1024 * 1024;
 
@@ -35,7 +35,12 @@ impl Server {
         let timeout = "request_arrival_ms = 600000";
         cluster.limit(&format!("client_memory_bytes = {BUDGET_BYTES}\n{timeout}\n{limits}"));
         cluster.init(1);
-        cluster.serve(1);
+        // The allocator returns free pages after a delay. With a thread per client, the peak would
+        // then depend on which threads happened to run. Without the delay, it is what is in use.
+        match fast_paths() {
+            true => cluster.serve(1),
+            false => cluster.serve_after(1, "export MIMALLOC_ARENA_PURGE_MULT=0"),
+        }
         cluster.wait_until_settled();
         let (client, baseline_kib) = (open(&cluster), cluster.peak_memory_kib(1));
         Server { cluster, client, baseline_kib }
