@@ -97,7 +97,7 @@ def main():
         print(f"{unit}: {len(expected) - len(missed)} of {len(expected)}", flush=True)
         for name in missed:
             print(f"    {'known ' if name in known else 'FAILED'}  {name}")
-        if arguments.verbose:
+        if arguments.verbose or not passed:
             print(re.sub(r"^\[(ok|skip|ignore)\].*\n", "", output, flags=re.MULTILINE))
         expected_count += len(expected)
         missed_count += len(missed)
