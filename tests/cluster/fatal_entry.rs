@@ -84,13 +84,15 @@ fn the_entry_that_a_server_has_died_at_is_skipped_without_force_also_by_a_restor
     cluster.wait_until_settled();
     let mut client = Connection::open(&cluster.address(1));
     assert_eq!(client.call("SET k before"), "+OK");
-    let status = cluster.status(1).expect("it runs");
-    let entry = format!("{}@T{}", status.commit + 1, status.term);
     client.send(FATAL);
     cluster.wait_exit(1, TIMEOUT);
     cluster.serve_after(1, CAP);
     cluster.wait_exit(1, TIMEOUT);
-    assert_skip(&cluster, 1, &[&entry], 0, "as a request that failed");
+    // The leader may append an entry of its own at any time, so the index cannot be predicted.
+    let (_, dump) = run(&cluster, &["log", "dump"], 1, &[]);
+    let line = dump.lines().find(|line| line.contains("EVAL")).expect(&dump);
+    let entry = line.split_whitespace().find(|word| word.contains("@T")).expect(&dump);
+    assert_skip(&cluster, 1, &[entry], 0, "as a request that failed");
 
     let mut restore = cluster.command("restore", 1, &cluster.data(1));
     let output = restore.arg(cluster.data(1)).args(["--replace", "--alone"]).output();
