@@ -180,7 +180,7 @@ impl Execution {
                 if self.fits_reply(reply.bytes())? {
                     return Ok(reply);
                 }
-                // Patched strings have been joined for it all the same.
+                // The reply is dropped, but building it may have copied patched strings.
                 self.budget.charge(Step::CopyBlock, reply.bytes() / BLOCK_BYTES)?;
                 return Ok(too_big());
             }

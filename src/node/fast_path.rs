@@ -12,7 +12,7 @@
 //! Whatever a shortcut cannot finish at once goes to the step's own thread. No shortcut changes
 //! what is sent, stored or applied, or in which order.
 //!
-//! [`submit`] also saves frames: it leaves a busy follower's messages to the next input.
+//! [`submit`] also saves frames: new entries for a busy follower wait, and are sent together.
 
 use std::sync::Arc;
 
@@ -40,8 +40,8 @@ pub fn update<R>(node: &Node, input: impl FnOnce(&mut Server) -> R) -> R {
     result
 }
 
-/// [`update`] for clients' requests. While both this server and a follower are still busy with
-/// earlier entries, its messages wait for whichever finishes first, and then share a frame.
+/// [`update`] for clients' requests. While this server is syncing and a follower has entries to
+/// acknowledge, that follower's messages wait for the sync or the acknowledgement.
 pub fn submit(node: &Node, input: impl FnOnce(&mut Server)) {
     let (busy, mut outputs) = node.server.update_and_collect(|server| {
         input(server);

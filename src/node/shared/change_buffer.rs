@@ -307,7 +307,7 @@ impl State {
 
     fn drop_old(&mut self, compacted_index: u64, dropped_max: usize, bytes_max: usize) {
         if self.versions.bytes > 0 {
-            // They give way to other changes, down to half of the space.
+            // Long strings are dropped before other changes, but may keep half of the space.
             self.versions.trim(self.start, bytes_max.saturating_sub(self.bytes).max(bytes_max / 2));
         }
         let mut dropped = 0;

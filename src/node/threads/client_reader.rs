@@ -69,7 +69,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
             fast_path::send_own_replies(node, client); // replies to PING and the like
         }
         if !node.clients.memory().is_plentiful(0) {
-            // ext::memory: the budget covers neither these nor the thread's free pages.
+            // ext::memory: the budget covers neither these buffers nor the thread's free pages.
             (received, requests) = (Vec::new(), Vec::new());
             mimalloc::collect(true);
         }
