@@ -124,8 +124,8 @@ class Cluster:
             subprocess.run(self.command("init", number), check=True, capture_output=True)
         try:
             self.start()
-        except BaseException:
-            self.kill()
+        except BaseException as error:
+            self.__exit__(type(error))
             raise
         return self
 

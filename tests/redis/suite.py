@@ -51,11 +51,20 @@ def source_tree():
     return next(directory.glob("redis-*/tests")).parent
 
 
-def copy_without_functions(source, directory):
-    """The only patch: most tests of scripts run twice, and the pass with FCALL is left out."""
+def patched_copy(source, directory):
     shutil.copytree(source / "tests", directory / "tests")
+    # Most tests of scripts run twice. The pass with FCALL is left out.
     unit = directory / "tests/unit/scripting.tcl"
     unit.write_text(unit.read_text().replace("foreach is_eval {0 1}", "foreach is_eval {1}"))
+    # A subscriber is counted until the close of its connection is committed. The tests that count
+    # subscribers therefore wait until those of the previous test are gone.
+    unit = directory / "tests/unit/pubsub.tcl"
+    is_idle = "[r pubsub channels] eq {} && [r pubsub numpat] == 0"
+    wait = f"wait_for_condition 1000 10 {{{is_idle}}} else {{fail {{subscribers remain}}}}"
+    text = re.sub(r'test "(?!Keyspace).*" \{\n', rf"\g<0>{wait}\n", unit.read_text())
+    # Two tests publish without waiting for the three confirmations of an UNSUBSCRIBE.
+    race = r"(unsubscribe \$rd1)(\s+assert_equal 0 \[r publish)"
+    unit.write_text(re.sub(race, r"\1; $rd1 read; $rd1 read; $rd1 read\2", text))
     return directory
 
 
@@ -81,7 +90,7 @@ def main():
     parser.add_argument("--verbose", action="store_true", help="show the output of the tests")
     arguments = parser.parse_args()
     directory, known = tempfile.TemporaryDirectory(), known_differences()
-    source = copy_without_functions(source_tree(), Path(directory.name))
+    source = patched_copy(source_tree(), Path(directory.name))
     expected_count = missed_count = unknown_count = 0
     for unit in arguments.units:
         with servers.redis() as port:
