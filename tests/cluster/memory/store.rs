@@ -5,17 +5,23 @@ use std::time::Duration;
 use crate::support::{Cluster, Connection, wait_for};
 
 const KEYS: usize = 1_000_000;
-const KEYS_PER_REQUEST: usize = 1000;
+const KEYS_PER_PIPELINE: usize = 1000;
 const TAIL_BYTES: usize = 4 * 1024 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Sends a command for each group of keys. They come in scattered order, each followed by `value`.
+/// Sends a command for each key, in scattered order, with `value` as its last argument.
+///
+/// Commands with many keys would count as slow entries. They cause a snapshot at a point that
+/// depends on the machine's speed, and what it copies would add to the resident memory.
 fn for_all_keys(client: &mut Connection, command: &str, value: &str, keys: usize) {
-    for first in (0..keys).step_by(KEYS_PER_REQUEST) {
-        let numbers = (first..first + KEYS_PER_REQUEST).map(|number| number * 7919 % KEYS);
-        let arguments: String = numbers.map(|it| format!(" key:{it:07} {value}")).collect();
-        let reply = client.call(&format!("{command}{arguments}"));
-        assert!(!reply.starts_with('-'), "{reply}");
+    for first in (0..keys).step_by(KEYS_PER_PIPELINE) {
+        let numbers = (first..first + KEYS_PER_PIPELINE).map(|number| number * 7919 % KEYS);
+        client
+            .send(&String::from_iter(numbers.map(|it| format!("{command} key:{it:07} {value}\n"))));
+        for _ in 0..KEYS_PER_PIPELINE {
+            let reply = client.line();
+            assert!(reply == "+OK" || reply == ":1", "{reply}");
+        }
     }
 }
 
@@ -40,7 +46,7 @@ fn a_million_keys_take_little_memory() {
             println!("{value_bytes}-byte values, {what}: {} bytes", growth());
         };
 
-        for_all_keys(client, "MSET", &"v".repeat(value_bytes), KEYS);
+        for_all_keys(client, "SET", &"v".repeat(value_bytes), KEYS);
         wait_until_below("the keys take little memory", KEYS * key_bytes_max);
         let dataset_bytes = info(client, "used_memory_dataset");
         assert!(dataset_bytes <= growth() * 6 / 5, "{dataset_bytes} bytes are reported");
@@ -61,7 +67,7 @@ fn the_memory_of_deleted_keys_returns_to_the_system() {
     let idle_bytes = cluster.resident_bytes(1);
     let growth = || cluster.resident_bytes(1).saturating_sub(idle_bytes);
 
-    for_all_keys(client, "MSET", &"v".repeat(3000), KEYS);
+    for_all_keys(client, "SET", &"v".repeat(3000), KEYS);
     assert!(growth() > 3000 * KEYS);
     for_all_keys(client, "DEL", "", KEYS);
     wait_for("the memory has been returned", TIMEOUT, || (growth() < 1000 * KEYS).then_some(()));
