@@ -58,6 +58,10 @@ pub const CONNECTION_NAME_BYTES_MAX: usize = 256;
 /// when the entry is applied.
 pub const REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
+/// Maximum number of names in COMMAND INFO or COMMAND DOCS. A name may be repeated, and each
+/// description takes several KiB.
+pub(crate) const DESCRIBED_COMMANDS_MAX: usize = 10_000;
+
 /// Lowest allowed value of `limits.reply_bytes`. Introspection replies must still fit.
 pub const REPLY_BYTES_FLOOR: usize = 64 * 1024;
 

@@ -3,7 +3,7 @@
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::command::{Bytes, Command, Database, Operation, Query, Watch, Write};
 use raft_server::protocol::{
-    ClientRequest, InvalidRequest, Protocol, Reply, Session, Step, commands,
+    ClientRequest, InvalidRequest, Limits, Protocol, Reply, Session, Step, commands,
 };
 
 use super::server::{
@@ -383,6 +383,21 @@ fn command_describes_the_table() {
     );
     assert!(set.contains("*6\n+name\n+nx\n+type\n+pure-token\n+token\n+NX\n"), "{set}");
     assert!(set.contains("*6\n+name\n+seconds\n+type\n+integer\n+token\n+EX\n"), "{set}");
+}
+
+#[test]
+fn repeated_names_cannot_make_a_description_of_unlimited_size() {
+    let mut session = Session::new(7, String::new(), Limits::default(), scripts());
+    for (subcommand, header) in [("INFO", "*10000\r\n"), ("DOCS", "*20000\r\n")] {
+        let refusal = "-TOOBIG command names: 10001, the limit is 10000\r\n";
+        for (names, start) in [(10_000, header), (10_001, refusal)] {
+            let request = format!("COMMAND {subcommand}{}\n", " get".repeat(names));
+            let Step::Reply(reply) = next(&mut session, &request) else { panic!("no reply") };
+            let mut encoded = Vec::new();
+            Protocol::Resp2.encode(&reply, &mut encoded);
+            assert_eq!(String::from_utf8_lossy(&encoded[..start.len()]), start);
+        }
+    }
 }
 
 #[test]

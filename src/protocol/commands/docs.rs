@@ -8,6 +8,7 @@ use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
 use crate::kv::glob::Pattern;
 use crate::kv::types::{Arguments, Section, Spec, is};
+use crate::limits::DESCRIBED_COMMANDS_MAX;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
 use super::table::{find, listed};
@@ -22,8 +23,8 @@ pub(super) fn command(context: &Context<'_>, mut arguments: Arguments<'_>) -> Pa
     let names = arguments.rest();
     let reply = match word {
         None => info(&[]),
-        Some(word) if is(word, "INFO") => info(names),
-        Some(word) if is(word, "DOCS") => docs(names),
+        Some(word) if is(word, "INFO") => info(within_limit(names)?),
+        Some(word) if is(word, "DOCS") => docs(within_limit(names)?),
         Some(word) if is(word, "GETKEYS") => key_positions::keys_of(names)?,
         Some(word) if is(word, "COUNT") && names.is_empty() => count(),
         Some(word) if is(word, "LIST") => list(context, names)?,
@@ -36,6 +37,14 @@ pub(super) fn command(context: &Context<'_>, mut arguments: Arguments<'_>) -> Pa
         }
     };
     Ok(Invocation::Reply(reply))
+}
+
+fn within_limit(names: &[Bytes]) -> Result<&[Bytes], InvalidRequest> {
+    if names.len() > DESCRIBED_COMMANDS_MAX {
+        let text = format!("command names: {}, the limit is {DESCRIBED_COMMANDS_MAX}", names.len());
+        return Err(InvalidRequest::TooBig(text));
+    }
+    Ok(names)
 }
 
 /// COMMAND COUNT
