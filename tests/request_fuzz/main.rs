@@ -252,23 +252,24 @@ fn run_session(
     }
 }
 
-fn execute(seed: u64, input: &mut Vec<u8>, encoded: &mut [Vec<u8>; 2]) {
-    let mut rng = Rng::with_seed(seed);
-    stream(&mut rng, input);
-    encoded.iter_mut().for_each(Vec::clear);
+/// Feeds `input` to a session in one piece, and checks the peak allocation.
+fn check_allocation(input: &[u8], login: Login, encoded: &mut Vec<u8>) {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();
-    let (whole, login) = (input.len(), Login::of(seed));
-    run_session(input, login, || whole, &mut encoded[0]);
+    run_session(input, login, || input.len(), encoded);
     let allocated = ALLOCATOR.peak_usage().saturating_sub(before);
     let has_docs = input.windows(4).any(|word| word.eq_ignore_ascii_case(b"DOCS"));
     let docs = if has_docs { ALLOCATED_FOR_DOCS } else { 0 };
     let max = ALLOCATED_PER_BYTE_MAX * input.len() + ALLOCATED_CONSTANT + docs;
-    assert!(
-        allocated <= max,
-        "seed {seed}: {allocated} bytes allocated for {}",
-        input.escape_ascii()
-    );
+    assert!(allocated <= max, "{allocated} bytes allocated for {}", input.escape_ascii());
+}
+
+fn execute(seed: u64, input: &mut Vec<u8>, encoded: &mut [Vec<u8>; 2]) {
+    let mut rng = Rng::with_seed(seed);
+    stream(&mut rng, input);
+    encoded.iter_mut().for_each(Vec::clear);
+    let login = Login::of(seed);
+    check_allocation(input, login, &mut encoded[0]);
     run_session(input, login, || rng.usize(..9), &mut encoded[1]);
     assert!(
         encoded[0] == encoded[1],
@@ -296,6 +297,10 @@ fn mangled_requests_neither_panic_nor_allocate() {
         let name = PrintSeedOnPanic(seed);
         execute(seed, &mut input, &mut encoded);
         drop(name);
+    }
+    // These replies grow with the command table, and few random inputs ask for them.
+    for input in ["COMMAND\r\n", "COMMAND DOCS\r\n"] {
+        check_allocation(input.as_bytes(), Login::Unrestricted, &mut Vec::new());
     }
     check_declared_lengths();
 }

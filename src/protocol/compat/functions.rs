@@ -15,7 +15,13 @@ impl Protocol {
     /// Appends the encoded reply to `out`.
     #[doc(hidden)]
     pub fn encode(self, reply: &Reply, out: &mut Vec<u8>) {
-        self.encode_into(&reply.into(), out);
+        let Reply::Map(pairs) = reply else { return self.encode_into(&reply.into(), out) };
+        // Conversion copies, so a map as large as that of COMMAND DOCS is converted pair by pair.
+        self.encode_map_header(pairs.len(), out);
+        for (name, value) in pairs {
+            self.encode(name, out);
+            self.encode(value, out);
+        }
     }
 
     /// Appends a list that is not the one reply to a request, such as a message on a channel.

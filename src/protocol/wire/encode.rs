@@ -80,18 +80,16 @@ impl Protocol {
             }
             (Reply::Verbatim(it), _) => self.encode_value(&it.text, sink),
             (Reply::Set(members), Resp3) => self.encode_items(b'~', members.len(), members, sink),
-            (Reply::Map(pairs) | Reply::Keyed(pairs), Resp3) => {
-                self.encode_items(b'%', pairs.len(), pairs.as_flattened(), sink);
+            (Reply::Map(pairs), _) | (Reply::Keyed(pairs), Resp3) => {
+                self.encode_map_header(pairs.len(), sink.buffer());
+                pairs.as_flattened().iter().for_each(|item| self.encode_into(item, sink));
             }
             (Reply::Pairs(pairs), Resp3) | (Reply::Keyed(pairs), _) => {
                 self.encode_number(b'*', pairs.len(), sink.buffer());
                 pairs.iter().for_each(|pair| self.encode_items(b'*', 2, pair, sink));
             }
             (Reply::Scored(pairs), Resp3) => self.encode_scored(pairs, sink),
-            (
-                Reply::List(_) | Reply::Set(_) | Reply::Map(_) | Reply::Pairs(_) | Reply::Scored(_),
-                _,
-            ) => {
+            (Reply::List(_) | Reply::Set(_) | Reply::Pairs(_) | Reply::Scored(_), _) => {
                 self.encode_items(b'*', reply.children().len(), reply.children(), sink);
             }
             (Reply::Lines(lines), _) => self.encode_lines(lines, "\n", sink.buffer()),
@@ -111,6 +109,15 @@ impl Protocol {
                 self.encode_items(b'>', items.len(), items, sink)
             }
             _ => self.encode_into(list, sink),
+        }
+    }
+
+    /// Only RESP3 has maps. The other protocols get a list in which names and values alternate.
+    pub(in crate::protocol) fn encode_map_header(self, pairs: usize, out: &mut Vec<u8>) {
+        match self {
+            Protocol::Resp3 => self.encode_number(b'%', pairs, out),
+            Protocol::Resp2 | Protocol::Line(_) => self.encode_number(b'*', 2 * pairs, out),
+            Protocol::Silence => {}
         }
     }
 
