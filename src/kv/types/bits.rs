@@ -178,17 +178,16 @@ impl Span {
     }
 }
 
-/// Merges a source into a result that is at least as long. The compiler vectorizes these loops.
+/// Merges a piece of a source into the start of a buffer. The compiler vectorizes these loops.
 type Merge = fn(&mut [u8], &[u8]);
 
 fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (operator, destination, keys) = (arguments.word()?, arguments.word()?, arguments.rest());
     // The result starts as `initial`, and each source is merged into it. NOT is XOR with ones.
     let (initial, merge): (u8, Merge) = match operator {
-        it if is(it, "AND") => (0xff, |result, source| {
-            result.iter_mut().zip(source).for_each(|(a, b)| *a &= b);
-            result[source.len()..].fill(0);
-        }),
+        it if is(it, "AND") => {
+            (0xff, |it, source| it.iter_mut().zip(source).for_each(|(a, b)| *a &= b))
+        }
         it if is(it, "OR") => {
             (0, |it, source| it.iter_mut().zip(source).for_each(|(a, b)| *a |= b))
         }
@@ -210,7 +209,16 @@ fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     let mut bytes = result.get_mut().expect("a new buffer is not shared");
     bytes.fill(initial);
     for source in sources {
-        merge(&mut bytes, &writer.budget.join(source)?);
+        writer.budget.visit_pages(source)?;
+        let mut end = 0;
+        source.for_each_piece(0..source.len(), |piece| {
+            merge(&mut bytes[end..], piece);
+            end += piece.len();
+        });
+        // A shorter source counts as padded with zeros.
+        if is(operator, "AND") {
+            bytes[end..].fill(0);
+        }
     }
     drop(bytes);
     if length > 0 {

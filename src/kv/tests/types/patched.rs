@@ -38,7 +38,7 @@ fn random_line(random: &mut fastrand::Rng) -> String {
         21 => format!("MGET {key} {other}"),
         22 => format!("RENAME {key} {other}"),
         23 => format!("COPY {key} {other} REPLACE"),
-        24 => format!("BITOP XOR {key} {key} {other}"),
+        24 => format!("BITOP {} {key} {key} {other}", ["AND", "OR", "XOR"][at % 3]),
         25 => format!("SET {key} {} GET", text.repeat(30)),
         26 => format!("PEXPIRE {key} {}", at + 1),
         27 => format!("PTTL {key}; STRLEN {key}"),

@@ -238,11 +238,17 @@ impl Budget {
 
     /// All bytes of a string in one piece, charged for.
     pub(in crate::kv) fn join<'a>(&self, string: StoredString<'a>) -> Result<Slice<'a>, Failure> {
+        self.visit_pages(string)?;
+        Ok(string.joined())
+    }
+
+    /// Charges for reading all pages of a patched string, which are scattered in memory.
+    pub(in crate::kv) fn visit_pages(&self, string: StoredString<'_>) -> Result<(), Failure> {
         if string.is_patched() {
             self.process(string.len())?;
             self.charge(Step::CopyBlock, string.len() / BLOCK_BYTES)?;
         }
-        Ok(string.joined())
+        Ok(())
     }
 
     /// Charges for items of the reply, which have `bytes` in total.
