@@ -71,11 +71,21 @@ impl SortedSet {
 
     /// Returns the previous score.
     pub(in crate::kv) fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
+        self.insert_if(member, score, &|old| old.map(f64::to_bits) != Some(score.to_bits()))
+    }
+
+    /// Like `insert`, but changes nothing unless `condition` holds for the old score.
+    pub(in crate::kv) fn insert_if(
+        &mut self,
+        member: &[u8],
+        score: f64,
+        condition: &dyn Fn(Option<f64>) -> bool,
+    ) -> Option<f64> {
         if let Members::Trees(trees) = &mut self.0 {
-            return Trees::set_score(trees, member, score);
+            return Trees::insert_if(trees, member, score, condition);
         }
         let old = self.score(member);
-        if old.map(f64::to_bits) == Some(score.to_bits()) {
+        if !condition(old) {
             return old;
         }
         if old.is_some() {
@@ -219,11 +229,16 @@ impl Trees {
     }
 
     /// Returns the previous score.
-    fn set_score(trees: &mut Arc<Trees>, member: &[u8], score: f64) -> Option<f64> {
+    fn insert_if(
+        trees: &mut Arc<Trees>,
+        member: &[u8],
+        score: f64,
+        condition: &dyn Fn(Option<f64>) -> bool,
+    ) -> Option<f64> {
         let order = name_order(digest(member));
         let (position, old) = trees.by_name.search(order, member);
         let (old, old_hash) = (old.map(score_of), old.map_or(0, entry_hash));
-        if old.map(f64::to_bits) == Some(score.to_bits()) {
+        if !condition(old) {
             return old;
         }
         let (mut long, mut bytes) = (None, [0; 8]);

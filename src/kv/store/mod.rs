@@ -100,6 +100,12 @@ impl Store {
         self.row(self.table.row_of(key)?).1
     }
 
+    /// The value of a key, with its row number, which is valid until the next write.
+    pub(super) fn find_row(&self, key: &[u8]) -> Option<(RowNumber, Value<'_>)> {
+        let row = self.table.row_of(key)?;
+        Some((row, self.row(row).1?.value))
+    }
+
     /// Like `find`, but faster for the next key passed to `prefetch_gets`.
     pub(super) fn find_prefetched(&mut self, key: &[u8]) -> Option<Found<'_>> {
         let row = self.table.row_to_get(key)?;
@@ -160,15 +166,15 @@ impl Store {
         entry.record_value(key.clone(), self.table.get(row).found.value);
     }
 
-    /// Modifies the collection of an existing key in place, and keeps its deadline. `modify`
+    /// Modifies a collection in place, and keeps its deadline. `row` is from `find_row`. `modify`
     /// returns whether that counts as a write. A collection that becomes void is deleted.
     pub(super) fn modify_collection(
         &mut self,
         entry: &mut EntryContext<'_>,
         key: &Bytes,
+        row: RowNumber,
         modify: &mut dyn FnMut(&mut Collection) -> bool,
     ) {
-        let row = self.table.row_of(key).expect("only a key that exists is changed");
         let old = self.table.get(row);
         self.totals.subtract(&old);
         let header = Header { version: entry.index, ..old.header() };

@@ -65,10 +65,13 @@ fn the_hash_and_the_sizes_follow_every_write() {
             Some(_) => {
                 store.edit_string(entry, &key, store.string_bytes(&key).max(20), &[(19, &[255])])
             }
-            None => store.modify_collection(entry, &key, &mut |collection| {
-                List::of_mut(collection).expect("a list").insert(0, b"first");
-                true
-            }),
+            None => {
+                let (row, _) = store.find_row(&key).expect("it was set");
+                store.modify_collection(entry, &key, row, &mut |collection| {
+                    List::of_mut(collection).expect("a list").insert(0, b"first");
+                    true
+                })
+            }
         });
         assert_eq!(applier.store.last_modified(&key), applier.index);
     }

@@ -214,9 +214,9 @@ fn add(
     let (mut added, mut changed) = (0, 0);
     writer.update_as(event, key, |set: &mut SortedSet| {
         for &(member, score) in &pairs {
-            let old = set.score(member);
-            if old != Some(score) && options.allow(old, score) {
-                insert(set, member, score);
+            let changes = |old| old != Some(score) && options.allow(old, score);
+            let old = set.insert_if(member, stored_score(score), &changes);
+            if changes(old) {
                 added += usize::from(old.is_none());
                 changed += 1;
             }
@@ -231,8 +231,8 @@ fn increment(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed 
 }
 
 /// Stores -0 as 0, as Redis does in all but large sets.
-fn insert(set: &mut SortedSet, member: &[u8], score: f64) {
-    set.insert(member, if score == 0.0 { 0.0 } else { score });
+fn stored_score(score: f64) -> f64 {
+    if score == 0.0 { 0.0 } else { score }
 }
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {

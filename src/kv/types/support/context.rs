@@ -55,11 +55,7 @@ impl<'a> Reader<'a> {
         self,
         key: &[u8],
     ) -> Result<Option<&'a C>, Failure> {
-        match self.value(key) {
-            None => Ok(None),
-            Some(Value::Collection(it)) => C::of(it).map(Some).ok_or_else(Failure::wrong_type),
-            Some(Value::String(_)) => Err(Failure::wrong_type()),
-        }
+        self.value(key).map(as_collection).transpose()
     }
 
     /// Like `string`, for a command that needs all bytes in one piece.
@@ -80,6 +76,13 @@ impl<'a> Reader<'a> {
             Some(Value::String(string)) => Ok(Some(string)),
             Some(Value::Collection(_)) => Err(Failure::wrong_type()),
         }
+    }
+}
+
+fn as_collection<C: CollectionType>(value: Value<'_>) -> Result<&C, Failure> {
+    match value {
+        Value::Collection(it) => C::of(it).ok_or_else(Failure::wrong_type),
+        Value::String(_) => Err(Failure::wrong_type()),
     }
 }
 
@@ -120,10 +123,11 @@ impl<'entry> Writer<'_, 'entry> {
         key: &Bytes,
         mut modify: impl FnMut(&mut C) -> bool,
     ) -> Result<(), Failure> {
-        if self.get::<C>(key)?.is_some() {
+        if let Some((row, value)) = self.reader().store.find_row(key) {
+            as_collection::<C>(value)?;
             let mut modify = |it: &mut Collection| C::of_mut(it).is_some_and(&mut modify);
             let (store, entry) = self.select(self.database);
-            store.modify_collection(entry, key, &mut modify);
+            store.modify_collection(entry, key, row, &mut modify);
         } else {
             let mut collection = C::default();
             modify(&mut collection);
