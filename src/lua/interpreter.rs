@@ -130,9 +130,8 @@ impl Interpreter {
         if let Err(error) = &result {
             errors::note_failure(lua, error);
         }
-        let cleared = ["KEYS", "ARGV"].map(|name| self.globals.set(name, Value::Boolean(false)));
         let account = meter::finish(lua);
-        self.is_tainted |= account.is_tainted || cleared.iter().any(Result::is_err);
+        self.is_tainted |= account.is_tainted;
         self.jump_bytes_max = account.heap.map_or(0, |heap| heap.jump_bytes_max);
         if account.has_colliding_strings() {
             self.live_bytes = 0;
@@ -154,7 +153,7 @@ impl Interpreter {
         for (name, words) in [("KEYS", invocation.keys), ("ARGV", invocation.arguments)] {
             let list = meter::table(lua, words.len())?;
             for (index, word) in words.iter().enumerate() {
-                list.raw_set(index + 1, meter::string(lua, word)?)?;
+                list.raw_seti(index + 1, meter::string(lua, word)?)?;
             }
             self.globals.set(name, Value::Table(list))?;
         }
@@ -170,9 +169,26 @@ impl Interpreter {
             return None;
         }
         if self.lua.used_memory() > 2 * self.live_bytes + GARBAGE_BYTES {
+            // The last script's arguments are garbage too. Otherwise the next run replaces them.
+            for name in ["KEYS", "ARGV"] {
+                self.globals.set(name, Value::Boolean(false)).ok()?;
+            }
             meter::collect(&self.lua).ok()?;
             self.live_bytes = self.lua.used_memory();
         }
         (self.live_bytes + self.text_bytes <= SCRIPT_CACHE_BYTES_MAX).then_some(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::lua::INTERPRETER;
+    use crate::lua::tests::measure;
+
+    #[test]
+    fn large_arguments_are_freed_after_their_script() {
+        assert_eq!(measure("ARGV[1] = ('x'):rep(2e6) return #ARGV[1]").0, "2000000");
+        let interpreter = INTERPRETER.take().expect("the interpreter is reusable");
+        assert!(interpreter.lua.used_memory() < 1_000_000);
     }
 }

@@ -67,9 +67,9 @@ pub(super) fn charge(
     bytes: usize,
 ) -> Result<(), Exceeded> {
     let (value, other_arguments) = match &parsed.action {
-        Action::Call(call) => {
+        Action::Call(call) if call.arguments().len() > 1 => {
             let found = call.keys().next().and_then(|(key, _)| store.find(key));
-            (found.map(|it| it.value), call.arguments().len().saturating_sub(1))
+            (found.map(|it| it.value), call.arguments().len() - 1)
         }
         _ => (None, 0),
     };

@@ -119,8 +119,9 @@ impl Footprint {
         store: &Store,
         database: Database,
         key: &[u8],
+        value: Option<Value<'_>>,
     ) -> Option<usize> {
-        let (id, value) = (id(database, key), store.find(key).map(|found| found.value));
+        let id = id(database, key);
         if let Some(written) = self.keys.get_mut(&id) {
             if written.script != self.script {
                 self.replaced_keys.push((id, *written));

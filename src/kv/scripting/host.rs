@@ -236,10 +236,11 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         for_each_key(&parsed.action, &mut |key| keys.push(key.clone()));
         for key in &keys {
             budget.visit(cost::KEY_WORK)?;
-            if let Some(bytes) = self.footprint.before(store, database, key) {
+            let value = store.find(key).map(|found| found.value);
+            if let Some(bytes) = self.footprint.before(store, database, key, value) {
                 budget.visit(cost::FIRST_WRITE_WORK)?;
                 budget.keep(bytes)?;
-            } else if store.find(key).is_none() {
+            } else if value.is_none() {
                 budget.visit(cost::FIRST_WRITE_WORK)?;
             }
             if self.entry.is_notifying() {

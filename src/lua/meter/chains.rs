@@ -65,6 +65,10 @@ pub(in crate::lua) struct Chains {
 }
 
 impl Chains {
+    pub(super) fn reserve(&mut self, keys: usize) {
+        self.keys.reserve(keys);
+    }
+
     pub(super) fn len(&self) -> usize {
         self.keys.len()
     }

@@ -59,6 +59,12 @@ impl Meter {
         }
     }
 
+    fn hold(&mut self, bytes: usize) -> Result<()> {
+        let Some(heap) = &mut self.heap else { return Ok(()) };
+        let is_more = bytes > std::mem::replace(&mut heap.held_bytes, bytes);
+        if is_more { self.claim(0).map(drop) } else { Ok(()) }
+    }
+
     fn is_collection_due(&self) -> bool {
         let Some(heap) = &self.heap else {
             return self.bytes_since_collection >= SCRIPT_COLLECTION_BYTES;
@@ -101,16 +107,14 @@ fn check_size(meter: &mut Meter, bytes: usize) -> Result<()> {
 
 /// Sets how much memory a reply or the result takes outside Lua.
 pub(in crate::lua) fn hold(lua: &Lua, bytes: usize) -> Result<()> {
-    let mut meter = meter(lua);
-    let Some(heap) = &mut meter.heap else { return Ok(()) };
-    let is_more = bytes > std::mem::replace(&mut heap.held_bytes, bytes);
-    if is_more { meter.claim(0).map(drop) } else { Ok(()) }
+    meter(lua).hold(bytes)
 }
 
 /// Checks a result that has grown to `bytes`, and to `overhead_bytes` more in the allocator.
 pub(in crate::lua) fn check_result(lua: &Lua, bytes: usize, overhead_bytes: usize) -> Result<()> {
-    check_size(&mut meter(lua), bytes)?;
-    hold(lua, bytes + overhead_bytes)
+    let mut meter = meter(lua);
+    check_size(&mut meter, bytes)?;
+    meter.hold(bytes + overhead_bytes)
 }
 
 /// Counts memory for tables, closures or stacks. It may collect garbage.

@@ -230,8 +230,9 @@ pub(super) fn install(lua: &Lua) -> Result<Tables> {
 /// Opens the account of a run. It has a `heap` from cluster version 7 on.
 pub(super) fn start(lua: &Lua, steps_left: u64, heap: Option<Heap>, is_new: bool) -> Result<()> {
     let tariff = if heap.is_some() { Tariff::VERSION_7 } else { Tariff::VERSION_6 };
+    let (start_steps, strings) = (steps_left, strings::Strings::new());
     *meter(lua) =
-        Meter { steps_left, start_steps: steps_left, tariff, heap, is_new, ..Meter::default() };
+        Meter { steps_left, start_steps, tariff, heap, is_new, strings, ..Meter::default() };
     shared(lua).environment.raw_set(LINE_OF_TAIL_CALL, 0)?;
     // Setting the hook resets its countdown. Each tick is paid in advance.
     let main_thread = lua.state();

@@ -18,6 +18,9 @@ const SHORT_NUMERAL_BYTES: usize = 12;
 /// Colliding strings are collected after the script, in an interpreter that may hold many scripts.
 const CLEANUP_STEPS: u64 = 20_000;
 
+/// No charge depends on this number.
+const USUAL_STRINGS: usize = 50;
+
 /// The strings of one run.
 #[derive(Default)]
 pub(super) struct Strings {
@@ -30,6 +33,13 @@ pub(super) struct Strings {
 }
 
 impl Strings {
+    /// With space for the strings of an ordinary script.
+    pub(super) fn new() -> Strings {
+        let mut strings = Strings::default();
+        strings.chains.reserve(USUAL_STRINGS);
+        strings
+    }
+
     pub(super) fn are_colliding(&self) -> bool {
         self.chains.longest > 32
     }

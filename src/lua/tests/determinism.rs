@@ -121,3 +121,13 @@ fn at_version_6_a_script_near_the_memory_limit_is_decided_in_a_new_interpreter()
     assert_eq!(hold(SCRIPT_MEMORY_BYTES_MAX), ("1".to_owned(), 1));
     assert_eq!(hold(SCRIPT_MEMORY_BYTES_MAX + SCRIPT_COLLECTION_BYTES), ("Memory".to_owned(), 1));
 }
+
+#[test]
+fn a_script_sees_nothing_of_the_previous_arguments() {
+    let probe = "return { #KEYS, KEYS[1], #ARGV, ARGV[1], tostring(ARGV.left) }";
+    forget_history();
+    let expected = measure(probe);
+    assert_eq!(expected.0, "1 key 1 7 nil");
+    run("KEYS[2] = 'x' ARGV[1] = 'y' setmetatable(ARGV, { __index = { left = 1 } })");
+    assert_eq!(measure(probe), expected);
+}
