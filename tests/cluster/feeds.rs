@@ -239,3 +239,27 @@ fn ten_thousand_watchers_cost_no_threads_little_memory_and_nothing_per_write() {
         expect_end(watcher, "is stopping");
     }
 }
+
+#[test]
+fn an_idle_server_drops_the_changes_of_compacted_entries() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("storage", "log_tail_bytes = 0");
+    cluster.start_all();
+    cluster.client(1).retry("SET k v");
+    // The server's own entries each drop a few thousand changes, so there must be many more.
+    let mut writer = Connection::open(&cluster.address(1));
+    for _ in 0..100 {
+        writer.send(&String::from_iter((0..1000).map(|key| format!("SET {key} v\n"))));
+        (0..1000).for_each(|_| assert_eq!(writer.line(), "+OK"));
+    }
+    let mut watcher = watch(&cluster, 1, "FEED k");
+    assert_eq!(writer.call("SET k last"), "+OK");
+    let index = push(&watcher.line()).0;
+    let feed = || Connection::open(&cluster.address(1)).call(&format!("FEED k FROM {index}"));
+    assert_eq!(feed(), format!(":{index}"));
+
+    writer.request("RAFT SNAPSHOT");
+    wait_for("the change has been dropped", REPLY_TIMEOUT, || {
+        feed().contains("no longer kept").then_some(())
+    });
+}
