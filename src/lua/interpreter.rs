@@ -150,6 +150,8 @@ impl Interpreter {
     fn execute(&self, script: Function, invocation: &Invocation<'_>) -> mlua::Result<RespValue> {
         let lua = &self.lua;
         math::seed(lua, invocation.seed);
+        // A collection in this loop keeps the previous script's lists alive. That can only make
+        // this script move to a new interpreter, which does not change its outcome.
         for (name, words) in [("KEYS", invocation.keys), ("ARGV", invocation.arguments)] {
             let list = meter::table(lua, words.len())?;
             for (index, word) in words.iter().enumerate() {
@@ -169,7 +171,7 @@ impl Interpreter {
             return None;
         }
         if self.lua.used_memory() > 2 * self.live_bytes + GARBAGE_BYTES {
-            // The last script's arguments are garbage too. Otherwise the next run replaces them.
+            // These stay set after a run. Clearing them lets the collection free their contents.
             for name in ["KEYS", "ARGV"] {
                 self.globals.set(name, Value::Boolean(false)).ok()?;
             }

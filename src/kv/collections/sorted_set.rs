@@ -74,7 +74,7 @@ impl SortedSet {
         self.insert_if(member, score, &|old| old.map(f64::to_bits) != Some(score.to_bits()))
     }
 
-    /// Like `insert`, but changes nothing unless `condition` holds for the old score.
+    /// Inserts only if `condition` holds for the old score, and returns the old score either way.
     pub(in crate::kv) fn insert_if(
         &mut self,
         member: &[u8],

@@ -67,6 +67,7 @@ pub(super) fn charge(
     bytes: usize,
 ) -> Result<(), Exceeded> {
     let (value, other_arguments) = match &parsed.action {
+        // The charges that depend on the value all need an argument besides the key.
         Action::Call(call) if call.arguments().len() > 1 => {
             let found = call.keys().next().and_then(|(key, _)| store.find(key));
             (found.map(|it| it.value), call.arguments().len() - 1)

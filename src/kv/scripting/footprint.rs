@@ -119,30 +119,30 @@ impl Footprint {
         store: &Store,
         database: Database,
         key: &[u8],
-        value: Option<Value<'_>>,
+        old_value: Option<Value<'_>>,
     ) -> Option<usize> {
         let id = id(database, key);
         if let Some(written) = self.keys.get_mut(&id) {
             if written.script != self.script {
                 self.replaced_keys.push((id, *written));
             }
-            (written.script, written.len) = (self.script, len(value));
+            (written.script, written.len) = (self.script, len(old_value));
             return None;
         }
-        let mut uncopied_bytes = match value {
+        let mut uncopied_bytes = match old_value {
             Some(Value::Collection(it)) => {
                 Budget::size_of_elements(it.len(), it.bytes().min(it.len() * INLINE_BYTES_MAX))
             }
             _ => 0,
         };
         let table = self.tables.entry(database).or_insert_with(|| Uncopied::of(store));
-        let leaf_bytes = if value.is_some() { table.leaf_bytes } else { 0 };
+        let leaf_bytes = if old_value.is_some() { table.leaf_bytes } else { 0 };
         let copied_bytes = take(&mut table.row_bytes, leaf_bytes)
             + take(&mut table.index_bytes, INDEX_PATH_BYTES)
             + take(&mut uncopied_bytes, 2 * NODE_BYTES);
         let written = Written {
             script: self.script,
-            len: len(value),
+            len: len(old_value),
             uncopied_bytes,
             argument_bytes: 0,
             charged_bytes: 0,

@@ -167,7 +167,7 @@ impl Store {
     }
 
     /// Modifies a collection in place, and keeps its deadline. `row` is from `find_row`. `modify`
-    /// returns whether that counts as a write. A collection that becomes void is deleted.
+    /// returns whether its change counts as a write. A collection that becomes void is deleted.
     pub(super) fn modify_collection(
         &mut self,
         entry: &mut EntryContext<'_>,

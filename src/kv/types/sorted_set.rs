@@ -214,9 +214,9 @@ fn add(
     let (mut added, mut changed) = (0, 0);
     writer.update_as(event, key, |set: &mut SortedSet| {
         for &(member, score) in &pairs {
-            let changes = |old| old != Some(score) && options.allow(old, score);
-            let old = set.insert_if(member, stored_score(score), &changes);
-            if changes(old) {
+            let should_update = |old| old != Some(score) && options.allow(old, score);
+            let old = set.insert_if(member, stored_score(score), &should_update);
+            if should_update(old) {
                 added += usize::from(old.is_none());
                 changed += 1;
             }

@@ -18,8 +18,8 @@ const SHORT_NUMERAL_BYTES: usize = 12;
 /// Colliding strings are collected after the script, in an interpreter that may hold many scripts.
 const CLEANUP_STEPS: u64 = 20_000;
 
-/// No charge depends on this number.
-const USUAL_STRINGS: usize = 50;
+/// The strings that can be recorded before the set must grow. No charge depends on this number.
+const INITIAL_CAPACITY: usize = 50;
 
 /// The strings of one run.
 #[derive(Default)]
@@ -36,7 +36,7 @@ impl Strings {
     /// With space for the strings of an ordinary script.
     pub(super) fn new() -> Strings {
         let mut strings = Strings::default();
-        strings.chains.reserve(USUAL_STRINGS);
+        strings.chains.reserve(INITIAL_CAPACITY);
         strings
     }
 
