@@ -65,6 +65,10 @@ def patched_copy(source, directory):
     # Two tests publish without waiting for the three confirmations of an UNSUBSCRIBE.
     race = r"(unsubscribe \$rd1)(\s+assert_equal 0 \[r publish)"
     unit.write_text(re.sub(race, r"\1; $rd1 read; $rd1 read; $rd1 read\2", text))
+    # One test assumes that two connections block in the order in which it has written to them.
+    unit = directory / "tests/unit/type/list.tcl"
+    race = r"\$rd([12]) brpoplpush blist\{t\} target\1\{t\} 0"
+    unit.write_text(re.sub(race, r"\g<0>; wait_for_blocked_clients_count \1", unit.read_text()))
     return directory
 
 
