@@ -150,7 +150,7 @@ impl Interpreter {
     fn execute(&self, script: Function, invocation: &Invocation<'_>) -> mlua::Result<RespValue> {
         let lua = &self.lua;
         math::seed(lua, invocation.seed);
-        // A collection in this loop keeps the previous script's lists alive. That can only make
+        // The previous KEYS and ARGV survive a garbage collection in this loop. That can only make
         // this script move to a new interpreter, which does not change its outcome.
         for (name, words) in [("KEYS", invocation.keys), ("ARGV", invocation.arguments)] {
             let list = meter::table(lua, words.len())?;
@@ -171,7 +171,7 @@ impl Interpreter {
             return None;
         }
         if self.lua.used_memory() > 2 * self.live_bytes + GARBAGE_BYTES {
-            // These stay set after a run. Clearing them lets the collection free their contents.
+            // KEYS and ARGV stay set after a run, which would keep their contents alive.
             for name in ["KEYS", "ARGV"] {
                 self.globals.set(name, Value::Boolean(false)).ok()?;
             }
