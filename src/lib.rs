@@ -115,40 +115,28 @@ pub use raft::types::ServerId;
 pub use raft::{Raft, Recovered};
 pub use server::Server;
 
-mod archive;
+// The paths at which releases had these modules.
+#[doc(hidden)]
+pub use {
+    cli::bench, cli::client as connector, config::limits, config::naming, node::logging as observe,
+    server::gateway, storage::state_file, transport::tls,
+};
+
 pub mod config;
-mod coverage;
 pub mod docs;
 pub mod lab;
-pub mod limits;
-mod lua;
-pub mod naming;
 pub mod node;
-mod numeral;
 pub mod protocol;
-mod rdb;
 pub mod sim;
-mod small_file;
-pub mod tls;
 pub mod transport;
 
 // Public for the binary and the tests.
 #[doc(hidden)]
-pub mod bench;
-#[doc(hidden)]
 pub mod cli;
 #[doc(hidden)]
-pub mod connector;
-#[doc(hidden)]
 pub mod dashboard;
-#[doc(hidden)]
-pub mod observe;
-#[doc(hidden)]
-pub mod state_file;
 
 // The `lab` feature replaces these modules with copies that contain the mutants.
-#[cfg(not(feature = "lab"))]
-pub mod gateway;
 #[cfg(not(feature = "lab"))]
 pub mod kv;
 #[cfg(not(feature = "lab"))]

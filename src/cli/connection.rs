@@ -10,11 +10,11 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
+use crate::cli::client::{Connector, Login};
 use crate::config::{
     ClusterConfig, ConfigError, Password, Tls, TlsMode, is_standard_stream, read_password,
 };
-use crate::connector::{Connector, Login};
-use crate::tls;
+use crate::transport::tls;
 use clap::Args;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;

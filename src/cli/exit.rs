@@ -4,14 +4,14 @@ use std::process::ExitCode;
 use std::{fmt, io};
 
 use crate::config::ConfigError;
+use crate::node::logging::logger;
 use crate::node::{MajorityLost, ServeError, is_rolled_back};
-use crate::observe::logger;
-use crate::state_file::StateFileError;
 use crate::storage::directory::DirectoryError;
 use crate::storage::journal::JournalError;
 use crate::storage::snapshot::SnapshotError;
-use crate::tls::TlsError;
+use crate::storage::state_file::StateFileError;
 use crate::transport::listener::BindError;
+use crate::transport::tls::TlsError;
 use rustix::io::Errno;
 
 /// Success, including a server stopped by a signal.

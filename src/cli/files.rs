@@ -3,8 +3,8 @@
 use std::io;
 use std::path::Path;
 
-use crate::archive::Catalog;
 use crate::raft::types::SnapshotId;
+use crate::storage::archive::Catalog;
 use crate::storage::directory::{self, DirectoryError, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::{self, SnapshotError};

@@ -4,7 +4,7 @@
 use std::env;
 
 use crate::config::LogFormat;
-use crate::observe::logger;
+use crate::node::logging::logger;
 
 /// Selects JSON if the command is `serve` and its flag, or else its variable, asks for that.
 pub fn select_early() {

@@ -5,9 +5,11 @@
 //! standard input or output, and then a closed pipe is a failure.
 
 mod backup;
-mod bench;
+#[doc(hidden)]
+pub mod bench;
 mod certs;
-mod client;
+#[doc(hidden)]
+pub mod client;
 mod connection;
 mod course;
 mod dev;
@@ -36,7 +38,7 @@ mod values;
 use std::process::ExitCode;
 
 use crate::kv::cluster::ClusterVersion;
-use crate::observe::logger;
+use crate::node::logging::logger;
 use crate::storage::journal::batch::FORMAT_VERSION;
 use crate::transport::handshake::PEER_PROTOCOL_VERSION;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -144,7 +146,7 @@ enum Command {
     /// Transfer leadership
     Leader(member::LeaderArguments),
     /// Benchmark a cluster: throughput, latency, errors, outages
-    Bench(bench::BenchArguments),
+    Bench(bench::command::BenchArguments),
     /// Simulate clusters under injected faults, and check safety and liveness
     Sim(sim::SimArguments),
     /// Remove one rule from the server (a mutant), and see what breaks; exercises for a course
@@ -202,7 +204,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Status(arguments)) => status::run(&arguments),
         Some(Command::Member(arguments)) => member::run(&arguments),
         Some(Command::Leader(arguments)) => member::run_leader(&arguments),
-        Some(Command::Bench(arguments)) => bench::run(&arguments),
+        Some(Command::Bench(arguments)) => bench::command::run(&arguments),
         Some(Command::Sim(arguments)) => sim::run(&arguments),
         Some(Command::Lab(command)) => lab::run(&command),
         Some(Command::Log(command)) => journal::run(command),

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::observe::logger;
+use crate::node::logging::logger;
 use serde::Serialize;
 
 static IS_READER_REQUIRED: AtomicBool = AtomicBool::new(false);

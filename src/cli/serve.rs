@@ -157,7 +157,7 @@ pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
 fn check_config(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failure> {
     let warn = |text: &str| output::note(&format!("raft-server: warning: {text}"));
     // It reports the mistakes in RUST_LOG. Nothing else is logged, because no thread writes.
-    let _logger = crate::observe::logger::install();
+    let _logger = crate::node::logging::logger::install();
     let config = &node::addresses::adopt(config);
     let mut lines = config.to_lines();
     if config.origin("id") != Some(Origin::Default) {
@@ -197,7 +197,7 @@ fn serve_with(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failu
     #[cfg(feature = "lab")]
     super::lab::refuse_to_serve()?;
     if config.log.format == LogFormat::Json {
-        crate::observe::logger::use_json(); // also for the errors before its logger starts
+        crate::node::logging::logger::use_json(); // also for the errors before its logger starts
     }
     if when_empty != WhenEmpty::Refuse {
         files::create_parents(&config.data)?;

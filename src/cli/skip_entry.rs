@@ -1,6 +1,7 @@
 //! `raft-server skip-entry`: the way past a log entry that kills every server.
 //!
-//! The command only records the decision. [`crate::state_file::replace_skipped`] carries it out.
+//! The command only records the decision. [`crate::storage::state_file::replace_skipped`]
+//! carries it out.
 
 use std::path::{Path, PathBuf};
 

@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use crate::config::is_standard_stream;
 use crate::kv::roster::{Addresses, Record};
 use crate::kv::snapshot::{RestoreError, UserCount, contents, roster_in};
-use crate::state_file::{self, StateFileError};
 use crate::storage::directory;
 use crate::storage::disk::DiskReader;
 use crate::storage::snapshot::{self, Reader, SnapshotError, Summary, file_name};
+use crate::storage::state_file::{self, StateFileError};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 

@@ -4,7 +4,7 @@
 //! lowers one limit need not name all that depend on it. A key that the file sets is never changed.
 
 use super::ClusterConfig;
-use crate::limits::{REPLY_BYTES_CEILING, V1_KEY_BYTES_MAX, V1_VALUE_BYTES_MAX};
+use crate::config::limits::{REPLY_BYTES_CEILING, V1_KEY_BYTES_MAX, V1_VALUE_BYTES_MAX};
 
 /// Lowest allowed value of `limits.request_bytes`.
 pub(super) const REQUEST_BYTES_MIN: usize = 4096;

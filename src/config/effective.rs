@@ -16,7 +16,7 @@ use super::{
     Log, Member, PLACEHOLDER_CLUSTER, RaftSection, Redis, ServerSection, StorageSection,
     TeachingSection, Tls, TlsMode, Tuning,
 };
-use crate::naming::{configured_cluster, place};
+use crate::config::naming::{configured_cluster, place};
 
 const DEFAULT_FILE: &str = "cluster.toml";
 

@@ -11,7 +11,7 @@
 //! `text` handles encodings, `values` and `units` sizes and durations, and `paths` a leading `~`.
 //!
 //! Settings may differ between servers and between restarts. A limit that affects the result of
-//! applying a log entry must therefore be a constant in [`crate::limits`], or travel in the log:
+//! applying a log entry must therefore be a constant in [`limits`], or travel in the log:
 //! two values of it in one cluster would make the replicas diverge.
 
 mod backup_directory;
@@ -21,6 +21,8 @@ mod dependent;
 mod effective;
 mod error;
 mod file;
+pub mod limits;
+pub mod naming;
 mod operations;
 mod overrides;
 mod password;
@@ -28,6 +30,7 @@ mod paths;
 mod places;
 mod sections;
 mod security;
+pub(crate) mod small_file;
 mod suggest;
 mod text;
 mod units;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterConfig, ConfigError};
-use crate::limits::SLOW_ENTRIES_MAX;
+use crate::config::limits::SLOW_ENTRIES_MAX;
 
 /// The name is repeated in every reply of `SENTINEL`.
 const SENTINEL_NAME_BYTES_MAX: usize = 128;

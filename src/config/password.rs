@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use super::{ConfigError, is_standard_stream, text};
-use crate::small_file;
+use crate::config::small_file;
 
 /// The longest password in a file. AUTH must fit in what a connection may send before it.
 const PASSWORD_BYTES_MAX: usize = 1024;

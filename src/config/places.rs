@@ -1,7 +1,7 @@
 //! Adapts a configuration to ids and addresses that the file does not have.
 //!
-//! The file names [places](crate::naming). The server in a place may be a replacement, may have
-//! moved, or may have no `[[server]]` block at all. Its data directory knows that.
+//! The file names [places](crate::config::naming). The server in a place may be a replacement, may
+//! have moved, or may have no `[[server]]` block at all. Its data directory knows that.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterConfig, Member, Origin, ServerConfig, check_address};
-use crate::naming::place;
+use crate::config::naming::place;
 
 /// The addresses at which others reach a server, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits;
+use crate::config::limits;
 
 /// `[cluster]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -43,7 +43,7 @@ pub enum Reads {
     Lease,
 }
 
-/// `[limits]`. [`crate::limits`] explains the defaults.
+/// `[limits]`. [`crate::config::limits`] explains the defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsSection {
@@ -139,7 +139,7 @@ pub struct Tuning {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServerSection {
-    /// The server's [place](crate::naming): 1 to 255.
+    /// The server's [place](crate::config::naming): 1 to 255.
     pub id: u32,
     /// The address that clients connect to: `host:port`, resolved again for each connection.
     pub client: String,

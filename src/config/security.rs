@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterConfig, ConfigError, is_standard_stream, paths};
-use crate::limits;
-use crate::naming::place;
+use crate::config::limits;
+use crate::config::naming::place;
 
 /// A program sends AUTH at once. A person who types it may need a longer setting.
 const AUTH_TIMEOUT_MS: u64 = 5000;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::text::with_lookalike;
-use crate::naming::is_server_id;
+use crate::config::naming::is_server_id;
 
 /// The prefixes of the size units, in ascending order.
 const PREFIXES: [&str; 5] = ["k", "m", "g", "t", "p"];
@@ -64,7 +64,7 @@ pub fn parse_duration(text: &str, unit: Duration) -> Result<u64, String> {
 }
 
 /// Parses `2`, or `n2` as logs and `status` print it. The id of a replacement, such as `n1002`, is
-/// returned as it is; [`place`](crate::naming::place) gives its `[[server]]` block.
+/// returned as it is; [`place`](crate::config::naming::place) gives its `[[server]]` block.
 pub fn parse_server_id(text: &str) -> Result<u32, String> {
     let digits = text.trim().strip_prefix(['n', 'N']).unwrap_or(text);
     let id = parse_number(digits).ok().and_then(|id| u32::try_from(id).ok());

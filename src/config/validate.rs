@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use super::dependent::REQUEST_BYTES_MIN;
 use super::text::with_lookalike;
 use super::{ClusterConfig, ConfigError, PLACEHOLDER_CLUSTER, ServerSection};
-use crate::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
+use crate::config::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
 
 /// Timings above a minute indicate a wrong unit rather than a slow network.
 const TIMING_MS_MAX: u64 = 60_000;

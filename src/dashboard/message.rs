@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use crate::gateway::message::PeerMessage;
 use crate::raft::message::{AppendEntries, AppendEntriesReply, Message, RequestVote};
+use crate::server::gateway::message::PeerMessage;
 
 /// A message between servers, without the contents of its entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

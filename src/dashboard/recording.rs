@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::{EntrySummary, MessageSummary, Narration, ServerState};
-use crate::naming;
+use crate::config::naming;
 use crate::raft::log::Log;
 use crate::raft::types::Index;
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{
+use crate::config::limits::{
     ENTRY_MEMORY_BYTES, ENTRY_MEMORY_BYTES_CEILING, ENTRY_MEMORY_BYTES_MIN, ENTRY_TIME_MS,
     ENTRY_TIME_MS_CEILING, ENTRY_TIME_MS_MIN,
 };

@@ -12,7 +12,7 @@ use super::request::{Action, PopHold, Proposal, Statement, StoreLimit};
 use super::scripting::{self, Scripting};
 use super::store::{EntryContext, Event, Host, PopId};
 use super::users::UsersError;
-use crate::limits::EXPIRED_PER_ENTRY_MAX;
+use crate::config::limits::EXPIRED_PER_ENTRY_MAX;
 
 impl StateMachine {
     /// Applies the entry with this index and timestamp, like any other proposal.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::DATABASES;
+use crate::config::limits::DATABASES;
 
 /// The number of a database, below [`DATABASES`].
 #[derive(

@@ -9,13 +9,13 @@
 use std::cell::Cell;
 
 use super::cluster::ClusterVersion;
+use super::commands::{BLOCK_BYTES, Budget, Failure, Random, Step};
 use super::database::Database;
 use super::read_context::QueryContext;
 use super::reply::{InvalidRequest, Reply};
 use super::request::{Action, Command, Query, SetReply, Statement};
 use super::store::{Databases, EntryContext, Store, Value};
-use super::types::{BLOCK_BYTES, Budget, Failure, Random, Step};
-use crate::limits::{
+use crate::config::limits::{
     ENTRY_CREATED_BYTES_MAX, ENTRY_CREATED_STRING_BYTES_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_WORK_MAX,
     SCRIPT_MEMORY_BYTES_MAX, SCRIPT_STEPS_MAX,
 };

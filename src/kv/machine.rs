@@ -17,7 +17,9 @@ use super::store::{
 };
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
-use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};
+use crate::config::limits::{
+    EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP,
+};
 
 /// The replicated state: equal on all servers after the same entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

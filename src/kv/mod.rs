@@ -49,6 +49,7 @@ pub(crate) mod bytes;
 pub mod cluster;
 mod collections;
 pub mod command;
+pub mod commands;
 mod compat;
 mod compound;
 pub(crate) mod database;
@@ -57,8 +58,10 @@ mod digest;
 mod execution;
 pub mod glob;
 pub(crate) mod machine;
+pub(crate) mod numeral;
 mod overdue;
 pub(crate) mod preview;
+pub(crate) mod rdb;
 pub(crate) mod read_context;
 mod read_keys;
 mod reads;
@@ -74,7 +77,6 @@ pub mod snapshot;
 mod state_hash;
 pub mod store;
 mod transaction;
-pub mod types;
 mod user_entries;
 pub mod users;
 mod validate;
@@ -82,6 +84,8 @@ mod validate;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use commands as types;
 #[doc(hidden)]
 pub use compat::*;
 pub use machine::StateMachine;

@@ -7,13 +7,13 @@
 //! So does a read that depends on the time of day, if the leader has appended a correction of it.
 
 use super::glob;
+use crate::config::limits::{OVERDUE_KEYS_MAX, OVERDUE_WORK_MAX};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
 use crate::kv::store::{Store, is_time_of_day};
-use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_WORK_MAX};
 
 /// Why a state is too old for a read. See [`TooOld`] for the fields.
 pub(in crate::kv) struct Staleness {

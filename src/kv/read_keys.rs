@@ -6,7 +6,7 @@ use super::access::AclCategory;
 use super::bytes::Bytes;
 use super::request::{Action, Query};
 use super::rights::{Target, query_target};
-use crate::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES};
+use crate::config::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES};
 
 impl Action {
     /// Visits the keys that the action names, if it is a command that only reads.

@@ -5,6 +5,7 @@
 //! it is returned with a copy-on-write view of its database, for another thread to run.
 
 use super::cluster::ClusterVersion;
+use super::commands::{Budget, Random};
 use super::database::Database;
 use super::digest::mix;
 use super::machine::StateMachine;
@@ -12,8 +13,7 @@ use super::read_context::{QueryContext, ReadClock};
 use super::reply::{ReadResult, Reply, SlowQuery};
 use super::request::{Action, Call, KeySubset, Query, Statement};
 use super::store::{Databases, Store};
-use super::types::{Budget, Random};
-use crate::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
+use crate::config::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
 
 impl StateMachine {
     /// Runs a statement that only reads, and marks a result that depends on an entry still to

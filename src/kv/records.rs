@@ -1,7 +1,7 @@
 //! Every key with its value and deadline as plain data, for `raft-server export`.
 
 use super::StateMachine;
-use crate::rdb::Record;
+use crate::kv::rdb::Record;
 
 impl StateMachine {
     /// Every key that has not expired at the state's own time, by database and then in key order.

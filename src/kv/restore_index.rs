@@ -9,7 +9,7 @@
 //! indexes that clients see once more, by its clock: see [`Backup::fresh_index`].
 
 use super::digest::{Digest, Kind};
-use crate::limits::RESTORE_INDEX_GAP;
+use crate::config::limits::RESTORE_INDEX_GAP;
 
 /// Earlier versions continued right after the gap, so their clusters may have used these indexes.
 const USED_BY_EARLIER_RESTORES: u64 = RESTORE_INDEX_GAP / 100;
@@ -73,7 +73,7 @@ pub fn restore_index(backup_index: u64, seed: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::FEED_AHEAD_ENTRIES_MAX;
+    use crate::config::limits::FEED_AHEAD_ENTRIES_MAX;
 
     #[test]
     fn restores_with_different_seeds_are_far_apart() {

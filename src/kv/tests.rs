@@ -21,7 +21,7 @@ use byteview::ByteView;
 
 use super::command::*;
 use super::{Applied, StateMachine};
-use crate::limits::V1_REPLY_BYTES_MAX;
+use crate::config::limits::V1_REPLY_BYTES_MAX;
 
 /// Drives a state machine, with writes 1 ms apart.
 #[derive(Clone, Default)]

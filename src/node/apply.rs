@@ -12,13 +12,13 @@ use super::shared::ApplyBatch;
 use super::shared::replay_watch::ReplayWatch;
 use super::tracking::{Invalidator, TrackingObserver};
 use super::{blocking, users};
-use crate::gateway::ClientId;
-use crate::gateway::answer::Answered;
 use crate::kv::StateMachine;
 use crate::kv::store::Event;
 use crate::raft::types::Index;
 use crate::server::apply::{Observer, Task, run_tasks, split_after_hash};
 use crate::server::executed::Executed;
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answered;
 use crate::server::{ApplyLimits, Server, StoreStats};
 
 /// Executes `batch` outside the server mutex. `wake` is called with the clients that then have

@@ -8,11 +8,11 @@ use std::time::Instant;
 
 use super::client::{Client, Connection, Submission, WaitRequest, wake_all};
 use super::context::Node;
-use crate::gateway::ClientId;
-use crate::gateway::answer::Answered;
 use crate::kv::request::Annotations;
 use crate::server::Unhealthy;
 use crate::server::blocking::{Order, WaiterRequest, Waiters};
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answered;
 
 /// Begins a client's wait. Returns its first request, which is a read.
 pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {

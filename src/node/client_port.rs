@@ -25,10 +25,10 @@ use super::lifecycle::startup_gate::StartupGate;
 use super::shared::spawn;
 use super::threads::client_acceptor;
 use super::threads::client_handshaker::{Handshaker, Handshakes, Policy};
+use crate::config::limits::CLIENT_HANDSHAKES_MAX;
 use crate::config::{self, ServerConfig, TlsMode};
-use crate::limits::CLIENT_HANDSHAKES_MAX;
-use crate::tls::TlsCredentials;
 use crate::transport::listener::{Listener, ListenerCloser};
+use crate::transport::tls::TlsCredentials;
 
 /// A client port that accepts connections.
 pub struct ClientPort {

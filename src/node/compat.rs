@@ -8,7 +8,7 @@ use super::{ServeError, WhenEmpty};
 use crate::config::Effective;
 use crate::storage::directory::ExpectedIdentity;
 use crate::storage::journal::JournalError;
-use crate::tls::{TlsCredentials, TlsError};
+use crate::transport::tls::{TlsCredentials, TlsError};
 
 #[derive(Debug)]
 pub enum ShutdownReason {

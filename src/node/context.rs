@@ -29,10 +29,10 @@ use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::tracking_table::SharedTracking;
 use super::shared::waiters::SharedWaiters;
 use crate::config::ServerConfig;
+use crate::config::limits::DATABASES;
 use crate::kv::StateMachine;
-use crate::limits::DATABASES;
 use crate::storage::directory::CommittedFile;
-use crate::tls::TlsCredentials;
+use crate::transport::tls::TlsCredentials;
 
 /// One running server.
 pub struct Node {

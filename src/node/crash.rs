@@ -17,9 +17,9 @@ use super::shared::peers::peer_tls;
 use super::shared::pending_handshakes::PendingHandshakes;
 use super::threads::crashed_acceptor::CrashedAcceptor;
 use crate::config::ServerConfig;
-use crate::tls::TlsCredentials;
 use crate::transport::handshake::inquiry::Party;
 use crate::transport::listener::Listener;
+use crate::transport::tls::TlsCredentials;
 
 /// If this program was started by FAULT CRASH, waits for the restart. Takes and returns the
 /// listeners for clients and for peers, and returns the faults that hold.

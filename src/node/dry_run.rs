@@ -11,6 +11,7 @@ use super::bootstrap::WhenEmpty;
 use super::error::{RolledBack, ServeError};
 use super::inputs::{self, Inputs};
 use super::lifecycle::{host_names, listen, options, reload};
+use crate::config::small_file;
 use crate::config::{ConfigError, Origin, ServerConfig};
 use crate::kv::StateMachine;
 use crate::raft::types::Payload;
@@ -18,9 +19,9 @@ use crate::storage::directory::{self, JOURNAL, Occupancy, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::recovery;
 use crate::storage::snapshot;
-use crate::tls::CertificateInfo;
+use crate::storage::state_file;
 use crate::transport::listener::BindError;
-use crate::{small_file, state_file};
+use crate::transport::tls::CertificateInfo;
 
 /// A running server may remove a snapshot or a segment while it is being read.
 const READ_ATTEMPTS: usize = 3;

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use thiserror::Error;
 
 use crate::raft::types::{Index, ServerId};
-use crate::state_file::StateFileError;
 use crate::storage::directory::DirectoryError;
 use crate::storage::journal::JournalError;
 use crate::storage::snapshot::SnapshotError;
+use crate::storage::state_file::StateFileError;
 use crate::transport::listener::BindError;
 
 /// Why a running server must stop. Any thread can send one to the main thread.

@@ -13,7 +13,7 @@ use super::lifecycle::progress::Progress;
 use super::shared::spawn;
 use super::threads::{client_acceptor, http_acceptor};
 use crate::config::{ServerConfig, TlsMode};
-use crate::tls::TlsCredentials;
+use crate::transport::tls::TlsCredentials;
 
 /// The HTTP port, if the server has one.
 pub struct HttpPort(Option<(SocketAddr, Arc<Routes>)>);

@@ -9,7 +9,7 @@ use super::error::ServeError;
 use super::lifecycle::reload;
 use crate::config::{self, ConfigError, Password, ServerConfig};
 use crate::storage::directory::{DirectoryError, read_identity};
-use crate::tls::TlsCredentials;
+use crate::transport::tls::TlsCredentials;
 
 /// What a server has read before it touches its data directory.
 pub struct Inputs {

@@ -61,6 +61,8 @@ mod http_port;
 mod inputs;
 mod inquiries;
 pub(crate) mod lifecycle;
+#[doc(hidden)]
+pub mod logging;
 mod metrics;
 mod scheduled_backups;
 mod shared;
@@ -95,7 +97,7 @@ use self::lifecycle::{listen, recovery, reload, service_manager, shutdown};
 use self::shared::spawn;
 use self::threads::certificate_watcher;
 use crate::config::{LogFormat, ServerConfig};
-use crate::observe::logger::{self, Logger};
+use crate::node::logging::logger::{self, Logger};
 use crate::raft::types::ServerId;
 use crate::storage::directory::DataDirectory;
 

@@ -45,17 +45,17 @@ use super::threads::{
     discovery, password_hasher, pop_settler, reclaimer, sampler, scrubber, subscription_reporter,
     ticker,
 };
+use crate::config::limits::ATTEMPT_QUEUE_MAX;
 use crate::config::{ConfigError, Password, Reads, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
-use crate::limits::ATTEMPT_QUEUE_MAX;
 use crate::raft::types::Index;
 use crate::server::StoreStats;
 use crate::server::executed::Executed;
 use crate::storage::directory::CommittedFile;
 use crate::storage::disk::Throttle;
-use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
+use crate::transport::tls::TlsCredentials;
 
 /// Maximum number of entries whose garbage waits to be freed. The applier frees any more itself.
 const GARBAGE_QUEUE_MAX: usize = 4096;

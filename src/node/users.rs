@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use super::client::{Connection, wake_all};
 use super::context::Node;
-use crate::gateway::answer::Answer;
-use crate::gateway::request::{Request, RequestKind};
+use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::StateMachine;
 use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::kv::users::{UserChange, UsersError};
-use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::raft::types::Index;
 use crate::server::Server;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::{Request, RequestKind};
 
 /// How long the reply to a change of the users waits for the other servers to apply it.
 const USER_CHANGE_SPREAD_MS_MAX: u64 = 1000;

@@ -8,16 +8,16 @@ use std::{iter, mem};
 use super::divergence::StateHash;
 use super::executed::{Executed, Finished};
 use super::{SnapshotHandoff, StoreStats};
-use crate::gateway::ClientId;
-use crate::gateway::request::PendingRead;
+use crate::config::limits::{self, STATE_HASH_EVERY_MS};
 use crate::kv::machine::Applied;
 use crate::kv::reply::ReadResult;
 use crate::kv::request::encoding::{self, EntryBody};
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
-use crate::limits::{self, STATE_HASH_EVERY_MS};
 use crate::raft::types::{Entry, Index, Payload, SnapshotId};
+use crate::server::gateway::ClientId;
+use crate::server::gateway::request::PendingRead;
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
 const PREFETCH_TASKS: usize = 32;

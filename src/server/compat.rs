@@ -14,11 +14,11 @@ pub use super::{
     ApplyLimits as AnswerBounds, LocalHandoff as Shelf, SnapshotHandoff as SnapshotShelf,
     StoreStats as StoreFacts, execute_bounded as execute_some,
 };
-use crate::gateway::message::{GatewayMessage, MessageBatch};
 use crate::raft::Refused;
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId, Timestamp};
+use crate::server::gateway::message::{GatewayMessage, MessageBatch};
 
 /// The messages that one server sends another in one frame.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,13 +1,13 @@
 //! What the applier reports back to the server, which never accesses the store itself.
 
 use super::divergence::StateHash;
-use crate::gateway::{ClientId, Slot};
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterState;
 use crate::kv::dedup::Sessions;
 use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::{MEMORY_KEY_BYTES, RequestId};
 use crate::raft::types::{Index, Timestamp};
+use crate::server::gateway::{ClientId, Slot};
 
 /// The results of executing tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

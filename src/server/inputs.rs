@@ -4,13 +4,13 @@ use super::Server;
 use super::divergence::StateHash;
 use super::executed::{Executed, Finished};
 use super::write::Forward;
-use crate::gateway::message::{MessageBatch, PeerMessage};
-use crate::gateway::request::Request;
-use crate::gateway::{ClientId, Slot};
 use crate::raft::durability::WriteTicket;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
 use crate::raft::{ConnectionId, Refused, SnapshotTransferId};
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
+use crate::server::gateway::request::Request;
+use crate::server::gateway::{ClientId, Slot};
 
 impl Server {
     /// Passes the leader and the commit index to the gateway. On the leader, also passes the
@@ -170,13 +170,13 @@ impl Server {
         self.relay();
     }
 
-    /// See [`crate::gateway::Gateway::submit_cleanup`].
+    /// See [`crate::server::gateway::Gateway::submit_cleanup`].
     pub(crate) fn submit_cleanup(&mut self, client: ClientId, request: Request) {
         self.gateway.submit_cleanup(client, request);
         self.relay();
     }
 
-    /// See [`crate::gateway::Gateway::end_pipeline`].
+    /// See [`crate::server::gateway::Gateway::end_pipeline`].
     pub fn end_pipeline(&mut self, client: ClientId) {
         self.gateway.end_pipeline(client);
     }

@@ -4,13 +4,13 @@
 use super::apply::Task;
 use super::divergence::{Difference, StateHash};
 use super::{Server, StoreStats};
-use crate::gateway::Gateway;
-use crate::gateway::answer::Answered;
-use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::raft::durability::Write;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
 use crate::raft::{Apply, Raft, SnapshotWork};
+use crate::server::gateway::Gateway;
+use crate::server::gateway::answer::Answered;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
 /// Which `take_*` methods have something to return. Each flag stays set until all of it is taken.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

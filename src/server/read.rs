@@ -4,10 +4,10 @@
 //! that were waiting at one gateway.
 
 use super::Server;
-use crate::gateway::message::ReadRequestId;
-use crate::limits::CLOCK_ENTRY_MS_MIN;
+use crate::config::limits::CLOCK_ENTRY_MS_MIN;
 use crate::raft::types::ServerId;
 use crate::raft::{ReadId, ReadOutcome};
+use crate::server::gateway::message::ReadRequestId;
 
 impl Server {
     /// On the leader, makes one ReadIndex request for the waiting reads of its own gateway.

@@ -25,11 +25,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Contact, Server};
-use crate::gateway::ClientId;
+use crate::kv::commands::Settlement;
 use crate::kv::request::{PopHold, Statement};
 use crate::kv::store::{HeldPop, HeldPops, Host, PopId};
-use crate::kv::types::Settlement;
 use crate::raft::types::ServerId;
+use crate::server::gateway::ClientId;
 
 /// The leader returns any pop that has been held for this long. Its server may be in contact and
 /// yet unable to settle it, for example because its disk hangs.

@@ -4,12 +4,12 @@
 //! refuses stays pending at its gateway, which offers it again.
 
 use super::Server;
-use crate::coverage::{self, Branch};
-use crate::gateway::is_large;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::types::{Command, ServerId};
+use crate::server::coverage::{self, Branch};
+use crate::server::gateway::is_large;
 
 /// A `Forward` message that the gateway has accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]

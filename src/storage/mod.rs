@@ -14,10 +14,13 @@
 //!
 //! The manual's `storage` page describes the file formats.
 
+pub(crate) mod archive;
 pub mod directory;
 pub mod disk;
 pub mod journal;
 pub mod snapshot;
+#[doc(hidden)]
+pub mod state_file;
 
 mod compat;
 #[doc(hidden)]

@@ -9,7 +9,7 @@ use self::frame_names::Frame;
 use super::frame::{FrameError, FrameReader};
 use super::link::{LinkGuard, Sent};
 use super::listener::{Inbound, ReceiveError};
-use crate::gateway::message::{GatewayMessage, MessageBatch};
+use crate::server::gateway::message::{GatewayMessage, MessageBatch};
 
 pub mod hello {
     pub use crate::transport::handshake::{
@@ -31,8 +31,8 @@ pub(super) mod dial_names {
 pub(super) mod frame_names {
     use serde::{Deserialize, Serialize};
 
-    use crate::gateway::message::GatewayMessage;
     use crate::raft::message::Message;
+    use crate::server::gateway::message::GatewayMessage;
 
     #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
     pub struct Frame {

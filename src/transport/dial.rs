@@ -19,7 +19,9 @@ use super::handshake::inquiry::{self, Request};
 use super::handshake::{self, ClusterFault, HandshakeError, Identity, PeerHistory};
 use super::secure::{self, Negotiated, PeerTls, TlsSession};
 use super::socket;
-use crate::limits::{CONNECT_FAR_MS_MAX, CONNECT_MS_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN};
+use crate::config::limits::{
+    CONNECT_FAR_MS_MAX, CONNECT_MS_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN,
+};
 use crate::raft::types::ServerId;
 
 #[doc(hidden)]

@@ -19,10 +19,10 @@ use thiserror::Error;
 #[doc(hidden)]
 pub use super::compat::frame_names::*;
 use super::fragments::{Fragment, Reassembly};
-use crate::gateway::message::MessageBatch;
-use crate::limits::{FRAME_BYTES_MAX, LINK_IDLE_BYTES_MAX};
+use crate::config::limits::{FRAME_BYTES_MAX, LINK_IDLE_BYTES_MAX};
 use crate::raft::message::{Malformed, Message};
 use crate::raft::types::EntryId;
+use crate::server::gateway::message::MessageBatch;
 
 const HEADER_BYTES: usize = 12;
 

@@ -21,8 +21,8 @@ use super::fragments::FragmentQueue;
 use super::frame::Notice;
 use super::secure::TlsSession;
 use super::socket;
-use crate::gateway::message::MessageBatch;
-use crate::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
+use crate::config::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
+use crate::server::gateway::message::MessageBatch;
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(LINK_SEND_MS_MAX);
 

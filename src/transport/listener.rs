@@ -25,9 +25,9 @@ use super::handshake::{
 };
 use super::secure::{self, PeerTls, TlsSession};
 use super::{bind, socket};
-use crate::gateway::message::MessageBatch;
-use crate::limits::ACCEPT_BACKOFF_MS;
+use crate::config::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
+use crate::server::gateway::message::MessageBatch;
 
 #[doc(hidden)]
 pub use super::compat::listener_names::*;

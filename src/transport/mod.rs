@@ -26,6 +26,7 @@ pub mod listener;
 pub(crate) mod secure;
 pub(crate) mod send_queue;
 pub mod socket;
+pub mod tls;
 
 mod compat;
 #[doc(hidden)]

@@ -24,7 +24,9 @@ pub fn prepare_for_peer(stream: &TcpStream) -> io::Result<()> {
     let second = Duration::from_secs(1);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(second).with_interval(second))?;
     #[cfg(target_os = "linux")]
-    socket.set_tcp_user_timeout(Some(Duration::from_millis(crate::limits::LINK_UNACKED_MS_MAX)))?;
+    socket.set_tcp_user_timeout(Some(Duration::from_millis(
+        crate::config::limits::LINK_UNACKED_MS_MAX,
+    )))?;
     Ok(())
 }
 
@@ -34,7 +36,8 @@ pub fn prepare_for_peer(stream: &TcpStream) -> io::Result<()> {
 pub(super) fn keep_send_queue_short(stream: &TcpStream, is_short: bool) {
     #[cfg(target_os = "linux")]
     {
-        let bytes = if is_short { crate::limits::FRAGMENT_BYTES as u32 } else { 0 }; // the default
+        use crate::config::limits::FRAGMENT_BYTES;
+        let bytes = if is_short { FRAGMENT_BYTES as u32 } else { 0 }; // the default
         let _only_affects_latency = SockRef::from(stream).set_tcp_notsent_lowat(bytes);
     }
 }

@@ -4,7 +4,7 @@
 
 #[path = "../../src/lab/course/grader/mod.rs"]
 mod grader;
-#[path = "../../src/limits/course.rs"]
+#[path = "../../src/config/limits/course.rs"]
 mod limits;
 #[path = "../../src/lab/tokens.rs"]
 mod tokens;

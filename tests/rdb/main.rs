@@ -3,8 +3,10 @@
 //! The module is private and uses no other, so this binary and `rdb_fuzz` compile their own copies.
 
 #[allow(dead_code, unused_imports)]
-#[path = "../../src/rdb/mod.rs"]
-mod rdb;
+#[path = "../../src/kv"]
+mod kv {
+    pub mod rdb;
+}
 
 mod fixtures;
 
@@ -14,7 +16,9 @@ use std::io::Cursor;
 use std::process::Command;
 
 use fixtures::{Fixture, NAMES};
-use rdb::{Allowance, Error, Item, Reader, Record, Value, Writer, decode_dump, encode_dump};
+use kv::rdb::{
+    self, Allowance, Error, Item, Reader, Record, Value, Writer, decode_dump, encode_dump,
+};
 
 const MEMORY_BYTES_MAX: usize = 1 << 20;
 

@@ -9,8 +9,10 @@
 //! test may allocate concurrently.
 
 #[allow(dead_code, unused_imports)]
-#[path = "../../src/rdb/mod.rs"]
-mod rdb;
+#[path = "../../src/kv"]
+mod kv {
+    pub mod rdb;
+}
 
 #[allow(dead_code)]
 #[path = "../rdb/fixtures.rs"]
@@ -24,7 +26,7 @@ use peak_alloc::PeakAlloc;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use fixtures::{Fixture, NAMES};
-use rdb::{Allowance, Error, Item, Reader, Value, decode_dump, encode_dump};
+use kv::rdb::{Allowance, Error, Item, Reader, Value, decode_dump, encode_dump};
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;

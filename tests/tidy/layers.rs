@@ -1,23 +1,26 @@
-//! The top-level modules form layers, and none reaches around them.
+//! The modules form layers, and none reaches around them.
 
-use crate::source::{assert_none, module, paths_after, shipped_code};
+use std::path::Path;
 
-/// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 28] = [
-    ("limits", &[]),
-    ("naming", &[]),
+use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_code};
+
+/// The paths that each layer may use, besides its own, the limits and the naming of servers. `*` is
+/// all. A module belongs to the innermost layer that contains it.
+const LAYERS: [(&str, &[&str]); 30] = [
+    ("config::limits", &[]),
+    ("config::naming", &[]),
     ("docs", &[]),
-    ("coverage", &[]),
+    ("server::coverage", &[]),
     ("lab", &["dashboard::Recording"]),
     ("raft", &[]),
-    ("numeral", &[]),
-    ("lua", &["numeral"]),
-    ("rdb", &[]),
-    ("kv", &["lua", "numeral", "rdb"]),
+    ("kv::numeral", &[]),
+    ("kv::scripting::lua", &["kv::numeral"]),
+    ("kv::rdb", &[]),
+    ("kv", &["kv::scripting::lua", "kv::numeral", "kv::rdb"]),
     (
-        "gateway",
+        "server::gateway",
         &[
-            "coverage",
+            "server::coverage",
             "raft::message::Message",
             "raft::types",
             "kv::budget",
@@ -45,35 +48,35 @@ const LAYERS: [(&str, &[&str]); 28] = [
             "kv::reply",
             "kv::rights",
             "kv::glob",
-            "kv::types",
+            "kv::commands",
             "kv::roster::Addresses",
             "kv::users",
         ],
     ),
-    ("server", &["raft", "kv", "gateway", "coverage"]),
+    ("server", &["raft", "kv", "server::gateway", "server::coverage"]),
     ("storage", &["raft::types", "raft::durability"]),
-    ("transport", &["raft::message", "raft::types", "gateway::message", "tls"]),
-    ("observe", &["raft::event", "raft::types"]),
-    ("dashboard", &["raft", "gateway::message"]),
-    ("small_file", &[]),
-    ("config", &["small_file"]),
-    ("tls", &["small_file"]),
-    ("connector", &["tls", "config::Password"]),
-    ("bench", &["connector"]),
-    ("state_file", &["kv", "storage", "raft::types"]),
-    ("archive", &["kv", "storage", "state_file", "raft::types"]),
+    ("transport", &["raft::message", "raft::types", "server::gateway::message", "transport::tls"]),
+    ("node::logging", &["raft::event", "raft::types"]),
+    ("dashboard", &["raft", "server::gateway::message"]),
+    ("config::small_file", &[]),
+    ("config", &["config::small_file"]),
+    ("transport::tls", &["config::small_file"]),
+    ("cli::client", &["transport::tls", "config::Password"]),
+    ("cli::bench", &["cli::client"]),
+    ("storage::state_file", &["kv", "storage", "raft::types"]),
+    ("storage::archive", &["kv", "storage", "storage::state_file", "raft::types"]),
     (
         "sim",
         &[
             "raft",
             "kv",
-            "gateway",
+            "server::gateway",
             "storage",
-            "state_file",
+            "storage::state_file",
             "server",
             "lab",
             "dashboard",
-            "coverage",
+            "server::coverage",
         ],
     ),
     (
@@ -81,53 +84,51 @@ const LAYERS: [(&str, &[&str]); 28] = [
         &[
             "raft",
             "kv",
-            "gateway",
+            "server::gateway",
             "protocol",
             "server",
-            "state_file",
+            "storage::state_file",
             "storage",
-            "tls",
+            "transport::tls",
             "transport",
-            "observe",
-            "archive",
+            "node::logging",
+            "storage::archive",
             "dashboard",
             "config",
-            "small_file",
+            "config::small_file",
         ],
     ),
     ("cli", &["*"]),
+    ("cli::bench::command", &["*"]),
+    ("cli::client::blocking", &["cli::client", "cli::exit"]),
     ("main", &["*"]),
 ];
 
-/// The paths into this crate that `code` names: `crate::{raft::{types, log::Log}, kv}` gives
-/// `raft::types`, `raft::log::Log` and `kv`.
-fn crate_paths(code: &str) -> Vec<String> {
-    [paths_after("crate::", code), paths_after("raft_server::", code)].concat()
+fn layer_of(path: &str) -> Option<(&'static str, &'static [&'static str])> {
+    let containing = LAYERS.into_iter().filter(|(layer, _)| is_within(path, layer));
+    containing.max_by_key(|(layer, _)| layer.len())
 }
 
 fn allowed(module: &str, path: &str) -> bool {
-    let (_, edges) = LAYERS.iter().find(|(known, _)| *known == module).unwrap_or(&("", &[]));
-    let first = path.split("::").next().unwrap_or_default();
-    let below = |edge: &str| path == edge || path.starts_with(&format!("{edge}::"));
-    [module, "limits", "naming"].contains(&first)
-        || edges.iter().any(|edge| *edge == "*" || below(edge))
+    let (layer, edges) = layer_of(module).unwrap_or_else(|| panic!("{module} is in no layer"));
+    let target = layer_of(path).map_or(path, |(target, _)| target);
+    // An edge to a layer does not extend to the layers inside it.
+    let leads_there = |edge: &str| is_within(path, edge) && is_within(edge, target);
+    [layer, "config::limits", "config::naming"].contains(&target)
+        || edges.iter().any(|edge| *edge == "*" || leads_there(edge))
 }
 
 #[test]
 fn modules_use_only_the_layers_below_them() {
     let mut violations = Vec::new();
     for (file, code) in shipped_code("src") {
-        let module = module(&file);
+        let module = module_path(&file);
         // `mini` is a package of its own, and can reach only the core.
-        if module == "lib" || module == "mini" {
+        if module == "lib" || is_within(&module, "mini") {
             continue;
         }
-        let known = LAYERS.iter().any(|(known, _)| *known == module);
-        assert!(known, "{} is in no module of LAYERS", file.display());
-        for path in crate_paths(&code) {
-            if !allowed(&module, &path) {
-                violations.push(format!("{}: {module} must not use {path}", file.display()));
-            }
+        for path in crate_paths(&file, &code).iter().filter(|path| !allowed(&module, path)) {
+            violations.push(format!("{}: {module} must not use {path}", file.display()));
         }
     }
     assert_none(&violations);
@@ -135,14 +136,14 @@ fn modules_use_only_the_layers_below_them() {
 
 #[test]
 fn the_layer_check_parses_use_trees() {
-    let read =
-        crate_paths("use crate::{raft::{types::Term, log as l}, kv};\nlet x = crate::node::y();");
+    let code = "use crate::{raft::{types::Term, log as l}, kv};\nlet x = super::super::y();";
+    let read = crate_paths(Path::new("src/node/client/ids.rs"), code);
     assert_eq!(read, ["raft::types::Term", "raft::log", "kv", "node::y"]);
-    assert!(allowed("gateway", "raft::types::Term") && !allowed("gateway", "raft::log"));
-    assert!(
-        !allowed("raft", "kv")
-            && !allowed("raft", "lab::Rule")
-            && allowed("raft", "limits::SEGMENT_BYTES")
-    );
+    let gateway = "server::gateway::reads";
+    assert!(allowed(gateway, "raft::types::Term") && !allowed(gateway, "raft::log"));
+    assert!(allowed("server", gateway) && !allowed(gateway, "server::Server"));
+    assert!(!allowed("raft", "kv") && !allowed("raft", "lab::Rule"));
+    assert!(allowed("raft", "config::limits::SEGMENT_BYTES") && !allowed("raft", "config::Config"));
+    assert!(allowed("sim", "kv::store") && !allowed("sim", "kv::rdb::Reader"));
     assert!(!allowed("config", "node::serve") && allowed("cli", "node::serve"));
 }

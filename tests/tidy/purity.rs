@@ -3,7 +3,7 @@
 use crate::source::{assert_none, code, contains_word, files, module, paths_after, shipped_code};
 
 /// The modules whose results depend only on their inputs.
-const PURE: [&str; 8] = ["raft", "numeral", "lua", "rdb", "kv", "gateway", "protocol", "server"];
+const PURE: [&str; 4] = ["raft", "kv", "protocol", "server"];
 
 /// The parts of `std` that pure modules must not use.
 const IMPURE_STD: [&str; 6] = ["time", "net", "fs", "thread", "env", "process"];
@@ -33,7 +33,7 @@ const IMPURE: [&str; 17] = [
 const RANDOMIZED_TABLES: [(&str, &str); 3] = [
     ("src/kv/store/table/mod.rs", "HashTable"),
     ("src/kv/store/table/mod.rs", "RandomState"),
-    ("src/lua/meter/chains.rs", "HashSet"),
+    ("src/kv/scripting/lua/meter/chains.rs", "HashSet"),
 ];
 
 /// A single clock or hash map would stop the simulator from replaying a seed.
@@ -79,16 +79,16 @@ fn only_known_files_read_the_wall_clock() {
         "src/node/metrics/operations.rs",
         "src/node/shared/server.rs",
         "src/node/lifecycle/recovery.rs",
-        "src/bench/stats.rs",
-        "src/observe/logger.rs",
+        "src/cli/bench/stats.rs",
+        "src/node/logging/logger.rs",
         "src/cli/certs/certificate.rs",
         "src/cli/migrate/contents.rs",
         "src/node/lifecycle/reload.rs",
-        "src/tls/certificate.rs",
-        "src/tls/credentials.rs",
-        "src/tls/issue.rs",
-        "src/tls/tests.rs",
-        "src/tls/tests/files.rs",
+        "src/transport/tls/certificate.rs",
+        "src/transport/tls/credentials.rs",
+        "src/transport/tls/issue.rs",
+        "src/transport/tls/tests.rs",
+        "src/transport/tls/tests/files.rs",
     ];
     let violations: Vec<String> = files("src", ".rs")
         .into_iter()

@@ -34,6 +34,36 @@ pub fn module(file: &Path) -> String {
     first.trim_end_matches(".rs").to_owned()
 }
 
+/// The path of a source file's module: `kv::store` for `src/kv/store/mod.rs`.
+pub fn module_path(file: &Path) -> String {
+    let names = file.with_extension("");
+    let names = names.iter().skip(1).map(|name| name.to_string_lossy());
+    names.filter(|name| name != "mod").collect::<Vec<_>>().join("::")
+}
+
+/// Whether `path` is `ancestor` or lies below it.
+pub fn is_within(path: &str, ancestor: &str) -> bool {
+    path.strip_prefix(ancestor).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+}
+
+/// The paths into this crate that the code of `file` names, each from the crate's root.
+pub fn crate_paths(file: &Path, code: &str) -> Vec<String> {
+    let here = module_path(file);
+    let from_root = |relative: String| {
+        let mut segments: Vec<&str> = here.split("::").collect();
+        for segment in relative.split("::") {
+            match segment {
+                "super" => _ = segments.pop(),
+                name => segments.push(name),
+            }
+        }
+        segments.join("::")
+    };
+    let upward = paths_after("super::", code).into_iter().map(|path| format!("super::{path}"));
+    let relative = upward.chain(paths_after("self::", code)).map(from_root).collect();
+    [paths_after("crate::", code), paths_after("raft_server::", code), relative].concat()
+}
+
 /// A file's code without comments, and without its trailing test module, which may use anything.
 pub fn code(text: &str) -> String {
     let text = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();

@@ -3,16 +3,16 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::connector::Connector;
-use crate::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
-use crate::state_file::{self, StateFileError};
+use crate::cli::client::Connector;
+use crate::config::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
 use crate::storage::snapshot::{Header, SnapshotError};
+use crate::storage::state_file::{self, StateFileError};
 
-use crate::cli::client::{self, Connection};
+use crate::cli::client::blocking::{self, Connection};
+use crate::cli::client::resp::Received;
 use crate::cli::exit::{DAMAGED, FAILED, Failure, REFUSED, USAGE, failure};
 use crate::cli::output;
 use crate::cli::spool::Spool;
-use crate::connector::resp::Received;
 
 /// Longer than the server's own request deadline, so that its error reply arrives first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -112,7 +112,7 @@ fn server_error(code: i32, text: impl Into<String>) -> DownloadError {
 
 fn unexpected(reply: &Received) -> DownloadError {
     let Received::Error(error) = reply else {
-        return client::unexpected(&format!("{reply:?}")).into();
+        return blocking::unexpected(&format!("{reply:?}")).into();
     };
     match error.split(' ').next() {
         Some(code) if RETRYABLE.contains(&code) => {
@@ -133,14 +133,14 @@ fn unreadable(error: impl Into<StateFileError>) -> DownloadError {
 /// A network error, or a rejection.
 impl From<io::Error> for DownloadError {
     fn from(error: io::Error) -> DownloadError {
-        if client::is_not_local(&error) {
+        if blocking::is_not_local(&error) {
             return server_error(
                 USAGE,
                 "serves backups only to its own host: run this command there, with an address of \
                  that host, or localhost if the server listens on 0.0.0.0",
             );
         }
-        server_error(client::exit_code(&error), error.to_string())
+        server_error(blocking::exit_code(&error), error.to_string())
     }
 }
 

@@ -12,8 +12,8 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use crate::cli::client::Connector;
 use crate::config::is_standard_stream;
-use crate::connector::Connector;
 use crate::storage::snapshot::Header;
 use clap::Args;
 use serde::Serialize;

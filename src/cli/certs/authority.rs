@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use crate::tls::issue::{self, Authority, IssueError};
-use crate::tls::{TlsError, pem};
+use crate::transport::tls::issue::{self, Authority, IssueError};
+use crate::transport::tls::{TlsError, pem};
 
 use super::certificate::Certificate;
 use super::files::{self, TempFile};

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::SystemTime;
 
-use crate::limits::CERTIFICATE_WARNING_DAYS;
-use crate::tls::{CertificateInfo, TlsError, pem};
+use crate::config::limits::CERTIFICATE_WARNING_DAYS;
+use crate::transport::tls::{CertificateInfo, TlsError, pem};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::extensions::GeneralName;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::tls::{self, Settings, TlsCredentials, TlsError, issue, pem};
+use crate::transport::tls::{self, Settings, TlsCredentials, TlsError, issue, pem};
 use rustls::RootCertStore;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};

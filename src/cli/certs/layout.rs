@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
+use crate::cli::client;
+use crate::config::naming::{PLACE_MAX, place};
 use crate::config::{ClusterConfig, ServerSection, TlsMode};
-use crate::connector;
-use crate::naming::{PLACE_MAX, place};
-use crate::tls::{PeerName, TlsError, pem};
+use crate::transport::tls::{PeerName, TlsError, pem};
 use rustls::pki_types::DnsName;
 
 use super::certificate::Certificate;
@@ -176,7 +176,7 @@ impl Role {
         let addresses = [&server.client, &server.peer].into_iter().chain(&server.client_listen);
         let addresses = addresses.chain(&server.sentinel);
         for address in addresses.map(String::as_str).chain(file.http_of(server.id)) {
-            let host = parse_host(connector::host(address)).map_err(|why| {
+            let host = parse_host(client::host(address)).map_err(|why| {
                 Failure::new(CONFIG, format!("server {}: {address}: {why}", server.id))
             })?;
             let ip = host.parse::<IpAddr>().ok();
@@ -186,7 +186,7 @@ impl Role {
             hosts.extend(LOOPBACK.iter().filter(|_| is_local).map(|host| host.to_string()));
         }
         let (name, host) =
-            (PeerName::new(&file.cluster.id, server.id), connector::host(&server.peer).into());
+            (PeerName::new(&file.cluster.id, server.id), client::host(&server.peer).into());
         Ok(Role::Server { name, host, hosts: merge(&hosts, further) })
     }
 

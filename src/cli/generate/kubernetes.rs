@@ -5,7 +5,7 @@ use clap::Args;
 
 use super::{config, fill, parse_reference, quoted, warn_of_open_cluster};
 use crate::cli::exit::Failure;
-use crate::limits::{ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_SHARE};
+use crate::config::limits::{ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_SHARE};
 
 /// A pod's `controller-revision-hash` label adds 11 characters to the name, and may have 63.
 const NAME_BYTES_MAX: usize = 52;

@@ -6,9 +6,9 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::search::{Log, Printer};
-use crate::archive::{Catalog, Position, Range, format_time};
 use crate::cli::exit::{DAMAGED, Failure, OK};
 use crate::cli::{files, output};
+use crate::storage::archive::{Catalog, Position, Range, format_time};
 
 /// The last line of `--json`.
 #[derive(Serialize)]

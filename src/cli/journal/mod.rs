@@ -7,11 +7,11 @@ mod search;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crate::archive::Catalog;
 use crate::config::is_standard_stream;
 use crate::kv::DecodeError;
 use crate::kv::request::encoding;
 use crate::raft::types::Command;
+use crate::storage::archive::Catalog;
 use crate::storage::directory::{self, DirectoryError};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::dump::{self, Format, Verdict};

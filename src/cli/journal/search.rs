@@ -11,15 +11,15 @@ use clap::Args;
 use serde::Serialize;
 
 use super::render_with;
-use crate::archive::{Point, Position, format_time};
 use crate::cli::exit::{Failure, failure};
 use crate::cli::{files, output, stored_log};
 use crate::kv::request::encoding;
 use crate::kv::search::Search;
 use crate::raft::types::{Entry, Index, Payload, SnapshotId};
-use crate::state_file;
+use crate::storage::archive::{Point, Position, format_time};
 use crate::storage::directory;
 use crate::storage::snapshot;
+use crate::storage::state_file;
 
 #[derive(Args)]
 #[command(next_help_heading = "Search")]

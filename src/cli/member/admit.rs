@@ -3,8 +3,8 @@
 //! Both only have the leader admit a server to a place. Leaders do the rest by themselves once that
 //! server runs (see `server/roster`), so these commands may be interrupted and repeated.
 
+use crate::config::naming::PLACE_MAX;
 use crate::kv::roster::Addresses;
-use crate::naming::PLACE_MAX;
 use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::addresses::{self, AddressArguments};
@@ -13,10 +13,10 @@ use super::cluster::{Answer, Cluster};
 use super::name::Name;
 use super::view::{Liveness, View};
 use super::{Context, reachability};
-use crate::cli::client::{self};
+use crate::cli::client::blocking;
+use crate::cli::client::resp::Received;
 use crate::cli::exit::{FAILED, Failure};
 use crate::cli::output;
-use crate::connector::resp::Received;
 
 /// What an admission asks for.
 #[derive(Clone, Copy)]
@@ -184,7 +184,7 @@ fn admit(
         match cluster.request(&view, &words)? {
             Answer::Done(Received::Integer(id)) if let Ok(id) = u32::try_from(id) => return Ok(id),
             Answer::Done(other) => {
-                let error = client::unexpected(&format!("{other:?}"));
+                let error = blocking::unexpected(&format!("{other:?}"));
                 return Err(Failure::new(FAILED, format!("the leader {error}")));
             }
             Answer::Waiting(step) => cluster.wait(&step)?,

@@ -4,19 +4,19 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::cli::client::Rejection;
+use crate::config::naming;
 use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER};
-use crate::connector::Rejection;
-use crate::naming;
 use crate::protocol::WAITING;
 use crate::protocol::introspect::MembersReport;
 
 use super::servers::{self, Link, Server, Servers};
 use super::view::View;
-use crate::cli::client::{self};
+use crate::cli::client::blocking;
+use crate::cli::client::resp::Received;
 use crate::cli::connection::Target;
 use crate::cli::exit::{CONFIG, DENIED, FAILED, FALSE, Failure, REFUSED};
 use crate::cli::output;
-use crate::connector::resp::Received;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
@@ -143,7 +143,7 @@ impl Cluster {
             let link = server.link.as_mut().expect("a ranked server has a link");
             let address = &server.address;
             let answer = match link.connection.call(&command, REQUEST_TIMEOUT) {
-                Err(error) if client::is_not_local(&error) => {
+                Err(error) if blocking::is_not_local(&error) => {
                     server.is_remote = true;
                     continue;
                 }
@@ -212,7 +212,8 @@ impl Cluster {
     /// Fails if no server of the cluster has ever answered, and waiting would not change that.
     fn check_usable(&self) -> Result<(), Failure> {
         let all = &self.servers.all;
-        let codes = || all.iter().filter_map(|server| server.error.as_ref().map(client::exit_code));
+        let codes =
+            || all.iter().filter_map(|server| server.error.as_ref().map(blocking::exit_code));
         let is_settled = self.servers.is_settled();
         if !is_settled || self.leadership.is_some() || self.links().next().is_some() {
             return Ok(());

@@ -20,10 +20,10 @@ mod view;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::config::naming::configured_cluster;
 use crate::config::{ClusterConfig, is_standard_stream, parse_duration};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::roster::Addresses;
-use crate::naming::configured_cluster;
 use crate::server::AdmissionError;
 use clap::{Args, Subcommand};
 

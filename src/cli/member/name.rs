@@ -1,7 +1,7 @@
 //! How the command line names a server.
 
+use crate::config::naming;
 use crate::config::parse_server_id;
-use crate::naming;
 use crate::protocol::introspect::{MemberReport, MembersReport};
 
 use super::view::names;

@@ -5,8 +5,8 @@
 
 use std::net::{IpAddr, ToSocketAddrs};
 
+use crate::cli::client::Connector;
 use crate::cli::status::probe::Probe;
-use crate::connector::Connector;
 use crate::kv::roster::Addresses;
 use crate::protocol::introspect::{MemberReport, MembersReport};
 

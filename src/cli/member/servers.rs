@@ -8,13 +8,13 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::connector::{Connector, Rejection};
-use crate::naming::PLACE_MAX;
+use crate::cli::client::{Connector, Rejection};
+use crate::config::naming::PLACE_MAX;
 use crate::protocol::introspect::MembersReport;
 
-use crate::cli::client::{self, Connection};
+use crate::cli::client::blocking::{self, Connection};
+use crate::cli::client::resp::Received;
 use crate::cli::status::probe::{self, REPLY_TIMEOUT};
-use crate::connector::resp::Received;
 
 /// How long a round waits. A later answer counts for a later round.
 const ROUND: Duration = Duration::from_millis(300);
@@ -144,7 +144,7 @@ impl Servers {
 
 /// Parses the reply to RAFT MEMBERS.
 pub fn parse_report(json: &[u8]) -> io::Result<MembersReport> {
-    serde_json::from_slice(json).map_err(|_| client::unexpected(&String::from_utf8_lossy(json)))
+    serde_json::from_slice(json).map_err(|_| blocking::unexpected(&String::from_utf8_lossy(json)))
 }
 
 fn ask(mut connection: Connection, address: &str) -> io::Result<Link> {
@@ -155,7 +155,7 @@ fn ask(mut connection: Connection, address: &str) -> io::Result<Link> {
             ask_status(&mut connection, address)?
         }
         Ok(Received::Error(error)) => return Err(Rejection::Refused(error).into()),
-        Ok(other) => return Err(client::unexpected(&format!("{other:?}"))),
+        Ok(other) => return Err(blocking::unexpected(&format!("{other:?}"))),
         // A user who is no administrator may still have the right to STATUS.
         Err(error) if error.to_string().contains("NOPERM") => ask_status(&mut connection, address)?,
         Err(error) => return Err(error),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::limits::TICK_MS;
+use crate::config::limits::TICK_MS;
 use crate::protocol::introspect::{MemberReport, MembersReport};
 
 /// For a leader that does not report its own.

@@ -7,7 +7,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use crate::rdb::{Stream, Value};
+use crate::kv::rdb::{Stream, Value};
 
 use super::contents::{Contents, Found, TOLERANCE_MS, unix_ms};
 

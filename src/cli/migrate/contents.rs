@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::rdb::{Group, Stream, StreamId, Value};
+use crate::kv::rdb::{Group, Stream, StreamId, Value};
 
 pub type Key = Vec<u8>;
 
@@ -114,7 +114,7 @@ pub fn unix_ms() -> u64 {
 #[cfg(test)]
 pub mod tests {
     use super::*;
-    use crate::rdb::{Consumer, Pending, StreamEntry};
+    use crate::kv::rdb::{Consumer, Pending, StreamEntry};
 
     /// It has one of everything.
     pub fn stream() -> Stream {

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use crate::config::ServerConfig;
+use crate::config::naming;
 use crate::kv::restore_index;
-use crate::naming;
 use crate::node::ServeError;
 use crate::raft::types::{EntryId, Index, SnapshotId};
-use crate::state_file;
 use crate::storage::directory::{self, ExpectedIdentity, Origin, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::{self, Header};
+use crate::storage::state_file;
 
 use super::source::{Kind, Source};
 use crate::cli::exit::{Failure, failure};

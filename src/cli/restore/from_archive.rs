@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::slice;
 
-use crate::archive::{Catalog, History, Point};
-use crate::naming::configured_cluster;
+use crate::config::naming::configured_cluster;
 use crate::raft::types::{EntryId, Index};
-use crate::state_file;
+use crate::storage::archive::{Catalog, History, Point};
+use crate::storage::state_file;
 
 use super::source::{self, Check, INDEX_OR_VERSION, Kind, Request, Source};
 use crate::cli::exit::{DAMAGED, FALSE, Failure, failure};

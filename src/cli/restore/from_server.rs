@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use crate::archive::{Point, Position, Range};
 use crate::raft::types::{Entry, Index, SnapshotId};
-use crate::state_file;
+use crate::storage::archive::{Point, Position, Range};
 use crate::storage::directory::{self, DIRECTORY_FORMAT_MAX, DirectoryError, Identity};
 use crate::storage::journal::RecoveredState;
 use crate::storage::snapshot;
+use crate::storage::state_file;
 
 use super::source::{Check, INDEX_OR_VERSION, Kind, Request, Source, unreachable};
 use crate::cli::exit::{DAMAGED, FAILED, Failure, failure};

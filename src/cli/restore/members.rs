@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::config::naming::place;
 use crate::config::{Addresses, ServerConfig};
 use crate::kv::roster::{Record, State};
-use crate::naming::place;
 use crate::node;
 
 use super::source::Source;

@@ -12,9 +12,9 @@ mod source;
 
 use std::path::{Path, PathBuf};
 
-use crate::archive::Point;
 use crate::config::{ServerConfig, is_standard_stream};
 use crate::node;
+use crate::storage::archive::Point;
 use clap::Args;
 
 use self::source::{Kind, Request};

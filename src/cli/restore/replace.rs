@@ -7,8 +7,8 @@
 use std::path::Path;
 
 use crate::config::ServerConfig;
-use crate::limits::{RESTORE_NAME_BYTES_MAX, RESTORED_CLUSTER_ID_BYTES_MAX};
-use crate::naming::{self, RESTORE_SEPARATOR};
+use crate::config::limits::{RESTORE_NAME_BYTES_MAX, RESTORED_CLUSTER_ID_BYTES_MAX};
+use crate::config::naming::{self, RESTORE_SEPARATOR};
 use crate::node;
 use crate::raft::types::Index;
 use crate::storage::directory::{self, DirectoryError, ExpectedIdentity, Identity, Replacement};

@@ -3,13 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::archive::{Catalog, Point, Position};
 use crate::config::is_standard_stream;
 use crate::kv::StateMachine;
 use crate::raft::types::{Entry, Payload, ServerId, SnapshotId};
-use crate::state_file;
+use crate::storage::archive::{Catalog, Point, Position};
 use crate::storage::directory::{self, SNAPSHOTS};
 use crate::storage::snapshot::Header;
+use crate::storage::state_file;
 
 use super::{from_archive, from_server};
 use crate::cli::exit::{FALSE, Failure, failure};

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::cli::client::Connector;
 use crate::config::ClusterConfig;
-use crate::connector::Connector;
-use crate::naming;
+use crate::config::naming;
 
 use super::probe::Probe;
 

@@ -3,13 +3,13 @@
 use std::time::Duration;
 use std::{io, thread};
 
-use crate::connector::{Connector, Rejection};
+use crate::cli::client::{Connector, Rejection};
 use crate::protocol::introspect::{RoleName, StatusDetails, StatusReport};
 use serde::Serialize;
 
-use crate::cli::client::{self, Connection};
+use crate::cli::client::blocking::{self, Connection};
+use crate::cli::client::resp::Received;
 use crate::cli::exit;
-use crate::connector::resp::Received;
 
 /// A server that takes longer counts as unreachable.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ impl Probe {
         match opened.and_then(|mut it| query(&mut it)) {
             Ok((report, details)) => Probe::answered(address, report, details),
             Err(error) => {
-                let code = client::exit_code(&error);
+                let code = blocking::exit_code(&error);
                 let (address, error) = (address.to_owned(), Some(error.to_string()));
                 Probe {
                     address,
@@ -113,7 +113,7 @@ pub fn confirm_all<'a>(
         let problem = match read() {
             Ok(Received::Integer(_)) => return Ok(()),
             Ok(Received::Error(error)) => error,
-            Ok(other) => client::unexpected(&format!("{other:?}")).to_string(),
+            Ok(other) => blocking::unexpected(&format!("{other:?}")).to_string(),
             Err(error) if Rejection::is_denial(&error) => {
                 return Err(Unready::Denied(format!("{address} {error}")));
             }
@@ -138,7 +138,7 @@ fn in_parallel<'a, T: Send>(
 
 /// Sends STATUS.
 pub fn query(connection: &mut Connection) -> io::Result<(StatusReport, StatusDetails)> {
-    let unexpected = |reply: Received| client::unexpected(&format!("{reply:?}"));
+    let unexpected = |reply: Received| blocking::unexpected(&format!("{reply:?}"));
     let items = match connection.call_line("STATUS", REPLY_TIMEOUT)? {
         Received::Array(items) => items,
         Received::Error(error) => return Err(Rejection::Refused(error).into()),

@@ -11,7 +11,7 @@ mod majority;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::connector::Connector;
+use crate::cli::client::Connector;
 use crate::protocol::introspect::{PeerState, RoleName, StatusReport};
 
 pub use self::majority::Scope;

@@ -1,7 +1,7 @@
 use std::io::{Read, Write};
 use std::net::TcpListener;
 
-use crate::connector::Connector;
+use crate::cli::client::Connector;
 use crate::protocol::introspect::{StatusDetails, StatusReport};
 
 use super::*;

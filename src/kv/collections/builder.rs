@@ -7,9 +7,9 @@ use super::set::{decode_integer, encode_integer, parse_integer};
 use super::sorted_set::{INLINE_MEMBER_BYTES_MAX, Members, Trees, encode_score, score_order};
 use super::table::{Table, entry_hash, named, sorted_by_name};
 use super::{Collection, Element, Form, Hash, List, Set, SortedSet};
+use crate::config::limits::PACKED_ELEMENT_BYTES_MAX;
 use crate::kv::digest::Sum;
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::PACKED_ELEMENT_BYTES_MAX;
 
 /// A collection under construction. Elements are appended, so the leaves end up full.
 #[derive(Debug)]

@@ -4,7 +4,7 @@
 //! It is the order of the collection, which is the same on every server.
 
 use super::{Collection, Consumer, Group, Stream, StreamEntry, StreamId};
-use crate::rdb;
+use crate::kv::rdb;
 
 impl Collection {
     pub(in crate::kv) fn to_rdb(&self) -> rdb::Value {

@@ -7,11 +7,11 @@ use super::sequence::{Entry, Iter, digest};
 use super::sorted_set::{score_of, score_order};
 use super::table::{name_order, pair_hash};
 use super::{Collection, StreamPart};
-use crate::kv::digest::Sum;
-use crate::limits::{
+use crate::config::limits::{
     PACKED_HASH_FIELDS_MAX, PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX,
     PACKED_SORTED_SET_MEMBERS_MAX,
 };
+use crate::kv::digest::Sum;
 
 /// The type of a collection, and its representation as far as that affects the order of elements.
 /// The order decides what SPOP removes, so the form is part of the replicated state. The positions

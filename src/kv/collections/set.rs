@@ -10,8 +10,8 @@ use std::ops::Deref;
 use super::partition_point;
 use super::sequence::{Entry, Text, Tree};
 use super::table::{Table, entry_hash};
+use crate::config::limits::{PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX};
 use crate::kv::bytes::{Bytes, Slice};
-use crate::limits::{PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX};
 
 /// The length of `i64::MIN` as text.
 const DIGITS_MAX: usize = 20;

@@ -11,8 +11,8 @@ use triomphe::Arc;
 use super::sequence::{Entry, Iter, Layout, Packed, Text, Tree, digest};
 use super::table::{entry_hash, name_order, scan_tree, sorted_by_name};
 use super::{Member, partition_point};
+use crate::config::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_SORTED_SET_MEMBERS_MAX};
 use crate::kv::digest::Sum;
-use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_SORTED_SET_MEMBERS_MAX};
 
 /// A longer member is not inline, so that the two trees share it.
 pub(super) const INLINE_MEMBER_BYTES_MAX: usize = PACKED_ELEMENT_BYTES_MAX;

@@ -7,10 +7,10 @@
 use super::sequence::{
     Entry, INLINE_BYTES_MAX, Iter, Layout, Packed, Sequence, Text, Tree, digest,
 };
+use crate::config::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_HASH_FIELDS_MAX};
 use crate::kv::bytes::Slice;
 use crate::kv::digest::{Digest, Kind};
 use crate::kv::validate::ensure;
-use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_HASH_FIELDS_MAX};
 
 /// A map from fields to values.
 #[derive(Clone, Debug)]

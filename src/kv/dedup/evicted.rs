@@ -15,9 +15,9 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use crate::config::limits::{ONCE_GENERATION_CLIENTS, ONCE_GENERATIONS_MAX};
 use crate::kv::digest::{Digest, Kind, Sum, mix};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{ONCE_GENERATION_CLIENTS, ONCE_GENERATIONS_MAX};
 
 /// At most `COUNT` full generations of `SIZE` clients, and one that is filling up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

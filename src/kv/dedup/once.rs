@@ -24,15 +24,15 @@ use imbl::OrdMap;
 
 use super::Capacity;
 use super::evicted::EvictedClients;
+use crate::config::limits::{
+    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_BYTES_MAX,
+    ONCE_LARGE_CLIENT_BYTES, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
+};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{
-    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_BYTES_MAX,
-    ONCE_LARGE_CLIENT_BYTES, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
-};
 
 /// Estimated fixed size of a client or of a cached reply.
 const OVERHEAD_BYTES: usize = 64;

@@ -8,8 +8,8 @@
 use std::fmt;
 
 use super::{Error, InvalidRequest, Refused, TransactionError, Unknown};
+use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::users::UsersError;
-use crate::limits::V1_ENTRY_BYTES_MAX;
 
 pub(super) const NO_TIME_OF_DAY: &str = "TIME needs cluster version 6, and the cluster is at \
                                          version 1: upgrade every server; STATUS shows which are \

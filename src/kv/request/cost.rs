@@ -8,13 +8,13 @@ use super::{
     Action, Call, Command, Condition, Expiry, Proposal, Query, ScriptAction, ScriptSource,
     SetReply, Statement, WorkKind,
 };
-use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
-use crate::limits::{
+use crate::config::limits::{
     ENTRY_CREATED_BYTES_MAX, SCAN_KEYS_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX, V1_KEY_BYTES_MAX,
     V1_REPLY_BYTES_MAX, V1_VALUE_BYTES_MAX,
 };
-use crate::rdb;
+use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::rdb;
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
 pub(in crate::kv) const OVERHEAD_BYTES: usize = 64;

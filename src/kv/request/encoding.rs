@@ -37,11 +37,11 @@ use thiserror::Error;
 use self::bounded::Decoder;
 pub(crate) use self::failed::failed_in_place_of;
 use super::{Action, Annotations, Command, Proposal, RequestId, Statement};
+use crate::config::limits::ARGUMENTS_CEILING;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::database::Database;
 use crate::kv::users::UserChange;
-use crate::limits::ARGUMENTS_CEILING;
 
 /// Length of the header.
 pub const HEADER_BYTES: usize = 28;
@@ -388,7 +388,7 @@ pub(crate) fn version_needed_shared(command: &ByteView) -> ClusterVersion {
     }
     let has_users = matches!(command.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
     // A session measures a write without its header and its revision.
-    let is_too_large = command.len() > crate::limits::V1_ENTRY_BYTES_MAX + 1024;
+    let is_too_large = command.len() > crate::config::limits::V1_ENTRY_BYTES_MAX + 1024;
     if is_too_large || has_users {
         return ClusterVersion::V6;
     }

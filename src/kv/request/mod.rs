@@ -5,7 +5,7 @@
 //! under ONCE. This module only defines them; [`StateMachine`](super::StateMachine) executes them.
 //!
 //! The reply to a write depends only on the write, the state and the constants in
-//! [`limits`](crate::limits). If it depended on a server's settings or clock, servers would
+//! [`limits`](crate::config::limits). If it depended on a server's settings or clock, servers would
 //! diverge. Time is always *log time*: the timestamps that leaders put on entries, in milliseconds.
 //!
 //! | file | content |
@@ -84,7 +84,7 @@ pub(crate) enum Action {
 
 /// A command by its name and arguments, as the client sent them.
 ///
-/// The name is in the table of [`types`](crate::kv::types), and the number of arguments fits it.
+/// The name is in the table of [`types`](crate::kv::commands), and the number of arguments fits it.
 /// All other syntax is checked when the call is executed, as in Redis.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Call {

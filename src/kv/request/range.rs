@@ -1,7 +1,7 @@
 //! The three forms of RANGE and PREFIX, and the cursor of the paged one.
 
+use crate::config::limits::UNPAGED_RANGE_PAIRS_MAX;
 use crate::kv::bytes::Bytes;
-use crate::limits::UNPAGED_RANGE_PAIRS_MAX;
 
 /// The cursor that starts an iteration, and that is returned when it is complete, as with SCAN.
 const END_CURSOR: &str = "0";

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use sha1_smol::Sha1;
 
 use super::StoreLimit;
+use crate::config::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::kv::bytes::Bytes;
-use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The SHA-1 of a script's text, by which clients name it.
 pub type ScriptDigest = [u8; 20];

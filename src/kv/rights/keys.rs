@@ -7,9 +7,9 @@ use super::target::{Target, command_target, query_target};
 use super::{Denied, Permissions};
 use crate::kv::access::KeyAccess;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{Keys, after_prefix};
 use crate::kv::glob;
 use crate::kv::request::{Action, Call, Query, ScriptAction};
-use crate::kv::types::{Keys, after_prefix};
 
 impl Permissions {
     /// `is_logged` says that the action is a step of a transaction or a script.

@@ -18,9 +18,9 @@ pub(crate) use target::{Target, command_target, query_target};
 
 use super::access::AclCategory;
 use super::bytes::Bytes;
+use super::commands::{Spec, is};
 use super::glob;
 use super::request::Action;
-use super::types::{Spec, is};
 use super::users::{CommandRule, Commands, User};
 use patterns::KeyPatterns;
 

@@ -6,8 +6,8 @@
 
 use crate::kv::access::KeyAccess;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::after_prefix;
 use crate::kv::glob;
-use crate::kv::types::after_prefix;
 use crate::kv::users::KeyPattern;
 
 /// A user's key patterns, compiled.

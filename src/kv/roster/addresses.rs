@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::ADDRESS_BYTES_MAX;
+use crate::config::limits::ADDRESS_BYTES_MAX;
 
 /// Where a server is reached, each as `host:port`. The fields, in order, are part of the formats of
 /// the log and of snapshots.

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Addresses, Record, Roster, State};
-use crate::naming;
+use crate::config::naming;
 
 /// One change. It has no effect unless its condition holds when it is applied, so neither a
 /// repeated nor an outdated one does harm. Postcard encodes by position: add variants at the end.

@@ -1,4 +1,4 @@
-//! The roster: which server has each [place](crate::naming), and its addresses.
+//! The roster: which server has each [place](crate::config::naming), and its addresses.
 //!
 //! Raft's membership lists only the ids of the voters. The roster adds what operators would
 //! otherwise keep in a file on every host, and the servers that are about to join. It is part of
@@ -27,7 +27,7 @@ pub use self::addresses::Addresses;
 pub use self::change::RosterChange;
 use super::digest::{Digest, Kind};
 use super::validate::{Validation, ensure};
-use crate::naming;
+use crate::config::naming;
 
 /// A [`Record`] for each place that has had a server. Clones share their memory, so cloning it and
 /// comparing it with an unchanged clone take constant time.

@@ -4,10 +4,10 @@ use super::parse::ParseError;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::is;
 use crate::kv::reply::Reply;
 use crate::kv::request::Action;
 use crate::kv::rights::{Denied, Target, command_target, query_target};
-use crate::kv::types::is;
 
 pub(super) const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from script";
 

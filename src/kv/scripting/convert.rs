@@ -3,11 +3,11 @@
 //! A script gets what a client would get in the same version of RESP. The error texts here are part
 //! of the log format, because a script can store them.
 
+use super::lua::{Resp, RespValue};
+use crate::config::limits::SCRIPT_RESULT_DEPTH_MAX;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{format_double, parse_double};
 use crate::kv::reply::{Error, InvalidRequest, Reply, Verbatim};
-use crate::kv::types::{format_double, parse_double};
-use crate::limits::SCRIPT_RESULT_DEPTH_MAX;
-use crate::lua::{Resp, RespValue};
 
 /// The reply to a command, as a script sees it.
 pub(super) fn for_script(reply: &Reply, resp: Resp) -> RespValue {

@@ -5,14 +5,14 @@
 //! are slow to handle. The numbers are part of the log format.
 
 use super::footprint::Write;
+use super::lua::STEPS_PER_MS;
 use super::parse::ScriptCommand;
 use crate::kv::access::AclCategory;
 use crate::kv::collections::Form;
+use crate::kv::commands::{BLOCK_BYTES, Budget, Step, VISITS_PER_MS, is as is_word};
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::request::Action;
 use crate::kv::store::{Store, Value};
-use crate::kv::types::{BLOCK_BYTES, Budget, Step, VISITS_PER_MS, is as is_word};
-use crate::lua::STEPS_PER_MS;
 
 /// From cluster version 7 on, steps of Lua and visits are drawn from the same budget.
 pub(super) const STEPS_PER_VISIT: u64 = STEPS_PER_MS / VISITS_PER_MS as u64;

@@ -9,10 +9,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::kv::commands::Budget;
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind};
 use crate::kv::store::{Store, Value};
-use crate::kv::types::Budget;
 
 /// A key's event, its row or tombstone, and its record here, without the copies of its name.
 const KEY_BYTES: usize = 360;

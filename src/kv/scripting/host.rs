@@ -10,20 +10,20 @@ use std::mem;
 use super::commands::{self, Local, WRONG_ARITY, for_each_key, parse_error};
 use super::flags::Flags;
 use super::footprint::{Footprint, Write};
+use super::lua::{Host, Limit, Remainder, Resp, RespValue};
 use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost, info};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::{Budget, Failure, ParseLimits, StreamRead};
 use crate::kv::database::Database;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, ScriptLimits, Statement};
 use crate::kv::rights::{Denied, Permissions};
 use crate::kv::store::{Checkpoint, Claim, Databases, EntryContext};
-use crate::kv::types::{Budget, Failure, ParseLimits, StreamRead};
 use crate::kv::users::Users;
-use crate::lua::{Host, Limit, Remainder, Resp, RespValue};
 
 /// What a command counts against the entry's work, besides what it visits.
 const COMMAND_WORK: usize = 8;

@@ -3,11 +3,11 @@
 //! A script can store the text, so it is part of the log format, and has only the fields that are
 //! equal on every server. Anything about one process or its settings is left out.
 
+use super::lua::REDIS_VERSION;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::is;
 use crate::kv::reply::{Reply, Verbatim};
 use crate::kv::store::Databases;
-use crate::kv::types::is;
-use crate::lua::REDIS_VERSION;
 
 /// The `requested` sections, or all if there are none.
 pub(super) fn reply(databases: &Databases, version: ClusterVersion, requested: &[&[u8]]) -> Reply {

@@ -1,6 +1,6 @@
 //! Runs scripts as part of an entry. Every server runs every script.
 //!
-//! [`lua`](crate::lua) makes a script a function of its arguments and of the replies to its
+//! [`lua`] makes a script a function of its arguments and of the replies to its
 //! commands. This module makes those replies a function of the log: the commands run in the
 //! entry's [`Execution`], with the rights that the entry's user has in the replicated state.
 //!
@@ -26,6 +26,7 @@ mod footprint;
 mod host;
 mod info;
 mod log;
+pub(crate) mod lua;
 pub(super) mod parse;
 #[cfg(test)]
 mod tests;
@@ -34,6 +35,7 @@ use std::cell::OnceCell;
 
 pub(super) use self::commands::for_each_key;
 pub(crate) use self::log::{ScriptLog, StopReason};
+use self::lua::Host;
 use super::bytes::Bytes;
 use super::cluster::ClusterVersion;
 use super::database::Database;
@@ -46,10 +48,9 @@ use super::request::{
 use super::rights::Permissions;
 use super::store::{Databases, EntryContext, ScriptTable};
 use super::users::Users;
-use crate::limits::{
+use crate::config::limits::{
     SCRIPT_STEPS_MAX, SCRIPT_TEXT_BYTES_MAX, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX,
 };
-use crate::lua::{self, Host};
 use flags::Flags;
 use footprint::Footprint;
 use host::ScriptHost;

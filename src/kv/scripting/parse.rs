@@ -1,9 +1,9 @@
 //! Turns the words of a script's command into an action, with the rows that clients use.
 
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{self, Arguments, ParseLimits, Spec, TABLE, is};
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::{Action, Call};
-use crate::kv::types::{self, Arguments, ParseLimits, Spec, TABLE, is};
 
 /// The names that get [`ParseError::NotInScripts`]: the commands about a connection or a server
 /// that cluster version 6 has. A script can store the text of an error, so this list belongs to the
@@ -47,11 +47,11 @@ pub(in crate::kv) fn parse(
     limits: ParseLimits,
 ) -> Result<ScriptCommand, ParseError> {
     let (name, words) = words.split_first().ok_or(ParseError::Unknown)?;
-    let row = types::find(name).filter(|row| TABLE[*row].spec.since <= limits.cluster_version);
+    let row = commands::find(name).filter(|row| TABLE[*row].spec.since <= limits.cluster_version);
     match (row, words) {
         (Some(row), _) if !TABLE[row].spec.arity.allows(words.len()) => Err(ParseError::Arity),
         (Some(row), _) => {
-            let action = types::parse(row, limits, words).map_err(ParseError::Invalid)?;
+            let action = commands::parse(row, limits, words).map_err(ParseError::Invalid)?;
             Ok(ScriptCommand { spec: &TABLE[row].spec, action })
         }
         (None, [usage, rest @ ..]) if is(name, "MEMORY") && is(usage, "USAGE") => {
@@ -75,7 +75,7 @@ fn memory_usage(
         return Err(ParseError::Arity);
     }
     let arguments = Arguments::new(spec, words);
-    let action = types::sampled_key(limits, arguments)
-        .and_then(|key| types::form(limits, arguments, vec![usage.clone(), key]));
+    let action = commands::sampled_key(limits, arguments)
+        .and_then(|key| commands::form(limits, arguments, vec![usage.clone(), key]));
     Ok(ScriptCommand { spec, action: action.map_err(ParseError::Invalid)? })
 }

@@ -2,11 +2,11 @@
 
 use super::flags::Flags;
 use super::host::{Caller, ScriptHost};
+use super::lua::{Host, Limit, Resp, RespValue};
 use super::*;
+use crate::config::limits::{ENTRY_CREATED_BYTES_MAX, ENTRY_WORK_MAX};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Event;
-use crate::limits::{ENTRY_CREATED_BYTES_MAX, ENTRY_WORK_MAX};
-use crate::lua::{Host, Limit, Resp, RespValue};
 
 const WORK: usize = 100_000;
 const CREATED_BYTES: usize = 200_000;

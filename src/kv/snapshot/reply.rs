@@ -6,11 +6,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::byte_slice::ByteSlice;
+use crate::config::limits::CACHED_REPLY_DEPTH_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::legacy::Shape;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::validate::ensure;
-use crate::limits::CACHED_REPLY_DEPTH_MAX;
 
 /// One part of a reply that ONCE has cached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

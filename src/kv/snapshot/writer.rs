@@ -4,13 +4,13 @@ use std::iter;
 
 use super::record::{ByteSlice, CollectionHead, Record};
 use super::reply::flatten;
+use crate::config::limits::SNAPSHOT_ITEM_BYTES;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::digest::Sum;
 use crate::kv::machine::StateMachine;
 use crate::kv::store::{HeldPop, Store, StoredScript, Value};
 use crate::kv::users::{User, Users};
-use crate::limits::SNAPSHOT_ITEM_BYTES;
 
 /// Serializes a state, passing each item to `item` in order and stopping at the first error. No
 /// item is empty, and none exceeds [`SNAPSHOT_ITEM_BYTES`] unless a single record does.

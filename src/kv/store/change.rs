@@ -5,14 +5,14 @@ use std::collections::btree_map::Entry;
 use std::mem;
 
 use super::{Class, Notifications, PatchedString, PopId, StoredString, SubscriptionChange, Value};
+use crate::config::limits::{ENTRY_PUBLISHED_BYTES_MAX, MESSAGE_OVERHEAD_BYTES};
+use crate::config::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
 use crate::kv::database::Database;
 use crate::kv::request::StoreLimit;
-use crate::limits::{ENTRY_PUBLISHED_BYTES_MAX, MESSAGE_OVERHEAD_BYTES};
-use crate::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
 
 /// A change to one string of database 0. Entries are atomic: a transaction that writes a key twice
 /// produces one change, with the final value. An [`Event`] covers all types and databases.

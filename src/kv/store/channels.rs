@@ -11,10 +11,10 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use crate::config::limits::SUBSCRIPTION_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::SUBSCRIPTION_OVERHEAD_BYTES;
 
 /// What a subscription names. Postcard encodes by position: add variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -7,11 +7,11 @@
 use std::{iter, mem};
 
 use super::{Channels, EntryContext, Notifications, Reserve, ScriptTable, Store, Tally};
+use crate::config::limits::{DATABASES, SWAP_LISTED_KEYS_MAX};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{DATABASES, SWAP_LISTED_KEYS_MAX};
 
 /// Every database.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -11,11 +11,11 @@
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use crate::config::limits::{REMOVED_SCRIPT_KEPT_MS, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{REMOVED_SCRIPT_KEPT_MS, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX};
 
 /// The precision with which the last use of a script is recorded, so that few calls write to the
 /// table.

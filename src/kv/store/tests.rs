@@ -1,9 +1,9 @@
 //! Tests of what the store does with many keys and large values.
 
 use super::*;
+use crate::config::limits::FLUSH_TOMBSTONES_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Collection, CollectionType, List};
-use crate::limits::FLUSH_TOMBSTONES_MAX;
 
 /// A store that applies entries at one cluster version.
 struct Applier {

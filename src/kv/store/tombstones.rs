@@ -12,10 +12,12 @@
 use imbl::{OrdMap, OrdSet};
 
 use super::key::{Key, KeyBytes};
+use crate::config::limits::{
+    TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
+};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX};
 
 /// Maximum total size of the keys of the tombstones in one database.
 /// Part of the log format.

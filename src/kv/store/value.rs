@@ -8,7 +8,7 @@ use super::patched::PatchedString;
 use super::table::{collection_digest, finish_hash, pair_digest};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
-use crate::rdb;
+use crate::kv::rdb;
 
 /// A value with its version and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

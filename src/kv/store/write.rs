@@ -11,9 +11,9 @@ use super::{
     COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
     StoredString, Value,
 };
+use crate::config::limits::FLUSH_TOMBSTONES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::limits::FLUSH_TOMBSTONES_MAX;
 
 /// Maximum total size of the keys of a flush that leaves tombstones. Part of the log format.
 const FLUSH_TOMBSTONE_BYTES_MAX: usize = 1024 * 1024;

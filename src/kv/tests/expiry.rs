@@ -1,7 +1,7 @@
 //! Keys with deadlines.
 
 use super::*;
-use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX};
+use crate::config::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX};
 
 fn ttl(server: &mut Server, key: &str, now_ms: u64, format: DeadlineFormat) -> Outcome {
     server.machine.query(&Query::TimeToLive { key: bytes(key), format }, now_ms, V1_REPLY_BYTES_MAX)

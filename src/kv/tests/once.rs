@@ -3,11 +3,11 @@
 mod evicted;
 
 use super::*;
-use crate::kv::cluster::ClusterVersion;
-use crate::kv::dedup::OnceTable;
-use crate::limits::{
+use crate::config::limits::{
     ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
 };
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::dedup::OnceTable;
 
 fn once(client: &str, sequence: u64, command: Command) -> Write {
     Write::once(bytes(client), sequence, command)

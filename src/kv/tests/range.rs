@@ -1,11 +1,11 @@
 //! RANGE and PREFIX: a reply that a limit has cut short never looks like a complete one.
 
 use super::*;
-use crate::kv::request::range::cursor_start;
-use crate::limits::{
+use crate::config::limits::{
     ENTRY_REPLY_BYTES_MAX, QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX,
     UNPAGED_RANGE_PAIRS_MAX,
 };
+use crate::kv::request::range::cursor_start;
 
 fn name(number: usize) -> Bytes {
     bytes(&format!("k{number:05}"))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::*;
-use crate::limits::{QUERY_WORK_MAX, RANGE_PAIRS_MAX, SCAN_KEYS_MAX, V1_REPLY_BYTES_MAX};
+use crate::config::limits::{QUERY_WORK_MAX, RANGE_PAIRS_MAX, SCAN_KEYS_MAX, V1_REPLY_BYTES_MAX};
 
 fn page(
     server: &mut Server,

@@ -4,11 +4,11 @@ use proptest::prelude::*;
 
 use super::strategies::write_of;
 use super::*;
-use crate::kv::snapshot::record::{ByteSlice, Record};
-use crate::kv::snapshot::{Pair, Restore, RestoreError, pairs, write};
-use crate::limits::{
+use crate::config::limits::{
     ONCE_REPLIES_MAX, SNAPSHOT_ITEM_BYTES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
 };
+use crate::kv::snapshot::record::{ByteSlice, Record};
+use crate::kv::snapshot::{Pair, Restore, RestoreError, pairs, write};
 
 pub(super) fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
     let mut items = Vec::new();

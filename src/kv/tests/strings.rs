@@ -1,7 +1,7 @@
 //! String commands, and the limits on values and replies.
 
 use super::*;
-use crate::limits::{
+use crate::config::limits::{
     FLUSHED_KEYS_MAX, QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, V1_REPLY_BYTES_MAX,
     V1_VALUE_BYTES_MAX,
 };

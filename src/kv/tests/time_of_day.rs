@@ -2,8 +2,8 @@
 
 use super::snapshot::round_trip;
 use super::*;
+use crate::config::limits::EXPIRED_PER_CLOCK_ENTRY_MAX;
 use crate::kv::cluster::Control;
-use crate::limits::EXPIRED_PER_CLOCK_ENTRY_MAX;
 
 impl Server {
     fn set_offset(&mut self, offset_ms: i64) {

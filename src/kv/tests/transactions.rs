@@ -1,7 +1,7 @@
 //! MULTI, WATCH, and versions.
 
 use super::*;
-use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, V1_REPLY_BYTES_MAX};
+use crate::config::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, V1_REPLY_BYTES_MAX};
 
 /// Includes every way for a key to change and still look the same.
 #[test]

@@ -5,13 +5,13 @@ mod rules;
 
 use super::snapshot::{items, restore, round_trip};
 use super::*;
+use crate::config::limits::{FIRST_PASSWORD_GRACE_MS, RESETS_REMEMBERED};
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::snapshot::record::{ByteSlice, Record};
 use crate::kv::snapshot::{RestoreError, UserCount};
 use crate::kv::users::{
     Commands, KeyPattern, PasswordHash, Rule, User, UserChange, Users, UsersError,
 };
-use crate::limits::{FIRST_PASSWORD_GRACE_MS, RESETS_REMEMBERED};
 
 fn password(text: &str) -> PasswordHash {
     let mut hash = [0; 32];

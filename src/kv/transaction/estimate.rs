@@ -7,11 +7,11 @@
 //! From cluster version 7 on the limits are settings, so the sum must also be small enough for the
 //! highest price that any such statement pays for a byte.
 
+use crate::config::limits::ENTRY_REPLY_BYTES_MAX;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::Budget;
 use crate::kv::request::{Action, Command, Complexity, Query, Statement};
 use crate::kv::store::Databases;
-use crate::kv::types::Budget;
-use crate::limits::ENTRY_REPLY_BYTES_MAX;
 
 /// The most visits and memory that a statement of bounded complexity is charged for each byte of
 /// the sum, in which an element has at least 48 bytes and an argument at least 40.

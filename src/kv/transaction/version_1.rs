@@ -1,11 +1,11 @@
 //! Transactions at cluster version 1. Old entries must replay with the same outcomes, so these
 //! rules never change. Such a transaction has no budget, only limits on its queries and its reply.
 
+use crate::config::limits::{TRANSACTION_WORK_MAX, V1_REPLY_BYTES_MAX};
 use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::{EntryContext, Store};
-use crate::limits::{TRANSACTION_WORK_MAX, V1_REPLY_BYTES_MAX};
 
 impl Store {
     /// Executes statements that are all in database 0, and none of which is a call.

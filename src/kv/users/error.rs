@@ -48,27 +48,27 @@ errors! {
                                 pattern (or the 'allchannels' flag) is not valid and does not have \
                                 any effect. Try 'resetchannels' to start with an empty list of \
                                 channels",
-    /// See [`STORED_HASH_ITERATIONS_MAX`](crate::limits::STORED_HASH_ITERATIONS_MAX).
+    /// See [`STORED_HASH_ITERATIONS_MAX`](crate::config::limits::STORED_HASH_ITERATIONS_MAX).
     InvalidHash => "-ERR a password hash must have 1 to 10000000 iterations; nothing was changed",
-    /// See [`USER_NAME_BYTES_MAX`](crate::limits::USER_NAME_BYTES_MAX).
+    /// See [`USER_NAME_BYTES_MAX`](crate::config::limits::USER_NAME_BYTES_MAX).
     NameTooLong => "-ERR a user's name can have at most 256 bytes; nothing was changed",
-    /// See [`USER_RULE_BYTES_MAX`](crate::limits::USER_RULE_BYTES_MAX).
+    /// See [`USER_RULE_BYTES_MAX`](crate::config::limits::USER_RULE_BYTES_MAX).
     RuleTooLong => "-ERR a pattern or command name can have at most 4096 bytes; nothing was \
                     changed",
-    /// See [`USER_CHANGE_RULES_MAX`](crate::limits::USER_CHANGE_RULES_MAX).
+    /// See [`USER_CHANGE_RULES_MAX`](crate::config::limits::USER_CHANGE_RULES_MAX).
     ChangeTooLong => "-ERR ACL SETUSER takes at most 4096 rules; nothing was changed",
-    /// See [`USER_RULES_MAX`](crate::limits::USER_RULES_MAX).
+    /// See [`USER_RULES_MAX`](crate::config::limits::USER_RULES_MAX).
     TooManyRules => "-ERR a user can have at most 1024 each of key patterns, channel patterns and \
                      command rules; nothing was changed",
-    /// See [`USER_PASSWORDS_MAX`](crate::limits::USER_PASSWORDS_MAX).
+    /// See [`USER_PASSWORDS_MAX`](crate::config::limits::USER_PASSWORDS_MAX).
     TooManyPasswords => "-ERR a user can have at most 64 passwords; nothing was changed, remove \
                          one first",
-    /// See [`USER_BYTES_MAX`](crate::limits::USER_BYTES_MAX).
+    /// See [`USER_BYTES_MAX`](crate::config::limits::USER_BYTES_MAX).
     UserTooBig => "-ERR a user's rules can take at most 128 KiB; nothing was changed",
-    /// See [`USERS_MAX`](crate::limits::USERS_MAX).
+    /// See [`USERS_MAX`](crate::config::limits::USERS_MAX).
     TooManyUsers => "-ERR a cluster can have at most 10000 users; nothing was changed, delete \
                      one first",
-    /// See [`USERS_BYTES_MAX`](crate::limits::USERS_BYTES_MAX).
+    /// See [`USERS_BYTES_MAX`](crate::config::limits::USERS_BYTES_MAX).
     UsersTooBig => "-ERR all users together can take at most 16 MiB; nothing was changed, delete \
                     some first",
 }

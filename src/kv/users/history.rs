@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::PasswordHash;
+use crate::config::limits::{FIRST_PASSWORD_GRACE_MS, RESETS_REMEMBERED};
 use crate::kv::digest::Digest;
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{FIRST_PASSWORD_GRACE_MS, RESETS_REMEMBERED};
 
 /// Its fields, in order, are part of the snapshot format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

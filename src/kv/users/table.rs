@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use super::revocation::keeps_rights;
 use super::{History, Rule, User, UserChange, UsersError};
+use crate::config::limits::{
+    USER_CHANGE_RULES_MAX, USER_NAME_BYTES_MAX, USERS_BYTES_MAX, USERS_MAX,
+};
 use crate::kv::bytes::Bytes;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{USER_CHANGE_RULES_MAX, USER_NAME_BYTES_MAX, USERS_BYTES_MAX, USERS_MAX};
 
 /// The name of the user that always exists, and that a connection has before it authenticates.
 pub const DEFAULT_USER: &[u8] = b"default";

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::{CommandRule, Commands, KeyPattern, PasswordHash, Rule, UsersError};
-use crate::kv::bytes::Bytes;
-use crate::limits::{
+use crate::config::limits::{
     STORED_HASH_ITERATIONS_MAX, USER_BYTES_MAX, USER_PASSWORDS_MAX, USER_RULE_BYTES_MAX,
     USER_RULES_MAX,
 };
+use crate::kv::bytes::Bytes;
 
 /// A user's credentials and rights. The default value is a new user: `off resetchannels -@all`.
 ///

@@ -19,7 +19,7 @@ pub(super) const SOURCES: [&str; 13] = [
     "Cargo.toml",
     "src/lab/course/grader",
     "src/lab/tokens.rs",
-    "src/limits/course.rs",
+    "src/config/limits/course.rs",
     "src/mini",
     "src/raft",
     FORWARDING_TESTS,

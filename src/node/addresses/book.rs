@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cache::{Cache, Entry};
 use crate::config::Addresses;
+use crate::config::naming::place;
 use crate::kv::roster::{self, Record};
-use crate::naming::place;
 
 /// What the roster, or a server itself, says about a place.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Which server is in each [place](crate::naming), and at which addresses.
+//! Which server is in each [place](crate::config::naming), and at which addresses.
 //!
 //! | file | contents |
 //! |---|---|
@@ -18,8 +18,8 @@ use std::path::Path;
 
 pub(crate) use self::book::{AddressBook, Listing};
 pub(crate) use self::cache::Cache;
+use crate::config::naming::{configured_cluster, place};
 use crate::config::{Addresses, ServerConfig};
-use crate::naming::{configured_cluster, place};
 use crate::storage::directory::read_identity;
 
 /// The configuration with the ids and addresses that its data directory knows.

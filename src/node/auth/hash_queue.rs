@@ -8,7 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use parking_lot::{Condvar, Mutex};
 
 use super::ClientHost;
-use crate::limits::{HASH_QUEUE_MAX, HASH_QUEUE_PER_REQUESTER_MAX};
+use crate::config::limits::{HASH_QUEUE_MAX, HASH_QUEUE_PER_REQUESTER_MAX};
 
 /// Work that computes a slow hash.
 pub type Job = Box<dyn FnOnce() + Send>;

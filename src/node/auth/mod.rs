@@ -56,10 +56,10 @@ use self::password_file::PasswordFile;
 pub use self::throttle::{ClientHost, Throttle};
 pub use self::unauthenticated::{Registration, Unauthenticated};
 use super::shared::notifier::Notifier;
-use crate::gateway::ClientId;
 use crate::kv::bytes::Bytes;
 use crate::kv::users::{PasswordHash, User};
 use crate::server::RecoveredUsers;
+use crate::server::gateway::ClientId;
 
 /// What the threads share for authentication. Each part has a lock of its own, and no other lock is
 /// taken while one of these is held.

@@ -7,8 +7,8 @@ use std::num::NonZeroU32;
 
 use ring::{digest, pbkdf2};
 
+use crate::config::limits::PASSWORD_HASH_ITERATIONS;
 use crate::kv::users::{PasswordHash, User};
-use crate::limits::PASSWORD_HASH_ITERATIONS;
 
 /// The SHA-256 of a password. It is as secret as the password, and so has no `Debug` form.
 #[derive(Clone, Copy)]

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-use crate::limits::THROTTLE_DELAY_MS;
+use crate::config::limits::THROTTLE_DELAY_MS;
 
 /// The replies to an address are delayed while it has this many recent failures.
 const FAILURES_BEFORE_THROTTLING: u32 = 5;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::gateway::ClientId;
+use crate::server::gateway::ClientId;
 
 /// Those connections, ordered by deadline.
 pub struct Unauthenticated {

@@ -12,13 +12,13 @@ use crate::node::addresses;
 use crate::node::error::{RolledBack, ServeError};
 use crate::node::lifecycle::recovery::wait_for_lock;
 use crate::server::bootstrap::{Answer, Former};
-use crate::state_file::StateFileError;
 use crate::storage::directory::{
     self, CommittedFile, DamagedDirectory, DirectoryError, read_identity, read_rollback,
     write_rollback,
 };
 use crate::storage::journal::{Damage, JournalError};
 use crate::storage::snapshot::SnapshotError;
+use crate::storage::state_file::StateFileError;
 
 /// Finishes setting damaged files aside, if a crash has interrupted that. Returns the settings that
 /// follow from the directory.

@@ -27,15 +27,15 @@ use super::lifecycle::descriptors::Budget;
 use super::lifecycle::progress::Progress;
 use super::lifecycle::{host_names, options, recovery, shutdown};
 use super::shared::peers::peer_tls;
+use crate::config::naming;
 use crate::config::{self, Addresses, ServerConfig};
 use crate::kv::roster::Record;
-use crate::naming;
-use crate::observe::logger::{self, Logger};
+use crate::node::logging::logger::{self, Logger};
 use crate::server::bootstrap::Mode;
 use crate::storage::directory::{DamagedDirectory, DataDirectory, DirectoryError, EmptyDirectory};
-use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
 use crate::transport::secure::PeerTls;
+use crate::transport::tls::TlsCredentials;
 
 /// What a server does if its data directory is empty or missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,10 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::{Unnamed, damage};
+use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
+use crate::config::naming;
 use crate::config::{self, ServerConfig};
 use crate::kv::roster::{Addresses, Record};
-use crate::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
-use crate::naming;
 use crate::node::error::{MajorityLost, ServeError};
 use crate::node::lifecycle::descriptors::Budget;
 use crate::node::lifecycle::progress::Progress;

@@ -1,8 +1,8 @@
 //! Turns the gateway's answers (done, refused, unknown) into replies.
 
-use crate::gateway::Refusal;
-use crate::gateway::answer::Answer;
 use crate::kv::reply::{Refused, Reply};
+use crate::server::gateway::Refusal;
+use crate::server::gateway::answer::Answer;
 
 /// The reply that a client gets for `answer`.
 pub fn to_reply(answer: Answer) -> Reply {

@@ -10,11 +10,11 @@ use std::time::Instant;
 use log::Level;
 use parking_lot::RwLock;
 
-use crate::gateway::Gateway;
 use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
 use crate::node::shared::log_sampler::LogSampler;
+use crate::server::gateway::Gateway;
 
 /// The writes that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.
 const RESERVE_DIVISOR: u64 = 16;

@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 
 use super::activity::Activity;
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
-use crate::gateway::answer::Answer;
-use crate::gateway::{ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
 use crate::node::shared::notifier::Notifier;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::{ClientId, Slot};
 
 /// The most that is passed to one write call.
 const WRITE_BYTES_MAX: usize = 256 * 1024;

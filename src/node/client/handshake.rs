@@ -16,8 +16,8 @@ use rustls::ServerConnection;
 use thiserror::Error;
 
 use super::ClientSocket;
-use crate::tls::{self, Encryption, TlsCredentials};
 use crate::transport::socket::{Nonblocking, peek_nonblocking, send_nonblocking};
+use crate::transport::tls::{self, Encryption, TlsCredentials};
 
 /// The most that a client may send in its handshake. One with post-quantum key shares and a chain
 /// of three RSA-4096 certificates sends about 7 KiB.

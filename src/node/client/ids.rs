@@ -3,8 +3,8 @@
 //! CLIENT KILL may get an id that another server has given out, even before its last restart. So
 //! the last three decimal digits are the server's place, and each run counts from another start.
 
-use crate::gateway::ClientId;
-use crate::naming;
+use crate::config::naming;
+use crate::server::gateway::ClientId;
 
 const PLACES: u64 = 1000;
 

@@ -3,10 +3,10 @@
 //! From version 6 on it is a call. A call cannot be part of a transaction while a server of an
 //! older version has to execute that transaction too.
 
-use crate::gateway::answer::Answer;
 use crate::kv::reply::Reply;
 use crate::kv::request::MEMORY_KEY_BYTES;
 use crate::protocol::UsageStep;
+use crate::server::gateway::answer::Answer;
 
 /// Turns the answer to a GETV into that of MEMORY USAGE. STRLEN could not tell an empty value from
 /// a missing key, and the outcome of GETV only refers to the value.

@@ -10,11 +10,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use parking_lot::{Mutex, RwLock};
 
 use super::activity::slow_log;
-use crate::kv::bytes::Bytes;
-use crate::kv::database::Database;
-use crate::limits::{
+use crate::config::limits::{
     MONITOR_ARGUMENTS_MAX, MONITOR_BACKLOG_BYTES_MAX, MONITOR_REQUEST_BYTES_MAX, MONITORS_MAX,
 };
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::node::shared::notifier::Notifier;
 
 /// How much of an argument is shown once the earlier ones have used up the limit.

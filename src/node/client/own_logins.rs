@@ -11,9 +11,9 @@ use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
 use super::LoginVerdict;
-use crate::gateway::ClientId;
 use crate::node::auth::password::Digest;
 use crate::node::auth::{Attempt, Auth};
+use crate::server::gateway::ClientId;
 
 /// The attempts whose threads wait for a verdict.
 #[derive(Default)]

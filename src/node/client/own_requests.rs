@@ -9,11 +9,11 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
-use crate::gateway::answer::Answer;
-use crate::gateway::request::Request;
-use crate::gateway::{ClientId, Slot};
 use crate::node::shared::SharedServer;
 use crate::server::Server;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::Request;
+use crate::server::gateway::{ClientId, Slot};
 
 /// The requests whose threads wait for an answer.
 #[derive(Default)]

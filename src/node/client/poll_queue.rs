@@ -10,7 +10,7 @@ use crossbeam_channel::Sender;
 use mio::Waker;
 
 use super::Client;
-use crate::gateway::ClientId;
+use crate::server::gateway::ClientId;
 
 /// Work for the polling thread. Each client has at most one of each kind in the channel.
 pub enum PollEvent {

@@ -15,13 +15,13 @@ use super::request_stats::RequestStats;
 use super::settings::{AppliedVersion, RuntimeSettings};
 use super::{Client, ClientIds, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::LimitsSection;
-use crate::gateway::ClientId;
-use crate::gateway::answer::Answered;
-use crate::limits::CONNECTIONS_FOR_OPERATORS;
+use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::node::auth::Auth;
 use crate::node::shared::pubsub::PubSubStatus;
 use crate::node::shared::redelivery::Redelivery;
 use crate::protocol::{self, Session};
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answered;
 
 /// All open client connections.
 pub struct Clients {

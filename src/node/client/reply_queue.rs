@@ -15,7 +15,6 @@ use super::memory::MemoryBudget;
 use super::meter::{Arrival, RequestMeter, RequestOutcome};
 use super::output::{Output, OutputBuffer};
 use crate::config::LimitsSection;
-use crate::gateway::Slot;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
@@ -24,6 +23,7 @@ use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::wire::Sink;
 use crate::protocol::{CloseReason, Protocol, UsageStep};
+use crate::server::gateway::Slot;
 
 /// The places that an idle connection keeps allocated, as part of its fixed cost.
 const IDLE_PLACES_MAX: usize = 16;

@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::meter::RequestOutcome;
-use crate::observe::histogram::{Distribution, Histogram};
+use crate::node::logging::histogram::{Distribution, Histogram};
 use crate::protocol::commands::CommandId;
 
 /// The name under which requests are counted that name no command of the table.

@@ -7,10 +7,10 @@ use std::os::unix::net::UnixStream;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::tls::Encryption;
 use crate::transport::socket::{
     has_input, is_local, receive_at_most_nonblocking, receive_nonblocking, send_nonblocking,
 };
+use crate::transport::tls::Encryption;
 
 /// One thread may read it while another writes.
 ///

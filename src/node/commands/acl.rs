@@ -4,11 +4,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::gateway::Refusal;
-use crate::gateway::answer::Answer;
+use crate::config::limits::{AUTHENTICATION_READ_MS_MAX, USER_PASSWORDS_MAX};
 use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Rule, UserChange, UsersError};
-use crate::limits::{AUTHENTICATION_READ_MS_MAX, USER_PASSWORDS_MAX};
 use crate::node::auth::Accounts;
 use crate::node::auth::password::{self, Digest, Parameters};
 use crate::node::auth::password_file::PasswordFile;
@@ -16,6 +14,8 @@ use crate::node::client::{Client, Connection, to_reply};
 use crate::node::context::Node;
 use crate::node::users;
 use crate::protocol::acl::{self, AclCommand, Credential, ParsedRule};
+use crate::server::gateway::Refusal;
+use crate::server::gateway::answer::Answer;
 
 /// A new cluster raises its version a moment after its first election.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);

@@ -110,7 +110,7 @@ fn add(node: &Node, id: ServerId) -> Reply {
             id.0
         ));
     }
-    let occupant = node.server.read(|server| server.occupant(crate::naming::place(id.0)));
+    let occupant = node.server.read(|server| server.occupant(crate::config::naming::place(id.0)));
     if let Some(other) = occupant.filter(|other| *other != id) {
         return Reply::err(format!("the place of server {} is taken by {other}", id.0));
     }

@@ -76,7 +76,8 @@ fn remove(node: &Node, server: u32) -> Result<Outcome, AdmissionError> {
 fn admit(node: &Node, admission: Admission) -> Result<Outcome, AdmissionError> {
     admission.addresses.iter().try_for_each(check)?;
     let Admission { place, replaces, .. } = admission;
-    if let Some(former) = replaces.filter(|former| crate::naming::place(former.0) != place) {
+    if let Some(former) = replaces.filter(|former| crate::config::naming::place(former.0) != place)
+    {
         return Ok(Outcome::Refused(format!("{former} is not a server of place {place}")));
     }
     node.server.update(|server| {

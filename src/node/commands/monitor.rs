@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::config::limits::MONITORS_MAX;
 use crate::kv::reply::Reply;
-use crate::limits::MONITORS_MAX;
 use crate::node::client::{Client, MonitorQueue};
 use crate::node::context::Node;
 use crate::node::shared::notifier::{Wakeups, notifier};

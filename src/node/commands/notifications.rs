@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::version;
-use crate::gateway::answer::Answer;
-use crate::gateway::request::Request;
+use crate::config::limits::AUTHENTICATION_READ_MS_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::store::Notifications;
-use crate::limits::AUTHENTICATION_READ_MS_MAX;
 use crate::node::client::{Client, to_reply};
 use crate::node::context::Node;
 use crate::node::users;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::Request;
 
 /// The setting after a linearizable read. If that fails it is this server's own, because CONFIG GET
 /// must also work without a majority.

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{admin, members};
 use crate::config::Member;
+use crate::config::limits::INQUIRY_ROUND_MS_MAX;
+use crate::config::naming;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
-use crate::limits::INQUIRY_ROUND_MS_MAX;
-use crate::naming;
 use crate::node::context::Node;
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest, WAITING};
 use crate::raft::types::ServerId;

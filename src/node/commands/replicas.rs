@@ -6,11 +6,11 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::gateway::request::Request;
+use crate::config::limits::STATE_HASH_EVERY_MS;
 use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
-use crate::limits::STATE_HASH_EVERY_MS;
 use crate::node::context::Node;
+use crate::server::gateway::request::Request;
 use crate::server::{Server, Unhealthy};
 
 /// The interval between checks doubles from 1 ms up to this.

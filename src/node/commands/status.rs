@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::gateway::Level;
+use crate::config::limits::TICK_MS;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::roster::State;
-use crate::limits::TICK_MS;
 use crate::node::context::Node;
 use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusDetails, StatusReport};
 use crate::raft::types::ServerId;
 use crate::raft::{self, Raft};
+use crate::server::gateway::Level;
 use crate::server::{Server, Unhealthy};
 
 /// The server's state at one moment.

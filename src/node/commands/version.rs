@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::gateway::answer::Answer;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::node::client::to_reply;
 use crate::node::context::Node;
 use crate::node::users;
 use crate::server::Server;
+use crate::server::gateway::answer::Answer;
 
 /// How long a request waits for the leader to raise the version, if all members support that.
 const RISE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::cursor::{self, Cursor};
 use super::{own, peer_report};
 use crate::config::Member;
-use crate::naming::place;
+use crate::config::naming::place;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Condition, Failure, Mirror};
 use crate::node::shared::dashboard::report::Report;

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::cluster::latest_times;
-use crate::gateway::answer::Answer;
 use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::shared::measurements::{Timed, Timing};
@@ -17,6 +16,7 @@ use crate::node::users;
 use crate::protocol::Route;
 use crate::protocol::commands::CommandId;
 use crate::protocol::introspect::{PeerReport, PeerState, StatusReport, voters_and_quorum};
+use crate::server::gateway::answer::Answer;
 
 /// How long the diagram of a read waits for the ReadIndex request that it times.
 const EXPLAIN_READ_MS_MAX: u64 = 2000;

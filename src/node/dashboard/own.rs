@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::limits::{REPORT_INTERVAL_MS_MIN, REPORT_LOCK_MS_MAX};
-use crate::naming::place;
+use crate::config::limits::{REPORT_INTERVAL_MS_MIN, REPORT_LOCK_MS_MAX};
+use crate::config::naming::place;
 use crate::node::commands::why::Facts;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::capture::{Capture, Described};

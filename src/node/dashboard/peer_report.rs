@@ -14,8 +14,8 @@ use serde_json::Value;
 
 use super::own::{LOCKED, ReportRequest};
 use crate::config::Member;
-use crate::limits::REPORT_INTERVAL_MS_MIN;
-use crate::naming::place;
+use crate::config::limits::REPORT_INTERVAL_MS_MIN;
+use crate::config::naming::place;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Failure, Mirror, MirrorState};
 use crate::node::shared::dashboard::report::Report;

@@ -5,12 +5,12 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use crate::limits::REPORT_LOCK_MS_MAX;
+use crate::config::limits::REPORT_LOCK_MS_MAX;
 use crate::node::client::RequestOutcome;
 use crate::node::context::Node;
+use crate::node::logging::histogram::{BOUNDS_US, Distribution};
 use crate::node::shared::dashboard::report::{Sample, push_sample, unix_time_ms};
 use crate::node::shared::process::ProcessUsage;
-use crate::observe::histogram::{BOUNDS_US, Distribution};
 use crate::protocol::commands::AclCategory;
 use crate::server::Server;
 
@@ -133,7 +133,7 @@ fn percentiles_us(now: &Distribution, before: &Distribution) -> [Option<u64>; 2]
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::histogram::Histogram;
+    use crate::node::logging::histogram::Histogram;
 
     #[test]
     fn percentiles_describe_only_the_last_interval() {

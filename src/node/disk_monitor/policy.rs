@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use crate::gateway::Level;
+use crate::server::gateway::Level;
 
 /// The interval between checks while space may run out.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,7 +7,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
 use super::Registration;
-use crate::limits::{HTTP_LINGER_BYTES_MAX, HTTP_LINGER_MS_MAX};
+use crate::config::limits::{HTTP_LINGER_BYTES_MAX, HTTP_LINGER_MS_MAX};
 use crate::transport::socket::{receive_nonblocking, send_nonblocking};
 
 /// The time for the TLS handshake and the whole request, and again for reading the response.

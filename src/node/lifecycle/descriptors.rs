@@ -5,8 +5,8 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::config::limits::{BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX};
 use crate::config::{ServerConfig, TlsMode};
-use crate::limits::{BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX};
 
 /// Maximum number of HTTP connections. Each has a thread. A low `ulimit -n` lowers it.
 const HTTP_CONNECTIONS_MAX: usize = 256;

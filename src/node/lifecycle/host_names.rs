@@ -6,8 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::config::ServerConfig;
-use crate::limits::{INQUIRY_PAUSE_MS_MAX, WAIT_REMINDER_MS};
-use crate::naming::place;
+use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, WAIT_REMINDER_MS};
+use crate::config::naming::place;
 use crate::transport::bind;
 
 /// The configured listen addresses.

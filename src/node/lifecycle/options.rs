@@ -5,14 +5,15 @@ use std::path::Path;
 use rustix::process::{Resource, getrlimit};
 
 use super::cgroup;
+use crate::config::limits::{self, TICK_MS};
 use crate::config::{LimitsSection, Member, Origin, ServerConfig};
 use crate::kv::budget::EntryBudget;
-use crate::limits::{self, TICK_MS};
 use crate::node::disk_monitor::DiskMonitor;
+use crate::raft;
 use crate::raft::types::ServerId;
+use crate::server::gateway;
 use crate::storage::directory::ExpectedIdentity;
 use crate::storage::disk::Urgency;
-use crate::{gateway, raft};
 
 /// The default memory budget of all connections together, on a machine with enough memory.
 const CLIENT_MEMORY_BYTES_MAX: usize = 128 * 1024 * 1024;

@@ -7,19 +7,19 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use super::options;
 use super::progress::Progress;
 use crate::config::ServerConfig;
+use crate::config::naming::{place, replaces_cluster};
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
-use crate::naming::{place, replaces_cluster};
 use crate::node::error::{RolledBack, ServeError};
+use crate::node::logging::logger;
 use crate::node::shared::faults::Faults;
 use crate::node::shared::founding::FoundingFacts;
-use crate::observe::logger;
+use crate::raft;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId, SnapshotId};
 use crate::server::Server;
-use crate::state_file::StateFileError;
 use crate::storage::directory::{
     ClockFile, CommittedFile, Conflicts, DIRECTORY_FORMAT_OF_VERSION_6, DataDirectory,
     DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, read_rollback,
@@ -30,8 +30,9 @@ use crate::storage::disk::{Throttle, Urgency};
 use crate::storage::journal::Journal;
 use crate::storage::journal::recovery;
 use crate::storage::snapshot::{self, SnapshotFile, Snapshots};
+use crate::storage::state_file;
+use crate::storage::state_file::StateFileError;
 use crate::transport::handshake::Identity;
-use crate::{raft, state_file};
 
 /// How long to wait for a data directory that another process has locked. This is longer than a
 /// graceful shutdown takes, so a restart right after SIGTERM succeeds.

@@ -7,12 +7,12 @@ use std::time::{Duration, SystemTime};
 use crossbeam_channel::{Receiver, select};
 use log::Level;
 
+use crate::config::limits::CERTIFICATE_WARNING_DAYS;
+use crate::config::naming::{configured_cluster, place};
 use crate::config::{ServerConfig, TlsMode};
-use crate::limits::CERTIFICATE_WARNING_DAYS;
-use crate::naming::{configured_cluster, place};
 use crate::node::context::Node;
 use crate::node::error::ShutdownReason;
-use crate::tls::{PeerName, Settings, TlsCredentials, TlsError};
+use crate::transport::tls::{PeerName, Settings, TlsCredentials, TlsError};
 
 const DAY: Duration = Duration::from_secs(86_400);
 

@@ -12,8 +12,8 @@ use signal_hook::iterator::Signals;
 
 use crate::node::client::Clients;
 use crate::node::error::{ServeError, ShutdownReason};
+use crate::node::logging::logger::Logger;
 use crate::node::shared::{SharedServer, spawn};
-use crate::observe::logger::Logger;
 use crate::raft::types::Term;
 use crate::raft::{Raft, RoleName};
 use crate::server::Server;
@@ -196,10 +196,10 @@ mod tests {
 
     use super::*;
     use crate::config::LimitsSection;
-    use crate::gateway::{ClientId, Request, Slot};
     use crate::kv::command::Query;
     use crate::node::client::MemoryBudget;
     use crate::node::shared::testing::Harness;
+    use crate::server::gateway::{ClientId, Request, Slot};
 
     /// A requested shutdown must not hide the failure from the operator.
     #[test]

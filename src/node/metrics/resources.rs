@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::scrape::{Scrape, Value};
-use crate::gateway::Level;
 use crate::kv::StopReason;
 use crate::node::client::{CommandTotals, RequestOutcome};
 use crate::node::context::Node;
+use crate::server::gateway::Level;
 
 /// Other commands get their series when they are first used.
 const ALWAYS_LISTED: [&str; 2] = ["get", "set"];

@@ -6,7 +6,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 
-use crate::observe::histogram::{BOUNDS_US, Distribution};
+use crate::node::logging::histogram::{BOUNDS_US, Distribution};
 
 /// The metric families, in the order in which they were added. Names are without the prefix, and
 /// those of counters without `_total`.

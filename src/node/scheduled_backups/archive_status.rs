@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::archive::file::Start;
 use crate::raft::types::Index;
+use crate::storage::archive::file::Start;
 
 /// How far the log has been archived.
 #[derive(Debug)]

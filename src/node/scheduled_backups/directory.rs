@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use super::LogDirectory;
 use super::names::{Entry, Kind, Names};
 use crate::config::Backup;
-use crate::naming;
+use crate::config::naming;
 use crate::raft::types::{Index, SnapshotId};
 use crate::storage::disk::{RealDisk, Throttle, Urgency};
 use crate::storage::snapshot::{self, SnapshotFile};
@@ -207,9 +207,9 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
-    use crate::archive::Position;
-    use crate::archive::file::{self, Name};
     use crate::raft::types::{self, EntryId, Payload, ServerId, Term, Timestamp};
+    use crate::storage::archive::Position;
+    use crate::storage::archive::file::{self, Name};
     use crate::storage::snapshot::{Header, Options, Snapshots, Writer};
 
     #[test]

@@ -1,14 +1,14 @@
-//! One place's subdirectory of the [log archive](crate::archive): writing, and retention.
+//! One place's subdirectory of the [log archive](crate::storage::archive): writing, and retention.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use super::directory::{create_if_missing, create_private};
-use crate::archive::file::{self, DIRECTORY_SUFFIX, Header, Name};
-use crate::limits::THROTTLE_CHUNK_BYTES_MAX;
-use crate::naming;
+use crate::config::limits::THROTTLE_CHUNK_BYTES_MAX;
+use crate::config::naming;
 use crate::raft::types::{Entry, Index};
+use crate::storage::archive::file::{self, DIRECTORY_SUFFIX, Header, Name};
 
 /// The file that is being written.
 const PARTIAL: &str = ".partial";

@@ -4,8 +4,8 @@
 //! The directory is the only record of the schedule: a backup is due when the newest one is older
 //! than the interval. A restart therefore causes no extra backup, which would push out an old one.
 //!
-//! `threads/log_archiver.rs` adds the [log](crate::archive) between the backups. A backup is also
-//! due when that log has none to start from.
+//! `threads/log_archiver.rs` adds the [log](crate::storage::archive) between the backups. A backup
+//! is also due when that log has none to start from.
 
 mod archive_status;
 mod directory;

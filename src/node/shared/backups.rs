@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 
 use super::SharedServer;
 use super::snapshot_files::{NoSnapshot, SnapshotFiles};
-use crate::gateway::ClientId;
+use crate::config::limits::{BACKUP_WAIT_MS_MAX, BACKUPS_MAX};
 use crate::kv::reply::Reply;
-use crate::limits::{BACKUP_WAIT_MS_MAX, BACKUPS_MAX};
 use crate::raft::types::Index;
+use crate::server::gateway::ClientId;
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::SnapshotFile;
 

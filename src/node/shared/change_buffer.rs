@@ -23,12 +23,12 @@ use thiserror::Error;
 use self::queue::{EventQueue, Queued};
 use self::versions::StringVersions;
 use super::prefix_map::{PrefixMap, for_each_match};
-use crate::gateway::ClientId;
+use crate::config::limits::DATABASES;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::store::{Effect, Event};
-use crate::limits::DATABASES;
 use crate::server::Unhealthy;
+use crate::server::gateway::ClientId;
 
 /// Changes scanned in one read. Bounds how long a subscriber can block the applier.
 const SCANNED_MAX: usize = 1000;

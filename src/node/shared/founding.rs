@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::server::SharedServer;
+use crate::config::limits::FOUNDING_DELAY_MS;
 use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
-use crate::limits::FOUNDING_DELAY_MS;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
 use crate::storage::directory::{Conflicts, DataDirectory, Founders, KnownPeers};

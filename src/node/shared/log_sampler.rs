@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::limits::{SAMPLED_LINE_INTERVAL_MS, SAMPLED_LINES_BURST};
+use crate::config::limits::{SAMPLED_LINE_INTERVAL_MS, SAMPLED_LINES_BURST};
 
 const LINE_INTERVAL: Duration = Duration::from_millis(SAMPLED_LINE_INTERVAL_MS);
 

@@ -5,10 +5,10 @@
 //! for the result of the election. The wait has an end, because the missing leader may mean that
 //! this server is cut off. From then on queries are answered at once, and clients ask another.
 
-use crate::gateway::ClientId;
 use crate::protocol::TopologyQuery;
 use crate::protocol::topology::{Endpoint, MasterChange};
 use crate::raft::types::ServerId;
+use crate::server::gateway::ClientId;
 
 /// A leader, and its client address.
 pub type Master = (ServerId, Endpoint);

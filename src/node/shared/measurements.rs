@@ -8,7 +8,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::observe::histogram::Histogram;
+use crate::node::logging::histogram::Histogram;
 use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::types::{Index, ServerId};

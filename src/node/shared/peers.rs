@@ -10,21 +10,21 @@ use parking_lot::{Mutex, RwLock};
 use super::founding::Founding;
 use super::links::Links;
 use super::server::SharedServer;
+use crate::config::limits::ADDRESS_BYTES_MAX;
+use crate::config::naming::place;
 use crate::config::{Addresses, Member, ServerConfig, TlsMode, check_advertised};
 use crate::kv::cluster::{ClusterVersion, IdUse};
-use crate::limits::ADDRESS_BYTES_MAX;
-use crate::naming::place;
 use crate::node::addresses::{AddressBook, Cache};
 use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};
 use crate::storage::journal::REPLACEMENT_ADVICE;
-use crate::tls::TlsCredentials;
 use crate::transport::dial::Dialler;
 use crate::transport::handshake::{
     ClusterVersions, Identity, Introduction, PeerHistory, Run, Standing, Verdict,
 };
 use crate::transport::secure::PeerTls;
+use crate::transport::tls::TlsCredentials;
 
 /// The other servers.
 pub struct Peers {

@@ -20,7 +20,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use thiserror::Error;
 
 use crate::config::RaftSection;
-use crate::limits::TICK_MS;
+use crate::config::limits::TICK_MS;
 use crate::raft::types::Index;
 use crate::raft::{Raft, RoleName};
 use crate::server::{Exclusion, Server};

@@ -16,17 +16,17 @@ use super::dashboard::timeline::Timeline;
 use super::links::Links;
 use super::measurements::{CommitTimer, Measurements};
 use super::notifier::Notifier;
-use crate::gateway::answer::Answered;
+use crate::config::limits::APPLY_BYTES_MAX;
 use crate::kv::ReadClock;
 use crate::kv::store::Garbage;
-use crate::limits::APPLY_BYTES_MAX;
 use crate::node::error::{Diverged, ShutdownReason};
-use crate::observe::events::log_event_with;
+use crate::node::logging::events::log_event_with;
 use crate::raft::event::Event;
 use crate::raft::types::{Index, ServerId};
 use crate::server::apply::Task;
 use crate::server::divergence::{Difference, StateHash};
 use crate::server::executed::Executed;
+use crate::server::gateway::answer::Answered;
 use crate::server::{Exclusion, Server};
 
 /// The server behind its mutex, and the channels to the threads that work for it.
@@ -362,11 +362,11 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gateway::message::{MessageBatch, PeerMessage};
-    use crate::gateway::{ClientId, Request, Slot};
     use crate::kv::command::{Command as Write, Query, encoding};
     use crate::node::shared::testing::{Harness, leader_of_one};
     use crate::raft::types::Command;
+    use crate::server::gateway::message::{MessageBatch, PeerMessage};
+    use crate::server::gateway::{ClientId, Request, Slot};
 
     /// Submits a write that the gateway refuses at once.
     fn submit_oversized_write(server: &mut Server) {

@@ -7,12 +7,12 @@ use crossbeam_channel::{Receiver, bounded};
 use super::links::{Link, Links};
 use super::notifier::{Wakeups, notifier};
 use super::{ApplyBatch, Channels, SharedServer};
-use crate::gateway;
 use crate::node::error::ShutdownReason;
 use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
 use crate::raft::{self, Recovered, SnapshotOptions};
 use crate::server::Server;
+use crate::server::gateway;
 
 /// A shared server, and the receiving ends of its channels.
 pub struct Harness {

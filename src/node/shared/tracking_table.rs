@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::prefix_map::{PrefixMap, for_each_match};
-use crate::gateway::ClientId;
+use crate::config::limits::TRACKED_KEY_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
-use crate::limits::TRACKED_KEY_OVERHEAD_BYTES;
+use crate::server::gateway::ClientId;
 
 /// The table behind its lock. No other lock is taken while it is held.
 pub struct SharedTracking {

@@ -10,17 +10,17 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 
-use crate::gateway::ClientId;
-use crate::gateway::answer::Answer;
-use crate::kv::reply::Reply;
-use crate::kv::users::PasswordHash;
-use crate::limits::{
+use crate::config::limits::{
     AUTHENTICATION_READ_MS_MAX, CONNECTIONS_FOR_OPERATORS, HASH_QUEUE_MAX, THROTTLE_DELAY_MS,
 };
+use crate::kv::reply::Reply;
+use crate::kv::users::PasswordHash;
 use crate::node::auth::{Attempt, ClientHost, Fingerprint, Lookup, Requester, Throttle, password};
 use crate::node::client::{Connection, LoginVerdict};
 use crate::node::context::Node;
 use crate::node::users;
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answer;
 
 /// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);

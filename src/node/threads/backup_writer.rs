@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::gateway::answer::Answer;
 use crate::node::backup_space::{self, Volume};
 use crate::node::context::Node;
 use crate::node::scheduled_backups::{ArchiveStatus, BackupDirectory, Entry, Kind};
@@ -17,6 +16,7 @@ use crate::node::shared::notifier::Wakeups;
 use crate::node::shared::snapshot_files::NoSnapshot;
 use crate::node::users;
 use crate::raft::types::Index;
+use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::SnapshotFile;

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::node::lifecycle::reload;
-use crate::tls::{RenewalWatch, TlsCredentials};
+use crate::transport::tls::{RenewalWatch, TlsCredentials};
 
 /// A change takes effect at the second poll after it.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

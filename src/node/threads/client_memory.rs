@@ -9,10 +9,10 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::gateway::ClientId;
 use crate::node::client::{Client, ClientSocket, Connection, MemoryBudget, Stall};
 use crate::node::context::Node;
 use crate::node::shared::notifier::Wakeups;
+use crate::server::gateway::ClientId;
 
 /// How often freed memory is handed out while connections wait. Polling keeps wake-ups out of the
 /// code that frees memory.

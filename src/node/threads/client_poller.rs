@@ -21,11 +21,11 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client_driver::{self, Next};
-use crate::gateway::ClientId;
 use crate::node::client::{
     Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, ReadAheadStatus, Submission,
 };
 use crate::node::context::Node;
+use crate::server::gateway::ClientId;
 
 /// Bytes read from one client per round.
 const READ_BYTES: usize = 64 * 1024;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use crossbeam_channel::Receiver;
 
-use crate::gateway::ClientId;
-use crate::gateway::answer::Answered;
 use crate::node::blocking;
 use crate::node::client::wake_all;
 use crate::node::context::Node;
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answered;
 
 /// The work of one tick. Each request, feed and wait is due only once until it is served, which
 /// bounds the channel. The waiters keep their own list of what is due.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
 
-use crate::limits::TICK_MS;
+use crate::config::limits::TICK_MS;
 use crate::node::context::Node;
 use crate::node::error::{RolledBack, ShutdownReason};
 use crate::node::shared::notifier::Wakeups;

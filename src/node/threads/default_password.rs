@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use crate::gateway::answer::Answer;
 use crate::kv::reply::Reply;
 use crate::kv::users::UserChange;
 use crate::node::auth::password_file::PasswordFile;
@@ -13,6 +12,7 @@ use crate::node::auth::reset;
 use crate::node::context::Node;
 use crate::node::shared::notifier::Wakeups;
 use crate::node::users::{self, has_leader};
+use crate::server::gateway::answer::Answer;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::config::check_address;
-use crate::limits::REFUSAL_LINGER_MS_MAX;
+use crate::config::limits::REFUSAL_LINGER_MS_MAX;
 use crate::node::error::ServeError;
 use crate::node::inquiries::{self, InquiryReply};
 use crate::node::shared::log_sampler::LogSampler;

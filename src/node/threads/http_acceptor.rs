@@ -7,8 +7,8 @@ use std::time::Instant;
 use super::http_connection;
 use crate::node::http::{Connections, Routes};
 use crate::node::shared::log_sampler::LogSampler;
-use crate::tls::TlsCredentials;
 use crate::transport::listener::{Accepted, Listener};
+use crate::transport::tls::TlsCredentials;
 
 /// The stack is only reserved; a connection uses a few pages of it.
 const STACK_BYTES: usize = 512 * 1024;

@@ -8,8 +8,8 @@ use std::io::{self, Read, Write};
 use rustls::{ServerConnection, Stream};
 
 use crate::node::http::{Caller, Registration, Request, Response, Routes, Socket};
-use crate::tls::{self, TlsCredentials};
 use crate::transport::socket::is_local;
+use crate::transport::tls::{self, TlsCredentials};
 
 /// The body of the thread. `tls` is present if the client port uses TLS.
 pub fn run(connection: &Registration, routes: &Routes, tls: Option<&TlsCredentials>) {

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
+use crate::config::limits::INQUIRY_ROUND_MS_MAX;
 use crate::kv::roster::Record;
-use crate::limits::INQUIRY_ROUND_MS_MAX;
 use crate::node::inquiries::{self, InquiryReply};
 use crate::server::bootstrap::{Answer, Former, Inquiry, Target};
 use crate::transport::dial::{self, DialError};

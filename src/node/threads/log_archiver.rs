@@ -1,4 +1,4 @@
-//! Copies the entries that this server has executed to the [log archive](crate::archive).
+//! Copies the entries that this server has executed to the [log archive](crate::storage::archive).
 //!
 //! It takes them from the log in memory, so no request does any work for it. Compaction leaves
 //! them there until they are archived, but only up to a limit: a backup directory that hangs or is
@@ -15,8 +15,6 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::archive::Position;
-use crate::archive::file::{Header, Name, Start};
 use crate::node::backup_space;
 use crate::node::context::Node;
 use crate::node::scheduled_backups::{ArchiveStatus, LogDirectory};
@@ -24,6 +22,8 @@ use crate::node::shared::notifier::Notifier;
 use crate::node::users;
 use crate::raft::types::Entry;
 use crate::server::{Server, Unhealthy};
+use crate::storage::archive::Position;
+use crate::storage::archive::file::{Header, Name, Start};
 
 /// How often to check whether entries should be archived before the interval has passed.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -10,8 +10,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::segment_worker::SegmentTasks;
+use crate::config::limits::WRITE_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
-use crate::limits::WRITE_BYTES_MAX;
 use crate::node::context::Node;
 use crate::node::disk_monitor::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use log::Level;
 
 use super::peer_receiver;
-use crate::limits::REFUSAL_LINGER_MS_MAX;
-use crate::naming::place;
+use crate::config::limits::REFUSAL_LINGER_MS_MAX;
+use crate::config::naming::place;
 use crate::node::commands::fault;
 use crate::node::context::Node;
 use crate::node::inquiries;

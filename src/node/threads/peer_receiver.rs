@@ -8,7 +8,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::delay::DelayQueue;
-use crate::gateway::message::{MalformedGatewayMessage, MessageBatch, PeerMessage};
 use crate::node::context::Node;
 use crate::node::fast_path;
 use crate::node::shared::links::Link;
@@ -16,6 +15,7 @@ use crate::node::shared::presence::Presence;
 use crate::raft::message::Message;
 use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;
+use crate::server::gateway::message::{MalformedGatewayMessage, MessageBatch, PeerMessage};
 use crate::transport::frame::Notice;
 use crate::transport::listener::{Inbound, ReceiveError};
 

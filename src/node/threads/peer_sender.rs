@@ -13,14 +13,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::outage::{Outage, is_refusal};
-use crate::gateway::message::MessageBatch;
-use crate::limits::REMOVAL_NOTICE_EVERY_MS;
+use crate::config::limits::REMOVAL_NOTICE_EVERY_MS;
 use crate::node::shared::SharedServer;
 use crate::node::shared::links::{Link, Links};
 use crate::node::shared::notifier::Wakeups;
 use crate::node::shared::peers::Peers;
 use crate::node::shared::snapshot_files::SnapshotFiles;
 use crate::raft::types::ServerId;
+use crate::server::gateway::message::MessageBatch;
 use crate::transport::dial::{
     Backoff, CONNECT_TIMEOUT, DialError, Dialled, LONG_TIMEOUT_EVERY, connect_timeout,
 };

@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::gateway::answer::Answer;
+use crate::kv::commands::Settlement;
 use crate::kv::reply::Reply;
 use crate::kv::store::HeldPops;
-use crate::kv::types::Settlement;
 use crate::node::context::Node;
 use crate::node::users;
+use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
 
 const INTERVAL: Duration = Duration::from_millis(50);

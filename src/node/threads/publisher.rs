@@ -12,19 +12,19 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use std::{iter, mem};
 
-use crate::gateway::ClientId;
+use crate::config::limits::PATTERN_STEPS_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
-use crate::limits::PATTERN_STEPS_MAX;
 use crate::node::blocking;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::context::Node;
 use crate::node::shared::pubsub::{Item, SubscriberIndex};
 use crate::node::tracking::Invalidator;
 use crate::server::Unhealthy;
+use crate::server::gateway::ClientId;
 
 /// How often the server's health is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);

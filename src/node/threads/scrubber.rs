@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use crate::limits::{
+use crate::config::limits::{
     SCRUB_BYTES_PER_SECOND, SCRUB_REST_FACTOR, SCRUB_REST_SECONDS_MAX, SCRUB_REST_SECONDS_MIN,
 };
 use crate::node::context::Node;
@@ -178,7 +178,7 @@ impl<'a, F> ThrottledFile<'a, F> {
 /// Leaves a partial last block in the cache, where the log writer needs it.
 #[cfg(target_os = "linux")]
 fn evict(file: &File, bytes: u64) {
-    let whole_blocks = bytes - bytes % crate::limits::BLOCK_BYTES;
+    let whole_blocks = bytes - bytes % crate::config::limits::BLOCK_BYTES;
     if let Some(length) = std::num::NonZeroU64::new(whole_blocks) {
         let _only_advice = rustix::fs::fadvise(file, 0, Some(length), rustix::fs::Advice::DontNeed);
     }

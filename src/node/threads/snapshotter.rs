@@ -16,9 +16,9 @@ use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};
 use crate::raft::{SnapshotTransferId, SnapshotWork};
 use crate::server::Server;
-use crate::state_file;
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::{Receiver, SnapshotError, Snapshots};
+use crate::storage::state_file;
 
 /// How often to check, during a transfer, whether the leader has abandoned it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -13,15 +13,15 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::gateway::ClientId;
-use crate::gateway::answer::Answer;
+use crate::kv::commands::SubscriptionUpdate;
 use crate::kv::reply::Reply;
 use crate::kv::store::Host;
-use crate::kv::types::SubscriptionUpdate;
 use crate::node::context::Node;
 use crate::node::users;
 use crate::raft::types::ServerId;
 use crate::server::Contact;
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answer;
 
 /// How often the table is compared with the cluster, and a failed update is repeated.
 const INTERVAL: Duration = Duration::from_millis(200);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::Sender;
 
 use super::client_timer::Due;
-use crate::limits::TICK_MS;
+use crate::config::limits::TICK_MS;
 use crate::node::commands::topology;
 use crate::node::context::Node;
 use crate::node::cut_off;

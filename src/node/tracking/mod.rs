@@ -17,9 +17,9 @@ pub use self::observer::TrackingObserver;
 use super::client::{Client, Connection};
 use super::context::Node;
 use super::shared::tracking_table::TooManyPrefixes;
-use crate::gateway::ClientId;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::protocol::types::{Invalidation, TrackingOptions};
+use crate::server::gateway::ClientId;
 
 /// CLIENT TRACKING ON
 pub(crate) fn turn_on(node: &Node, client: &Client, options: &TrackingOptions) -> Reply {

@@ -4,11 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Invalidator;
-use crate::gateway::{ClientId, Slot};
+use crate::config::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES};
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
 use crate::kv::store::{Effect, Event};
-use crate::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES};
 use crate::node::client::RequestTracking;
 use crate::node::context::Node;
 use crate::node::users;
@@ -16,6 +15,7 @@ use crate::protocol::types::Invalidation;
 use crate::raft::types::Index;
 use crate::server::apply::{Observer, Task};
 use crate::server::executed::Executed;
+use crate::server::gateway::{ClientId, Slot};
 
 /// The applier records at most this many keys for one request. A request that reads more
 /// invalidates its client's whole cache instead.

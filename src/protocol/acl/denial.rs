@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use super::render::text;
+use crate::config::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS, ACL_LOG_TEXT_BYTES_MAX};
 use crate::kv::bytes::Bytes;
-use crate::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS, ACL_LOG_TEXT_BYTES_MAX};
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 

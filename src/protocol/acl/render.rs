@@ -6,9 +6,9 @@
 
 use sha1_smol::Sha1;
 
+use crate::config::limits::GENERATED_PASSWORD_BITS_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::users::{KeyPattern, PasswordHash, User, Users};
-use crate::limits::GENERATED_PASSWORD_BITS_MAX;
 use crate::protocol::types::Reply;
 
 /// The length of a password's identifier, in hexadecimal digits.

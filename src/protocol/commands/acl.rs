@@ -4,9 +4,9 @@ use super::{
     AclCategory, CommandId, Context, Invocation, Parsed, Server, SessionCommand, help, rules,
     unknown,
 };
+use crate::config::limits::GENERATED_PASSWORD_BITS_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::types::{Arguments, Row, commands, is};
-use crate::limits::GENERATED_PASSWORD_BITS_MAX;
+use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::protocol::types::{AclCommand, ClientRequest, InvalidRequest, Reply, ServerCommand};
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {

@@ -2,8 +2,8 @@
 
 use super::server::admin;
 use super::{Context, Parsed, Server};
-use crate::kv::types::{Arguments, Row, commands};
-use crate::limits::BACKUP_READ_BYTES_MAX;
+use crate::config::limits::BACKUP_READ_BYTES_MAX;
+use crate::kv::commands::{Arguments, Row, commands};
 use crate::protocol::types::{AdminCommand, InvalidRequest};
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {

@@ -4,7 +4,7 @@
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::types::{Section, Spec};
+use crate::kv::commands::{Section, Spec};
 use crate::protocol::compat::{Local, Request, without_users};
 use crate::protocol::types::Limits;
 use crate::protocol::{InvalidRequest, Reply};

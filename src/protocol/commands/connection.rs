@@ -3,12 +3,12 @@
 use super::{
     Context, Invocation, Parsed, Server, SessionCommand, docs, inspection, tracking, unknown,
 };
+use crate::config::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::kv::database::Database;
-use crate::kv::types::{Arguments, Row, commands, is};
 use crate::kv::users::DEFAULT_USER;
-use crate::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, Secret, excerpt};
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {

@@ -4,11 +4,11 @@
 //! Everything is derived from a row's usage string, such as `key value [NX|XX|IFEQ old]`, in which
 //! lower-case words are argument names and upper-case words are literal tokens.
 
+use crate::config::limits::DESCRIBED_COMMANDS_MAX;
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{Arguments, Section, Spec, is};
 use crate::kv::glob::Pattern;
-use crate::kv::types::{Arguments, Section, Spec, is};
-use crate::limits::DESCRIBED_COMMANDS_MAX;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
 use super::table::{find, listed};

@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 
 use super::server::admin;
 use super::{Context, Parsed, Server};
+use crate::config::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
 use crate::kv::bytes::parse_integer;
-use crate::kv::types::{Arguments, Row, commands, is};
-use crate::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
+use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::protocol::types::{
     AdminCommand, Arity, Fault, FaultAction, FaultScope, InvalidRequest, excerpt,
 };

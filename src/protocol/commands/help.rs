@@ -1,7 +1,7 @@
 //! HELP, which should be enough to learn the server from netcat alone.
 
 use crate::kv::bytes::Bytes;
-use crate::kv::types::{Section, Spec, is};
+use crate::kv::commands::{Section, Spec, is};
 #[doc(hidden)]
 pub use crate::protocol::compat::functions::help;
 use crate::protocol::types::Reply;

@@ -6,8 +6,8 @@ use super::parse::request;
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
 use crate::kv::bytes::parse_integer;
+use crate::kv::commands::{Arguments, Row, commands, form, is, sampled_key};
 use crate::kv::database::Database;
-use crate::kv::types::{Arguments, Row, commands, form, is, sampled_key};
 use crate::protocol::types::{
     AdminCommand, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest, Reply,
     excerpt,

@@ -4,7 +4,7 @@
 
 use super::table::find;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::types::{Keys, Positions, Spec, is};
+use crate::kv::commands::{Keys, Positions, Spec, is};
 use crate::protocol::types::{InvalidRequest, Reply};
 
 /// The first and the last key whose position is fixed, and the step between keys. 0 means that

@@ -4,9 +4,9 @@ use super::permission::Guard;
 use super::{CommandId, Invocation, Parsed, ScriptCache, Server, help, unknown};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::{self, Arguments, ParseLimits, Subcommand, is};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, Statement};
-use crate::kv::types::{self, Arguments, ParseLimits, Subcommand, is};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits};
 
 /// What parsing depends on besides the request.
@@ -95,7 +95,7 @@ fn invoke(id: CommandId, words: &[Bytes], context: &Context<'_>) -> Parsed {
         [_] if !spec.is_call && id.subcommand_name() == Some("HELP") => {
             Ok(Invocation::Reply(help::subcommands(spec)))
         }
-        _ => Ok(request(types::parse(id.row(), limits, words)?)),
+        _ => Ok(request(commands::parse(id.row(), limits, words)?)),
     }
 }
 

@@ -1,10 +1,10 @@
 //! SUBSCRIBE, UNSUBSCRIBE, and their forms for patterns and shard channels.
 
 use super::{Invocation, Parsed, Server, SessionCommand};
+use crate::config::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
 use crate::kv::bytes::Bytes;
-pub(crate) use crate::kv::types::SubscriptionKind;
-use crate::kv::types::{Arguments, Row, commands};
-use crate::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
+pub(crate) use crate::kv::commands::SubscriptionKind;
+use crate::kv::commands::{Arguments, Row, commands};
 use crate::protocol::types::InvalidRequest;
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {

@@ -4,8 +4,8 @@ use super::fault::server_id;
 use super::server::admin;
 use super::{Context, Parsed, Server};
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::kv::roster::Addresses;
-use crate::kv::types::{Arguments, Row, commands, is};
 use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, MemberRequest};
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {

@@ -4,7 +4,7 @@
 //! stored, and has no effect until the command exists.
 
 use super::CommandId;
-use crate::kv::types::is;
+use crate::kv::commands::is;
 
 const COMMANDS: &str = "\
     bgrewriteaof debug \

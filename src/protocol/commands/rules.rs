@@ -4,10 +4,10 @@
 //! its position, unless it is plainly a command or category.
 
 use super::{AclCategory, CommandId, redis_only};
+use crate::config::limits::ACL_PASSWORD_BYTES_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::types::is;
+use crate::kv::commands::is;
 use crate::kv::users::{Commands, KeyPattern, Rule};
-use crate::limits::ACL_PASSWORD_BYTES_MAX;
 use crate::protocol::types::{Credential, InvalidRequest, ParsedRule, excerpt};
 
 const SYNTAX: &str = "Syntax error";

@@ -2,11 +2,11 @@
 
 use super::parse::{parse_arguments, request, take_command};
 use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings};
+use crate::config::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::kv::bytes::parse_integer;
+use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query};
-use crate::kv::types::{Arguments, Row, commands, is};
-use crate::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::protocol::types::{
     AclCommand, AdminCommand, ClientRequest, Introspection, InvalidRequest, Reply, Route,
     ServerCommand, excerpt,

@@ -6,10 +6,10 @@
 
 use super::server::admin;
 use super::{CommandId, Context, Invocation, Parsed, unknown};
+use crate::config::limits::SLOW_ENTRIES_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::commands::is;
 use crate::kv::store::Notifications;
-use crate::kv::types::is;
-use crate::limits::SLOW_ENTRIES_MAX;
 use crate::protocol::types::{AdminCommand, InvalidRequest, Settings, SlowLogSettings};
 
 /// A setting of Redis that has no effect here.

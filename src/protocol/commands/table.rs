@@ -1,11 +1,11 @@
-//! The whole command table: the rows of the [data types](crate::kv::types), followed by those of
+//! The whole command table: the rows of the [data types](crate::kv::commands), followed by those of
 //! the commands about a connection or a server.
 
 use super::{
     AclCategory, Server, acl, backup, connection, fault, inspection, pubsub, raft, scripts, server,
     tools, topology, transaction,
 };
-use crate::kv::types::{self, Keys, Row, Section, Spec, Subcommand, TABLE, is};
+use crate::kv::commands::{self, Keys, Row, Section, Spec, Subcommand, TABLE, is};
 
 const FILES: &[&[Row<Server>]] = &[
     scripts::COMMANDS,
@@ -40,7 +40,7 @@ impl CommandId {
     /// The command with this name, in any case.
     pub(crate) fn find(name: &[u8]) -> Option<CommandId> {
         let about_server = || SERVER.iter().position(|row| is(name, row.spec.name));
-        types::find(name).or_else(|| Some(TABLE.len() + about_server()?)).map(CommandId::at)
+        commands::find(name).or_else(|| Some(TABLE.len() + about_server()?)).map(CommandId::at)
     }
 
     const fn at(row: usize) -> CommandId {

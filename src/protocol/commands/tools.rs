@@ -2,7 +2,7 @@
 
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
-use crate::kv::types::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::types::{AdminCommand, Introspection, Reply, excerpt};
 

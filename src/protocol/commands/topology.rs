@@ -2,7 +2,7 @@
 
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
-use crate::kv::types::{Arguments, Row, commands};
+use crate::kv::commands::{Arguments, Row, commands};
 use crate::protocol::types::{
     AdminCommand, ClusterQuery, Introspection, SentinelQuery, TopologyQuery,
 };

@@ -1,6 +1,6 @@
 //! Parses CLIENT TRACKING. Its row is that of CLIENT.
 
-use crate::kv::types::{Arguments, is};
+use crate::kv::commands::{Arguments, is};
 use crate::protocol::types::{InvalidRequest, Limits, TrackingMode, TrackingOptions};
 
 const MODES: [(&str, TrackingMode); 3] = [

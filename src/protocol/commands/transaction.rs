@@ -2,9 +2,9 @@
 
 use super::parse::{parse_arguments, take_command};
 use super::{Context, Invocation, Parsed, Server, SessionCommand};
+use crate::kv::commands::{Arguments, BlockingCall, Row, commands};
 use crate::kv::database::Database;
 use crate::kv::request::Proposal;
-use crate::kv::types::{Arguments, BlockingCall, Row, commands};
 use crate::protocol::types::{ClientRequest, InvalidRequest};
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {

@@ -6,7 +6,7 @@
 
 use super::{redis_only, suggest};
 use crate::kv::bytes::Bytes;
-use crate::kv::types::{Spec, is};
+use crate::kv::commands::{Spec, is};
 use crate::protocol::types::{InvalidRequest, excerpt};
 
 /// Stands in an error for a word that may be a password.

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use crate::kv::arity::Arity;
+pub use crate::kv::commands::excerpt as shown;
 use crate::kv::reply as new;
 pub use crate::kv::reply::TransactionError;
-pub use crate::kv::types::excerpt as shown;
 pub use InvalidRequest as Wrong;
 
 /// An error reply.

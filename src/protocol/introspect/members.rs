@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{PeerState, RoleName, StatusDetails, StatusReport};
-use crate::naming;
+use crate::config::naming;
 
 /// The members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

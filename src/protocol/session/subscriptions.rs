@@ -12,10 +12,10 @@ use std::collections::BTreeSet;
 
 use super::sentinel::Mode;
 use super::{Session, Step};
+use crate::config::limits::{SENTINEL_PATTERN_BYTES_MAX, SENTINEL_PATTERNS_MAX};
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{SENTINEL_CHANNELS, SubscriptionEdit, is_sentinel_channel};
 use crate::kv::glob::Pattern;
-use crate::kv::types::{SENTINEL_CHANNELS, SubscriptionEdit, is_sentinel_channel};
-use crate::limits::{SENTINEL_PATTERN_BYTES_MAX, SENTINEL_PATTERNS_MAX};
 use crate::protocol::commands::{
     CommandId, Invocation, SessionCommand, SubscriptionKind, check_subscription_count,
 };

@@ -13,11 +13,11 @@ use super::sentinel::Mode;
 use super::subscriptions::is_for_sentinel;
 use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
+use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Command, Cost, Statement};
-use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::protocol::commands::{
     self, CommandId, Context, Invocation, SessionCommand, SubscriptionKind,
 };

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
+use crate::config::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
 
 /// A fault that is injected on purpose, to demonstrate its consequences.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

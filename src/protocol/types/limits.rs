@@ -1,7 +1,7 @@
 //! The limits that a session enforces. They are server settings, with defaults in
-//! [`crate::limits`].
+//! [`crate::config::limits`].
 
-use crate::limits;
+use crate::config::limits;
 
 /// Limits on the size of a client's requests.
 #[derive(Clone, Debug, PartialEq, Eq)]

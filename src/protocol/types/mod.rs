@@ -10,8 +10,8 @@ mod topology;
 mod tracking;
 
 pub use crate::kv::arity::Arity;
+pub(crate) use crate::kv::commands::excerpt;
 pub(crate) use crate::kv::reply::{InvalidRequest, Reply, TransactionError};
-pub(crate) use crate::kv::types::excerpt;
 pub use acl::{AclCommand, Credential, ParsedRule, Secret};
 pub use fault::{Fault, FaultAction, FaultScope};
 pub use inspection::{ClientFilter, ClientKind, Settings, SlowLogSettings};

@@ -3,12 +3,12 @@
 //! A new command about the server is a variant of [`Introspection`] or [`AdminCommand`] here, a row
 //! with its parser in `protocol::commands`, and a match arm in `node::commands`.
 
+use crate::config::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::glob::Pattern;
 use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::kv::store::Notifications;
-use crate::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
 
 use super::acl::{AclCommand, Secret};
 use super::fault::{Fault, FaultAction, FaultScope};

@@ -11,8 +11,8 @@
 
 use std::fmt;
 
+use crate::config::limits::{SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX};
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::limits::{SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX};
 use crate::protocol::types::{InvalidRequest, Limits};
 
 use super::close::Malformed;

@@ -51,14 +51,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::queues::{Queues, Ticket};
 use self::waiter::{Interruption, Waiter};
 use super::Unhealthy;
-use crate::gateway::ClientId;
-use crate::gateway::answer::Answer;
-use crate::gateway::request::Request;
 use crate::kv::StateMachine;
+use crate::kv::commands::BlockingCall;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Annotations, Call, Cost, Proposal, Query, Statement};
 use crate::kv::store::Event;
-use crate::kv::types::BlockingCall;
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::Request;
 
 /// What the driver must do for a client.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@ use std::mem::take;
 
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{Demand, Supply};
 use crate::kv::database::Database;
 use crate::kv::store::{Effect, Event};
-use crate::kv::types::{Demand, Supply};
 
 /// A waiter's place in every line. Lower ones are served first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,12 +1,12 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::gateway::Refusal;
-use crate::gateway::request::RequestKind;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::reply::Reply;
 use crate::kv::request::{RequestId, encoding};
 use crate::raft::types::Command;
+use crate::server::gateway::Refusal;
+use crate::server::gateway::request::RequestKind;
 
 /// One server's waiters and state machine. Submitted requests wait until the test runs them.
 struct Harness {

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use super::queues::{Queues, Source, Ticket};
 use super::{Order, WaiterRequest};
-use crate::coverage::{self, Branch};
-use crate::gateway::answer::Answer;
-use crate::gateway::{ClientId, Refusal};
+use crate::kv::commands::{BlockingCall, Supply};
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
-use crate::kv::types::{BlockingCall, Supply};
 use crate::server::Unhealthy;
+use crate::server::coverage::{self, Branch};
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::{ClientId, Refusal};
 
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 const GROUP_IS_GONE: &str =

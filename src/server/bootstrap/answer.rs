@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{AdmissionReply, AdmissionRequest, Answer, FoundingRecord, Initialized, Inquiry, Mode};
-use crate::naming;
+use crate::config::naming;
 use crate::server::{Admission, AdmissionError, AdmissionStep, Server};
 
 /// What a running server's host knows, and its [`Server`] does not.

@@ -8,8 +8,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{AdmissionReply, Answer, Inquiry, Profile};
+use crate::config::naming;
 use crate::kv::roster::State;
-use crate::naming;
 use crate::raft::types::{EntryId, ServerId};
 use crate::server::{AdmissionStep, Server};
 

@@ -15,8 +15,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Decision, Empty, Initialized, Round, Setup, Wait};
-use crate::limits::MAJORITY_LOST_DELAY_MS;
-use crate::naming;
+use crate::config::limits::MAJORITY_LOST_DELAY_MS;
+use crate::config::naming;
 use crate::raft::types::ServerId;
 
 /// What the previous round has shown, if it found the cluster without a leader.

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::limits::RESTORED_CLUSTER_ID_BYTES_MAX;
+use crate::config::naming;
 use crate::kv::roster::Addresses;
-use crate::limits::RESTORED_CLUSTER_ID_BYTES_MAX;
-use crate::naming;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, ServerId, Term};
 

@@ -69,9 +69,9 @@ use self::majority::Leaderless;
 pub(crate) use self::message::{
     AdmissionReply, AdmissionRequest, Answer, Empty, FoundingRecord, Initialized, Inquiry, Mode,
 };
+use crate::config::limits::FOUNDING_DELAY_MS;
+use crate::config::naming;
 use crate::kv::roster::Addresses;
-use crate::limits::FOUNDING_DELAY_MS;
-use crate::naming;
 use crate::raft::types::ServerId;
 
 /// What an empty server knows from its command line, its file and its directory.

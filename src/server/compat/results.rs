@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use crate::gateway::{Answered, ClientId, Slot};
 use crate::kv::command::Outcome;
 use crate::kv::dedup::Sessions;
 use crate::kv::reply::Reply;
@@ -12,6 +11,7 @@ use crate::kv::{ReadClock, StateMachine};
 use crate::raft::types::Timestamp;
 use crate::server::apply::run_tasks;
 use crate::server::divergence::StateHash;
+use crate::server::gateway::{Answered, ClientId, Slot};
 use crate::server::{ApplyLimits, Server, SnapshotHandoff, StoreStats, Task, executed};
 
 /// The results of executing tasks.

@@ -22,13 +22,13 @@
 use std::collections::BTreeMap;
 
 use super::upgrade::last_control;
-use crate::gateway::message::{MessageBatch, PeerMessage};
+use crate::config::limits::ENTRY_MEMORY_BYTES_MIN;
 use crate::kv::budget::{EntryBudget, MemberBudget, MemberBudgets};
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::limits::ENTRY_MEMORY_BYTES_MIN;
 use crate::raft::Refused;
 use crate::raft::types::{ServerId, Term};
 use crate::server::Server;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
 /// What a server knows about budgets, other than the applied records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

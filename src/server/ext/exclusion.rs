@@ -8,8 +8,8 @@
 //! A notice affects only what the server tells its clients. Its Raft core carries on, so a notice
 //! that has become outdated cannot cost the cluster a vote, and the server can be added again.
 
+use crate::config::naming;
 use crate::kv::cluster::ClusterVersion;
-use crate::naming;
 use crate::raft::Raft;
 use crate::raft::message::Message;
 use crate::raft::types::{EntryId, ServerId, Term};

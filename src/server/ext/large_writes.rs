@@ -16,14 +16,14 @@
 
 use std::collections::VecDeque;
 
-use crate::gateway::is_large;
-use crate::limits::deadline_extension_ms;
+use crate::config::limits::deadline_extension_ms;
 use crate::raft::durability::WRITE_OVERHEAD_BYTES;
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Entry, EntryId, ServerId, Term, Timestamp};
 use crate::raft::{Raft, Refused};
 use crate::server::Server;
 use crate::server::clock::LogClock;
+use crate::server::gateway::is_large;
 use crate::server::write::{Blocked, Forward};
 
 /// Maximum number of messages with one peer's writes that a leader keeps until it can append them.

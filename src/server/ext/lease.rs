@@ -23,14 +23,14 @@
 //! | the leader is paused | the clock runs on, and is read after each request has arrived |
 //! | settings differ | every server waits, whether or not it would take a lease itself |
 
-use crate::coverage::{self, Branch};
+use crate::config::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
-use crate::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, Payload};
 use crate::raft::{Raft, Recovered};
 use crate::server::Server;
+use crate::server::coverage::{self, Branch};
 
 /// A lease that this server has appended as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

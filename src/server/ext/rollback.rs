@@ -16,12 +16,12 @@
 
 use std::fmt;
 
-use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::Role;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, Index, ServerId};
 use crate::server::Server;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
 /// The proof that the cluster has lost committed entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

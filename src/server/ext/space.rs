@@ -15,10 +15,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::gateway::{Gateway, Level, Space};
 use crate::raft::Raft;
 use crate::raft::types::{Index, ServerId};
 use crate::server::Server;
+use crate::server::gateway::{Gateway, Level, Space};
 
 /// The number of election timeouts between attempts to transfer leadership. In between, the leader
 /// accepts writes that do not grow the store.

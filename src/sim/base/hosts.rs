@@ -1,7 +1,7 @@
 //! How simulated machines are numbered. Host 0 runs server `n1` or a replacement for it, host 1
 //! runs `n2`, and so on.
 
-use crate::naming;
+use crate::config::naming;
 use crate::raft::types::ServerId;
 
 /// A simulated machine, numbered from 0 so that it can index an array or a bit set.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::kv::commands::Settlement;
 use crate::kv::store::{HeldPops, Host, PopId};
-use crate::kv::types::Settlement;
 use crate::raft::types::ServerId;
 use crate::server::redelivery::HELD_MS_MAX;
 use crate::server::{Contact, Server};

@@ -7,7 +7,7 @@
 //! such entries, plus the time to commit and apply two entries (one may already be in flight).
 
 use super::ClusterView;
-use crate::limits::CLOCK_ENTRY_MS_MIN;
+use crate::config::limits::CLOCK_ENTRY_MS_MIN;
 use crate::raft::types::Term;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, ensure, id_of};
 

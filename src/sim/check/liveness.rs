@@ -22,7 +22,7 @@
 //! `T - e ≥ (n + T / 2t) t`, that is, at `T = 2 (e + n t)`.
 
 use super::ClusterView;
-use crate::limits::LEASE_WAIT_MS;
+use crate::config::limits::LEASE_WAIT_MS;
 use crate::raft::Role;
 use crate::raft::types::Term;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, Violation, ensure, hosts_in, id_of};

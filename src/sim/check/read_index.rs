@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::SafetyChecker;
-use crate::gateway::message::{PeerMessage, ReadRequestId};
 use crate::raft::types::Index;
+use crate::server::gateway::message::{PeerMessage, ReadRequestId};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 use crate::sim::workload::{ClientRequest, HistoryEntry};
 

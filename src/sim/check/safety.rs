@@ -17,13 +17,13 @@
 use std::collections::HashMap;
 
 use super::DurableState;
-use crate::gateway::Gateway;
 use crate::kv::StateMachine;
 use crate::kv::request::{RequestId, encoding};
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, HardState, Index, Payload, ServerId, Term};
 use crate::raft::{Raft, Recovered};
 use crate::server::Server;
+use crate::server::gateway::Gateway;
 use crate::sim::base::{CheckResult, HostId, ensure, host_of};
 
 /// Checks the safety properties against a record of everything the cluster has done.

@@ -9,9 +9,9 @@
 use std::collections::BTreeMap;
 
 use super::ClusterView;
+use crate::config::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
-use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Raft;
 use crate::raft::types::{Entry, EntryId, Payload, Term};
 use crate::server::{CLOCK_OFFSET_EXCESS_MS_MAX, may_set_deadline};

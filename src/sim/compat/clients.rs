@@ -3,8 +3,8 @@
 
 use std::fmt;
 
-use crate::gateway::{Answered, ClientId, Request, Slot};
 use crate::kv::command::{Operation, Outcome, Proposal, Query, Write};
+use crate::server::gateway::{Answered, ClientId, Request, Slot};
 use crate::sim::base::{CheckResult, HostId, Micros, Violation};
 use crate::sim::workload::{self, ClientAction, ClientProfile, ClientRequest, HistoryEntry};
 
@@ -110,7 +110,8 @@ impl Clients {
 
     pub fn on_reply(&mut self, when: (Micros, u64), host: HostId, reply: Answered) -> CheckResult {
         let Answered { client, slot, answer } = reply;
-        let reply = crate::gateway::answer::Answered { client, slot, answer: answer.into() };
+        let reply =
+            crate::server::gateway::answer::Answered { client, slot, answer: answer.into() };
         let op_id = self.inner.op_id_of(host, reply.client, reply.slot);
         let result = self.inner.on_reply(when, host, reply);
         if let Some(op_id) = op_id

@@ -8,7 +8,7 @@
 //! - A server has just restarted and sends its first gateway requests. It receives the replies to
 //!   its previous incarnation, whose requests were also numbered from 1.
 
-use crate::gateway::message::MessageBatch;
+use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{HOSTS_MAX, HostId, Random};
 
 /// Copies held at once. Beyond this, a new copy replaces a random one.

@@ -3,11 +3,11 @@
 use std::fmt;
 
 use super::Trigger;
-use crate::coverage::Branch;
 use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
 use crate::kv::roster::RosterChange;
 use crate::raft::types::Payload;
+use crate::server::coverage::Branch;
 
 /// Something that a server has just done, and whose consequences are still under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -25,7 +25,8 @@ pub use profiles::{DiskProfile, NetworkProfile};
 use super::base::{HOSTS_MAX, Micros, PerTenThousand, Random, TICK, stream};
 use super::nemesis::{Fault, Kinds, MembershipPlan, Outage, Strike, draw_schedule, draw_strikes};
 pub use super::workload::ClientProfile;
-use crate::{gateway, raft};
+use crate::raft;
+use crate::server::gateway;
 use profiles::{draw_gateway_options, draw_raft_options, draw_reservation};
 
 /// The parameters of one run.

@@ -3,11 +3,12 @@
 //! The ranges reach far below production values, so that a short run fills windows, rotates
 //! segments and takes snapshots.
 
+use crate::raft;
 use crate::raft::SnapshotOptions;
+use crate::server::gateway;
 use crate::sim::base::{Micros, PerTenThousand, Random, stream};
 use crate::sim::nemesis::Kinds;
 use crate::storage::journal::reserve::Reservation;
-use crate::{gateway, raft};
 
 /// How the network behaves.
 #[derive(Clone, Debug)]

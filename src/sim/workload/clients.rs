@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use super::pipelines::{CurrentPipeline, Pipelines};
 use super::stateful::ClientState;
 use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, TypedProfile, plain};
-use crate::gateway::answer::{Answer, Answered};
-use crate::gateway::request::Request;
-use crate::gateway::{ClientId, Slot};
 use crate::kv::request::{Proposal, ScriptDigest};
+use crate::server::gateway::answer::{Answer, Answered};
+use crate::server::gateway::request::Request;
+use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure,
     stream,

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use crate::gateway::request::Request;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::kv::request::{
     Action, Call, Command, Proposal, Query, ScriptAction, ScriptDigest, ScriptSource, Statement,
 };
 use crate::raft::types::Index;
+use crate::server::gateway::request::Request;
 
 /// A call's limit on the length of a string is this plus its operation id. No run comes near it.
 pub(super) const CALL_ID_BASE: u64 = 1 << 20;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::gateway::answer::Answer;
+use crate::server::gateway::answer::Answer;
 
 /// The pipeline of every request in the history.
 #[derive(Debug, Default)]

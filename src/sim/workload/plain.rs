@@ -38,7 +38,7 @@ pub(super) fn draw(
         6 | 7 => Command::Append {
             key,
             value,
-            value_bytes_max: crate::limits::V1_VALUE_BYTES_MAX as u64,
+            value_bytes_max: crate::config::limits::V1_VALUE_BYTES_MAX as u64,
         },
         8 => {
             // DEL has no value, so the id goes into a second key, which never exists.

@@ -8,7 +8,6 @@
 
 use super::history::is_not_executed;
 use super::{ClientRequest, TypedProfile};
-use crate::gateway::answer::Answer;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
@@ -16,6 +15,7 @@ use crate::kv::request::{
     Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
     RangeLimit, SetReply, Statement, Watch,
 };
+use crate::server::gateway::answer::Answer;
 use crate::sim::base::Random;
 
 /// If set, the statements of a request are typed ones.

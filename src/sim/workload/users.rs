@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::gateway::request::Request;
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Command, Condition, Proposal, Statement};
 use crate::kv::users::{Commands, KeyPattern, PasswordHash, Rule, User, UserChange};
+use crate::server::gateway::request::Request;
 use crate::sim::base::{PerTenThousand, Random, stream};
 
 /// `default` keeps its rights, because all other clients use them.

@@ -4,11 +4,11 @@
 //! [`Waiters`](crate::server::blocking::Waiters) are driven as in a real node.
 
 use super::{World, describe};
-use crate::gateway::{ClientId, Slot};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::BlockingCall;
 use crate::kv::request::Annotations;
-use crate::kv::types::BlockingCall;
 use crate::server::blocking::{Order, WaiterRequest};
+use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{CheckResult, HostId, PerTenThousand, Random, id_of, stream};
 use crate::sim::workload::Emphasis;
 

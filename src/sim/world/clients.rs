@@ -2,9 +2,9 @@
 
 use super::queue::Event;
 use super::{World, describe};
-use crate::gateway::request::Request;
-use crate::gateway::{ClientId, Slot};
 use crate::kv::cluster::ClusterVersion;
+use crate::server::gateway::request::Request;
+use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Violation, id_of,
 };

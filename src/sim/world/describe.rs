@@ -2,13 +2,13 @@
 
 use byteview::ByteView;
 
-use crate::gateway::Slot;
-use crate::gateway::message::{MessageBatch, PeerMessage};
-use crate::gateway::request::{Request, RequestKind};
 use crate::kv::request::{RequestId, encoding};
 use crate::raft::durability::Write;
 use crate::raft::message::Message;
 use crate::raft::types::HardState;
+use crate::server::gateway::Slot;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
+use crate::server::gateway::request::{Request, RequestKind};
 
 pub(super) fn write(write: &Write) -> String {
     let mut parts = Vec::new();

@@ -13,12 +13,12 @@ use crate::sim::base::{CheckResult, Micros, PerTenThousand, Random, ensure, stre
 use crate::sim::check::DurableState;
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::DiskProfile;
-use crate::state_file;
 use crate::storage::disk::Throttle;
 use crate::storage::journal::maintenance::{self, SegmentTask};
 use crate::storage::journal::reserve::{Reservation, Reserved, Spare};
 use crate::storage::journal::{self, Journal, JournalError, reader, recovery};
 use crate::storage::snapshot::{self, SnapshotFile, Snapshots};
+use crate::storage::state_file;
 
 /// The probability that a start is preceded by a corruption check.
 const CORRUPTION_CHECK_RATE: PerTenThousand = 3_000;

@@ -3,11 +3,11 @@
 use super::moments::notice_incoming;
 use super::queue::Event;
 use super::{World, describe};
-use crate::coverage::{self, Branch};
 use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Payload};
 use crate::server::ApplyLimits;
 use crate::server::apply::{Task, run_tasks};
+use crate::server::coverage::{self, Branch};
 use crate::server::executed::Finished;
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{

@@ -3,7 +3,7 @@
 use super::disk::WriteOutcome;
 use super::queue::Event;
 use super::{World, describe};
-use crate::gateway::{Level, Space};
+use crate::server::gateway::{Level, Space};
 use crate::sim::base::{CheckResult, HostId, TICK, Violation, ensure, id_of};
 use crate::sim::check::bounds;
 use crate::sim::nemesis::{Act, CrashKind, Moment};

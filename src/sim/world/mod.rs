@@ -65,10 +65,10 @@ use super::check::{
 use super::nemesis::Nemesis;
 use super::plan::{Plan, Scenario};
 use super::workload::{Clients, UserRequests};
-use crate::coverage;
-use crate::gateway::answer::Answered;
 use crate::raft::types::{Command, ServerId};
 use crate::server::Server;
+use crate::server::coverage;
+use crate::server::gateway::answer::Answered;
 use blocking::Consumers;
 use bootstrap::BootstrapRun;
 use host::{Host, Process};

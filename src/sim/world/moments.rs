@@ -4,16 +4,16 @@
 //! at the end of the step.
 
 use super::World;
-use crate::coverage::{self, Branch};
-use crate::gateway::Refusal;
-use crate::gateway::answer::Answer;
-use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::kv::request::encoding;
 use crate::raft::Raft;
 use crate::raft::event::{Event, StepDownReason, VoteRefusal};
 use crate::raft::message::Message;
 use crate::raft::types::{Index, Payload};
 use crate::server::Server;
+use crate::server::coverage::{self, Branch};
+use crate::server::gateway::Refusal;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 use crate::sim::base::{HostId, host_of};
 use crate::sim::nemesis::{Act, Moment, Stage, Subject};
 

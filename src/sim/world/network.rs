@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::gateway::message::MessageBatch;
 use crate::raft::message::Message;
+use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{HOSTS_MAX, HostId, HostSet, Micros, Random, stream};
 use crate::sim::nemesis::{DelayedDuplicates, Duplicate};
 use crate::sim::plan::NetworkProfile;

@@ -4,7 +4,7 @@
 //! again.
 
 use super::World;
-use crate::coverage::{self, Branch};
+use crate::server::coverage::{self, Branch};
 use crate::sim::base::{CheckResult, HostId};
 use crate::sim::check::identity::check_removal;
 

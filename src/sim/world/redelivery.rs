@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use super::World;
-use crate::gateway::answer::Answer;
-use crate::gateway::request::Request;
-use crate::gateway::{ClientId, Slot};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
 use crate::kv::store::{HeldPops, Host, PopId};
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::Request;
+use crate::server::gateway::{ClientId, Slot};
 use crate::server::redelivery::{HELD_MS_MAX, PopLedger};
 use crate::sim::base::{CheckResult, HostId, PerTenThousand, Random, TICK, ensure, id_of, stream};
 use crate::sim::check::liveness;

@@ -13,12 +13,12 @@
 use super::World;
 use super::host::Process;
 use super::queue::Event;
-use crate::coverage::{self, Branch};
-use crate::gateway::message::MessageBatch;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, Index, Payload};
+use crate::server::coverage::{self, Branch};
+use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
 };

@@ -8,15 +8,15 @@ use super::files::Directory;
 use super::host::Process;
 use super::queue::Event;
 use super::{CLUSTER, World};
-use crate::gateway::message::MessageBatch;
 use crate::kv::StateMachine;
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};
 use crate::raft::{SnapshotTransferId, SnapshotWork};
+use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
-use crate::state_file::{self, StateFileError};
 use crate::storage::snapshot::{Receiver, SnapshotError, SnapshotFile, Snapshots};
+use crate::storage::state_file::{self, StateFileError};
 
 /// One server's snapshotter.
 #[derive(Debug)]

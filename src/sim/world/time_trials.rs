@@ -3,9 +3,6 @@
 //! They need an idle cluster, or a client that only reads, so they start from the recovered one.
 
 use super::World;
-use crate::gateway::answer::Answer;
-use crate::gateway::request::Request;
-use crate::gateway::{ClientId, Slot};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
@@ -14,6 +11,9 @@ use crate::kv::request::{
     Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
     SetReply, Statement,
 };
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::Request;
+use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
 use crate::sim::nemesis::CrashKind;
 use crate::sim::workload::{Emphasis, call_with_id};

@@ -1,7 +1,7 @@
 //! Carries the requests of users to the servers.
 
 use super::{World, describe};
-use crate::gateway::{ClientId, Slot};
+use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{HostId, id_of};
 
 /// The connection of those requests. They are checked in the log, and are not part of the history.

@@ -15,10 +15,10 @@ use super::queue::{Event, Worker};
 use super::redelivery::SETTLER_CLIENT;
 use super::time_trials::TRIAL_CLIENT;
 use super::users::USERS_CLIENT;
-use crate::coverage::{self, Branch};
-use crate::gateway::message::MessageBatch;
-use crate::limits::APPLY_BYTES_MAX;
+use crate::config::limits::APPLY_BYTES_MAX;
 use crate::raft::message::Message;
+use crate::server::coverage::{self, Branch};
+use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{CheckResult, HostId, Violation, ensure, host_of, id_of};
 use crate::sim::check::bounds;
 

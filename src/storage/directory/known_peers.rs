@@ -37,7 +37,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::PeerIdentityError;
 use super::layout::{KNOWN_PEERS, KNOWN_PEERS_NEW};
-use crate::naming::place;
+use crate::config::naming::place;
 use crate::raft::types::ServerId;
 use crate::storage::disk::replace::{rename_durably, write_temporary};
 use crate::storage::disk::{Disk, DiskFile, RealDisk};

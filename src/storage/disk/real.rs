@@ -11,7 +11,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use super::{Disk, DiskFile, DiskReader, Throttle, failure};
-use crate::limits::TRUNCATE_STEP_BYTES;
+use crate::config::limits::TRUNCATE_STEP_BYTES;
 
 /// A directory of the operating system.
 #[derive(Debug)]

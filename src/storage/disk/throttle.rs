@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::limits::{
+use crate::config::limits::{
     THROTTLE_CHUNK_BYTES, THROTTLE_CHUNK_BYTES_MAX, THROTTLE_PAUSE_FACTOR, THROTTLE_PAUSE_MS_MAX,
 };
 

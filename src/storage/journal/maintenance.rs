@@ -21,7 +21,7 @@ use super::error::{JournalError, io_error};
 use super::segment::{segment_name, spare_name};
 use super::spare::{Spare, create_spare, is_no_space};
 use super::writer::{ClosedSegment, Journal};
-use crate::limits;
+use crate::config::limits;
 use crate::raft::types::{Index, SnapshotId};
 use crate::storage::disk::{Disk, Throttle};
 

@@ -31,7 +31,7 @@ use super::error::{JournalError, io_error};
 use super::maintenance::SegmentTask;
 use super::spare::{create_spare, zero_fill};
 use super::writer::Journal;
-use crate::limits::LARGE_PREALLOCATION_STEP_BYTES;
+use crate::config::limits::LARGE_PREALLOCATION_STEP_BYTES;
 use crate::raft::durability::WRITE_OVERHEAD_BYTES;
 use crate::storage::disk::{Disk, Throttle};
 

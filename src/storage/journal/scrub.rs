@@ -14,7 +14,7 @@ use super::batch::{Chain, HEADER_BYTES, Header};
 use super::scan::batch_at;
 use super::segment::segment_name;
 use super::writer::Journal;
-use crate::limits::THROTTLE_CHUNK_BYTES;
+use crate::config::limits::THROTTLE_CHUNK_BYTES;
 use crate::storage::disk::{Disk, DiskReader};
 
 /// The part of a journal that is durable, and that a start would need.

@@ -13,7 +13,7 @@ use super::record::{self, Record, check_base, check_entry, check_hard_state};
 use super::replay::RecoveredState;
 use super::reserve::ReservedSpace;
 use super::segment::segment_name;
-use crate::limits;
+use crate::config::limits;
 use crate::raft::durability::{WRITE_OVERHEAD_BYTES, Write};
 use crate::raft::types::{Entry, EntryId, HardState, Index, SnapshotId};
 use crate::storage::disk::{Disk, DiskFile};

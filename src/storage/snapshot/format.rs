@@ -24,7 +24,7 @@
 use crc32fast::Hasher;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::limits::SNAPSHOT_ITEM_BYTES_MAX;
+use crate::config::limits::SNAPSHOT_ITEM_BYTES_MAX;
 use crate::raft::types::{Index, NUMBER_MAX, ServerId, SnapshotId, Term};
 
 /// The format that is written and read.

@@ -15,7 +15,7 @@ use super::reader::Reader;
 use super::receiver::Receiver;
 use super::temporary::TemporaryFile;
 use super::writer::Writer;
-use crate::limits::SNAPSHOT_BLOCK_BYTES;
+use crate::config::limits::SNAPSHOT_BLOCK_BYTES;
 use crate::raft::types::{EntryId, SnapshotId};
 use crate::storage::disk::{Disk, Throttle};
 

@@ -4,7 +4,7 @@ use super::error::SnapshotError;
 use super::file::SnapshotFile;
 use super::format::{self, FRAME_HEAD_BYTES, Header, ITEM_HEAD_BYTES, Kind};
 use super::temporary::{TemporaryFile, no_validation};
-use crate::limits::SNAPSHOT_ITEM_BYTES_MAX;
+use crate::config::limits::SNAPSHOT_ITEM_BYTES_MAX;
 use crate::storage::disk::Disk;
 
 /// A snapshot that is being written.

@@ -19,9 +19,9 @@ mod tests;
 
 pub(super) use self::queue::FragmentQueue;
 pub(super) use self::reassembly::Reassembly;
-use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Entry, Payload};
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
 /// Part of a command. One at offset 0 replaces an incomplete command, if there is one.
 pub(super) struct Fragment<'a> {

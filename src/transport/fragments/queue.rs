@@ -14,10 +14,10 @@
 use std::collections::VecDeque;
 
 use super::{Fragment, sole_command};
-use crate::gateway::message::{MessageBatch, PeerMessage};
-use crate::limits::{FRAGMENT_BYTES, UNFRAGMENTED_BYTES_MAX};
+use crate::config::limits::{FRAGMENT_BYTES, UNFRAGMENTED_BYTES_MAX};
 use crate::raft::message::{AppendEntries, Message};
 use crate::raft::types::{Command, Payload};
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
 /// The messages that wait on one connection.
 #[derive(Debug, Default)]

@@ -5,8 +5,8 @@ use std::fmt;
 use byteview::{Builder, ByteView};
 
 use super::{Fragment, sole_command};
-use crate::gateway::message::MessageBatch;
-use crate::limits::COMMAND_BYTES_MAX;
+use crate::config::limits::COMMAND_BYTES_MAX;
+use crate::server::gateway::message::MessageBatch;
 
 /// The command whose fragments are arriving on one connection.
 #[derive(Default)]

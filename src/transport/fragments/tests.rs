@@ -1,5 +1,5 @@
 use super::*;
-use crate::limits::{COMMAND_BYTES_MAX, FRAGMENT_BYTES, UNFRAGMENTED_BYTES_MAX};
+use crate::config::limits::{COMMAND_BYTES_MAX, FRAGMENT_BYTES, UNFRAGMENTED_BYTES_MAX};
 use crate::raft::message::{AppendEntries, HeartbeatSeq};
 use crate::raft::types::{EntryId, Index, Term, Timestamp};
 use crate::transport::frame::{FrameError, FrameReader};

@@ -4,7 +4,7 @@ use super::error::Refusal;
 use super::identity::{Identity, PeerHistory};
 use super::message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, PeerReport};
 use super::standing::Verdict;
-use crate::naming::place;
+use crate::config::naming::place;
 use crate::raft::types::ServerId;
 
 pub(super) fn check_version(theirs: u32) -> Result<(), Refusal> {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::wire::{self, FAULT, FAULT_INJECTED, Packet, REFUSAL};
 use super::{HandshakeError, Identity, PEER_PROTOCOL_VERSION, Refusal};
 use super::{authenticate, checks, escape, message, send_refusal};
-use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX};
+use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX};
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
 

@@ -14,10 +14,10 @@ use super::checks::check_version;
 use super::wire::{self, ANSWER, HELLO, INQUIRY, Packet, REFUSAL};
 use super::{HANDSHAKE_TIMEOUT, HandshakeError, PEER_PROTOCOL_VERSION, Refusal};
 use super::{authenticate, escape, message, send_refusal};
-use crate::limits::{
+use crate::config::limits::{
     CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, INQUIRY_ANSWER_BYTES_MAX, INQUIRY_BYTES_MAX,
 };
-use crate::naming;
+use crate::config::naming;
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
 

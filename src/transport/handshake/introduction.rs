@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::ADDRESS_BYTES_MAX;
+use crate::config::limits::ADDRESS_BYTES_MAX;
 
 /// The dialler's addresses, and its evidence of belonging to the cluster, since protocol version 8.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

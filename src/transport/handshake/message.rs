@@ -12,7 +12,7 @@ use super::error::HandshakeError;
 use super::identity::{Identity, PeerHistory, Run};
 use super::introduction::Introduction;
 use super::standing::Standing;
-use crate::limits::CLUSTER_NAME_BYTES_MAX;
+use crate::config::limits::CLUSTER_NAME_BYTES_MAX;
 use crate::raft::types::ServerId;
 
 /// The version of the protocol between servers.

@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 
 use super::channel::Channel;
 use super::secure::{check_sender, is_closed};
-use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
+use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
 use crate::raft::types::ServerId;
 use checks::{check_hello, check_replacements, check_version, check_welcome, conclude};
 use message::PeerReport;

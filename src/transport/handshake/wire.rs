@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::error::HandshakeError;
 use super::message::PEER_PROTOCOL_VERSION;
-use crate::limits::HANDSHAKE_BYTES_MAX;
+use crate::config::limits::HANDSHAKE_BYTES_MAX;
 use crate::transport::channel::Channel;
 use crate::transport::secure::TlsFailure;
 use crate::transport::socket;

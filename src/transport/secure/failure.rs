@@ -5,8 +5,8 @@ use std::io;
 use thiserror::Error;
 
 use crate::raft::types::ServerId;
-use crate::tls;
 use crate::transport::handshake::HandshakeError;
+use crate::transport::tls;
 
 /// A refusal that concerns TLS. [`HandshakeError`] gets no new variants, so it carries this as an
 /// I/O error.

@@ -33,9 +33,9 @@ use rustls::{ClientConnection, Connection, ServerConnection};
 pub(crate) use self::failure::TlsFailure;
 use super::channel::Channel;
 use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, wire};
-use crate::naming::place;
+use crate::config::naming::place;
 use crate::raft::types::ServerId;
-use crate::tls::{self, Encryption, TlsCredentials};
+use crate::transport::tls::{self, Encryption, TlsCredentials};
 
 /// The first byte of a TLS record that holds an alert.
 const ALERT: u8 = 0x15;

@@ -30,7 +30,7 @@ const AREAS: [(&str, &[&str]); 10] = [
     ("src/kv/store", &["snapshot_v6.txt", "snapshot_v7_pops.txt"]),
     ("src/kv", &["commands.txt"]),
     ("src/raft", &["messages.txt"]),
-    ("src/gateway", &["messages.txt"]),
+    ("src/server/gateway", &["messages.txt"]),
     ("src/server", &["messages.txt"]),
     ("src/transport", &["messages.txt"]),
     ("src/storage", &["journal.txt"]),

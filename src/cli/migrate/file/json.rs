@@ -7,7 +7,9 @@
 use std::fmt;
 use std::io::{self, Write};
 
-use crate::rdb::{Consumer, Group, Item, Pending, Record, Stream, StreamEntry, StreamId, Value};
+use crate::kv::rdb::{
+    Consumer, Group, Item, Pending, Record, Stream, StreamEntry, StreamId, Value,
+};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, DeserializeOwned, IgnoredAny, MapAccess, Visitor};

@@ -13,8 +13,8 @@ mod source;
 use std::io::{self, BufWriter, Write};
 
 use crate::kv::StateMachine;
-use crate::rdb::{self, Item, Record};
-use crate::state_file;
+use crate::kv::rdb::{self, Item, Record};
+use crate::storage::state_file;
 use clap::ValueEnum;
 
 use super::contents::Contents;

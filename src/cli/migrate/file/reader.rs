@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read};
 
-use crate::rdb::{self, Item};
+use crate::kv::rdb::{self, Item};
 use crate::storage::disk::DiskReader;
 
 use super::{Format, json};

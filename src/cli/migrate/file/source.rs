@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::config::is_standard_stream;
 use crate::kv::StateMachine;
-use crate::rdb::{Item, Record, Value};
+use crate::kv::rdb::{Item, Record, Value};
 
 use super::reader::{Reader, unusable};
 use super::{Format, read_state};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use crate::rdb::{Group, Stream, StreamId, Value};
+use crate::kv::rdb::{Group, Stream, StreamId, Value};
 
 use super::link::Features;
 use crate::cli::migrate::contents::{deleted_but_pending, unix_ms};

@@ -8,10 +8,10 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::cli::client::{Connector, Remote};
 use crate::config::{Password, is_standard_stream, read_password};
-use crate::connector::{Connector, Remote};
-use crate::tls::foreign::{self, Checks};
-use crate::tls::pem;
+use crate::transport::tls::foreign::{self, Checks};
+use crate::transport::tls::pem;
 use clap::Args;
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};

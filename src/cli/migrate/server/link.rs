@@ -5,10 +5,10 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::connector::resp::{self, Received};
-use crate::connector::{Connector, Rejection};
+use crate::cli::client::resp::{self, Received};
+use crate::cli::client::{Connector, Rejection};
 
-use crate::cli::client::{self, Connection};
+use crate::cli::client::blocking::{self, Connection};
 use crate::cli::exit::{DENIED, FAILED, Failure};
 
 /// For each read and write.
@@ -77,7 +77,8 @@ pub struct Link {
 impl Link {
     pub fn open(address: &str, connector: &Connector) -> Result<Link, Failure> {
         let stream = Connection::open(address, connector).and_then(|it| it.into_stream(TIMEOUT));
-        let failure = |error| Failure::new(client::exit_code(&error), format!("{address} {error}"));
+        let failure =
+            |error| Failure::new(blocking::exit_code(&error), format!("{address} {error}"));
         Ok(Link::new(Box::new(stream.map_err(failure)?.into_inner()), address.to_owned()))
     }
 

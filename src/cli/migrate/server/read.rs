@@ -1,7 +1,7 @@
 //! Reads keys from Redis or from the cluster.
 
-use crate::connector::resp::Received;
-use crate::rdb::Value;
+use crate::cli::client::resp::Received;
+use crate::kv::rdb::Value;
 
 use super::link::{Interruption, Link, Pipeline, items, pairs, parse};
 use super::stream::{self, Unread};

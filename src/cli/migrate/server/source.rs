@@ -1,6 +1,6 @@
 //! A running Redis as a source. It is only read.
 
-use crate::connector::resp::Received;
+use crate::cli::client::resp::Received;
 
 use super::endpoint::Endpoint;
 use super::link::{Link, Pipeline};

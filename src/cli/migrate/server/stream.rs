@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::connector::resp::Received;
-use crate::rdb::{Consumer, Group, Pending, Stream, StreamEntry, StreamId};
+use crate::cli::client::resp::Received;
+use crate::kv::rdb::{Consumer, Group, Pending, Stream, StreamEntry, StreamId};
 
 use super::link::{Interruption, Link, items, pairs, parse, strings};
 use crate::cli::migrate::contents::unix_ms;

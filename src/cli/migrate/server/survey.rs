@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 
-use crate::connector::resp::Received;
-use crate::limits::DATABASES;
+use crate::cli::client::resp::Received;
+use crate::config::limits::DATABASES;
 
 use super::link::{Interruption, Link, code, pairs, strings};
 use crate::cli::migrate::contents::Key;

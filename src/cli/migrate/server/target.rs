@@ -5,8 +5,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::connector::{Connector, Rejection};
-use crate::limits::DATABASES;
+use crate::cli::client::{Connector, Rejection};
+use crate::config::limits::DATABASES;
 
 use super::endpoint::Endpoint;
 use super::link::{Interruption, Link};

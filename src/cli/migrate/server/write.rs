@@ -1,9 +1,9 @@
 //! Writes keys. Each appears at once, complete and with its deadline, and writing it twice does no
 //! harm.
 
-use crate::connector::resp::Received;
+use crate::cli::client::resp::Received;
+use crate::kv::rdb::Value;
 use crate::protocol::commands::hash_slot;
-use crate::rdb::Value;
 
 use super::commands::{self, Command, PART_BYTES};
 use super::link::{Interruption, Link, Pipeline, code};

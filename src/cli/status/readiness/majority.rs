@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 
 use crate::cli::status::probe::Probe;
+use crate::config::naming::place;
 use crate::kv::cluster::ClusterVersion;
-use crate::naming::place;
 use crate::protocol::introspect::{StatusDetails, StatusReport};
 
 /// The fewest voters that keep a majority while one is stopped.

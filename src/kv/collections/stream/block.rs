@@ -16,9 +16,9 @@ use std::iter;
 use serde::{Deserialize, Serialize};
 
 use super::{PartKind, StreamId, digest};
+use crate::config::limits::STREAM_BLOCK_ENTRIES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::validate::ensure;
-use crate::limits::STREAM_BLOCK_ENTRIES_MAX;
 
 /// Maximum size of a block of several entries, and so of what XADD and XDEL copy. As in Redis.
 /// Part of the log format.

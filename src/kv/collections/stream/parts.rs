@@ -5,9 +5,9 @@ use triomphe::Arc;
 
 use super::block::Block;
 use super::{Cursor, Delivery, Group, PartKind, Stream, StreamBlock, StreamId, digest};
+use crate::config::limits::STREAM_NAME_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::STREAM_NAME_BYTES_MAX;
 
 /// A part of a stream in a snapshot. The blocks come first, then each group followed by its
 /// consumers, each of those followed by its activity and pending entries, and last the counters.

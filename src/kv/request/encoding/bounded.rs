@@ -4,8 +4,8 @@
 use postcard::de_flavors::{Flavor, Slice};
 use serde::de::DeserializeOwned;
 
+use crate::config::limits::ARGUMENTS_CEILING;
 use crate::kv::request::Statement;
-use crate::limits::ARGUMENTS_CEILING;
 
 /// No configuration lets a client send as many: a transaction may also watch keys.
 const STRINGS_MAX: usize = 2 * ARGUMENTS_CEILING;

@@ -12,9 +12,9 @@
 use byteview::ByteView;
 
 use super::{Decoder, ONCE, TRANSACTION, encode_body};
+use crate::config::limits::{RANGE_PAIRS_MAX, UNPAGED_RANGE_PAIRS_MAX};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, RangeLimit, Statement, Watch};
-use crate::limits::{RANGE_PAIRS_MAX, UNPAGED_RANGE_PAIRS_MAX};
 
 /// Whether version 1 has a layout for the proposal.
 pub(in crate::kv) fn can_express(proposal: &Proposal) -> bool {

@@ -1,8 +1,10 @@
 //! ONCE: what an evicted client gets, from cluster version 6 on.
 
 use super::*;
+use crate::config::limits::{
+    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_CLIENT_BYTES,
+};
 use crate::kv::snapshot::{self, Restore};
-use crate::limits::{ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_CLIENT_BYTES};
 
 fn count(server: &mut Server, client: &str, sequence: u64) -> Outcome {
     server.write(Write::once(bytes(client), sequence, increment(client)))

@@ -1,9 +1,9 @@
 //! PUBLISH, PUBSUB and the table of subscriptions.
 
 use super::{Client, render};
+use crate::config::limits::QUERY_WORK_MAX;
 use crate::kv::command::*;
 use crate::kv::tests::snapshot::round_trip;
-use crate::limits::QUERY_WORK_MAX;
 
 /// Two servers with subscribers of each kind.
 fn subscribed() -> Client {

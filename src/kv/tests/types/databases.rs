@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::super::{bytes, get, set, set_for};
 use super::{Client, check, render};
+use crate::config::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, QUERY_WORK_MAX, REPLY_BYTES_MAX};
 use crate::kv::command::*;
-use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, QUERY_WORK_MAX, REPLY_BYTES_MAX};
 
 fn database(number: i64) -> Database {
     Database::new(number).expect("a database")

@@ -11,10 +11,10 @@ use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::Outcome;
+use crate::kv::commands::Random;
+use crate::kv::rdb::{self, Value};
 use crate::kv::request::{Cost, Proposal, encoding};
 use crate::kv::tests::snapshot::round_trip;
-use crate::kv::types::Random;
-use crate::rdb::{self, Value};
 
 /// What Redis 7.0 returns for the string `v`.
 pub(super) const STRING: &str = r"\x00\x01v\x0a\x00\x91\x08\xce\xb2\x19\x38\x8a\xce";

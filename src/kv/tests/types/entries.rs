@@ -3,10 +3,10 @@
 use byteview::ByteView;
 
 use super::Client;
+use crate::config::limits::{ARGUMENTS_CEILING, ENTRY_CREATED_BYTES_MAX};
 use crate::kv::command::*;
 use crate::kv::request::{self, Cost};
 use crate::kv::tests::bytes;
-use crate::limits::{ARGUMENTS_CEILING, ENTRY_CREATED_BYTES_MAX};
 
 const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, serial: 9 };
 

@@ -4,6 +4,7 @@
 use super::{Client, render, unescape};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::{self, ParseLimits, TABLE};
 use crate::kv::database::Database;
 use crate::kv::request::encoding;
 use crate::kv::request::{
@@ -11,7 +12,6 @@ use crate::kv::request::{
     Statement, StoreLimit,
 };
 use crate::kv::tests::snapshot::round_trip;
-use crate::kv::types::{self, ParseLimits, TABLE};
 
 const RESERVE_BYTES: u64 = 16 * 1024;
 
@@ -74,8 +74,8 @@ fn words(line: &str) -> Vec<Bytes> {
 pub(super) fn parsed(line: &str) -> Statement {
     let (words, cluster_version) = (words(line), ClusterVersion::LATEST);
     let limits = ParseLimits { key_bytes: 1 << 16, value_bytes: 1 << 24, cluster_version };
-    let action = match types::find(&words[0]) {
-        Some(row) => types::parse(row, limits, &words[1..]).expect("the syntax is valid"),
+    let action = match commands::find(&words[0]) {
+        Some(row) => commands::parse(row, limits, &words[1..]).expect("the syntax is valid"),
         None => Action::Call(Call::new(&words[0], words[1..].to_vec(), 0).expect("a call")),
     };
     Statement { database: Database::FIRST, action }

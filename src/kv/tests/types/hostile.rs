@@ -10,8 +10,8 @@ use super::{Client, render, unescape};
 use crate::kv::StateMachine;
 use crate::kv::access::KeyAccess;
 use crate::kv::command::*;
+use crate::kv::commands::{Budget, Random, Spec, TABLE};
 use crate::kv::store::Value;
-use crate::kv::types::{Budget, Random, Spec, TABLE};
 
 const CALLS_PER_ROW: u64 = 300;
 

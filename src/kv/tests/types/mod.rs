@@ -42,7 +42,7 @@ mod transactions;
 use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::*;
-use crate::kv::types::{Budget, Random};
+use crate::kv::commands::{Budget, Random};
 
 /// A state machine at the latest cluster version that takes command lines.
 #[derive(Clone)]

@@ -3,11 +3,11 @@
 
 use super::syntax::parsed;
 use super::{Client, render};
+use crate::config::limits::EXPIRED_PER_ENTRY_MAX;
 use crate::kv::command::*;
 use crate::kv::store::Notifications;
 use crate::kv::tests::Server;
 use crate::kv::tests::snapshot::round_trip;
-use crate::limits::EXPIRED_PER_ENTRY_MAX;
 
 fn setting(letters: &str) -> Notifications {
     Notifications::parse(letters.as_bytes()).expect("valid flags")

@@ -9,7 +9,7 @@ use super::{Client, render};
 use crate::kv::command::{Action, Proposal, Statement};
 use crate::kv::database::Database;
 use crate::kv::request::{ScriptAction, ScriptCall};
-use crate::lua::tests::{forget_history, measure, random};
+use crate::kv::scripting::lua::tests::{forget_history, measure, random};
 
 /// Set in a replica, to the number of its history.
 const HISTORY: &str = "RAFT_TEST_SCRIPT_HISTORY";

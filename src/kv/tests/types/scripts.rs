@@ -1,17 +1,17 @@
 //! Scripts in the state machine: what is undone, what is stored, and what a full store allows.
 
 use super::{Client, render};
-use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::*;
-use crate::kv::request::{ScriptLimits, ScriptSource};
-use crate::kv::store::ScriptTable;
-use crate::kv::tests::Server;
-use crate::kv::tests::snapshot::round_trip;
-use crate::limits::{
+use crate::config::limits::{
     ENTRY_TIME_MS, REMOVED_SCRIPT_KEPT_MS, SCRIPT_RESULT_DEPTH_MAX, SCRIPT_TEXT_BYTES_MAX,
     STORED_SCRIPTS_MAX,
 };
-use crate::lua;
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::command::*;
+use crate::kv::request::{ScriptLimits, ScriptSource};
+use crate::kv::scripting::lua;
+use crate::kv::store::ScriptTable;
+use crate::kv::tests::Server;
+use crate::kv::tests::snapshot::round_trip;
 
 /// Runs each argument as a command line, and returns the last reply. `STOP` reaches a limit.
 const RUN_LINES: &str = "
@@ -165,7 +165,10 @@ fn a_script_sees_what_a_client_would_and_nothing_that_differs_between_servers() 
         (lines("MEMORY USAGE"), "-ERR Wrong number of args calling Redis command from script"),
         (lines("MEMORY STATS"), "-ERR This Redis command is not allowed from script"),
         (lines("INFO cpu"), "\"\""),
-        (eval("return redis.call('INFO'):match('redis_version:(%S+)')"), crate::lua::REDIS_VERSION),
+        (
+            eval("return redis.call('INFO'):match('redis_version:(%S+)')"),
+            crate::kv::scripting::lua::REDIS_VERSION,
+        ),
         (
             eval("return redis.call('INFO', 'keyspace'):match('db3:(%S+)')"),
             "keys=1,expires=0,avg_ttl=0",
@@ -222,7 +225,7 @@ fn at_version_6_only_scripts_from_eval_are_evicted_and_the_least_recently_used_f
     table.add_evaluated(digest(STORED_SCRIPTS_MAX + 1), "text".into(), 20_000);
     assert_eq!([0, 1, 2, 3].map(|it| table.contains(&digest(it))), [true, true, false, true]);
     assert!(table.kept_text(&digest(2)).is_some());
-    let too_long = vec![0; crate::limits::STORED_SCRIPT_BYTES_MAX].into();
+    let too_long = vec![0; crate::config::limits::STORED_SCRIPT_BYTES_MAX].into();
     assert!(!table.add_loaded(digest(2), too_long, 20_000, ClusterVersion::V6));
 }
 

@@ -1,6 +1,7 @@
 //! Collections, databases and cached lists in snapshots.
 
 use super::Client;
+use crate::config::limits::{CACHED_REPLY_DEPTH_MAX, SNAPSHOT_ITEM_BYTES};
 use crate::kv::StateMachine;
 use crate::kv::collections::{Element, Form};
 use crate::kv::command::*;
@@ -8,7 +9,6 @@ use crate::kv::snapshot::RestoreError;
 use crate::kv::snapshot::record::{ByteSlice, CollectionHead, Record};
 use crate::kv::snapshot::reply::ReplyRecord;
 use crate::kv::tests::snapshot::{encoded, items, records, restore, restore_crafted, round_trip};
-use crate::limits::{CACHED_REPLY_DEPTH_MAX, SNAPSHOT_ITEM_BYTES};
 
 /// The arguments of a command: `pattern` once for each number, which replaces its `#`.
 fn each(pattern: &str, count: usize) -> String {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::{Client, check, unescape};
+use crate::config::limits::{SNAPSHOT_ITEM_BYTES, STREAM_NAME_BYTES_MAX};
 use crate::kv::cluster::Control;
 use crate::kv::command::*;
+use crate::kv::commands::Random;
 use crate::kv::request::Cost;
 use crate::kv::snapshot::StreamPart;
 use crate::kv::snapshot::record::Record;
 use crate::kv::tests::snapshot::{encoded, items, records, restore_crafted, round_trip};
-use crate::kv::types::Random;
-use crate::limits::{SNAPSHOT_ITEM_BYTES, STREAM_NAME_BYTES_MAX};
 
 /// The stream `s` with the entries 1-0 to `len`-0, and the group `g` that has read none.
 fn with_entries(len: usize) -> Client {

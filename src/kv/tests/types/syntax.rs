@@ -2,9 +2,9 @@
 
 use super::unescape;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::ParseLimits;
 use crate::kv::rights::{Denied, Permissions};
 use crate::kv::scripting::parse::{ParseError, ScriptCommand, parse};
-use crate::kv::types::ParseLimits;
 use crate::kv::users::{Commands, KeyPattern, Rule, User};
 use crate::protocol::commands::CommandId;
 

@@ -1,12 +1,12 @@
 //! Transactions with calls and several databases, and the budget of an entry.
 
 use super::{Client, render, unescape};
+use crate::config::limits::{ENTRY_REPLY_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use crate::kv::budget::EntryBudget;
 use crate::kv::command::*;
+use crate::kv::commands::Budget;
 use crate::kv::tests::{Server, bytes};
 use crate::kv::transaction::may_exceed_budget;
-use crate::kv::types::Budget;
-use crate::limits::{ENTRY_REPLY_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 
 pub(super) const MIB: usize = 1024 * 1024;
 

@@ -1,7 +1,7 @@
 //! Each limit on users can be reached, cannot be exceeded, and is named in its error.
 
 use super::*;
-use crate::limits::*;
+use crate::config::limits::*;
 
 /// Rules that each consist of `prefix` and a different number, padded to `bytes`.
 fn many(prefix: &str, count: usize, bytes: usize) -> String {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::{CourseError, Report, Submission, from_root};
-use crate::limits::GRADER_FAILURES_SHOWN_MAX;
+use crate::config::limits::GRADER_FAILURES_SHOWN_MAX;
 
 /// Never shared between copies: Cargo would take one copy's build for another's.
 pub(crate) const TARGET_DIRECTORY: &str = "target/grader";

@@ -34,7 +34,7 @@ pub(crate) use self::simulator::RECORDING_ELEMENT;
 use self::simulator::Seeds;
 use self::suite::Suite;
 use super::tokens;
-use crate::limits::GRADER_SEEDS;
+use crate::config::limits::GRADER_SEEDS;
 
 /// The name of the exercise that hides a mutant.
 pub const DEBUG: &str = "debug";

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::cargo::SOURCE_HASH;
 use super::{CourseError, Submission, from_root};
-use crate::limits::{
+use crate::config::limits::{
     GRADER_FILE_BYTES_MAX, GRADER_MEMORY_BYTES_MAX, GRADER_OUTPUT_BYTES_MAX, GRADER_WAIT_FACTOR,
 };
 

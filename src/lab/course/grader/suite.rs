@@ -8,7 +8,7 @@ use std::process::Command;
 use super::cargo::{self, Target};
 use super::process::{self, Outcome, Output, Program};
 use super::{CourseError, Function, Report, Submission};
-use crate::limits::{
+use crate::config::limits::{
     GRADER_CLUSTER_TEST_SECONDS_MAX, GRADER_FAILURES_SHOWN_MAX, GRADER_TEST_SECONDS_MAX,
 };
 

@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 use super::confirm::Standing;
 use super::{Connection, Phase};
-use crate::gateway::answer::Answer;
-use crate::gateway::{ClientId, Slot};
 use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
 use crate::node::auth::{Accounts, Auth, Registration};
 use crate::protocol::Session;
 use crate::protocol::acl::{Rights, Secret};
 use crate::protocol::commands::CommandId;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::{ClientId, Slot};
 
 /// A connection's state with regard to users.
 #[derive(Default)]

@@ -1,13 +1,13 @@
 //! From the gateway's answers to a [`Connection`]'s replies.
 
 use super::Connection;
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
 use crate::kv::reply::{Reply, SlowQuery};
 use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
 use crate::node::client::reply_queue::{Completion, ExecNotes};
 use crate::protocol::acl::KeyFilter;
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
 
 /// A reply with more elements than this is dropped if the memory budget is far exceeded.
 const UNDROPPED_ELEMENTS_MAX: usize = 1024;

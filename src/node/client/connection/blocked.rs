@@ -3,11 +3,11 @@
 use super::blocking::Wait;
 use super::local_steps::PendingExec;
 use super::{Connection, DriverAction, LoginRequest, Phase};
-use crate::gateway::Slot;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::types::request::ServerCommand;
+use crate::server::gateway::Slot;
 
 /// Why the next request cannot be parsed yet.
 pub(super) enum Blocked {

@@ -8,16 +8,16 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::{Blocked, Connection, DriverAction, Phase};
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
+use crate::kv::commands::BlockingCall;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{self, Annotations, Proposal, Statement};
-use crate::kv::types::BlockingCall;
 use crate::node::client::reply_queue::{Completion, PendingReply, Response};
 use crate::protocol::Protocol;
 use crate::protocol::types::request::ClientRequest;
 use crate::server::Unhealthy;
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
 
 /// The keys that one command may wait for. The applier looks at each when the wait begins.
 const WAITED_KEYS_MAX: usize = 10_000;

@@ -13,10 +13,10 @@
 
 use super::Connection;
 use super::access::Proof;
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
 use crate::kv::users::User;
 use crate::node::auth::{Accounts, Auth};
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
 
 /// What newer users say about a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

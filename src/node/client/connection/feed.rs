@@ -6,14 +6,14 @@
 use std::collections::VecDeque;
 
 use super::{Connection, Phase};
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::store::{Change, Effect, Event};
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::node::shared::change_buffer::{Gone, Page};
 use crate::protocol::Protocol;
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
 
 /// No further changes are pulled while more output than this is unsent.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;

@@ -3,11 +3,11 @@
 //! they may change what later requests mean.
 
 use super::{Blocked, Connection, DriverAction};
-use crate::gateway::Slot;
 use crate::kv::reply::Reply;
 use crate::protocol::LocalSteps;
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::server::gateway::Slot;
 
 /// An EXEC with local steps.
 pub(super) struct PendingExec {

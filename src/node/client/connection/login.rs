@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use super::access::Proof;
 use super::{Blocked, Connection, DriverAction, Phase};
-use crate::kv::reply::Reply;
-use crate::kv::users::PasswordHash;
-use crate::limits::{
+use crate::config::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
 };
+use crate::kv::reply::Reply;
+use crate::kv::users::PasswordHash;
 use crate::protocol::acl::Rights;
 
 /// How long after its deadline a connection may take to read why it is closed.

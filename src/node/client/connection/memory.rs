@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use super::requests::NoRequest;
 use super::{Connection, Phase};
 use crate::config::LimitsSection;
-use crate::gateway::{ClientId, Slot};
+use crate::config::limits::deadline_extension_ms;
 use crate::kv::reply::Reply;
-use crate::limits::deadline_extension_ms;
 use crate::node::client::memory::{Account, MemoryBudget};
 use crate::protocol::session::Incoming;
+use crate::server::gateway::{ClientId, Slot};
 
 /// The most that is read at once from a connection that has not authenticated.
 const UNAUTHENTICATED_READ_BYTES_MAX: usize = 2 * 1024;

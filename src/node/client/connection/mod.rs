@@ -71,13 +71,13 @@ use super::meter::RequestMeter;
 use super::reply_queue::{PendingReply, ReplyQueue, Response};
 use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
-use crate::gateway::{self, ClientId, Slot};
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Protocol, Session};
 use crate::server::Exclusion;
+use crate::server::gateway::{self, ClientId, Slot};
 
 /// After its last reply the server reads and discards further input for a while. Closing a socket
 /// with unread input resets the connection, which can destroy that reply.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::{Connection, Phase};
+use crate::config::limits::MONITOR_BACKLOG_BYTES_MAX;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::limits::MONITOR_BACKLOG_BYTES_MAX;
 use crate::node::client::monitors::{MonitorQueue, excerpt};
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::session::{Incoming, Step};

@@ -15,14 +15,14 @@
 use std::time::{Duration, Instant};
 
 use super::{Connection, DriverAction, Phase};
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
+use crate::config::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::kv::database::Database;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::request::{Proposal, Watch};
-use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
 
 pub(super) const PAUSE: Duration = Duration::from_millis(REFUSED_PIPELINE_PAUSE_MS);
 pub(super) const WITHHOLD_MAX: Duration = Duration::from_millis(REFUSED_PIPELINE_MS_MAX);

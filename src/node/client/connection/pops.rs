@@ -16,11 +16,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Connection;
-use crate::gateway::Slot;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
 use crate::node::shared::redelivery::Redelivery;
+use crate::server::gateway::Slot;
 use crate::server::redelivery::{HELD_MS_MAX, IN_TRANSIT_BYTES_MAX};
 
 /// Longer than TCP delays an acknowledgement.

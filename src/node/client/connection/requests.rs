@@ -7,15 +7,15 @@
 use std::time::Instant;
 
 use super::{Connection, DriverAction, Phase, Submission};
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
-use crate::gateway::request::{Request, RequestKind};
+use crate::config::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, Cost, Proposal};
-use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::node::client::reply_queue::PendingReply;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::ClientRequest;
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::{Request, RequestKind};
 
 /// Bytes of immediate replies (PING, HELP, errors) built in one turn. Bounds how long one
 /// connection can occupy a thread that serves many.

@@ -7,16 +7,16 @@ use super::blocking::blocking_call;
 use super::feed::Feed;
 use super::requests::Turn;
 use super::{Blocked, Connection, LoginRequest};
-use crate::gateway::request::Request;
+use crate::config::limits::TICK_MS;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
-use crate::limits::TICK_MS;
 use crate::node::client::reply_queue::{Completion, ExecNotes, PendingReply, Response};
 use crate::protocol::Protocol;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 use crate::raft::types::Index;
+use crate::server::gateway::request::Request;
 
 /// What even the shortest immediate reply counts against the limit of a [`Turn`].
 const REPLY_BYTES_MIN: usize = 256;

@@ -12,18 +12,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{Connection, Phase};
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
+use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::{SubscriptionEdit, SubscriptionUpdate};
 use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
-use crate::kv::types::{SubscriptionEdit, SubscriptionUpdate};
-use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::node::client::answer::to_reply;
 use crate::node::client::reply_queue::{Completion, PendingReply, Response};
 use crate::node::shared::pubsub::PubSubStatus;
 use crate::protocol::topology::Event;
 use crate::protocol::{Protocol, SubscriptionRequest};
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
 
 /// A connection's state as a subscriber.
 #[derive(Default)]

@@ -6,7 +6,6 @@ mod subscriber;
 use std::sync::Arc;
 
 use super::*;
-use crate::gateway::answer::Answer;
 use crate::kv::StateMachine;
 use crate::kv::reply::Reply;
 use crate::kv::request::{self, Query, Statement};
@@ -14,6 +13,7 @@ use crate::kv::store::Change;
 use crate::node::client::Scripts;
 use crate::node::shared::change_buffer::{Gone, Page};
 use crate::protocol::{self, Introspection};
+use crate::server::gateway::answer::Answer;
 
 const READ: DriverAction = DriverAction::Read { deadline: None };
 

@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 
 use super::{Connection, Phase};
-use crate::gateway::Slot;
+use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::protocol::Protocol;
 use crate::protocol::types::{Invalidation, TrackingMode, TrackingOptions};
+use crate::server::gateway::Slot;
 
 /// A connection with as much unread output as a subscriber may have is disconnected after this many
 /// further bytes of invalidations. The margin spares a client that is reading large replies.

@@ -1,11 +1,11 @@
 //! A [`Connection`] learns the cluster version for a request that its server's version lacks.
 
 use super::Connection;
-use crate::gateway::Slot;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::PendingReply;
 use crate::protocol::Protocol;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::server::gateway::Slot;
 
 impl Connection {
     /// Has the driver bring the version up to date. The client has not sent this command, and gets

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::waiters::{Ticket, Waiters};
 use super::{MemoryBudget, SMALL_CONNECTION_BYTES};
-use crate::gateway::ClientId;
+use crate::server::gateway::ClientId;
 
 /// Charges are rounded down to a multiple of this, so ordinary requests write to no shared counter.
 /// The remainder is part of the fixed cost of a connection, which `limits.connections` bounds.

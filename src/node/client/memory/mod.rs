@@ -34,9 +34,9 @@ use parking_lot::Mutex;
 
 pub use self::account::{Account, CHARGE_UNIT_BYTES};
 use self::waiters::Waiters;
-use crate::gateway::ClientId;
 use crate::kv::bytes::Bytes;
 use crate::node::shared::notifier::Notifier;
+use crate::server::gateway::ClientId;
 
 /// A connection is small if its reservation and the values in its replies are below this size. That
 /// includes the estimate for a PREFIX without a limit.
@@ -125,7 +125,8 @@ impl MemoryBudget {
 
     /// Whether more is used than the overdraft and a burst of replies explain.
     pub fn is_far_exceeded(&self) -> bool {
-        let margin_bytes = self.limit_bytes.max(crate::limits::REPLY_BYTES_MAX).saturating_mul(2);
+        let margin_bytes =
+            self.limit_bytes.max(crate::config::limits::REPLY_BYTES_MAX).saturating_mul(2);
         self.used_bytes().saturating_sub(self.limit_bytes) > margin_bytes
     }
 

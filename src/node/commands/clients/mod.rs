@@ -11,12 +11,12 @@ use std::net::SocketAddr;
 
 pub use self::local::{info, reports};
 use self::remote::ClientsRequest;
-use crate::gateway::ClientId;
 use crate::kv::reply::Reply;
 use crate::node::blocking;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::{ClientFilter, excerpt};
+use crate::server::gateway::ClientId;
 
 /// CLIENT LIST, with this server's connections first.
 pub fn list(node: &Node, filter: &ClientFilter) -> Reply {

@@ -12,17 +12,17 @@ use serde::{Deserialize, Serialize};
 
 use super::local;
 use crate::config::Member;
-use crate::gateway::ClientId;
+use crate::config::limits::{INQUIRY_ANSWER_BYTES_MAX, INQUIRY_BYTES_MAX};
+use crate::config::naming::place;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
-use crate::limits::{INQUIRY_ANSWER_BYTES_MAX, INQUIRY_BYTES_MAX};
-use crate::naming::place;
 use crate::node::blocking;
 use crate::node::client::ClientIds;
 use crate::node::commands::relay::{Relayed, encode};
 use crate::node::context::Node;
 use crate::protocol::ClientFilter;
 use crate::raft::types::ServerId;
+use crate::server::gateway::ClientId;
 use crate::transport::dial::{self, DialError};
 use crate::transport::handshake::inquiry::{Request, Topic};
 

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use self::forward::recall;
+use crate::config::limits::FAULT_MS_MAX;
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::limits::FAULT_MS_MAX;
 use crate::node::context::Node;
 use crate::node::shared::faults;
 use crate::protocol::{Fault, FaultAction, FaultScope};

@@ -13,8 +13,8 @@ pub use self::statistics::{latency_histograms, reset as reset_statistics};
 
 use super::saving::last_save_unix_s;
 use super::status::status;
+use crate::config::limits::TICK_MS;
 use crate::kv::bytes::Bytes;
-use crate::limits::TICK_MS;
 use crate::node::context::Node;
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::introspect::{RoleName, StatusReport};

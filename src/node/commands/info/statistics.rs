@@ -10,7 +10,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::client::{CommandTotals, RequestOutcome};
 use crate::node::context::Node;
-use crate::observe::histogram::BOUNDS_US;
+use crate::node::logging::histogram::BOUNDS_US;
 use crate::protocol::commands::CommandId;
 
 /// A total since the start, with a name that no other has.

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::relay::{Admit, Relay};
 use super::script::Script;
 use super::{Call, replies};
-use crate::gateway::ClientId;
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::dashboard::diagram;
@@ -20,6 +19,7 @@ use crate::node::http::access::Credentials;
 use crate::protocol::Introspection;
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::server::gateway::ClientId;
 
 /// The longest body of a POST. It holds the longest value, even if JSON escapes half of it.
 const CONSOLE_BODY_BYTES_MAX: usize = 4 * 1024 * 1024;

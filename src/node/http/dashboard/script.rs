@@ -4,7 +4,7 @@
 //! on a lasting connection are refused with an explanation, before anything is executed. That is
 //! for the user's convenience: the connection checks all rights by itself.
 
-use crate::limits::ARGUMENTS_MAX;
+use crate::config::limits::ARGUMENTS_MAX;
 use crate::protocol::wire::quoting;
 
 /// Maximum number of commands in one request.

@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use crate::config::naming::place;
 use crate::config::{Addresses, Member, ServerConfig};
-use crate::naming::place;
 use crate::node::http::{Caller, Request, Response};
 use crate::node::shared::peers::Peers;
 

@@ -27,10 +27,10 @@ use self::report::{Sample, unix_time_ms};
 use self::store::LatestStore;
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
-use crate::gateway::message::PeerMessage;
 use crate::raft::message::Message;
 use crate::raft::types::ServerId;
 use crate::server::Server;
+use crate::server::gateway::message::PeerMessage;
 
 /// No thread waits for the server mutex while it holds one of these locks.
 pub struct Dashboard {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::store::StoreView;
-use crate::limits::REPORT_EVENTS_PER_RULE_MAX;
+use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::shared::faults::FaultState;
 use crate::node::shared::measurements::Timing;
 

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::config::limits::REPORT_INTERVAL_MS_MIN;
 use crate::kv::StateMachine;
 use crate::kv::preview::{Excerpt, PreviewedValue};
-use crate::limits::REPORT_INTERVAL_MS_MIN;
 use crate::protocol::acl::Rights;
 
 /// The keys that a report shows.

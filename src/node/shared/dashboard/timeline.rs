@@ -13,11 +13,11 @@ use parking_lot::Mutex;
 
 use super::report::{self, Position, ReportedEvent, ReportedMessage, unix_time_ms};
 use crate::dashboard::{MessageSummary, Narration};
-use crate::gateway::message::PeerMessage;
 use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::message::Message;
 use crate::raft::types::ServerId;
+use crate::server::gateway::message::PeerMessage;
 
 /// Messages of one class from one peer are recorded at this interval, after a burst. It is below
 /// the default heartbeat interval, so an idle cluster is shown completely.
@@ -225,11 +225,11 @@ fn class(message: &Message) -> Option<Class> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gateway::message::ReadRequestId;
-    use crate::limits::REPORT_EVENTS_PER_RULE_MAX;
+    use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
     use crate::node::shared::dashboard::Dashboard;
     use crate::raft::event::VoteRefusal;
     use crate::raft::types::{Index, Term};
+    use crate::server::gateway::message::ReadRequestId;
 
     fn dashboard() -> Dashboard {
         Dashboard::new(Timeline::new(ServerId(1)).into())

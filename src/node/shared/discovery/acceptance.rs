@@ -20,7 +20,7 @@ use std::time::Instant;
 
 use super::Discovery;
 use crate::config::Addresses;
-use crate::naming::{is_server_id, place};
+use crate::config::naming::{is_server_id, place};
 use crate::node::error::ServeError;
 use crate::node::shared::links::Link;
 use crate::node::shared::log_sampler::level_if_persistent;

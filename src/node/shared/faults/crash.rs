@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::recall::Recall;
 use super::{FaultState, Faults};
 use crate::config::ServerConfig;
-use crate::limits::FAULT_OUTAGE_MS_MAX;
+use crate::config::limits::FAULT_OUTAGE_MS_MAX;
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
 use crate::transport::handshake::Identity;

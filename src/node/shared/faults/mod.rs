@@ -27,7 +27,7 @@ use self::crash::Life;
 use self::recall::Recall;
 pub use self::state::FaultState;
 use crate::config::RaftSection;
-use crate::limits::{FAULT_OUTAGE_MS_MAX, TICK_MS};
+use crate::config::limits::{FAULT_OUTAGE_MS_MAX, TICK_MS};
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
 use crate::transport::handshake::ClusterFault;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::Faults;
-use crate::limits::FAULT_MS_MAX;
+use crate::config::limits::FAULT_MS_MAX;
 
 impl Faults {
     /// Whether a pause has been requested and has not ended.

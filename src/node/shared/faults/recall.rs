@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{FaultState, Faults};
-use crate::limits::SLOW_FACTOR_MAX;
+use crate::config::limits::SLOW_FACTOR_MAX;
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
 

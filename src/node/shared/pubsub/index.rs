@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::gateway::ClientId;
 use crate::kv::bytes::Bytes;
 use crate::kv::store::{Subscription, SubscriptionChange, SubscriptionKind};
+use crate::server::gateway::ClientId;
 
 /// The connections that have subscribed to each name.
 type Names = HashMap<Bytes, BTreeSet<ClientId>>;

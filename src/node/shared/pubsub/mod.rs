@@ -21,12 +21,12 @@ use parking_lot::Mutex;
 
 pub use self::index::SubscriberIndex;
 use super::notifier::{Notifier, Wakeups, notifier};
-use crate::gateway::ClientId;
-use crate::kv::StateMachine;
-use crate::kv::store::{Channels, Effect, Event, Host};
-use crate::limits::{
+use crate::config::limits::{
     CLOSED_SUBSCRIBERS_PER_ENTRY_MAX, MESSAGE_OVERHEAD_BYTES, UNDELIVERED_BYTES_MAX,
 };
+use crate::kv::StateMachine;
+use crate::kv::store::{Channels, Effect, Event, Host};
+use crate::server::gateway::ClientId;
 
 /// The state that the threads share.
 pub struct PubSub {

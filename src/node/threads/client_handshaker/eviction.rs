@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use mio::Token;
 
-use crate::limits::{CLIENT_HANDSHAKE_GRACE_MS, CLIENT_HANDSHAKES_MAX};
+use crate::config::limits::{CLIENT_HANDSHAKE_GRACE_MS, CLIENT_HANDSHAKES_MAX};
 use crate::node::auth::ClientHost;
 use crate::node::client::handshake::Handshake;
 

@@ -25,7 +25,7 @@ use self::eviction::{Candidates, Group};
 use crate::node::client::ClientSocket;
 use crate::node::client::handshake::{Failure, Handshake, Step};
 use crate::node::shared::log_sampler::LogSampler;
-use crate::tls::TlsCredentials;
+use crate::transport::tls::TlsCredentials;
 
 /// How often a blocked acceptor checks whether the limit has risen.
 const LIMIT_CHECK_INTERVAL: Duration = Duration::from_millis(50);

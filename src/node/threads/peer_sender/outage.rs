@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::PeerSender;
-use crate::naming::place;
+use crate::config::naming::place;
 use crate::transport::dial::DialError;
 use crate::transport::handshake::inquiry::is_empty_refusal;
 use crate::transport::handshake::{HandshakeError, Refusal};

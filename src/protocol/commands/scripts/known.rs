@@ -23,7 +23,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Command, Condition, SetReply};
 use crate::protocol::types::{Arity, InvalidRequest, Reply};
 
-use crate::kv::types::{Arguments, positive_expiry};
+use crate::kv::commands::{Arguments, positive_expiry};
 use crate::protocol::commands::parse::request;
 use crate::protocol::commands::{Context, Invocation, Parsed, SessionCommand};
 

@@ -7,12 +7,12 @@ mod known;
 
 use super::parse::request;
 use super::{Context, Invocation, Parsed, Server, help};
+use crate::config::limits::SCRIPT_TEXT_BYTES_MAX;
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::kv::request::{Action, ScriptAction, ScriptCall, digest_from_hex};
-use crate::kv::types::{Arguments, Row, commands, is};
-use crate::limits::SCRIPT_TEXT_BYTES_MAX;
 use crate::protocol::types::InvalidRequest;
 
 pub(in crate::protocol) use known::writing_commands;

@@ -1,9 +1,9 @@
 //! Requests for admission, against a real leader that is the only voter.
 
 use super::*;
+use crate::config::limits::TICK_MS;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
-use crate::limits::TICK_MS;
 use crate::raft::Recovered;
 use crate::server::{LocalHandoff, Server, execute};
 

@@ -1,7 +1,7 @@
 //! Situations that the simulator does not produce: bad files, restores, and exact orders of events.
 
 use super::*;
-use crate::limits::MAJORITY_LOST_DELAY_MS;
+use crate::config::limits::MAJORITY_LOST_DELAY_MS;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, Index, Term};
 

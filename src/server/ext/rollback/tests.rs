@@ -1,8 +1,9 @@
 use super::*;
+use crate::raft;
 use crate::raft::message::{AppendEntries, HeartbeatSeq, InstallSnapshot};
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, HardState, Payload, SnapshotId, Term, Timestamp};
-use crate::{gateway, raft};
+use crate::server::gateway;
 
 fn id(index: u64, term: u64) -> EntryId {
     EntryId::new(Term(term), Index(index))

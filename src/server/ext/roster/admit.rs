@@ -1,13 +1,13 @@
 //! Gives a place to a new server: removes the former one, and hands out an unused id.
 
 use super::{Admission, AdmissionError, AdmissionStep, Contact};
-use crate::coverage::{self, Branch};
+use crate::config::naming;
 use crate::kv::cluster::{ClusterVersion, Control, IdUse};
 use crate::kv::roster::{Addresses, RosterChange, State};
-use crate::naming;
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
 use crate::server::Server;
+use crate::server::coverage::{self, Branch};
 
 type Step = Result<AdmissionStep, AdmissionError>;
 

@@ -2,10 +2,10 @@
 
 use super::admit::is_transient;
 use super::{AdmissionError, AdmissionStep};
+use crate::config::naming;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::kv::roster::{Addresses, RosterChange, State};
-use crate::naming;
 use crate::raft::Refused;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;

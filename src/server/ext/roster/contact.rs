@@ -1,11 +1,11 @@
 //! Which servers the leader can count on.
 
 use super::AdmissionError;
-use crate::gateway::Level;
-use crate::limits::SILENT_ELECTION_TIMEOUTS;
+use crate::config::limits::SILENT_ELECTION_TIMEOUTS;
 use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
 use crate::server::Server;
+use crate::server::gateway::Level;
 
 /// The leader's view of whether a server is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,13 +12,13 @@
 
 use super::admit::is_transient;
 use super::{AdmissionError, AdmissionStep, Contact};
-use crate::coverage::{self, Branch};
+use crate::config::limits::PROMOTION_ELECTION_TIMEOUTS;
 use crate::kv::cluster::{Control, IdUse};
 use crate::kv::roster::{RosterChange, State};
-use crate::limits::PROMOTION_ELECTION_TIMEOUTS;
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
 use crate::server::Server;
+use crate::server::coverage::{self, Branch};
 
 type Step = Result<AdmissionStep, AdmissionError>;
 

@@ -3,13 +3,13 @@
 
 use super::contact::Joiner;
 use super::{Contact, Leadership};
-use crate::coverage::{self, Branch};
+use crate::config::limits::{LEARNER_RETRY_ELECTION_TIMEOUTS, SILENT_ELECTION_TIMEOUTS};
+use crate::config::naming;
 use crate::kv::cluster::{Control, IdUse};
 use crate::kv::roster::{RosterChange, State};
-use crate::limits::{LEARNER_RETRY_ELECTION_TIMEOUTS, SILENT_ELECTION_TIMEOUTS};
-use crate::naming;
 use crate::raft::types::ServerId;
 use crate::server::Server;
+use crate::server::coverage::{self, Branch};
 
 impl Server {
     /// Runs after the core's tick. A step that is refused is tried again at the next tick.

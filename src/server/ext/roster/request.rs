@@ -4,9 +4,9 @@ use std::fmt;
 
 use thiserror::Error;
 
+use crate::config::naming::PLACE_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::roster::Addresses;
-use crate::naming::PLACE_MAX;
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
 

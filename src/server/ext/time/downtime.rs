@@ -10,12 +10,12 @@
 //! get ahead only if a whole majority has restarted, and all of its clocks have stepped forward.
 
 use super::{Clocks, Time};
-use crate::gateway::message::{MessageBatch, PeerMessage};
-use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
+use crate::config::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Raft;
 use crate::raft::message::{Message, RequestVoteReply};
 use crate::raft::types::{Term, Timestamp};
 use crate::server::Server;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
 /// What a server keeps from its start until its log changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,14 +11,14 @@
 //! and the follower computes TTL and TIME from that.
 
 use super::Time;
-use crate::gateway::message::PeerMessage;
+use crate::config::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::kv::cluster::Control;
-use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Refused;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Term, Timestamp};
 use crate::server::Server;
 use crate::server::ext::upgrade::last_control;
+use crate::server::gateway::message::PeerMessage;
 
 /// An entry that sets the offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! [`clock`](crate::server::clock) explains why these entries are needed.
 
 use super::Time;
-use crate::limits::{CLOCK_ENTRY_MS_EXPIRING, CLOCK_ENTRY_MS_MAX, CLOCK_ENTRY_MS_MIN};
+use crate::config::limits::{CLOCK_ENTRY_MS_EXPIRING, CLOCK_ENTRY_MS_MAX, CLOCK_ENTRY_MS_MIN};
 use crate::raft::Raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;

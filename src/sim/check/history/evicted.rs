@@ -5,12 +5,12 @@
 //! clients repeat every ONCE that they know was executed.
 
 use super::HistoryChecker;
+use crate::config::limits::ONCE_IDLE_MS_MAX;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::{Error, InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Proposal, RequestId, encoding};
 use crate::kv::snapshot::{self, Restore};
-use crate::limits::ONCE_IDLE_MS_MAX;
 use crate::raft::types::Payload;
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::workload::{HistoryEntry, is_not_executed};

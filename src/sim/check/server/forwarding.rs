@@ -6,10 +6,10 @@
 //! - A request that a leader considers appended is in its log for as long as a gateway waits for
 //!   it. The leader skips such a request when it is resent, so otherwise it would never execute.
 
-use crate::gateway::message::PeerMessage;
 use crate::kv::request::{RequestId, encoding};
 use crate::raft::types::Term;
 use crate::server::Server;
+use crate::server::gateway::message::PeerMessage;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure};
 use crate::sim::check::SafetyChecker;
 

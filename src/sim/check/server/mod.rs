@@ -16,11 +16,11 @@ mod timestamps;
 
 pub(crate) use forwarding::{check_forwarded, forwarded_requests};
 
-use crate::gateway::message::MessageBatch;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
 use crate::raft::{Options, Raft};
 use crate::server::Server;
+use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{CheckResult, Violation, ensure, host_of};
 use connection::ConnectionChecker;
 use election::{ElectionChecker, ExpectedTerm};

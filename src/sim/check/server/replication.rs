@@ -10,12 +10,12 @@
 //!
 //! A message that is queued for a peer counts as sent.
 
-use crate::gateway::message::PeerMessage;
 use crate::kv::request::encoding;
 use crate::raft::event::Event;
 use crate::raft::message::{HeartbeatSeq, Message};
 use crate::raft::types::{Index, Payload, ServerId, Term};
 use crate::raft::{Options, Raft};
+use crate::server::gateway::message::PeerMessage;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, host_of, id_of};
 
 /// Tracks the AppendEntries traffic between one server and each of its peers.

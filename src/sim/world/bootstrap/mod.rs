@@ -25,7 +25,6 @@ use std::collections::BTreeMap;
 use self::read_replicas::ReadReplicas;
 use super::queue::Event;
 use super::{CLUSTER, World};
-use crate::coverage::{self, Branch};
 use crate::kv::roster::Addresses;
 use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
@@ -33,6 +32,7 @@ use crate::server::Server;
 use crate::server::bootstrap::{
     Answer, Bootstrap, Decision, FoundingRecord, Inquiry, Mode, Setup, Target,
 };
+use crate::server::coverage::{self, Branch};
 use crate::sim::base::{
     CheckResult, HostId, HostSet, Micros, PerTenThousand, Random, id_of, stream,
 };

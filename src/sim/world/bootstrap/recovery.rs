@@ -3,7 +3,7 @@
 //! do the empty servers beside it.
 
 use super::addresses_of;
-use crate::limits::{FOUNDING_DELAY_MS, MAJORITY_LOST_DELAY_MS};
+use crate::config::limits::{FOUNDING_DELAY_MS, MAJORITY_LOST_DELAY_MS};
 use crate::raft::types::ServerId;
 use crate::server::Admission;
 use crate::server::bootstrap::Mode;

@@ -1,9 +1,9 @@
 //! An empty server's rounds of inquiries. Each inquiry and each answer may be lost or late.
 
 use super::{Step, Timer, addresses_of};
-use crate::coverage::{self, Branch};
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, Decision, Inquiry, Profile, Target, Wait};
+use crate::server::coverage::{self, Branch};
 use crate::sim::base::{CheckResult, HostId, Micros, Violation, host_of, id_of};
 use crate::sim::check::bootstrap::{check_admitted, check_damaged_answer};
 use crate::sim::nemesis::{Act, Moment};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::naming;
+use crate::config::naming;
 use crate::sim::base::{Trace, hosts_in};
 use crate::sim::nemesis::Kinds;
 use crate::sim::plan::bootstrap_seed;

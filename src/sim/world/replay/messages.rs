@@ -2,7 +2,7 @@
 
 use super::capture;
 use crate::dashboard::MessageSummary;
-use crate::gateway::message::MessageBatch;
+use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::HostId;
 use crate::sim::world::World;
 

@@ -1,10 +1,10 @@
 //! Faults, entries and replies in the words of a replay. A host is called by its current id.
 
-use crate::gateway::Refusal;
-use crate::gateway::answer::Answer;
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::raft::types::ServerId;
+use crate::server::gateway::Refusal;
+use crate::server::gateway::answer::Answer;
 use crate::sim::base::{HostId, HostSet, hosts_in};
 use crate::sim::nemesis::{CrashKind, FaultKind, Outage};
 use crate::sim::workload::HistoryEntry;

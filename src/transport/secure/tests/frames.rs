@@ -1,8 +1,8 @@
 //! An encrypted link behaves like a plain one.
 
 use super::*;
-use crate::gateway::message::GatewayMessage;
 use crate::raft::types::Index;
+use crate::server::gateway::message::GatewayMessage;
 use crate::transport::frame::Frame;
 use crate::transport::link::{PeerLink, Sent};
 use crate::transport::listener::ReceiveError;

@@ -15,11 +15,11 @@ use std::{fs, thread};
 use tempfile::TempDir;
 
 use super::*;
-use crate::tls::issue::{Authority, Issued, Validity, days};
-use crate::tls::{PeerName, Settings};
 use crate::transport::dial::{DialError, Dialled, Dialler};
 use crate::transport::handshake::{Identity, LogState, PeerHistory, Run, Standing, Verdict};
 use crate::transport::listener::{Inbound, Opening};
+use crate::transport::tls::issue::{Authority, Issued, Validity, days};
+use crate::transport::tls::{PeerName, Settings};
 
 const CLUSTER: &str = "ours";
 const PEERS: [ServerId; 2] = [ServerId(2), ServerId(3)];

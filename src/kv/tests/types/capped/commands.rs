@@ -1,13 +1,13 @@
 //! A store with large values, and commands from the table that aim at them.
 
+use crate::config::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::{ParseLimits, Random, Section, Spec};
 use crate::kv::request::{Action, Call};
 use crate::kv::scripting::parse::parse;
 use crate::kv::tests::types::hostile::{self, KEYS, LONG, SETUP, pick};
 use crate::kv::tests::types::{Client, render};
-use crate::kv::types::{ParseLimits, Random, Section, Spec};
-use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// Counts, offsets, ranges and patterns that ask for much work or memory.
 const EXTREME: &str = "

@@ -17,8 +17,8 @@ use std::process::{Command, Output, Stdio};
 
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{Random, Spec, TABLE};
 use crate::kv::request::{Action, Proposal, ScriptAction, ScriptCall, Statement};
-use crate::kv::types::{Random, Spec, TABLE};
 use replica::{Outcome, Replica};
 
 /// Set in a replica, to how it gets its first state.

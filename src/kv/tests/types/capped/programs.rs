@@ -1,6 +1,6 @@
 //! Lua programs that never end: they loop, grow strings and tables, and call commands.
 
-use crate::kv::types::Random;
+use crate::kv::commands::Random;
 
 /// `@` stands for the statements that are repeated.
 const LOOPS: &str = "
@@ -49,7 +49,8 @@ pub(super) fn growing(random: &Random) -> String {
 
 /// Repeats a script that uses every kind of instruction.
 pub(super) fn arbitrary(random: &Random) -> String {
-    let script = crate::lua::tests::random::script(random.below(1 << 30) as u64, true);
+    let script =
+        crate::kv::scripting::lua::tests::random::script(random.below(1 << 30) as u64, true);
     repeating(random, &format!("t[i] = (function() {script} end)();"))
 }
 

@@ -3,11 +3,11 @@
 mod restart;
 
 use super::*;
-use crate::kv::request::encoding;
-use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersError};
-use crate::limits::{
+use crate::config::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
 };
+use crate::kv::request::encoding;
+use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersError};
 use crate::node::auth::Auth;
 use crate::node::auth::password_file::PasswordFile;
 use crate::node::shared::notifier::notifier;

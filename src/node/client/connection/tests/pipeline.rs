@@ -2,8 +2,8 @@
 
 use super::super::pipeline::{PAUSE, WITHHOLD_MAX};
 use super::*;
-use crate::gateway::Refusal;
 use crate::kv::request::{Proposal, RequestId, encoding};
+use crate::server::gateway::Refusal;
 
 impl Driver {
     pub(super) fn refuse(&mut self, slot: u64) {

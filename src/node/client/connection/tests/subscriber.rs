@@ -1,12 +1,12 @@
 //! Published messages.
 
 use super::{Driver, DriverAction, driver};
-use crate::gateway::Slot;
-use crate::gateway::answer::Answer;
+use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
-use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::protocol::topology::Event;
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
 
 fn publish(driver: &mut Driver, message: &str) -> bool {
     driver.connection.deliver(&[Event { channel: "+sdown", message: message.to_owned() }])

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::config::limits::TICK_MS;
 use crate::kv::StateMachine;
 use crate::kv::budget::EntryBudget;
 use crate::kv::cluster::ClusterVersion;
-use crate::limits::TICK_MS;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{HardState, Index, ServerId};
 use crate::raft::{ConnectionId, Recovered};

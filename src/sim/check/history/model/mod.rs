@@ -41,12 +41,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::timeline::{Due, Timeline};
+use crate::config::limits::ONCE_REPLIES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Action, Proposal, RequestId, Statement, Watch};
 use crate::kv::store::PopId;
-use crate::limits::ONCE_REPLIES_MAX;
 use crate::sim::check::outcomes::Messages;
 use crate::sim::workload::is_not_executed;
 use choice::{error_like, is_error, item};

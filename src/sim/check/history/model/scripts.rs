@@ -6,12 +6,12 @@ use super::super::timeline::Due;
 use super::calls::Typed;
 use super::choice::{error_like, item};
 use super::{ReferenceModel, Value, count, flag};
+use crate::config::limits::REMOVED_SCRIPT_KEPT_MS;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::request::{
     Action, Proposal, ScriptAction, ScriptCall, ScriptSource, Statement, digest_to_hex,
 };
-use crate::limits::REMOVED_SCRIPT_KEPT_MS;
 use crate::sim::workload::{Script, call_with_id};
 
 /// The code of the error for a script that has been undone.

@@ -1,0 +1,289 @@
+//! The event loop that drives all clients. It polls their sockets, and sweeps over them every few
+//! milliseconds to handle reconnects, timeouts and leader changes.
+
+mod connections;
+mod open_loop;
+
+use std::io;
+use std::num::NonZeroU64;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use mio::{Events, Poll};
+
+use super::client::{Client, Shared, State};
+use super::error::{BenchError, RunError, STALL_TIMEOUT};
+use super::gaps::Gap;
+use super::options::{BenchOptions, FILL_PIPELINE_MIN, Until};
+use super::schedule::Schedule;
+use super::servers::{Leadership, Servers};
+use super::stats::Stats;
+use super::workload::Workload;
+use crate::cli::client::AUTH_TIMEOUT;
+
+const SWEEP_INTERVAL: Duration = Duration::from_millis(5);
+
+const POLL_TIMEOUT: Duration = Duration::from_millis(5);
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A phase starts without some clients if none has connected for this long. That leaves time to
+/// give up on one server and to reach the next.
+const PREPARE_TIMEOUT: Duration = AUTH_TIMEOUT.saturating_add(Duration::from_secs(2));
+
+const READ_BYTES_MAX: usize = 256 * 1024;
+
+const EVENTS_MAX: usize = 1024;
+
+/// A phase of a run: the optional fill, or the measurement with its warm-up.
+pub struct Phase {
+    until: Until,
+    warmup: Duration,
+    pipeline: usize,
+    reads_percent: u64,
+    is_fill: bool,
+    rate: Option<NonZeroU64>,
+}
+
+impl Phase {
+    /// Writes every key once.
+    pub fn fill(options: &BenchOptions) -> Phase {
+        Phase {
+            until: Until::Requests(options.keys),
+            warmup: Duration::ZERO,
+            pipeline: options.pipeline.max(FILL_PIPELINE_MIN),
+            reads_percent: 0,
+            is_fill: true,
+            rate: None,
+        }
+    }
+
+    /// Runs the workload that the options describe.
+    pub fn measure(options: &BenchOptions) -> Phase {
+        Phase {
+            until: options.until,
+            warmup: options.warmup,
+            pipeline: options.pipeline,
+            reads_percent: options.reads_percent,
+            is_fill: false,
+            rate: options.rate,
+        }
+    }
+}
+
+/// A progress report, issued once a second.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// Whether this is the fill phase.
+    pub filling: bool,
+    /// Whether the warm-up is over.
+    pub measuring: bool,
+    /// Time since the phase, or its measurement, started.
+    pub elapsed: Duration,
+    /// Successful requests per second since the last report.
+    pub per_second: f64,
+    /// Requests that failed so far.
+    pub failed: u64,
+    /// Clients that are connected.
+    pub connected: usize,
+    /// The longest write outage since the last report, if one reached `gap`.
+    pub gap: Option<Gap>,
+    /// The length of the current write outage, if it has reached `gap`.
+    pub silent: Option<Duration>,
+}
+
+/// Runs one phase.
+pub struct Driver<'a> {
+    phase: Phase,
+    servers: &'a Servers,
+    options: &'a BenchOptions,
+    stop: &'a AtomicBool,
+    clients: Vec<Client>,
+    shared: Shared,
+    poll: Poll,
+    /// Present in an open loop, once the clients are connected.
+    schedule: Option<Schedule>,
+    /// The client that an open loop has tried last.
+    next_client: usize,
+    /// The result of the leader search as of the last sweep.
+    leadership: Leadership,
+    start: Instant,
+    measuring: bool,
+    /// Time of the last progress report, and the successful requests until then.
+    last_report: (Instant, u64),
+    /// When the count of completed requests last grew, and that count.
+    last_completion: (Instant, u64),
+    /// Whether the clients are still connecting, and send no requests.
+    is_preparing: bool,
+    /// The message that ends the run.
+    denial: Option<String>,
+}
+
+impl<'a> Driver<'a> {
+    pub fn new(
+        options: &'a BenchOptions,
+        phase: Phase,
+        servers: &'a Servers,
+        stop: &'a AtomicBool,
+    ) -> Result<Driver<'a>, BenchError> {
+        let BenchOptions { protocol, keys, value_bytes, clients, .. } = *options;
+        let mut workload = Workload::new(protocol, keys, value_bytes, phase.reads_percent)
+            .with_commands(options.commands);
+        if let Until::Requests(requests) = phase.until {
+            workload = workload.with_budget(requests);
+        }
+        if phase.is_fill {
+            workload = workload.sequential();
+        }
+        let now = Instant::now();
+        let shared = Shared {
+            workload,
+            stats: Stats::new(now, options.gap),
+            protocol,
+            pipeline: phase.pipeline,
+            is_open_loop: phase.rate.is_some(),
+            buffer: vec![0; READ_BYTES_MAX],
+        };
+        Ok(Driver {
+            measuring: phase.warmup.is_zero(),
+            is_preparing: !servers.connector.is_plain() || shared.is_open_loop,
+            phase,
+            servers,
+            options,
+            stop,
+            clients: (0..clients).map(|_| Client::new(now)).collect(),
+            shared,
+            poll: Poll::new()?,
+            leadership: servers.leadership(),
+            start: now,
+            last_report: (now, 0),
+            last_completion: (now, 0),
+            schedule: None,
+            next_client: 0,
+            denial: None,
+        })
+    }
+
+    pub fn run(mut self, on_progress: &mut dyn FnMut(&Progress)) -> Result<Stats, RunError> {
+        let mut events = Events::with_capacity(EVENTS_MAX);
+        if self.is_preparing {
+            self.connect_all(&mut events)?;
+            self.begin();
+        }
+        let mut swept_at = self.start;
+        self.sweep(self.start);
+        loop {
+            let timeout = self.send_due_requests();
+            self.handle_events(&mut events, timeout)?;
+            let now = Instant::now();
+            if now - swept_at >= SWEEP_INTERVAL {
+                swept_at = now;
+                self.sweep(now);
+            }
+            if !self.measuring && now - self.start >= self.phase.warmup {
+                self.measuring = true;
+                self.reset_stats(now);
+            }
+            if now - self.last_report.0 >= PROGRESS_INTERVAL {
+                on_progress(&self.progress(now));
+            }
+            if self.is_over(now)? {
+                let unfinished = self.clients.iter().map(Client::in_flight_count).sum();
+                self.shared.stats.finish(now, unfinished);
+                let overdue = self.schedule.map_or(0, |schedule| schedule.overdue(now));
+                self.shared.stats.unsent = overdue.min(self.shared.workload.budget());
+                return Ok(self.shared.stats);
+            }
+        }
+    }
+
+    /// Runs until all clients are connected, or until no more get a connection.
+    fn connect_all(&mut self, events: &mut Events) -> Result<(), RunError> {
+        let (mut most, mut grew_at) = (0, self.start);
+        while most < self.clients.len() && grew_at.elapsed() < PREPARE_TIMEOUT {
+            if self.stop.load(Ordering::Relaxed) {
+                return Err(BenchError::Stopped.into());
+            }
+            self.sweep(Instant::now());
+            self.handle_events(events, POLL_TIMEOUT)?;
+            if self.connected_count() > most {
+                (most, grew_at) = (self.connected_count(), Instant::now());
+            }
+        }
+        if most == 0 {
+            let trouble = self.shared.stats.failures.to_string();
+            return Err(BenchError::NothingDone { trouble }.into());
+        }
+        Ok(())
+    }
+
+    /// Starts the clock, and then the requests of the clients that are connected.
+    fn begin(&mut self) {
+        (self.is_preparing, self.start) = (false, Instant::now());
+        self.reset_stats(self.start);
+        self.schedule = self.phase.rate.map(|rate| Schedule::new(rate, self.start));
+        for index in 0..self.clients.len() {
+            if matches!(self.clients[index].state, State::Connected(_)) {
+                self.on_ready(index);
+            }
+        }
+    }
+
+    fn reset_stats(&mut self, now: Instant) {
+        self.shared.stats = Stats::new(now, self.options.gap);
+        self.last_report = (now, 0);
+        self.last_completion = (now, 0);
+    }
+
+    fn handle_events(&mut self, events: &mut Events, timeout: Duration) -> Result<(), RunError> {
+        match self.poll.poll(events, Some(timeout)) {
+            Err(error) if error.kind() != io::ErrorKind::Interrupted => {
+                return Err(BenchError::Poll(error).into());
+            }
+            _ => events.iter().for_each(|event| self.handle(event)),
+        }
+        self.denial.take().map_or(Ok(()), |text| Err(RunError::Denied(text)))
+    }
+
+    fn is_over(&mut self, now: Instant) -> Result<bool, BenchError> {
+        if self.stop.load(Ordering::Relaxed) {
+            let nothing_yet = !self.measuring || self.phase.is_fill;
+            return if nothing_yet { Err(BenchError::Stopped) } else { Ok(true) };
+        }
+        match self.phase.until {
+            Until::Elapsed(time) => {
+                Ok(self.measuring && now - self.shared.stats.started_at >= time)
+            }
+            Until::Requests(requests) => {
+                let completed = self.shared.stats.completed();
+                if completed > self.last_completion.1 {
+                    self.last_completion = (now, completed);
+                }
+                if now - self.last_completion.0 > STALL_TIMEOUT {
+                    let summary = self.shared.stats.failures.to_string();
+                    return Err(BenchError::Silence {
+                        ended: completed,
+                        requests,
+                        trouble: summary,
+                    });
+                }
+                Ok(completed >= requests)
+            }
+        }
+    }
+
+    fn progress(&mut self, now: Instant) -> Progress {
+        let done = self.shared.stats.succeeded();
+        let (before, done_before) = std::mem::replace(&mut self.last_report, (now, done));
+        Progress {
+            filling: self.phase.is_fill,
+            measuring: self.measuring,
+            elapsed: now - self.shared.stats.started_at,
+            per_second: (done - done_before) as f64 / (now - before).as_secs_f64(),
+            failed: self.shared.stats.failures.failed_requests(),
+            connected: self.connected_count(),
+            gap: self.shared.stats.gaps.take_recent(),
+            silent: self.shared.stats.gaps.current(now),
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! What a command may cost. It counts elements and bytes, never time, so that a limit is reached at
+//! the same point on every server.
+//!
+//! From cluster version 7 on, the limits of an entry follow from its [`EntryBudget`]. Its slower
+//! steps then have [prices](super::prices), and all that it allocates shares one limit.
+
+use std::cell::Cell;
+
+use super::{BLOCK_BYTES, Failure, Step, VISITS_PER_MS};
+use crate::config::limits::ENTRY_REPLY_BYTES_MAX;
+use crate::kv::budget::EntryBudget;
+use crate::kv::bytes::Slice;
+use crate::kv::collections::Member;
+use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::store::{Deliveries, EntryContext, Found, PAGES_DIVISOR, StoredString, Value};
+
+/// What each item of a reply counts in addition to its length.
+const ITEM_BYTES: usize = 8;
+
+/// What each element that is created counts in addition to its length, for its memory.
+pub(super) const ELEMENT_BYTES: usize = 48;
+
+/// The charges are estimates: they miss the spare capacity of a list of replies, for example. So
+/// this fraction of an entry's memory is held back.
+const MARGIN_DIVISOR: u64 = 16;
+
+/// The budget of one command, or of all those in a transaction.
+#[derive(Clone, Debug)]
+pub(crate) struct Budget {
+    work: Allowance,
+    reply_bytes: Allowance,
+    created_bytes: Allowance,
+    /// `None` below cluster version 7, and for a read outside the log.
+    memory: Option<Memory>,
+    /// The pending entries that the store has space for.
+    pub(in crate::kv) deliveries: Cell<Deliveries>,
+}
+
+/// What an entry has allocated, by how long it lives. The sum is at most `bytes_max`.
+#[derive(Clone, Debug, Default)]
+struct Memory {
+    bytes_max: usize,
+    /// Until the entry ends, or longer.
+    kept_bytes: Cell<usize>,
+    /// Until the entry ends or, for a script's command, until the script has received the reply.
+    reply_bytes: Cell<usize>,
+    /// Until the command ends.
+    temporary_bytes: Cell<usize>,
+    /// The longest value in the reply, which is not part of the sum.
+    longest_value_bytes: Cell<usize>,
+}
+
+impl Memory {
+    fn left(&self) -> usize {
+        self.bytes_max - self.kept_bytes.get() - self.reply_bytes.get() - self.temporary_bytes.get()
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Allowance {
+    max: usize,
+    used: Cell<usize>,
+}
+
+impl Allowance {
+    fn take(&self, amount: usize) -> bool {
+        let used = self.used.get().checked_add(amount).filter(|used| *used <= self.max);
+        used.map(|used| self.used.set(used)).is_some()
+    }
+}
+
+impl Budget {
+    pub(in crate::kv) fn new(work: usize, reply_bytes: usize, created_bytes: usize) -> Budget {
+        let [work, reply_bytes, created_bytes] =
+            [work, reply_bytes, created_bytes].map(|max| Allowance { max, used: Cell::new(0) });
+        let deliveries = Cell::new(Deliveries::UNLIMITED);
+        Budget { work, reply_bytes, created_bytes, memory: None, deliveries }
+    }
+
+    /// The budget of an entry from cluster version 7 on.
+    pub(in crate::kv) fn of_entry(EntryBudget { time_ms, memory_bytes }: EntryBudget) -> Budget {
+        let work = (time_ms as usize).saturating_mul(VISITS_PER_MS);
+        let usable_bytes = memory_bytes - memory_bytes / MARGIN_DIVISOR;
+        let bytes_max = usize::try_from(usable_bytes).unwrap_or(usize::MAX);
+        let memory = Some(Memory { bytes_max, ..Memory::default() });
+        Budget { memory, ..Budget::new(work, ENTRY_REPLY_BYTES_MAX, usize::MAX) }
+    }
+
+    /// Whether it was made by [`Budget::of_entry`].
+    pub(in crate::kv) fn has_prices(&self) -> bool {
+        self.memory.is_some()
+    }
+
+    /// What a copy of a value counts. No reply that lists the value counts more.
+    pub(in crate::kv) fn size_of(value: Value<'_>) -> usize {
+        match value {
+            Value::String(string) => string.len(),
+            Value::Collection(it) => Budget::size_of_elements(it.len(), it.bytes()),
+        }
+    }
+
+    /// What this many elements count, which have `bytes` in total.
+    pub(in crate::kv) fn size_of_elements(elements: usize, bytes: usize) -> usize {
+        bytes + elements * ELEMENT_BYTES
+    }
+
+    /// Runs a command whose reply is not part of the entry's. Also returns the size of that reply.
+    pub(in crate::kv) fn with_separate_reply<T>(&self, run: impl FnOnce() -> T) -> (T, usize) {
+        let used_bytes = self.reply_bytes.used.replace(0);
+        let memory = self.memory.as_ref().map(|it| (it, it.reply_bytes.get()));
+        let outcome = run();
+        memory.inspect(|(memory, bytes)| memory.reply_bytes.set(*bytes));
+        (outcome, self.reply_bytes.used.replace(used_bytes))
+    }
+
+    /// Returns the temporary memory of a command that has ended.
+    pub(in crate::kv) fn end_command(&self) {
+        self.memory.as_ref().inspect(|memory| memory.temporary_bytes.set(0));
+    }
+
+    /// What may still be allocated. There is no such limit below cluster version 7.
+    pub(in crate::kv) fn memory_left(&self) -> usize {
+        self.memory.as_ref().map_or(usize::MAX, Memory::left)
+    }
+
+    pub(in crate::kv) fn work_left(&self) -> usize {
+        self.work.max - self.work.used.get()
+    }
+
+    /// Charges for visiting this many stored elements. A read that runs out of work on the applier
+    /// starts again on another thread.
+    #[inline]
+    pub(in crate::kv) fn visit(&self, elements: usize) -> Result<(), Failure> {
+        let failure = || Failure(InvalidRequest::OutOfWork { keys_max: self.work.max }.into());
+        self.work.take(elements).then_some(()).ok_or_else(failure)
+    }
+
+    /// Charges for reading, copying or hashing this many stored bytes.
+    pub(in crate::kv) fn process(&self, bytes: usize) -> Result<(), Failure> {
+        self.visit(bytes / BLOCK_BYTES)
+    }
+
+    /// Like `visit`, from cluster version 7 on.
+    pub(in crate::kv) fn surcharge(&self, visits: usize) -> Result<(), Failure> {
+        if self.has_prices() { self.visit(visits) } else { Ok(()) }
+    }
+
+    /// Charges for taking a step this many times.
+    #[inline]
+    pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
+        if !self.has_prices() {
+            return Ok(());
+        }
+        let price = step.price();
+        self.surcharge(count.saturating_mul(price.visits))?;
+        self.hold(count.saturating_mul(price.temporary_bytes))?;
+        self.allocate(count.saturating_mul(price.kept_bytes), |it| &it.kept_bytes)
+    }
+
+    /// What `charge` counts as work for one step.
+    pub(in crate::kv) fn visits_of(&self, step: Step) -> usize {
+        if self.has_prices() { step.price().visits } else { 0 }
+    }
+
+    /// Charges for a removal that has no count to lower, such as that of LTRIM.
+    ///
+    /// From cluster version 7 on it may exceed the work that is left, and then uses all of it.
+    /// Otherwise a collection could grow until the command that keeps it short is refused forever.
+    pub(in crate::kv) fn visit_to_remove(&self, visits: usize) -> Result<(), Failure> {
+        self.visit(if self.has_prices() { visits.min(self.work_left().max(1)) } else { visits })
+    }
+
+    /// Charges for memory that is freed when the command ends.
+    pub(in crate::kv) fn hold(&self, bytes: usize) -> Result<(), Failure> {
+        self.allocate(bytes, |it| &it.temporary_bytes)
+    }
+
+    /// Charges for memory that stays until the entry ends.
+    pub(in crate::kv) fn keep(&self, bytes: usize) -> Result<(), Failure> {
+        self.allocate(bytes, |it| &it.kept_bytes)
+    }
+
+    /// Checks for memory that is needed only for a moment, between two commands.
+    pub(in crate::kv) fn check_memory(&self, bytes: usize) -> Result<(), Failure> {
+        self.hold(bytes).map(|()| self.end_command())
+    }
+
+    fn allocate(&self, bytes: usize, part: fn(&Memory) -> &Cell<usize>) -> Result<(), Failure> {
+        let Some(memory) = &self.memory else { return Ok(()) };
+        if bytes > memory.left() {
+            let bytes_max = memory.bytes_max;
+            return Err(Failure(InvalidRequest::CreatesTooMuch { bytes, bytes_max }.into()));
+        }
+        part(memory).set(part(memory).get() + bytes);
+        Ok(())
+    }
+
+    /// Charges for the work of editing what a key holds, in this many places. The result has
+    /// `length` bytes, apart from those that the command's arguments add.
+    pub(in crate::kv) fn edit(
+        &self,
+        entry: &EntryContext<'_>,
+        old: Option<Found<'_>>,
+        length: usize,
+        places: usize,
+    ) -> Result<(), Failure> {
+        if !entry.patches(length) {
+            self.process(length)?;
+            return self.charge(Step::CopyBlock, length / BLOCK_BYTES);
+        }
+        if let Some(Value::String(StoredString::Plain(unhashed))) = old.map(|old| old.value) {
+            self.process(unhashed.len())?;
+        }
+        self.charge(Step::EditPage, places)
+    }
+
+    /// Charges for the memory of an edited copy of what a key holds. Even a patched string is
+    /// copied now and then. A transaction or script keeps the original in case it is undone.
+    pub(in crate::kv) fn rewrite(
+        &self,
+        old: Option<Found<'_>>,
+        length: usize,
+        index: u64,
+    ) -> Result<(), Failure> {
+        let (old_bytes, is_original) = match old.map(|old| (old.value, old.version)) {
+            Some((Value::String(StoredString::Patched(old)), _)) => {
+                (old.len(), !old.was_edited_at(index))
+            }
+            Some((Value::String(old), version)) => (old.len(), version != index),
+            _ => (0, false),
+        };
+        if is_original {
+            self.keep(old_bytes)
+        } else {
+            self.hold(old_bytes + length / PAGES_DIVISOR)
+        }
+    }
+
+    /// All bytes of a string in one piece, charged for.
+    pub(in crate::kv) fn join<'a>(&self, string: StoredString<'a>) -> Result<Slice<'a>, Failure> {
+        self.visit_pages(string)?;
+        Ok(string.joined())
+    }
+
+    /// Charges for reading all pages of a patched string, which are scattered in memory.
+    pub(in crate::kv) fn visit_pages(&self, string: StoredString<'_>) -> Result<(), Failure> {
+        if string.is_patched() {
+            self.process(string.len())?;
+            self.charge(Step::CopyBlock, string.len() / BLOCK_BYTES)?;
+        }
+        Ok(())
+    }
+
+    /// Charges for items of the reply, which have `bytes` in total.
+    pub(in crate::kv) fn reply(&self, items: usize, bytes: usize) -> Result<(), Failure> {
+        self.reply_except(items, bytes, 0)
+    }
+
+    /// Like `reply`, for one stored value. The longest counts no memory, or a job that is larger
+    /// than the budget could be added to a queue and never be taken from it.
+    pub(in crate::kv) fn reply_value(&self, items: usize, bytes: usize) -> Result<(), Failure> {
+        let longest = self.memory.as_ref().map(|memory| &memory.longest_value_bytes);
+        let exempt_bytes = longest.map_or(0, |it| bytes.saturating_sub(it.get()));
+        self.reply_except(items, bytes, exempt_bytes)?;
+        longest.inspect(|it| it.set(it.get() + exempt_bytes));
+        Ok(())
+    }
+
+    fn reply_except(&self, items: usize, bytes: usize, exempt_bytes: usize) -> Result<(), Failure> {
+        let failure = || Failure(Reply::reply_too_big(self.reply_bytes.max));
+        let with_items = |item_bytes| items.saturating_mul(item_bytes).saturating_add(bytes);
+        self.reply_bytes.take(with_items(ITEM_BYTES)).then_some(()).ok_or_else(failure)?;
+        self.surcharge(items)?;
+        self.allocate(with_items(ELEMENT_BYTES) - exempt_bytes, |it| &it.reply_bytes)
+    }
+
+    /// Charges for the memory of items that do not count toward the size of the reply.
+    pub(in crate::kv) fn reply_items(&self, items: usize) -> Result<(), Failure> {
+        self.allocate(items.saturating_mul(ELEMENT_BYTES), |it| &it.reply_bytes)
+    }
+
+    /// Charges for a value or an element that a command stores and that is not among its arguments.
+    pub(in crate::kv) fn create(&self, bytes: usize) -> Result<(), Failure> {
+        let failure = || {
+            Failure(
+                InvalidRequest::CreatesTooMuch { bytes, bytes_max: self.created_bytes.max }.into(),
+            )
+        };
+        let bytes = bytes.saturating_add(ELEMENT_BYTES);
+        self.created_bytes.take(bytes).then_some(()).ok_or_else(failure)?;
+        self.allocate(bytes, |it| &it.kept_bytes)
+    }
+
+    /// Counts a new pending entry, if the store has space for it.
+    pub(in crate::kv) fn deliver(&self, is_consumer_idle: bool) -> bool {
+        let mut deliveries = self.deliveries.get();
+        let fits = deliveries.take(is_consumer_idle);
+        self.deliveries.set(deliveries);
+        fits
+    }
+
+    /// Charges for a COPY of this value. A collection is shared at first, but not after a restart.
+    pub(in crate::kv) fn copy(&self, value: Value<'_>) -> Result<(), Failure> {
+        if let Value::String(string) = value {
+            self.process(string.len())?;
+            self.charge(Step::CopyBlock, string.len() / BLOCK_BYTES)?;
+        }
+        self.create(Budget::size_of(value))
+    }
+
+    /// A stored string as an item of the reply, charged for.
+    pub(in crate::kv) fn value<'a>(&self, value: impl Into<Member<'a>>) -> Result<Reply, Failure> {
+        let value = value.into();
+        self.visit(1)?;
+        self.reply_value(1, value.len())?;
+        Ok(Reply::Value(value.to_bytes()))
+    }
+
+    /// Like `value`, with `Nothing` for an absent one.
+    pub(in crate::kv) fn optional(&self, value: Option<Slice<'_>>) -> Result<Reply, Failure> {
+        value.map_or(Ok(Reply::Nothing), |value| self.value(value))
+    }
+
+    /// Like `value`, for each.
+    pub(in crate::kv) fn values<'a>(
+        &self,
+        values: impl IntoIterator<Item = impl Into<Member<'a>>>,
+    ) -> Result<Vec<Reply>, Failure> {
+        values.into_iter().map(|value| self.value(value)).collect()
+    }
+}

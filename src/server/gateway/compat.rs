@@ -1,0 +1,283 @@
+//! Released types and methods, as adapters over the current ones.
+#![allow(missing_docs)]
+
+use serde::{Deserialize, Serialize};
+
+use super::message::legacy::WireMessage;
+use super::message::{MalformedGatewayMessage, PeerMessage, ReadRequestId};
+use super::request::{self, RequestKind};
+use super::{ClientId, Gateway, Refusal, Slot, Space, answer};
+use crate::kv::command::{Outcome, Query};
+use crate::kv::reply::ReadResult;
+use crate::kv::request::{Cost, RequestId, encoding};
+use crate::raft::types::{Command, Entry, Index, ServerId};
+
+pub(super) mod message {
+    pub use super::GatewayMessage;
+    pub use crate::server::gateway::message::{
+        MalformedGatewayMessage as MalformedForGateway, ReadRequestId as QuestionId,
+    };
+}
+
+/// A message between gateways, as it is encoded.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub enum GatewayMessage {
+    Forward { incarnation: u64, attempt: u64, part: u64, commands: Vec<Command> },
+    ForwardRefused { incarnation: u64, attempt: u64 },
+    ReadQuestion { question: ReadRequestId },
+    ReadAnswer { question: ReadRequestId, read_index: Index },
+    ReadRefused { question: ReadRequestId },
+    StateHash { index: Index, hash: u64 },
+    Space(Space),
+}
+
+impl From<GatewayMessage> for PeerMessage {
+    fn from(message: GatewayMessage) -> PeerMessage {
+        PeerMessage::from(match message {
+            GatewayMessage::Forward { incarnation, attempt, part, commands } => {
+                WireMessage::Forward { incarnation, attempt, part, commands }
+            }
+            GatewayMessage::ForwardRefused { incarnation, attempt } => {
+                WireMessage::ForwardRefused { incarnation, attempt }
+            }
+            GatewayMessage::ReadQuestion { question } => WireMessage::ReadQuestion { question },
+            GatewayMessage::ReadAnswer { question, read_index } => {
+                WireMessage::ReadAnswer { question, read_index }
+            }
+            GatewayMessage::ReadRefused { question } => WireMessage::ReadRefused { question },
+            GatewayMessage::StateHash { index, hash } => WireMessage::StateHash { index, hash },
+            GatewayMessage::Space(space) => WireMessage::Space(space),
+        })
+    }
+}
+
+#[doc(hidden)]
+impl GatewayMessage {
+    /// `None` for a message that a server which is driven through the library never sends.
+    pub(crate) fn of(message: PeerMessage) -> Option<GatewayMessage> {
+        Some(match WireMessage::from(message) {
+            WireMessage::Forward { incarnation, attempt, part, commands } => {
+                Self::Forward { incarnation, attempt, part, commands }
+            }
+            WireMessage::ForwardRefused { incarnation, attempt } => {
+                Self::ForwardRefused { incarnation, attempt }
+            }
+            WireMessage::ReadQuestion { question } => Self::ReadQuestion { question },
+            WireMessage::ReadAnswer { question, read_index } => {
+                Self::ReadAnswer { question, read_index }
+            }
+            WireMessage::ReadRefused { question } => Self::ReadRefused { question },
+            WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
+            WireMessage::Space(space) => Self::Space(space),
+            WireMessage::Budget(_) | WireMessage::TermStart(_) => return None,
+        })
+    }
+
+    /// Must succeed before the message is passed to `Server::step`.
+    pub fn check_shape(&self, from: ServerId) -> Result<(), MalformedGatewayMessage> {
+        PeerMessage::from(self.clone()).check_shape(from)
+    }
+}
+
+/// The result of a request. See the [module documentation](super) for what each kind guarantees.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Answer {
+    /// The state machine executed the request. The outcome may be an error.
+    Done(Outcome),
+    /// The request was not executed and never will be.
+    Refused(Refusal),
+    /// The write may have been executed, and may still be executed later. A pipelined read gets
+    /// this answer instead of a refusal if a later write has already been sent.
+    Unknown,
+}
+
+/// An answer and the request it belongs to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Answered {
+    /// The client to reply to.
+    pub client: ClientId,
+    /// The request's position in the client's pipeline.
+    pub slot: Slot,
+    /// The answer.
+    pub answer: Answer,
+}
+
+impl From<answer::Answer> for Answer {
+    fn from(answer: answer::Answer) -> Answer {
+        match answer {
+            answer::Answer::Done(reply) => Answer::Done(reply.into()),
+            answer::Answer::Deferred(query) => Answer::Done(ReadResult::Slow(query).into()),
+            answer::Answer::Refused(refusal) => Answer::Refused(refusal),
+            answer::Answer::Unknown => Answer::Unknown,
+        }
+    }
+}
+
+impl From<Answer> for answer::Answer {
+    fn from(answer: Answer) -> answer::Answer {
+        match answer {
+            Answer::Done(outcome) => ReadResult::from(outcome).into(),
+            Answer::Refused(refusal) => answer::Answer::Refused(refusal),
+            Answer::Unknown => answer::Answer::Unknown,
+        }
+    }
+}
+
+impl From<answer::Answered> for Answered {
+    fn from(answer::Answered { client, slot, answer }: answer::Answered) -> Answered {
+        Answered { client, slot, answer: answer.into() }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    Write(Command),
+    Read(Query),
+    StaleRead(Query),
+    Wait { index: Index, ticks: u64 },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingRead {
+    pub client: ClientId,
+    pub slot: Slot,
+    pub query: Query,
+}
+
+impl From<Request> for request::Request {
+    fn from(request: Request) -> request::Request {
+        match request {
+            Request::Write(command) => {
+                let proposal = encoding::decode_untagged(&command.0);
+                let cost = proposal.as_ref().map(Cost::of).unwrap_or_default();
+                request::Request { kind: RequestKind::Write(command), cost }
+            }
+            Request::Read(query) => request::Request::read(query.into()),
+            Request::StaleRead(query) => request::Request::stale_read(query.into()),
+            Request::Wait { index, ticks } => request::Request::wait(index, ticks),
+        }
+    }
+}
+
+impl From<request::Request> for Request {
+    fn from(request: request::Request) -> Request {
+        match request.kind {
+            RequestKind::Write(command) => Request::Write(command),
+            RequestKind::Read(statement) => Request::Read(statement.into()),
+            RequestKind::StaleRead(statement) => Request::StaleRead(statement.into()),
+            RequestKind::Wait { index, ticks } => Request::Wait { index, ticks },
+        }
+    }
+}
+
+impl From<PendingRead> for request::PendingRead {
+    fn from(PendingRead { client, slot, query }: PendingRead) -> request::PendingRead {
+        request::PendingRead { client, slot, statement: query.into() }
+    }
+}
+
+impl From<request::PendingRead> for PendingRead {
+    fn from(read: request::PendingRead) -> PendingRead {
+        PendingRead { client: read.client, slot: read.slot, query: read.statement.into() }
+    }
+}
+
+#[doc(hidden)]
+impl Gateway {
+    pub fn take_messages(&mut self, to: ServerId) -> Vec<GatewayMessage> {
+        self.take_outgoing(to).into_iter().filter_map(GatewayMessage::of).collect()
+    }
+
+    /// Refuses or accepts each request on its own, and never lets one wait for capacity.
+    pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
+        let request = request::Request::from(request);
+        let (footprint, request) = (request.footprint(), request.kind);
+        let is_full = || (!self.has_capacity(footprint.bytes)).then(|| self.too_much_pending());
+        match self.refusal(&request, footprint).or_else(is_full) {
+            Some(refusal) => {
+                self.answers.push(answer::Answered {
+                    client,
+                    slot,
+                    answer: answer::Answer::Refused(refusal),
+                });
+            }
+            None => self.accept(client, slot, request, footprint),
+        }
+    }
+
+    pub fn submit_pipelined(&mut self, client: ClientId, slot: Slot, request: Request) {
+        self.submit_request(client, slot, request.into());
+    }
+
+    pub fn take_queries(&mut self, applied: Index) -> Vec<PendingRead> {
+        self.take_ready_reads(applied).into_iter().map(Into::into).collect()
+    }
+
+    pub fn take_piggybacked_reads(&mut self, entry: &Entry) -> Vec<PendingRead> {
+        self.take_reads_after(entry).into_iter().map(Into::into).collect()
+    }
+
+    /// Takes the answers produced since the last call.
+    pub fn take_answers(&mut self) -> Vec<Answered> {
+        self.drain_answers().into_iter().map(Answered::from).collect()
+    }
+
+    /// The state machine has executed a read.
+    pub fn answered(&mut self, client: ClientId, slot: Slot, outcome: Outcome) {
+        self.read_executed(client, slot, outcome.into());
+    }
+
+    /// The state machine has applied an entry. `outcome` is `None` for a duplicate.
+    pub fn applied(&mut self, request: RequestId, outcome: Option<Outcome>) {
+        self.write_applied(request, outcome.map(Into::into), 0);
+        self.start_throttled_writes();
+    }
+
+    #[deprecated(note = "use `next_read_request`")]
+    pub fn next_question(&mut self) -> Option<u64> {
+        self.next_read_request()
+    }
+
+    #[deprecated(note = "use `register_peer_read`")]
+    pub fn adopt_question(&mut self, from: ServerId, question: ReadRequestId) -> u64 {
+        self.register_peer_read(from, question)
+    }
+
+    #[deprecated(note = "use `all_have_space`")]
+    pub fn all_have_room(&self) -> bool {
+        self.all_have_space()
+    }
+
+    #[deprecated(note = "use `full_server`")]
+    pub fn refuses_for(&self) -> Option<ServerId> {
+        self.full_server()
+    }
+
+    #[deprecated(note = "use `set_full_server`")]
+    pub fn refuse_for_space(&mut self, whose: Option<ServerId>) {
+        self.set_full_server(whose)
+    }
+
+    #[deprecated(note = "use `take_piggybacked_reads`")]
+    pub fn take_reads_behind(&mut self, entry: &Entry) -> Vec<PendingRead> {
+        self.take_piggybacked_reads(entry)
+    }
+
+    #[deprecated(note = "use `is_idle`")]
+    pub fn is_at_rest(&self) -> bool {
+        self.is_idle()
+    }
+
+    #[deprecated(note = "use `is_pending`")]
+    pub fn waits_for(&self, request: RequestId) -> bool {
+        self.is_pending(request)
+    }
+
+    #[deprecated(note = "use `is_leader`")]
+    pub fn leads(&self) -> bool {
+        self.is_leader()
+    }
+}

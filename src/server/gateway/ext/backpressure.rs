@@ -1,0 +1,146 @@
+//! Backpressure: a pipelined request beyond `Options::pending_bytes_max` waits for capacity,
+//! and so does a write beyond the window of `growth`.
+//!
+//! The waiting connections take turns, one request each, so a long pipeline does not delay a single
+//! request for long. No request passes one that is waiting, so small ones cannot starve a large
+//! one. A waiting request has had no effect, and its deadline runs from its arrival.
+
+use std::collections::VecDeque;
+
+use crate::kv::request::Growth;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::connection::Stage;
+use crate::server::gateway::request::{Footprint, RequestKind};
+use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::server::gateway) struct Backpressure {
+    /// The connections that have waiting requests, in the order of their turns. Each appears once,
+    /// and stays until its turn even if its requests have been refused since.
+    pub(in crate::server::gateway) turns: VecDeque<ClientId>,
+    /// How long the last write took, not counting its wait for capacity.
+    pub(in crate::server::gateway) write_ticks: u64,
+    /// The last request that had to wait did so for the growth window, and not for pending bytes.
+    waits_for_growth: bool,
+}
+
+impl Gateway {
+    pub(in crate::server::gateway) fn has_capacity(&self, bytes: usize) -> bool {
+        let bytes = self.charged_bytes(bytes);
+        self.pending_bytes + bytes <= self.options.pending_bytes_max
+    }
+
+    /// Whether a new request has to wait.
+    pub(in crate::server::gateway) fn must_wait(
+        &mut self,
+        client: ClientId,
+        footprint: Footprint,
+    ) -> bool {
+        let Footprint { bytes, growth, .. } = footprint;
+        !(self.has_next_turn(client, footprint) && self.can_admit(bytes, growth))
+    }
+
+    /// Whether a request fits now. If not, records why.
+    fn can_admit(&mut self, bytes: usize, growth: Growth) -> bool {
+        let has_capacity = self.has_capacity(bytes);
+        let fits = has_capacity && self.fits_growth_window(growth);
+        if !fits {
+            self.backpressure.waits_for_growth = has_capacity;
+        }
+        fits
+    }
+
+    /// Whether a new request need not queue up. One that cannot grow the store takes nothing from
+    /// writes that wait for the growth window, so it passes those of other connections.
+    fn has_next_turn(&self, client: ClientId, footprint: Footprint) -> bool {
+        self.backpressure.turns.is_empty()
+            || self.fits_beside_large(client, footprint.bytes)
+            || self.backpressure.waits_for_growth
+                && footprint.growth == Growth::NONE
+                && self.connections[&client].waiting.is_empty()
+    }
+
+    /// The refusal of a request that has waited too long.
+    pub(in crate::server::gateway) fn wait_refusal(&self) -> Refusal {
+        if self.backpressure.waits_for_growth {
+            Refusal::NotInTime
+        } else {
+            self.too_much_pending()
+        }
+    }
+
+    pub(in crate::server::gateway) fn too_much_pending(&self) -> Refusal {
+        Refusal::TooMuchPending { limit_bytes: self.options.pending_bytes_max }
+    }
+
+    /// Refuses a request that would not fit even if nothing else were pending.
+    pub(in crate::server::gateway) fn size_refusal(&self, bytes: usize) -> Option<Refusal> {
+        (self.charged_bytes(bytes) > self.options.pending_bytes_max)
+            .then(|| self.too_much_pending())
+    }
+
+    pub(in crate::server::gateway) fn wait_for_capacity(
+        &mut self,
+        client: ClientId,
+        slot: Slot,
+        request: RequestKind,
+        footprint: Footprint,
+    ) {
+        self.pending_requests += 1;
+        let connection = self.connections.entry(client).or_default();
+        connection.add_pending(slot, self.now, footprint, Stage::Waiting);
+        connection.waiting.push_back((slot, request));
+        if !std::mem::replace(&mut connection.has_turn, true) {
+            self.backpressure.turns.push_back(client);
+        }
+    }
+
+    /// Admits waiting requests for as long as the next one fits.
+    pub(in crate::server::gateway) fn admit_waiting(&mut self) {
+        while let Some(&client) = self.backpressure.turns.front() {
+            let needs = self.connections.get(&client).and_then(|connection| {
+                let (slot, _) = connection.waiting.front()?;
+                Some(connection.pending.get(*slot)?.footprint)
+            });
+            if needs.is_some_and(|it| !self.can_admit(it.bytes, it.growth)) {
+                return;
+            }
+            self.backpressure.turns.pop_front();
+            let Some(connection) = self.connections.get_mut(&client) else { continue };
+            let next = connection.waiting.pop_front();
+            connection.has_turn = !connection.waiting.is_empty();
+            if connection.has_turn {
+                self.backpressure.turns.push_back(client);
+            }
+            if let Some((slot, request)) = next {
+                self.admit(client, slot, request);
+            }
+        }
+    }
+
+    /// Ends a request's wait. The reasons to refuse it may have changed since it arrived.
+    fn admit(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
+        let pending = self.connections[&client].pending.get(slot);
+        let pending = pending.expect("a waiting request is pending");
+        let (footprint, refusal) = (pending.footprint, self.refusal(&request, pending.footprint));
+        let wait_ticks_max = self.wait_ticks_max() + pending.extension_ticks / 2;
+        let is_late = self.now - pending.accepted_at > wait_ticks_max;
+        if refusal.is_some() || is_late {
+            let refusal = refusal.unwrap_or(self.wait_refusal());
+            return self.answer(client, slot, Answer::Refused(refusal));
+        }
+        let connection = self.connections.get_mut(&client).expect("it has a waiting request");
+        let pending = connection.pending.get_mut(slot).expect("a waiting request is pending");
+        (pending.admitted_at, pending.stage) = (self.now, Stage::Queued);
+        self.charge(footprint);
+        self.start_or_queue(client, slot, request);
+    }
+
+    /// The longest wait that leaves a write enough time. One that is sent just before its deadline
+    /// ends as unknown, which is worse for its client than a refusal.
+    fn wait_ticks_max(&self) -> u64 {
+        let deadline_ticks = self.options.deadline_ticks;
+        let needed_ticks = self.backpressure.write_ticks * 3 / 2;
+        deadline_ticks - needed_ticks.clamp(deadline_ticks / 10, deadline_ticks / 2)
+    }
+}

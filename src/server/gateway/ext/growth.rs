@@ -1,0 +1,36 @@
+//! Bounds how much the writes in flight can grow the store.
+//!
+//! Writes are refused once the store is full, but its size is known only after they have been
+//! applied. A SETRANGE or COPY of 20 bytes can add megabytes, so the writes that are admitted in
+//! the meantime could add many times the limit. Each write therefore counts with the most that it
+//! can add. One that does not fit in the *window* waits (`backpressure`) until earlier ones have
+//! been applied. By then the store may be full, and the write is refused.
+
+use crate::kv::request::Growth;
+use crate::server::gateway::Gateway;
+
+/// The window is this fraction of the remaining space, because other servers admit writes too.
+const REMAINING_SPACE_DIVISOR: u64 = 8;
+
+/// The window is at least this fraction of the limit. Most writes replace a value and add nothing,
+/// and they should not have to go one at a time in a nearly full store.
+pub(in crate::server::gateway) const LIMIT_DIVISOR: u64 = 64;
+
+/// The smallest window, so that writes are still batched under a tiny limit.
+const WINDOW_BYTES_MIN: u64 = 64 * 1024;
+
+impl Gateway {
+    /// Whether a request with this `growth` need not wait. A write on its own always
+    /// fits, and a full store has its refusal ready.
+    pub(in crate::server::gateway) fn fits_growth_window(&self, growth: Growth) -> bool {
+        let limit_bytes = self.options.store_bytes_max;
+        let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);
+        let window_bytes = (remaining_bytes / REMAINING_SPACE_DIVISOR)
+            .max(limit_bytes / LIMIT_DIVISOR)
+            .max(WINDOW_BYTES_MIN);
+        (self.pending_growth + growth).bytes_in(self.space.store_bytes) <= window_bytes
+            || growth == Growth::NONE
+            || self.pending_growth == Growth::NONE
+            || self.store_is_full()
+    }
+}

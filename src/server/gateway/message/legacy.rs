@@ -1,0 +1,122 @@
+//! The form that a [`PeerMessage`] has on the wire.
+//!
+//! Released servers close the connection at a variant that they do not know. So the messages about
+//! time are written as replies to ReadIndex requests that nobody has made, which every release
+//! ignores. A newer variant is sent only to a peer that supports its cluster version.
+
+use serde::{Deserialize, Serialize};
+
+use super::{PeerMessage, ReadRequestId};
+use crate::kv::budget::MemberBudget;
+use crate::raft::types::{Command, EntryId, Index, Term, Timestamp};
+use crate::server::gateway::Space;
+
+/// Incarnations count from 1, so no server makes a request with this one.
+const LOG_TIME_INCARNATION: u64 = 0;
+
+/// No server is started this often.
+const CORRECTION_INCARNATION: u64 = u64::MAX;
+
+/// A message between gateways, as it is encoded. Add variants at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(in crate::server::gateway) enum WireMessage {
+    Forward { incarnation: u64, attempt: u64, part: u64, commands: Vec<Command> },
+    ForwardRefused { incarnation: u64, attempt: u64 },
+    ReadQuestion { question: ReadRequestId },
+    ReadAnswer { question: ReadRequestId, read_index: Index },
+    ReadRefused { question: ReadRequestId },
+    StateHash { index: Index, hash: u64 },
+    Space(Space),
+    Budget(MemberBudget),
+    TermStart(EntryId),
+}
+
+impl From<PeerMessage> for WireMessage {
+    fn from(message: PeerMessage) -> WireMessage {
+        match message {
+            PeerMessage::Forward { incarnation, attempt, part, commands } => {
+                Self::Forward { incarnation, attempt, part, commands }
+            }
+            PeerMessage::ForwardRefused { incarnation, attempt } => {
+                Self::ForwardRefused { incarnation, attempt }
+            }
+            PeerMessage::ReadQuestion { question } => Self::ReadQuestion { question },
+            PeerMessage::ReadAnswer { question, read_index } => {
+                Self::ReadAnswer { question, read_index }
+            }
+            PeerMessage::ReadRefused { question } => Self::ReadRefused { question },
+            PeerMessage::StateHash { index, hash } => Self::StateHash { index, hash },
+            PeerMessage::Space(space) => Self::Space(space),
+            PeerMessage::LogTime { term, time } => {
+                let question = ReadRequestId { incarnation: LOG_TIME_INCARNATION, serial: time.0 };
+                Self::ReadAnswer { question, read_index: Index(term.0) }
+            }
+            PeerMessage::TimeCorrection { term, index } => {
+                let question =
+                    ReadRequestId { incarnation: CORRECTION_INCARNATION, serial: term.0 };
+                Self::ReadAnswer { question, read_index: index }
+            }
+            PeerMessage::Budget(report) => Self::Budget(report),
+            PeerMessage::TermStart(first) => Self::TermStart(first),
+        }
+    }
+}
+
+impl From<WireMessage> for PeerMessage {
+    fn from(message: WireMessage) -> PeerMessage {
+        match message {
+            WireMessage::Forward { incarnation, attempt, part, commands } => {
+                Self::Forward { incarnation, attempt, part, commands }
+            }
+            WireMessage::ForwardRefused { incarnation, attempt } => {
+                Self::ForwardRefused { incarnation, attempt }
+            }
+            WireMessage::ReadQuestion { question } => Self::ReadQuestion { question },
+            WireMessage::ReadAnswer { question, read_index } => match question.incarnation {
+                LOG_TIME_INCARNATION => {
+                    Self::LogTime { term: Term(read_index.0), time: Timestamp(question.serial) }
+                }
+                CORRECTION_INCARNATION => {
+                    Self::TimeCorrection { term: Term(question.serial), index: read_index }
+                }
+                _ => Self::ReadAnswer { question, read_index },
+            },
+            WireMessage::ReadRefused { question } => Self::ReadRefused { question },
+            WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
+            WireMessage::Space(space) => Self::Space(space),
+            WireMessage::Budget(report) => Self::Budget(report),
+            WireMessage::TermStart(first) => Self::TermStart(first),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_about_time_keep_the_bytes_of_a_read_index_reply() {
+        let log_time = PeerMessage::LogTime { term: Term(7), time: Timestamp(9) };
+        let correction = PeerMessage::TimeCorrection { term: Term(7), index: Index(9) };
+        let correction_bytes = [&[3][..], &[0xff; 9], &[1, 7, 9]].concat();
+        for (message, bytes) in [(log_time, vec![3, 0, 9, 7]), (correction, correction_bytes)] {
+            assert_eq!(postcard::to_stdvec(&message).as_ref(), Ok(&bytes));
+            assert_eq!(postcard::from_bytes(&bytes), Ok(message));
+        }
+    }
+
+    #[test]
+    fn every_variant_keeps_its_pinned_bytes() {
+        let golden =
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/messages.txt"));
+        let pins: Vec<_> = golden.lines().filter(|it| it.starts_with("GatewayMessage::")).collect();
+        assert!(pins.len() >= 8, "{pins:?}");
+        for pin in pins {
+            let words: Vec<_> = pin.splitn(3, ' ').collect();
+            let message: PeerMessage = serde_json::from_str(words[2]).expect(pin);
+            let bytes = postcard::to_stdvec(&message).expect("writing to memory cannot fail");
+            assert_eq!(bytes.iter().map(|it| format!("{it:02x}")).collect::<String>(), words[1]);
+            assert_eq!(postcard::from_bytes(&bytes), Ok(message));
+        }
+    }
+}
