@@ -106,25 +106,15 @@ fn failing_fast_needs_a_full_deadline_without_a_leader() {
 
 /// Answering a request frees its share of the limit.
 #[test]
-fn requests_beyond_the_pending_limit_are_refused_on_arrival() {
+fn requests_beyond_the_pending_limit_wait_for_capacity() {
     let mut gateway = follower();
-    let limit_bytes = options().pending_bytes_max;
-    let mut accepted = 0;
-    loop {
-        submit(&mut gateway, ALICE, accepted, vec![increment()]);
-        if let Some((slot, answer)) = answers(&mut gateway).pop() {
-            let too_much = Refusal::TooMuchPending { limit_bytes };
-            assert_eq!((slot, answer), (accepted, Answer::Refused(too_much)));
-            break;
-        }
-        accepted += 1;
-        assert!(gateway.pending_bytes() <= limit_bytes);
-    }
-    assert_eq!(forwarded_sequences(&mut gateway, LEADER), (1..=accepted).collect::<Vec<u64>>());
+    submit(&mut gateway, ALICE, 0, vec![increment(); 100]);
+    assert!(gateway.pending_bytes() <= options().pending_bytes_max);
+    let admitted = forwarded_sequences(&mut gateway, LEADER);
+    assert!(admitted.len() < 100 && admitted.iter().copied().eq(1..=admitted.len() as u64));
+    assert_eq!(answers(&mut gateway), []);
     applied(&mut gateway, 1);
-    gateway.take_answers();
-    submit(&mut gateway, ALICE, accepted + 1, vec![increment()]);
-    assert_eq!(answers(&mut gateway), [], "there is capacity again");
+    assert_eq!(forwarded_sequences(&mut gateway, LEADER), [admitted.len() as u64 + 1]);
 }
 
 /// Tens of thousands of requests can complete at once and in any order, while all other clients

@@ -1,7 +1,7 @@
 //! ReadIndex requests, stale reads and WAITINDEX.
 
 use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
-use raft_server::gateway::{PendingRead, Request, Slot};
+use raft_server::gateway::{ClientId, PendingRead, Request, Slot};
 use raft_server::kv::command::{Bytes, Command, Outcome, Query};
 use raft_server::kv::encoding;
 use raft_server::raft::types::{self, Index, Term, Timestamp};
@@ -149,7 +149,9 @@ fn a_stale_read_needs_no_leader() {
 fn a_wait_ends_at_its_index_or_its_timeout() {
     let mut gateway = follower();
     let wait = |index, ticks| Request::Wait { index: Index(index), ticks };
-    submit(&mut gateway, ALICE, 0, vec![wait(7, 20), wait(7, 5), wait(8, 1000)]);
+    for (number, wait) in (0..).zip([wait(7, 20), wait(7, 5), wait(8, 1000)]) {
+        submit(&mut gateway, ClientId(number), number, vec![wait]);
+    }
     let slots =
         |reads: Vec<PendingRead>| -> Vec<u64> { reads.iter().map(|read| read.slot.0).collect() };
     assert!(!gateway.has_queries(Index(6)));

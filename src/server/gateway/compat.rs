@@ -191,21 +191,10 @@ impl Gateway {
         self.take_outgoing(to).into_iter().filter_map(GatewayMessage::of).collect()
     }
 
-    /// Refuses or accepts each request on its own, and never lets one wait for capacity.
+    /// Submits a request as a pipeline of its own, so that no earlier refusal extends to it.
     pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let request = request::Request::from(request);
-        let (footprint, request) = (request.footprint(), request.kind);
-        let is_full = || (!self.has_capacity(footprint.bytes)).then(|| self.too_much_pending());
-        match self.refusal(&request, footprint).or_else(is_full) {
-            Some(refusal) => {
-                self.answers.push(answer::Answered {
-                    client,
-                    slot,
-                    answer: answer::Answer::Refused(refusal),
-                });
-            }
-            None => self.accept(client, slot, request, footprint),
-        }
+        self.end_pipeline(client);
+        self.submit_request(client, slot, request.into());
     }
 
     pub fn submit_pipelined(&mut self, client: ClientId, slot: Slot, request: Request) {

@@ -41,8 +41,6 @@ pub(super) struct Connection {
     /// Copies of the reads that were released before an earlier one was answered, in order. They
     /// must execute again if that one does.
     pub(super) released_reads: VecDeque<(Slot, Statement)>,
-    /// False only for a client of the released `Gateway::submit`.
-    pub(super) is_pipelined: bool,
     /// The refusal that extends to the rest of the current pipeline.
     pub(super) refusal: Option<Refusal>,
     /// Up to this tick, the time that passes does not count toward the deadline of a request.
@@ -290,11 +288,11 @@ impl Gateway {
     /// Answers a request, if it is still pending. A refusal may extend to the later requests of its
     /// pipeline.
     pub(super) fn answer(&mut self, client: ClientId, slot: Slot, answer: Answer) {
-        let is_pipelined = |it: &Connection| it.is_pipelined && it.pending.get(slot).is_some();
+        let is_pending = |it: &Connection| it.pending.get(slot).is_some();
         match answer {
             Answer::Refused(refusal)
                 if refusal.invites_retry()
-                    && self.connections.get(&client).is_some_and(is_pipelined) =>
+                    && self.connections.get(&client).is_some_and(is_pending) =>
             {
                 self.refuse_pipeline(client, slot, refusal); // ext::pipeline
             }

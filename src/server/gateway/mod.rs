@@ -178,7 +178,6 @@ impl Gateway {
     ) {
         let (footprint, request) = (request.footprint(), request.kind);
         let connection = self.connections.entry(client).or_default();
-        connection.is_pipelined = true;
         if let Some(refusal) = connection.refusal {
             self.refuse_on_arrival(client, slot, refusal); // ext::pipeline
         } else if self.may_refuse(footprint)

@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::answer::Answer;
-use super::connection::{Connection, Stage};
+use super::connection::Connection;
 use super::message::{PeerMessage, ReadRequestId};
 use super::request::PendingRead;
 use super::{ClientId, Gateway, Slot};
@@ -333,15 +333,7 @@ impl Gateway {
         let Ok(position) = reads.binary_search_by_key(&read.slot, |(slot, _)| *slot) else {
             return; // it has been refused
         };
-        // Outside a pipeline, each WAITINDEX returns at its own timeout.
-        let is_wait =
-            || connection.pending.get(read.slot).is_some_and(|it| it.stage == Stage::Wait);
-        if !connection.is_pipelined && connection.writes_started == 0 && is_wait() {
-            reads.remove(position);
-            self.reads.ready.push(read);
-        } else {
-            reads[position].1 = Some(read.statement);
-        }
+        reads[position].1 = Some(read.statement);
         self.reads.release(client, connection);
     }
 }
