@@ -115,12 +115,10 @@ pub use raft::types::ServerId;
 pub use raft::{Raft, Recovered};
 pub use server::Server;
 
-// The paths at which releases had these modules.
 #[doc(hidden)]
-pub use {
-    cli::bench, cli::client as connector, config::limits, config::naming, node::logging as observe,
-    server::gateway, storage::state_file, transport::tls,
-};
+mod compat;
+#[doc(hidden)]
+pub use compat::root::*;
 
 pub mod config;
 pub mod docs;

@@ -5,11 +5,9 @@
 //! standard input or output, and then a closed pipe is a failure.
 
 mod backup;
-#[doc(hidden)]
-pub mod bench;
+pub(crate) mod bench;
 mod certs;
-#[doc(hidden)]
-pub mod client;
+pub(crate) mod client;
 mod connection;
 mod course;
 mod dev;

@@ -68,11 +68,11 @@ pub struct ServerConfig {
     /// `[backup]`, with this server's path.
     pub backup: Backup,
     /// The same three sections as they are in the file.
-    pub(super) as_written: (Option<Tls>, Auth, Backup),
+    pub(crate) as_written: (Option<Tls>, Auth, Backup),
     /// What the file has in the places that [`ServerConfig::set_server`] has changed.
-    pub(super) original_blocks: BTreeMap<u32, Option<Addresses>>,
+    pub(crate) original_blocks: BTreeMap<u32, Option<Addresses>>,
     /// The origin of each value, keyed by its name in [`ServerConfig::to_lines`].
-    pub(super) origins: Vec<(String, Origin)>,
+    pub(crate) origins: Vec<(String, Origin)>,
 }
 
 /// Where a value comes from.
@@ -260,7 +260,7 @@ impl ServerConfig {
     }
 
     /// Applies the overrides of the optional listen addresses and of the log format.
-    pub(super) fn apply(
+    pub(crate) fn apply(
         &mut self,
         overrides: &ConfigOverrides,
         origin: Origin,

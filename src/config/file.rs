@@ -69,7 +69,7 @@ pub struct ClusterConfig {
     pub path: PathBuf,
     /// The raw contents, which distinguish an explicit value from a default.
     #[serde(skip)]
-    pub(super) raw: toml::Table,
+    pub(crate) raw: toml::Table,
 }
 
 /// A server's id and advertised addresses.

@@ -15,14 +15,13 @@
 //! two values of it in one cluster would make the replicas diverge.
 
 mod backup_directory;
-mod compat;
 mod dashboard;
 mod dependent;
 mod effective;
 mod error;
 mod file;
-pub mod limits;
-pub mod naming;
+pub(crate) mod limits;
+pub(crate) mod naming;
 mod operations;
 mod overrides;
 mod password;
@@ -38,7 +37,7 @@ mod validate;
 mod values;
 
 #[doc(hidden)]
-pub use compat::*;
+pub use crate::compat::config::*;
 pub use dashboard::Dashboard;
 pub use effective::Origin;
 pub(crate) use effective::ServerConfig;
@@ -52,14 +51,15 @@ pub use password::{Password, read_password};
 pub use paths::{expand_home, is_standard_stream};
 pub use places::Addresses;
 pub use sections::{Cluster, Reads, Tuning};
-pub(crate) use sections::{LimitsSection, RaftSection, ServerSection};
-use sections::{StorageSection, TeachingSection};
+pub(crate) use sections::{
+    LimitsSection, RaftSection, ServerSection, StorageSection, TeachingSection,
+};
 pub use security::{Auth, Tls, TlsMode};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
 pub use validate::{check_address, check_advertised};
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 #[cfg(test)]
 mod tests_as_saved;
 #[cfg(test)]

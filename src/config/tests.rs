@@ -19,7 +19,7 @@ pub(super) fn problem(text: &str) -> String {
 }
 
 /// A file whose cluster id is set and whose only server is server 1, with `more` at the front.
-pub(super) fn with(more: &str) -> String {
+pub(crate) fn with(more: &str) -> String {
     format!("cluster.id = \"blue\"\n{more}\n{SERVER}")
 }
 

@@ -27,7 +27,7 @@
 //! | [`dedup`] | detection of retried requests (§8) |
 //! | `rights` | whether a user may run a command |
 //! | `overdue` | detects the reads that the state is too old for |
-//! | [`types`] | the commands of each data type: syntax and execution |
+//! | `commands` | the commands of each data type: syntax and execution |
 //! | [`glob`] | the patterns of KEYS, SCAN and users' rights |
 //! | `reply` | what a request gets back |
 //! | `request` | statements and proposals, their cost, and their encoding in the log |
@@ -39,8 +39,6 @@
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
 //! | `read_keys` | the keys that a request reads, for CLIENT TRACKING |
 //! | `access`, `arity`, `read_context` | a command's rights and arguments; a read's clock |
-//!
-//! [`command`] has only the adapters for released programs.
 
 pub(crate) mod access;
 pub(crate) mod arity;
@@ -48,9 +46,7 @@ pub(crate) mod budget;
 pub(crate) mod bytes;
 pub mod cluster;
 mod collections;
-pub mod command;
-pub mod commands;
-mod compat;
+pub(crate) mod commands;
 mod compound;
 pub(crate) mod database;
 pub mod dedup;
@@ -85,9 +81,7 @@ mod validate;
 mod tests;
 
 #[doc(hidden)]
-pub use commands as types;
-#[doc(hidden)]
-pub use compat::*;
+pub use crate::compat::kv::*;
 pub use machine::StateMachine;
 pub use read_context::ReadClock;
 pub use request::encoding::{DecodeError, check};

@@ -47,22 +47,20 @@ mod bootstrap;
 mod client;
 mod client_port;
 mod commands;
-mod compat;
 mod context;
 mod crash;
 mod cut_off;
 mod dashboard;
 mod disk_monitor;
 pub(crate) mod dry_run;
-mod error;
+pub(crate) mod error;
 mod fast_path;
 mod http;
 mod http_port;
 mod inputs;
 mod inquiries;
 pub(crate) mod lifecycle;
-#[doc(hidden)]
-pub mod logging;
+pub(crate) mod logging;
 mod metrics;
 mod scheduled_backups;
 mod shared;
@@ -80,11 +78,11 @@ pub use self::addresses::cached_addresses;
 pub use self::auth::reset::request_password_reset;
 pub use self::bootstrap::WhenEmpty;
 pub use self::client::Scripts;
-#[doc(hidden)]
-pub use self::compat::*;
 pub(crate) use self::error::is_rolled_back;
 pub use self::error::{MajorityLost, ServeError};
 pub use self::shared::faults::crash::allow_crash_fault;
+#[doc(hidden)]
+pub use crate::compat::node::*;
 
 use self::client_port::ClientPort;
 // `ShutdownReason` is the released enum here.

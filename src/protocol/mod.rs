@@ -27,18 +27,15 @@
 
 pub mod acl;
 pub mod commands;
-mod compat;
 pub mod introspect;
 pub(crate) mod session;
 pub(crate) mod topology;
 pub(crate) mod types;
 pub mod wire;
 
+#[doc(hidden)]
+pub use crate::compat::protocol::*;
 pub use commands::{ScriptCache, ScriptKind};
-#[doc(hidden)]
-pub use compat::*;
-#[doc(hidden)]
-pub use session::compat::{ClientRequest, Incoming, Step};
 pub(crate) use session::{LocalSteps, SessionReport, SubscriptionRequest, UsageStep};
 pub use session::{REDIS_VERSION, Session};
 pub(crate) use types::MemberOutcome;

@@ -26,14 +26,14 @@
 //! The core does not notify a removed server; `server/exclusion.rs` does. It times out and requests
 //! pre-votes, but servers that have a live leader reject them, so it causes no disruption (S81).
 
-#[doc(hidden)]
-pub use super::compat::membership::*;
 use super::event::Event;
 use super::progress::Progress;
 use super::quorum::Membership;
 use super::replication::Leader;
 use super::types::{Index, Payload, ServerId};
 use super::{Raft, Refused, Role};
+#[doc(hidden)]
+pub use crate::compat::raft::membership::*;
 
 /// A non-voting server that is catching up (diss. §4.2.1).
 ///

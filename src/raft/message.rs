@@ -11,9 +11,9 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-#[doc(hidden)]
-pub use super::compat::message::*;
 use super::types::{Bytes, Entry, EntryId, Index, NUMBER_MAX, Payload, SnapshotId, Term};
+#[doc(hidden)]
+pub use crate::compat::raft::message::*;
 
 /// The sequence number of a round of heartbeats within a term.
 ///

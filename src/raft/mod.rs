@@ -61,7 +61,6 @@ pub mod types;
 
 mod append_entries;
 mod commit;
-mod compat;
 mod election;
 mod ext;
 mod inspect;
@@ -69,12 +68,10 @@ mod replication;
 mod replies;
 mod request_vote;
 mod snapshot;
-mod timer;
+pub(crate) mod timer;
 
 use std::collections::{BTreeMap, VecDeque};
 
-#[doc(hidden)]
-pub use self::compat::root::*;
 pub use self::election::{Candidate, Follower};
 pub use self::ext::pre_vote::PreCandidate;
 pub use self::ext::stalled_disk::DISK_STALL_TIMEOUTS;
@@ -86,6 +83,8 @@ pub use self::replication::Leader;
 pub use self::replies::{PendingReplies, PendingSnapshotReply};
 pub use self::snapshot::{SnapshotTransferId, SnapshotWork, Snapshots};
 pub use self::timer::ElectionTimer;
+#[doc(hidden)]
+pub use crate::compat::raft::*;
 
 use self::durability::Durable;
 use self::event::Event;

@@ -19,12 +19,12 @@
 //! A leader that steps down fails its unconfirmed reads, and their requesters retry with the next
 //! leader. One read here can stand for many client reads, because the gateway batches them.
 
-#[doc(hidden)]
-pub use super::compat::read_index::*;
 use super::message::HeartbeatSeq;
 use super::replication::Leader;
 use super::types::{Index, ServerId};
 use super::{Raft, Refused, Role};
+#[doc(hidden)]
+pub use crate::compat::raft::read_index::*;
 
 /// The caller's identifier for a read. The core does not interpret it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -7,9 +7,9 @@ use std::fmt;
 use byteview::ByteView;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use super::compat::types::*;
 use super::quorum::Membership;
+#[doc(hidden)]
+pub use crate::compat::raft::types::*;
 
 /// Identifies a server. A server that has lost its disk must not simply restart under its old id,
 /// because it has forgotten its votes and acknowledgements.

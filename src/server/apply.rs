@@ -16,14 +16,13 @@ use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
 use crate::raft::types::{Entry, Index, Payload, SnapshotId};
-use crate::server::gateway::ClientId;
-use crate::server::gateway::request::PendingRead;
+use crate::server::gateway::{ClientId, PendingRead};
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
 const PREFETCH_TASKS: usize = 32;
 
 /// The length of the longest command that can be short.
-pub(super) const SHORT_ENTRY_BYTES_MAX: usize = 4096;
+pub(crate) const SHORT_ENTRY_BYTES_MAX: usize = 4096;
 
 /// The results so far are reported after an entry that takes this long.
 const REPORT_AFTER_US: u64 = 10_000;

@@ -8,8 +8,8 @@ use crate::raft::durability::WriteTicket;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
 use crate::raft::{ConnectionId, Refused, SnapshotTransferId};
+use crate::server::gateway::Request;
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
-use crate::server::gateway::request::Request;
 use crate::server::gateway::{ClientId, Slot};
 
 impl Server {

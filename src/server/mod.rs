@@ -65,7 +65,6 @@ pub(crate) mod apply;
 pub(crate) mod blocking;
 pub(crate) mod bootstrap;
 pub mod clock;
-mod compat;
 pub(crate) mod coverage;
 pub(crate) mod executed;
 mod ext;
@@ -79,8 +78,6 @@ mod write;
 
 pub use self::apply::ApplyLimits;
 use self::clock::LogClock;
-#[doc(hidden)]
-pub use self::compat::*;
 pub use self::executed::StoreStats;
 pub use self::ext::divergence;
 pub use self::ext::exclusion::{Exclusion, RemovalNotice};
@@ -91,6 +88,8 @@ pub use self::ext::users::RecoveredUsers;
 use self::gateway::Gateway;
 pub use self::handoff::{LocalHandoff, SnapshotHandoff};
 pub use self::outputs::Work;
+#[doc(hidden)]
+pub use crate::compat::server::*;
 use crate::kv::cluster::ClusterState;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, ServerId, Term};
@@ -100,7 +99,7 @@ use crate::raft::{self, Raft, Recovered};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     raft: Raft,
-    gateway: Gateway,
+    pub(crate) gateway: Gateway,
     clock: LogClock,
     /// The last entry of the log, when the clock last observed it.
     last_entry: EntryId,

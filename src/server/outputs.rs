@@ -8,9 +8,8 @@ use crate::raft::durability::Write;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
 use crate::raft::{Apply, Raft, SnapshotWork};
-use crate::server::gateway::Gateway;
-use crate::server::gateway::answer::Answered;
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
+use crate::server::gateway::{Answered, Gateway};
 
 /// Which `take_*` methods have something to return. Each flag stays set until all of it is taken.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -56,21 +56,20 @@
 //! starts from a corrupted disk: runs only try recovery on a corrupted copy, and the journal's own
 //! tests do the rest. A run is too short for tombstones to be pruned or ONCE clients to expire.
 
-mod base;
+pub(crate) mod base;
 pub(crate) mod check;
-mod compat;
 #[cfg(feature = "lab")]
 pub mod lab;
 pub mod linearizability;
-mod nemesis;
+pub(crate) mod nemesis;
 pub mod plan;
 mod run;
-mod workload;
+pub(crate) mod workload;
 pub mod world;
 
-pub use base::{CheckResult, Random, Stats, Trace, Violation};
 #[doc(hidden)]
-pub use compat::*;
+pub use crate::compat::sim::*;
+pub use base::{CheckResult, Random, Stats, Trace, Violation};
 pub use nemesis::{Fault, FaultKind, Kinds};
 pub(crate) use run::run_with_coverage;
 pub use run::{

@@ -19,9 +19,7 @@ pub mod directory;
 pub mod disk;
 pub mod journal;
 pub mod snapshot;
-#[doc(hidden)]
-pub mod state_file;
+pub(crate) mod state_file;
 
-mod compat;
 #[doc(hidden)]
-pub use compat::*;
+pub use crate::compat::storage::*;

@@ -25,7 +25,7 @@ use crate::config::limits::{
 use crate::raft::types::ServerId;
 
 #[doc(hidden)]
-pub use super::compat::dial_names::*;
+pub use crate::compat::transport::dial::*;
 
 /// The usual timeout for establishing a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(CONNECT_MS_MAX);

@@ -14,13 +14,13 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::channel::Channel;
-#[doc(hidden)]
-pub use super::compat::link_names::*;
 use super::dial::Dialled;
 use super::fragments::FragmentQueue;
 use super::frame::Notice;
 use super::secure::TlsSession;
 use super::socket;
+#[doc(hidden)]
+pub use crate::compat::transport::link::*;
 use crate::config::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
 use crate::server::gateway::message::MessageBatch;
 

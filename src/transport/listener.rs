@@ -30,7 +30,7 @@ use crate::raft::types::ServerId;
 use crate::server::gateway::message::MessageBatch;
 
 #[doc(hidden)]
-pub use super::compat::listener_names::*;
+pub use crate::compat::transport::listener::*;
 
 /// How long the accept loop sleeps after a failure that would otherwise repeat at once.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(ACCEPT_BACKOFF_MS);
@@ -366,7 +366,7 @@ impl Inbound {
         self.reader.notice.take()
     }
 
-    pub(super) fn receive_with(
+    pub(crate) fn receive_with(
         &mut self,
         receive: impl Fn(&TcpStream, &mut [u8]) -> io::Result<usize>,
     ) -> Result<Option<MessageBatch>, ReceiveError> {

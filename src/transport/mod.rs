@@ -26,8 +26,7 @@ pub mod listener;
 pub(crate) mod secure;
 pub(crate) mod send_queue;
 pub mod socket;
-pub mod tls;
+pub(crate) mod tls;
 
-mod compat;
 #[doc(hidden)]
-pub use compat::*;
+pub use crate::compat::transport::*;

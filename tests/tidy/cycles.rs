@@ -36,9 +36,7 @@ fn names_used(module: &str, path: &[String], code: &str) -> Vec<String> {
 }
 
 fn graph(module: &str, files: &[(PathBuf, String)]) -> Graph {
-    let files =
-        files.iter().filter(|(file, _)| !file.with_extension("").iter().any(|it| it == "compat"));
-    let files: Vec<_> = files.map(|(file, code)| (file, module_path(file), code)).collect();
+    let files: Vec<_> = files.iter().map(|(file, code)| (file, module_path(file), code)).collect();
     let parts: BTreeSet<&String> = files.iter().filter_map(|(_, path, _)| path.first()).collect();
     let (root_file, _, root_code) =
         files.iter().find(|(_, path, _)| path.is_empty()).expect("a mod.rs");
@@ -57,7 +55,7 @@ fn graph(module: &str, files: &[(PathBuf, String)]) -> Graph {
     for (file, path, code) in &files {
         let Some(from) = path.first() else { continue };
         for name in names_used(module, path, code) {
-            // Anything else is defined in `mod.rs`, or is an old name from `compat.rs`.
+            // Anything else is defined in `mod.rs`.
             let to = defined_in.get(&name).map_or(ROOT, String::as_str);
             if to != from {
                 graph.entry(from.clone()).or_default().insert(to.to_owned(), (*file).clone());

@@ -6,7 +6,7 @@ use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_co
 
 /// The paths that each layer may use, besides its own, the limits and the naming of servers. `*` is
 /// all. A module belongs to the innermost layer that contains it.
-const LAYERS: [(&str, &[&str]); 30] = [
+const LAYERS: [(&str, &[&str]); 31] = [
     ("config::limits", &[]),
     ("config::naming", &[]),
     ("docs", &[]),
@@ -25,7 +25,6 @@ const LAYERS: [(&str, &[&str]); 30] = [
             "raft::types",
             "kv::budget",
             "kv::bytes",
-            "kv::command",
             "kv::read_context",
             "kv::reply",
             "kv::request",
@@ -38,7 +37,6 @@ const LAYERS: [(&str, &[&str]); 30] = [
             "kv::access",
             "kv::arity",
             "kv::bytes",
-            "kv::command",
             "kv::database",
             "kv::request",
             "kv::store::Change",
@@ -98,6 +96,7 @@ const LAYERS: [(&str, &[&str]); 30] = [
             "config::small_file",
         ],
     ),
+    ("compat", &["*"]),
     ("cli", &["*"]),
     ("cli::bench::command", &["*"]),
     ("cli::client::blocking", &["cli::client", "cli::exit"]),
@@ -114,7 +113,8 @@ fn allowed(module: &str, path: &str) -> bool {
     let target = layer_of(path).map_or(path, |(target, _)| target);
     // An edge to a layer does not extend to the layers inside it.
     let leads_there = |edge: &str| is_within(path, edge) && is_within(edge, target);
-    [layer, "config::limits", "config::naming"].contains(&target)
+    // `adapters.rs` checks the uses of `compat`.
+    [layer, "config::limits", "config::naming", "compat"].contains(&target)
         || edges.iter().any(|edge| *edge == "*" || leads_there(edge))
 }
 

@@ -22,7 +22,6 @@
 
 mod client;
 pub(crate) mod command;
-mod compat;
 mod driver;
 mod error;
 mod gaps;
@@ -39,8 +38,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-#[doc(hidden)]
-pub use compat::*;
 pub use driver::Progress;
 pub use error::{BenchError, RunError};
 pub(crate) use options::BenchOptions;

@@ -7,7 +7,6 @@
 
 mod budget;
 mod clients;
-mod compat;
 mod course;
 mod operations;
 mod replication;
@@ -21,8 +20,6 @@ mod version_1;
 
 pub(crate) use budget::*;
 pub use clients::*;
-#[doc(hidden)]
-pub use compat::*;
 pub(crate) use course::*;
 pub use operations::*;
 pub use replication::*;

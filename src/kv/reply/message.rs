@@ -11,7 +11,7 @@ use super::{Error, InvalidRequest, Refused, TransactionError, Unknown};
 use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::users::UsersError;
 
-pub(super) const NO_TIME_OF_DAY: &str = "TIME needs cluster version 6, and the cluster is at \
+pub(crate) const NO_TIME_OF_DAY: &str = "TIME needs cluster version 6, and the cluster is at \
                                          version 1: upgrade every server; STATUS shows which are \
                                          left";
 

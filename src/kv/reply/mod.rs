@@ -13,10 +13,9 @@
 //! | `read.rs` | the results of a read that are not a reply yet |
 //! | `legacy.rs` | the form in which a cached reply is stored and hashed |
 
-pub(crate) mod compat;
 mod error;
 pub(crate) mod legacy;
-mod message;
+pub(crate) mod message;
 mod read;
 
 pub use error::TransactionError;

@@ -17,7 +17,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::rdb;
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
-pub(in crate::kv) const OVERHEAD_BYTES: usize = 64;
+pub(crate) const OVERHEAD_BYTES: usize = 64;
 
 /// Estimated overhead of each item in a list: its handle and its length.
 const ITEM_BYTES: usize = 40;
@@ -276,7 +276,7 @@ impl Action {
         }
     }
 
-    pub(in crate::kv) fn complexity(&self) -> Complexity {
+    pub(crate) fn complexity(&self) -> Complexity {
         match self {
             Action::Command(command) => match command {
                 _ if command.returns_old_value() => Complexity::Element,

@@ -23,7 +23,7 @@
 
 mod bounded;
 mod failed;
-pub(in crate::kv) mod legacy;
+pub(crate) mod legacy;
 #[cfg(test)]
 mod tests;
 

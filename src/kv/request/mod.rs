@@ -20,7 +20,7 @@
 
 pub(crate) mod coalesce;
 mod command;
-pub(super) mod cost;
+pub(crate) mod cost;
 pub(crate) mod encoding;
 mod query;
 pub(crate) mod range;

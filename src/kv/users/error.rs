@@ -13,10 +13,10 @@ macro_rules! errors {
         }
 
         impl UsersError {
-            pub(in crate::kv) const ALL: &[UsersError] = &[$(UsersError::$name),*];
+            pub(crate) const ALL: &[UsersError] = &[$(UsersError::$name),*];
 
             /// The error as RESP writes it: a minus sign, the code and the message.
-            pub(in crate::kv) fn reply(self) -> &'static str {
+            pub(crate) fn reply(self) -> &'static str {
                 match self {
                     $(UsersError::$name => $reply,)*
                 }

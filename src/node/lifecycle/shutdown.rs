@@ -196,7 +196,7 @@ mod tests {
 
     use super::*;
     use crate::config::LimitsSection;
-    use crate::kv::command::Query;
+    use crate::kv::request::{Action, Query, Statement};
     use crate::node::client::MemoryBudget;
     use crate::node::shared::testing::Harness;
     use crate::server::gateway::{ClientId, Request, Slot};
@@ -205,8 +205,8 @@ mod tests {
     #[test]
     fn a_disk_that_fails_while_the_server_stops_ends_it_at_once() {
         let harness = Harness::follower_of_three();
-        let read = Request::Read(Query::Count);
-        harness.server.update(|server| server.submit([(ClientId(1), Slot(0), read)]));
+        let read = Request::read(Statement::in_first(Action::Query(Query::Count)));
+        harness.server.update(|server| server.submit_requests([(ClientId(1), Slot(0), read)]));
         let (shutdown, reasons) = bounded(1);
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();

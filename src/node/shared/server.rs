@@ -362,16 +362,17 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::command::{Command as Write, Query, encoding};
+    use crate::kv::request::{Action, Command as Write, Cost, Proposal, Query, Statement};
     use crate::node::shared::testing::{Harness, leader_of_one};
     use crate::raft::types::Command;
     use crate::server::gateway::message::{MessageBatch, PeerMessage};
-    use crate::server::gateway::{ClientId, Request, Slot};
+    use crate::server::gateway::{ClientId, Request, RequestKind, Slot};
 
     /// Submits a write that the gateway refuses at once.
     fn submit_oversized_write(server: &mut Server) {
-        let write = Request::Write(Command::from(&[0; 20_000][..]));
-        server.submit([(ClientId(1), Slot(0), write)]);
+        let kind = RequestKind::Write(Command::from(&[0; 20_000][..]));
+        let write = Request { kind, cost: Cost::default() };
+        server.submit_requests([(ClientId(1), Slot(0), write)]);
     }
 
     /// L15: nothing is sent under the lock, or a slow client would stop the whole server.
@@ -386,10 +387,11 @@ mod tests {
     #[test]
     fn only_one_apply_batch_is_in_flight() {
         let harness = Harness::new(leader_of_one());
-        let read = |id| [(ClientId(id), Slot(0), Request::StaleRead(Query::Count))];
-        harness.server.update(|server| server.submit(read(1)));
+        let count = Statement::in_first(Action::Query(Query::Count));
+        let read = |id| [(ClientId(id), Slot(0), Request::stale_read(count.clone()))];
+        harness.server.update(|server| server.submit_requests(read(1)));
         harness.batches.receive(Some(Instant::now())).expect("the first batch");
-        harness.server.update(|server| server.submit(read(2)));
+        harness.server.update(|server| server.submit_requests(read(2)));
         harness.server.report_executed(Executed::default(), None, false);
         assert!(!harness.batches.is_pending(), "the first batch is not complete");
         harness.server.report_executed(Executed::default(), None, true);
@@ -438,9 +440,10 @@ mod tests {
     fn the_log_writer_sleeps_while_the_disk_is_full() {
         let harness = Harness::new(leader_of_one());
         let write = Write::Increment { key: b"n".to_vec().into(), delta: 1 };
-        let write = Request::Write(Command(encoding::encode(&write.into())));
+        let write =
+            Request::write(&Proposal::Single(Statement::in_first(Action::Command(write))), 0);
         harness.server.update(|server| server.set_free_space(0));
-        harness.server.update(|server| server.submit([(ClientId(1), Slot(0), write)]));
+        harness.server.update(|server| server.submit_requests([(ClientId(1), Slot(0), write)]));
         let mut wakeups = 0;
         // What the log writer does when it cannot reserve any space.
         while harness.log_writer.wait_timeout(Duration::ZERO) {

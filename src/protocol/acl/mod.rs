@@ -19,9 +19,9 @@ mod denial;
 pub(crate) mod render;
 mod rights;
 
-#[doc(hidden)]
-pub use super::compat::functions::{generated_password, get_user, list, user_names};
 pub use super::types::{AclCommand, Credential, ParsedRule, Secret};
+#[doc(hidden)]
+pub use crate::compat::protocol::acl::*;
 pub(super) use check::Checker;
 pub use confine::KeyFilter;
 pub(super) use confine::confine;

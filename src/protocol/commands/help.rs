@@ -1,9 +1,9 @@
 //! HELP, which should be enough to learn the server from netcat alone.
 
+#[doc(hidden)]
+pub use crate::compat::protocol::commands::help::*;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Section, Spec, is};
-#[doc(hidden)]
-pub use crate::protocol::compat::functions::help;
 use crate::protocol::types::Reply;
 
 use super::table::{find, listed};

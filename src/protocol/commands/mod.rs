@@ -21,7 +21,6 @@
 
 mod acl;
 mod backup;
-mod compat;
 mod connection;
 mod docs;
 mod fault;
@@ -38,7 +37,7 @@ mod scripts;
 mod server;
 mod settings;
 mod suggest;
-mod table;
+pub(crate) mod table;
 mod tools;
 mod topology;
 mod tracking;
@@ -51,12 +50,13 @@ use crate::kv::commands::Arguments;
 use crate::kv::database::Database;
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, TrackingOptions};
 
-pub use crate::protocol::types::Arity;
 #[doc(hidden)]
-pub use compat::*;
-pub(super) use connection::{Credentials, Hello};
+pub use crate::compat::protocol::commands::*;
+pub use crate::protocol::types::Arity;
+pub(crate) use connection::{Credentials, Hello};
 pub(super) use key_positions::is_key;
-pub(super) use parse::{Context, parse, parse_found};
+pub(super) use parse::parse_found;
+pub(crate) use parse::{Context, parse};
 pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
@@ -74,7 +74,7 @@ type Parsed = Result<Invocation, InvalidRequest>;
 
 /// A parsed command, classified by what handles it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Invocation {
+pub(crate) enum Invocation {
     /// The server executes it.
     Request(ClientRequest),
     /// Parsing has already produced the reply.
@@ -98,7 +98,7 @@ impl Invocation {
 
 /// A command that the session executes without the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum SessionCommand {
+pub(crate) enum SessionCommand {
     Ping {
         message: Option<Bytes>,
     },

@@ -11,7 +11,7 @@ use crate::protocol::types::{ClientRequest, InvalidRequest, Limits};
 
 /// What parsing depends on besides the request.
 #[derive(Clone, Copy)]
-pub(in crate::protocol) struct Context<'a> {
+pub(crate) struct Context<'a> {
     pub limits: &'a Limits,
     pub scripts: &'a dyn ScriptCache,
     /// `None` allows everything.
@@ -31,7 +31,7 @@ impl Context<'_> {
 }
 
 /// Parses a request. `words` must not be empty; the first is the command name.
-pub(in crate::protocol) fn parse(
+pub(crate) fn parse(
     words: &[Bytes],
     context: &Context<'_>,
 ) -> Result<(CommandId, Invocation), InvalidRequest> {

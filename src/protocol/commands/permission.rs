@@ -32,7 +32,7 @@ impl CommandSet {
 }
 
 /// Decides whether a command may run. It is consulted for a wrapped command too.
-pub(in crate::protocol) trait Guard {
+pub(crate) trait Guard {
     /// Called before the arguments are parsed, because parsing can cache a script.
     fn check_command(&self, id: CommandId) -> Result<(), InvalidRequest>;
 

@@ -154,7 +154,7 @@ const LISTED_FIRST: &[&str] = &[
 ];
 
 /// [`LISTED_FIRST`], the commands about a connection or a server, and all other commands on data.
-pub(super) const LISTED: [CommandId; count_listed()] = {
+pub(crate) const LISTED: [CommandId; count_listed()] = {
     let mut listed = [CommandId::at(0); count_listed()];
     let (mut next, mut visited) = (LISTED_FIRST.len(), 0);
     while visited < ROWS {

@@ -301,7 +301,7 @@ impl Session {
         i64::try_from(self.client_id).unwrap_or(i64::MAX)
     }
 
-    pub(super) fn client_info(&self, framing: Framing) -> String {
+    pub(crate) fn client_info(&self, framing: Framing) -> String {
         let (id, peer) = (self.client_id, &self.peer);
         let name = String::from_utf8_lossy(&self.name);
         let user = self.rights().filter(|_| self.has_logged_in());

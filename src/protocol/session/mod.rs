@@ -10,11 +10,10 @@
 //! request or the session is in a special state. The other files each handle one such state.
 
 mod admit;
-pub(super) mod compat;
 mod dispatch;
 mod inspection;
 mod login;
-mod queueing;
+pub(crate) mod queueing;
 mod sentinel;
 mod subscriptions;
 mod tracking;
@@ -27,8 +26,8 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::Watch;
-use crate::protocol::commands::{self, ScriptCache};
-use crate::protocol::types::{ClientRequest, Limits, Reply};
+use crate::protocol::commands::{self, Invocation, ScriptCache};
+use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{CloseReason, Framing, Parser};
 
@@ -186,6 +185,22 @@ impl Session {
         Some(incoming)
     }
 
+    /// Like `next_request`, for a caller that has no server. It holds no request back, and `adapt`
+    /// may replace each command that has passed the checks.
+    pub(crate) fn next_adapted(
+        &mut self,
+        adapt: fn(&mut Session, Invocation, Framing) -> Result<Invocation, InvalidRequest>,
+    ) -> Option<Incoming> {
+        let decoded = self.parser.decode_next()?;
+        let Decoded { what: DecodedKind::Arguments(words), form: framing, bytes } = decoded else {
+            return Some(self.reject_malformed(decoded));
+        };
+        let mut envelope = Envelope::new(&words[0], framing, bytes);
+        let checked = self.check(&mut envelope, &words).and_then(|it| adapt(self, it, framing));
+        let step = self.dispatch(checked, envelope);
+        Some(self.conclude(step, envelope))
+    }
+
     /// Signals the end of the input. Call it after `next_request` has returned `None`. Returns a
     /// [`Step::Close`] if the input ended within a request.
     pub(crate) fn end_input(&mut self) -> Option<Incoming> {
@@ -218,6 +233,11 @@ impl Session {
     /// read failed, which makes the next EXEC abort unless the keys are watched again.
     pub fn complete_watch(&mut self, seen: Option<(u64, Vec<bool>)>) {
         self.transaction.complete_watch(seen);
+    }
+
+    /// The database that SELECT has chosen.
+    pub(crate) fn database(&self) -> Database {
+        self.database
     }
 
     /// Switches to the database of a SELECT. `None` means that the SELECT was refused.

@@ -119,7 +119,7 @@ impl ScriptCache for QueuedScripts<'_> {
 }
 
 /// Those that are left out block, act on the cluster, or change the user or the form of replies.
-pub(super) fn is_local_step(invocation: &Invocation) -> bool {
+pub(crate) fn is_local_step(invocation: &Invocation) -> bool {
     use SessionCommand::{GetName, Help, Id, Info, Select, SetLibraryName, SetLibraryVersion};
     use SessionCommand::{GetRedirect, SetNoEvict, SetNoTouch, TrackingInfo};
     use SessionCommand::{LoadScript, SetName, WhoAmI};
@@ -147,7 +147,7 @@ pub(super) fn is_local_step(invocation: &Invocation) -> bool {
     }
 }
 
-pub(super) fn not_queueable(invocation: &Invocation) -> InvalidRequest {
+pub(crate) fn not_queueable(invocation: &Invocation) -> InvalidRequest {
     let text = match invocation {
         Invocation::Session(_) => {
             "connection commands are not allowed in a transaction; EXEC will execute nothing"

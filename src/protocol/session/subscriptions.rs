@@ -229,7 +229,7 @@ impl Session {
         Step::Push(confirmations)
     }
 
-    pub(in crate::protocol) fn clear_subscriptions(&mut self) {
+    pub(crate) fn clear_subscriptions(&mut self) {
         let old = std::mem::take(&mut self.subscriptions);
         if old.has_replicated() {
             let is_for_sentinel = old.iter().all(|(kind, name)| is_for_sentinel(kind, name));

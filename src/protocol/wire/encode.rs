@@ -113,7 +113,7 @@ impl Protocol {
     }
 
     /// Only RESP3 has maps. The other protocols get a list in which names and values alternate.
-    pub(in crate::protocol) fn encode_map_header(self, pairs: usize, out: &mut Vec<u8>) {
+    pub(crate) fn encode_map_header(self, pairs: usize, out: &mut Vec<u8>) {
         match self {
             Protocol::Resp3 => self.encode_number(b'%', pairs, out),
             Protocol::Resp2 | Protocol::Line(_) => self.encode_number(b'*', 2 * pairs, out),

@@ -20,4 +20,4 @@ pub use parser::{Framing, Parser};
 pub(crate) use value::{DeferredValue, Sink};
 
 #[doc(hidden)]
-pub use super::compat::functions::{Decoded, DecodedKind, resp};
+pub use crate::compat::protocol::wire::*;

@@ -56,9 +56,7 @@ use crate::kv::commands::BlockingCall;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Annotations, Call, Cost, Proposal, Query, Statement};
 use crate::kv::store::Event;
-use crate::server::gateway::ClientId;
-use crate::server::gateway::answer::Answer;
-use crate::server::gateway::request::Request;
+use crate::server::gateway::{Answer, ClientId, Request};
 
 /// What the driver must do for a client.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,7 @@ use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::reply::Reply;
 use crate::kv::request::{RequestId, encoding};
 use crate::raft::types::Command;
-use crate::server::gateway::Refusal;
-use crate::server::gateway::request::RequestKind;
+use crate::server::gateway::{Refusal, RequestKind};
 
 /// One server's waiters and state machine. Submitted requests wait until the test runs them.
 struct Harness {

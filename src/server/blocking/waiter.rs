@@ -9,7 +9,7 @@ use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::server::Unhealthy;
 use crate::server::coverage::{self, Branch};
-use crate::server::gateway::answer::Answer;
+use crate::server::gateway::Answer;
 use crate::server::gateway::{ClientId, Refusal};
 
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";

@@ -3,12 +3,11 @@
 
 use std::collections::VecDeque;
 
-use super::answer::{Answer, Answered};
 use super::ext::large;
 use super::ext::throttle::Window;
-use super::request::{Footprint, RequestKind};
+use super::request::Footprint;
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
-use super::{ClientId, Gateway, Refusal, Slot, is_large};
+use super::{Answer, Answered, ClientId, Gateway, Refusal, RequestKind, Slot, is_large};
 use crate::kv::read_context::ReadClock;
 use crate::kv::request::{Statement, WorkKind};
 use crate::server::coverage::{self, Branch};

@@ -1,9 +1,8 @@
 //! Deadlines: every request is answered within `Options::deadline_ticks`, even without a leader.
 //! A [large](super::ext::large) request gets more time.
 
-use super::answer::Answer;
 use super::connection::Stage;
-use super::{ClientId, Gateway, Refusal, Slot};
+use super::{Answer, ClientId, Gateway, Refusal, Slot};
 
 impl Gateway {
     /// Answers every request whose deadline has passed.

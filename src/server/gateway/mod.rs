@@ -50,12 +50,11 @@
 //! every write that completed before the read arrived.
 
 pub(crate) mod answer;
-mod compat;
 mod connection;
 mod deadline;
 mod ext;
 mod inbox;
-pub mod message;
+pub(crate) mod message;
 mod options;
 mod reads;
 pub(crate) mod request;
@@ -65,7 +64,7 @@ mod writes;
 use std::collections::BTreeMap;
 
 pub use self::answer::Refusal;
-pub use self::compat::{Answer, Answered, PendingRead, Request};
+pub(crate) use self::answer::{Answer, Answered};
 use self::connection::Connection;
 use self::ext::backpressure::Backpressure;
 use self::ext::space::ClusterSpace;
@@ -76,8 +75,8 @@ use self::message::PeerMessage;
 pub use self::options::Options;
 use self::reads::Reads;
 use self::request::Footprint;
-pub(crate) use self::request::is_large;
 pub use self::request::{ClientId, Slot};
+pub(crate) use self::request::{PendingRead, Request, RequestKind, is_large};
 use self::writes::Writes;
 use crate::kv::request::Growth;
 use crate::raft::types::{Index, ServerId, Term};
@@ -127,7 +126,7 @@ pub struct Gateway {
     disk_headroom: Option<(Space, u64)>,
     /// Queued messages for peers. Forwards and ReadIndex requests are built on demand instead.
     outbox: BTreeMap<ServerId, Vec<PeerMessage>>,
-    answers: Vec<answer::Answered>,
+    answers: Vec<Answered>,
 }
 
 impl Gateway {
@@ -170,12 +169,7 @@ impl Gateway {
     ///   until [`end_pipeline`](Self::end_pipeline).
     /// - A request beyond `Options::pending_bytes_max` waits for capacity. The caller must bound
     ///   the total size of its unanswered requests.
-    pub(crate) fn submit_request(
-        &mut self,
-        client: ClientId,
-        slot: Slot,
-        request: request::Request,
-    ) {
+    pub(crate) fn submit_request(&mut self, client: ClientId, slot: Slot, request: Request) {
         let (footprint, request) = (request.footprint(), request.kind);
         let connection = self.connections.entry(client).or_default();
         if let Some(refusal) = connection.refusal {
@@ -218,7 +212,7 @@ impl Gateway {
     }
 
     /// Takes the answers produced since the last call.
-    pub(crate) fn drain_answers(&mut self) -> Vec<answer::Answered> {
+    pub(crate) fn drain_answers(&mut self) -> Vec<Answered> {
         let next = Vec::with_capacity(self.answers.len());
         std::mem::replace(&mut self.answers, next)
     }

@@ -14,10 +14,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::answer::Answer;
 use super::connection::Connection;
 use super::message::{PeerMessage, ReadRequestId};
-use super::request::PendingRead;
+use super::{Answer, PendingRead};
 use super::{ClientId, Gateway, Slot};
 use crate::kv::read_context::ReadClock;
 use crate::kv::reply::ReadResult;

@@ -8,12 +8,10 @@
 //! Every command also carries a *low-water mark*: the lowest sequence number that is still pending.
 //! The state machine executes nothing below the mark, and so need not remember those requests.
 
-use super::answer::Answer;
 use super::ext::large;
 use super::message::PeerMessage;
-use super::request::PendingRead;
 use super::sequence_map::SequenceMap;
-use super::{ClientId, Gateway, Slot, is_large};
+use super::{Answer, ClientId, Gateway, PendingRead, Slot, is_large};
 use crate::kv::reply::Reply;
 use crate::kv::request::{RequestId, Statement, encoding};
 use crate::raft::types::{Command, Entry, Payload, ServerId};

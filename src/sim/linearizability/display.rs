@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Action, Operation, Verdict, Violation};
-use crate::kv::command::Outcome;
+use crate::compat::kv::command::Outcome;
 use crate::kv::request::Condition;
 
 /// One line of a counterexample, such as `c3  [12, 15]  SET "x" -> OK`.

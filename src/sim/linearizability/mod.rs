@@ -52,8 +52,8 @@ use std::collections::BTreeMap;
 
 pub use register::Action;
 
+use crate::compat::kv::command::Outcome;
 use crate::kv::bytes::Bytes;
-use crate::kv::command::Outcome;
 use crate::kv::request::Command;
 use search::{Search, SearchResult};
 

@@ -7,8 +7,8 @@
 use std::collections::{HashMap, HashSet};
 
 use super::Operation;
+use crate::compat::kv::command::Outcome;
 use crate::kv::bytes::Bytes;
-use crate::kv::command::Outcome;
 
 pub(super) enum SearchResult {
     /// All operations that returned can be ordered.

@@ -10,15 +10,14 @@
 //! stream of its own, or every recorded seed changes.
 
 mod bootstrap;
-mod compat;
 mod leases;
 mod mode;
 mod profiles;
 
+#[doc(hidden)]
+pub use crate::compat::sim::plan::*;
 pub(super) use bootstrap::BootstrapPlan;
 pub use bootstrap::{BOOTSTRAP_SEEDS, bootstrap_seed};
-#[doc(hidden)]
-pub use compat::*;
 pub use leases::{LEASE_SEEDS, lease_seed};
 pub use profiles::{DiskProfile, NetworkProfile};
 

@@ -22,12 +22,10 @@ mod stateful;
 mod typed;
 mod users;
 
-pub(super) use clients::{ClientAction, Clients};
+pub(crate) use clients::{ClientAction, Clients};
 pub use history::Counts;
-pub(super) use history::{
-    ClientRequest, HistoryEntry, WAIT_IDS, call_with_id, is_not_executed, op_id_of,
-    op_id_of_command,
-};
+pub(crate) use history::{ClientRequest, HistoryEntry};
+pub(super) use history::{WAIT_IDS, call_with_id, is_not_executed, op_id_of, op_id_of_command};
 pub(super) use pipelines::Pipelines;
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;

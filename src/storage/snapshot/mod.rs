@@ -30,6 +30,5 @@ pub use receiver::Receiver;
 pub use snapshots::{Discovered, Listing, Options, Snapshots, discover, list};
 pub use writer::Writer;
 
-mod compat;
 #[doc(hidden)]
-pub use compat::*;
+pub use crate::compat::storage::snapshot::*;

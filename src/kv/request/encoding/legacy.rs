@@ -17,7 +17,7 @@ use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, RangeLimit, Statement, Watch};
 
 /// Whether version 1 has a layout for the proposal.
-pub(in crate::kv) fn can_express(proposal: &Proposal) -> bool {
+pub(crate) fn can_express(proposal: &Proposal) -> bool {
     match proposal {
         Proposal::Single(it) | Proposal::Once { statement: it, .. } => {
             it.database == Database::FIRST && matches!(it.action, Action::Command(_))
@@ -69,17 +69,17 @@ pub(super) fn decode(body: &[u8]) -> Option<Proposal> {
 }
 
 /// TIME is a range that is empty in two ways, which no client can send.
-pub(in crate::kv) mod query {
+pub(crate) mod query {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::{Query, RangeLimit};
 
-    pub(in crate::kv) fn time() -> Query {
+    pub(crate) fn time() -> Query {
         Query::Range { from: "TIME".into(), to: Some("".into()), limit: RangeLimit::First(0) }
     }
 
     /// Recognizes the range that stands for TIME.
-    pub(in crate::kv) fn recognize(query: Query) -> Query {
+    pub(crate) fn recognize(query: Query) -> Query {
         if matches!(query, Query::Range { .. }) && query == time() { Query::Time } else { query }
     }
 
@@ -93,14 +93,14 @@ pub(in crate::kv) mod query {
 }
 
 /// A limit is one number. That of a page is 2^30 plus its size.
-pub(in crate::kv) mod range_limit {
+pub(crate) mod range_limit {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::{RANGE_PAIRS_MAX, RangeLimit, UNPAGED_RANGE_PAIRS_MAX};
 
     const PAGE_BASE: usize = 1 << 30;
 
-    pub(in crate::kv) fn from_number(number: usize) -> RangeLimit {
+    pub(crate) fn from_number(number: usize) -> RangeLimit {
         match number.checked_sub(PAGE_BASE) {
             Some(pairs @ 1..=RANGE_PAIRS_MAX) => RangeLimit::Page(pairs),
             _ if number <= UNPAGED_RANGE_PAIRS_MAX => RangeLimit::First(number),
@@ -108,7 +108,7 @@ pub(in crate::kv) mod range_limit {
         }
     }
 
-    pub(in crate::kv) fn to_number(limit: RangeLimit) -> usize {
+    pub(crate) fn to_number(limit: RangeLimit) -> usize {
         match limit {
             RangeLimit::First(pairs) if pairs <= UNPAGED_RANGE_PAIRS_MAX => pairs,
             RangeLimit::First(_) | RangeLimit::All => usize::MAX,

@@ -1,9 +1,10 @@
 //! Admission control: a request that cannot succeed is refused on arrival, before it has any
 //! effect.
 
-use crate::server::gateway::answer::{Answer, Answered};
-use crate::server::gateway::request::{Footprint, Request, RequestKind};
-use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
+use crate::server::gateway::request::Footprint;
+use crate::server::gateway::{
+    Answer, Answered, ClientId, Gateway, Refusal, Request, RequestKind, Slot,
+};
 
 impl Gateway {
     /// Refuses all further requests, because the server is shutting down.

@@ -8,10 +8,9 @@
 use std::collections::VecDeque;
 
 use crate::kv::request::Growth;
-use crate::server::gateway::answer::Answer;
 use crate::server::gateway::connection::Stage;
-use crate::server::gateway::request::{Footprint, RequestKind};
-use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
+use crate::server::gateway::request::Footprint;
+use crate::server::gateway::{Answer, ClientId, Gateway, Refusal, RequestKind, Slot};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::server::gateway) struct Backpressure {

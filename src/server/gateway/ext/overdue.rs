@@ -11,9 +11,8 @@
 use crate::kv::reply::{ReadResult, TooOld};
 use crate::raft::types::Index;
 use crate::server::coverage::{self, Branch};
-use crate::server::gateway::answer::Answer;
 use crate::server::gateway::connection::Stage;
-use crate::server::gateway::request::PendingRead;
+use crate::server::gateway::{Answer, PendingRead};
 use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
 
 /// A read is retried for at least this fraction of its deadline.

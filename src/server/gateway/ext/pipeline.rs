@@ -8,9 +8,8 @@
 //! Invariant: no request is refused for a retry once a later write of its connection has been sent.
 
 use crate::server::coverage::{self, Branch};
-use crate::server::gateway::answer::{Answer, Answered};
 use crate::server::gateway::connection::Stage;
-use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
+use crate::server::gateway::{Answer, Answered, ClientId, Gateway, Refusal, Slot};
 
 impl Refusal {
     /// Whether the same request may succeed a moment later. A lack of space lasts until somebody

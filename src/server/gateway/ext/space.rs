@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use crate::kv::request::Growth;
 use crate::raft::types::ServerId;
 use crate::server::gateway::message::PeerMessage;
-use crate::server::gateway::request::{Footprint, RequestKind};
-use crate::server::gateway::{Gateway, Refusal};
+use crate::server::gateway::request::Footprint;
+use crate::server::gateway::{Gateway, Refusal, RequestKind};
 
 /// How much disk space a server has left, in increasing order.
 #[derive(

@@ -19,7 +19,7 @@ const CORRECTION_INCARNATION: u64 = u64::MAX;
 
 /// A message between gateways, as it is encoded. Add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(in crate::server::gateway) enum WireMessage {
+pub(crate) enum WireMessage {
     Forward { incarnation: u64, attempt: u64, part: u64, commands: Vec<Command> },
     ForwardRefused { incarnation: u64, attempt: u64 },
     ReadQuestion { question: ReadRequestId },

@@ -1,14 +1,12 @@
 //! What servers send each other besides Raft's messages: forwarded writes, ReadIndex requests, log
 //! time, state hashes, disk usage and budgets.
 
-pub(super) mod legacy;
+pub(crate) mod legacy;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::Space;
-#[doc(hidden)]
-pub use super::compat::message::*;
 use crate::kv::budget::MemberBudget;
 use crate::kv::request::encoding::{self, DecodeError};
 use crate::raft::message::Message;

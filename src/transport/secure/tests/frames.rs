@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::raft::types::Index;
-use crate::server::gateway::message::GatewayMessage;
-use crate::transport::frame::Frame;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 use crate::transport::link::{PeerLink, Sent};
 use crate::transport::listener::ReceiveError;
 
@@ -16,8 +15,12 @@ fn link() -> (PeerLink, Inbound) {
     (link, acceptor.join().expect("the acceptor does not panic").0.expect("a link"))
 }
 
-fn message(number: u64) -> GatewayMessage {
-    GatewayMessage::StateHash { index: Index(number), hash: !number }
+fn receive(inbound: &mut Inbound) -> Result<Option<MessageBatch>, ReceiveError> {
+    inbound.receive_within(None).expect("there is no timeout")
+}
+
+fn message(number: u64) -> PeerMessage {
+    PeerMessage::StateHash { index: Index(number), hash: !number }
 }
 
 #[test]
@@ -27,14 +30,14 @@ fn a_full_socket_leaves_a_remainder_and_every_frame_arrives_once() {
     let mut send = || {
         let gateway = (sent..sent + 5000).map(message).collect();
         sent += 5000;
-        guard.send(&Frame { raft: Vec::new(), gateway })
+        guard.send_batch(&MessageBatch { raft: Vec::new(), gateway })
     };
     while matches!(send(), Sent::All) {}
     assert!(guard.has_remainder());
     let receiver = thread::spawn(move || {
         let mut received = Vec::new();
         while (received.len() as u64) < sent {
-            received.extend(inbound.receive().expect("it is open").unwrap_or_default().gateway);
+            received.extend(receive(&mut inbound).expect("it is open").unwrap_or_default().gateway);
         }
         (received, inbound)
     });
@@ -48,7 +51,7 @@ fn each_side_notices_that_the_other_has_closed_without_a_tls_alert() {
     let (link, mut inbound) = link();
     assert!(link.check_open(), "TLS leaves nothing unread that looks like a close");
     link.close();
-    assert!(matches!(inbound.receive(), Err(ReceiveError::Closed)));
+    assert!(matches!(receive(&mut inbound), Err(ReceiveError::Closed)));
 
     let (link, start) = (self::link().0, Instant::now());
     while link.check_open() {

@@ -23,8 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::config::limits::TICK_MS;
 use crate::kv::request::encoding::decode_untagged;
 use crate::kv::request::{Action, Statement, WorkKind};
-use crate::server::gateway::answer::Answer;
-use crate::server::gateway::request::RequestKind;
+use crate::server::gateway::{Answer, RequestKind};
 use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
 
 /// The writes in flight of one kind should take about this long in total.

@@ -5,8 +5,7 @@ use crate::kv::request::{
     Action, Call, Command, Proposal, RequestId, ScriptAction, ScriptCall, Statement, encoding,
 };
 use crate::raft::types::{ServerId, Term};
-use crate::server::gateway::Options;
-use crate::server::gateway::request::Request;
+use crate::server::gateway::{Options, Request};
 
 const FAST: u64 = 20;
 const SECOND: u64 = 1_000_000;

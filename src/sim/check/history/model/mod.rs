@@ -139,7 +139,7 @@ impl ReferenceModel {
     }
 
     /// Executes the last entry's proposal, if possible with the choices of the outcome `seen`.
-    pub(in crate::sim) fn execute_like(&mut self, proposal: &Proposal, seen: &Reply) -> Reply {
+    pub(crate) fn execute_like(&mut self, proposal: &Proposal, seen: &Reply) -> Reply {
         if let Some(refusal) = self.refusal_for_lost_text(proposal) {
             return refusal;
         }
@@ -164,12 +164,7 @@ impl ReferenceModel {
     }
 
     /// The result of a statement that only reads, if possible with the choices of `seen`.
-    pub(in crate::sim) fn answer_like(
-        &self,
-        statement: &Statement,
-        index: u64,
-        seen: &Reply,
-    ) -> Reply {
+    pub(crate) fn answer_like(&self, statement: &Statement, index: u64, seen: &Reply) -> Reply {
         let view = self.view(statement.database, index);
         match &statement.action {
             Action::Query(query) => view.query(query),

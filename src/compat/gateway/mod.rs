@@ -1,84 +1,16 @@
 //! Released types and methods, as adapters over the current ones.
 #![allow(missing_docs)]
 
-use serde::{Deserialize, Serialize};
+pub mod message;
 
-use super::message::legacy::WireMessage;
-use super::message::{MalformedGatewayMessage, PeerMessage, ReadRequestId};
-use super::request::{self, RequestKind};
-use super::{ClientId, Gateway, Refusal, Slot, Space, answer};
-use crate::kv::command::{Outcome, Query};
+use self::message::{GatewayMessage, ReadRequestId};
+use crate::compat::kv::command::{Outcome, Query};
 use crate::kv::reply::ReadResult;
 use crate::kv::request::{Cost, RequestId, encoding};
 use crate::raft::types::{Command, Entry, Index, ServerId};
-
-pub(super) mod message {
-    pub use super::GatewayMessage;
-    pub use crate::server::gateway::message::{
-        MalformedGatewayMessage as MalformedForGateway, ReadRequestId as QuestionId,
-    };
-}
-
-/// A message between gateways, as it is encoded.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)]
-pub enum GatewayMessage {
-    Forward { incarnation: u64, attempt: u64, part: u64, commands: Vec<Command> },
-    ForwardRefused { incarnation: u64, attempt: u64 },
-    ReadQuestion { question: ReadRequestId },
-    ReadAnswer { question: ReadRequestId, read_index: Index },
-    ReadRefused { question: ReadRequestId },
-    StateHash { index: Index, hash: u64 },
-    Space(Space),
-}
-
-impl From<GatewayMessage> for PeerMessage {
-    fn from(message: GatewayMessage) -> PeerMessage {
-        PeerMessage::from(match message {
-            GatewayMessage::Forward { incarnation, attempt, part, commands } => {
-                WireMessage::Forward { incarnation, attempt, part, commands }
-            }
-            GatewayMessage::ForwardRefused { incarnation, attempt } => {
-                WireMessage::ForwardRefused { incarnation, attempt }
-            }
-            GatewayMessage::ReadQuestion { question } => WireMessage::ReadQuestion { question },
-            GatewayMessage::ReadAnswer { question, read_index } => {
-                WireMessage::ReadAnswer { question, read_index }
-            }
-            GatewayMessage::ReadRefused { question } => WireMessage::ReadRefused { question },
-            GatewayMessage::StateHash { index, hash } => WireMessage::StateHash { index, hash },
-            GatewayMessage::Space(space) => WireMessage::Space(space),
-        })
-    }
-}
-
-#[doc(hidden)]
-impl GatewayMessage {
-    /// `None` for a message that a server which is driven through the library never sends.
-    pub(crate) fn of(message: PeerMessage) -> Option<GatewayMessage> {
-        Some(match WireMessage::from(message) {
-            WireMessage::Forward { incarnation, attempt, part, commands } => {
-                Self::Forward { incarnation, attempt, part, commands }
-            }
-            WireMessage::ForwardRefused { incarnation, attempt } => {
-                Self::ForwardRefused { incarnation, attempt }
-            }
-            WireMessage::ReadQuestion { question } => Self::ReadQuestion { question },
-            WireMessage::ReadAnswer { question, read_index } => {
-                Self::ReadAnswer { question, read_index }
-            }
-            WireMessage::ReadRefused { question } => Self::ReadRefused { question },
-            WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
-            WireMessage::Space(space) => Self::Space(space),
-            WireMessage::Budget(_) | WireMessage::TermStart(_) => return None,
-        })
-    }
-
-    /// Must succeed before the message is passed to `Server::step`.
-    pub fn check_shape(&self, from: ServerId) -> Result<(), MalformedGatewayMessage> {
-        PeerMessage::from(self.clone()).check_shape(from)
-    }
-}
+use crate::server::gateway::answer;
+use crate::server::gateway::request::{self, RequestKind};
+pub use crate::server::gateway::{ClientId, Gateway, Level, Options, Refusal, Slot, Space};
 
 /// The result of a request. See the [module documentation](super) for what each kind guarantees.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,21 +8,35 @@
 
 use std::sync::Arc;
 
+use crate::compat::kv::command::{Query, Write};
 use crate::kv::bytes::Bytes;
-use crate::kv::command::{Query, Write};
 
-pub use super::Protocol as Dialect;
-use super::wire::Parser;
-use super::{
-    AdminCommand, ClientRequest, CloseReason, Fault, Incoming, Introspection, Limits, Protocol,
-    Route, ScriptCache, Session, Step,
+pub use crate::protocol::Protocol as Dialect;
+use crate::protocol::wire::Parser;
+use crate::protocol::{
+    AdminCommand, CloseReason, Fault, Introspection, Limits, Protocol, Route, ScriptCache, Session,
 };
 pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown};
 pub use reply::Reply;
+pub use session::{ClientRequest, Incoming, Step};
 
+pub(crate) mod commands;
 pub mod error;
-pub(super) mod functions;
+mod functions;
 pub mod reply;
+mod session;
+
+pub(crate) mod acl {
+    pub use super::functions::{generated_password, get_user, list, user_names};
+}
+
+pub(crate) mod wire {
+    pub use super::functions::{Decoded, DecodedKind, resp};
+
+    pub(crate) mod line {
+        pub use crate::compat::protocol::functions::encode_line as encode;
+    }
+}
 
 pub mod explain {
     use crate::protocol::Route;

@@ -1,10 +1,10 @@
 //! The released `Task`, and the functions that take or return released requests.
 #![allow(missing_docs)]
 
-use crate::kv::command::Query;
+use crate::compat::gateway::{ClientId, PendingRead, Request, Slot};
+use crate::compat::kv::command::Query;
 use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Payload, SnapshotId};
-use crate::server::gateway::{ClientId, PendingRead, Request, Slot};
 use crate::server::{Server, apply};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 #![allow(missing_docs)]
 
 pub use self::ShutdownReason as Ending;
-use super::error::Diverged;
-use super::{ServeError, WhenEmpty};
 use crate::config::Effective;
+use crate::node::error::Diverged;
+use crate::node::{ServeError, WhenEmpty};
 use crate::storage::directory::ExpectedIdentity;
 use crate::storage::journal::JournalError;
 use crate::transport::tls::{TlsCredentials, TlsError};
@@ -22,19 +22,19 @@ pub fn serve(config: &Effective) -> Result<(), ServeError> {
 }
 
 pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), ServeError> {
-    super::run_server(&config.current(), when_empty)
+    crate::node::run_server(&config.current(), when_empty)
 }
 
 pub fn adopt(config: &Effective) -> Effective {
-    Effective::of(super::addresses::adopt(&config.current()))
+    Effective::of(crate::node::addresses::adopt(&config.current()))
 }
 
 pub fn expected(config: &Effective) -> ExpectedIdentity {
-    super::lifecycle::options::expected(&config.current())
+    crate::node::lifecycle::options::expected(&config.current())
 }
 
 pub fn credentials(config: &Effective) -> Result<Option<TlsCredentials>, TlsError> {
-    super::lifecycle::reload::credentials(&config.current())
+    crate::node::lifecycle::reload::credentials(&config.current())
 }
 
 /// Moved into the manual.

@@ -1,19 +1,19 @@
 //! Released names and module paths that have since been replaced.
 
-use super::base::{CheckResult, HostId, Micros, Random, Trace};
-use super::check::{DurableState, ReferenceModel, SafetyChecker};
-use super::linearizability::{Action, Operation};
-use super::plan::Plan;
-use super::world::{Directory, Disk, Network, World};
-use super::{Options, Report};
+use crate::compat::kv::command::{Command, Outcome, Query, Write};
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
-use crate::kv::command::{Command, Outcome, Query, Write};
 use crate::kv::reply::Reply;
 use crate::kv::request::RequestId;
 use crate::raft::message::Message;
 use crate::raft::types::EntryId;
 use crate::raft::{Raft, Recovered};
+use crate::sim::base::{CheckResult, HostId, Micros, Random, Trace};
+use crate::sim::check::{DurableState, ReferenceModel, SafetyChecker};
+use crate::sim::linearizability::{Action, Operation};
+use crate::sim::plan::Plan;
+use crate::sim::world::{Directory, Disk, Network, World};
+use crate::sim::{Options, Report};
 use crate::storage::journal::JournalError;
 
 #[doc(hidden)]
@@ -58,6 +58,12 @@ pub mod network {
     pub use crate::sim::world::{Network, Packet, Sent};
 }
 
+pub(crate) mod plan {
+    pub use crate::sim::plan::{
+        ClientProfile as ClientHabits, DiskProfile as DiskHabits, NetworkProfile as NetworkHabits,
+    };
+}
+
 #[doc(hidden)]
 pub mod queue {
     pub use crate::sim::base::{HostId as Place, Micros};
@@ -77,7 +83,7 @@ pub mod report {
 #[deprecated(note = "use `run_with_progress`")]
 #[doc(hidden)]
 pub fn run_telling(options: &Options, progress: impl FnMut(&Report)) -> Report {
-    super::run_with_progress(options, progress)
+    crate::sim::run_with_progress(options, progress)
 }
 
 impl Random {

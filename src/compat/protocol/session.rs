@@ -3,18 +3,15 @@
 //! Such a caller cannot run local steps, learn the cluster version or hold back a SELECT. It also
 //! gets a write or read in the simplest of two forms that can express it.
 
-use super::admit::Envelope;
-use super::queueing::{is_local_step, not_queueable};
-use super::{Session, admit};
+use crate::compat::kv::command::{Action, Proposal, Query, Statement, Write};
 use crate::kv::bytes::Bytes;
-use crate::kv::command::{Action, Proposal, Query, Statement, Write};
 use crate::kv::database::Database;
-use crate::protocol;
 use crate::protocol::acl::{AclCommand, KeyFilter, Secret};
 use crate::protocol::commands::{Invocation, SessionCommand};
+use crate::protocol::session::queueing::{is_local_step, not_queueable};
+use crate::protocol::session::{self, Session};
 use crate::protocol::types::request::{self, ServerCommand};
 use crate::protocol::types::{AdminCommand, Introspection, InvalidRequest, Reply};
-use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{CloseReason, Framing, Protocol};
 
 /// One request from the client, parsed.
@@ -39,9 +36,9 @@ pub enum Step {
     /// Execute this request and send its reply.
     Execute(ClientRequest),
     /// Send this reply. There is nothing to execute.
-    Reply(protocol::Reply),
+    Reply(super::Reply),
     /// Send each of these with [`Protocol::encode_push`]. They take the place of a reply.
-    Push(Vec<protocol::Reply>),
+    Push(Vec<super::Reply>),
     /// Send the pending replies, then [`CloseReason::encode_message`], and close the connection.
     Close(CloseReason),
 }
@@ -142,15 +139,7 @@ impl Session {
     #[doc(hidden)]
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Incoming> {
-        let decoded = self.parser.decode_next()?;
-        let Decoded { what: DecodedKind::Arguments(words), form: framing, bytes } = decoded else {
-            return Some(self.reject_malformed(decoded).into());
-        };
-        let mut envelope = Envelope::new(&words[0], framing, bytes);
-        let checked = self.check(&mut envelope, &words);
-        let checked = checked.and_then(|it| self.without_server(it, framing));
-        let step = self.dispatch(checked, envelope);
-        Some(self.conclude(step, envelope).into())
+        self.next_adapted(Session::without_server).map(Incoming::from)
     }
 
     /// Signals the end of the input. Call it after `next` has returned `None`. Returns a
@@ -173,7 +162,7 @@ impl Session {
         framing: Framing,
     ) -> Result<Invocation, InvalidRequest> {
         use SessionCommand::{Info, Select, SetLibraryName, SetLibraryVersion};
-        let is_queued = self.transaction.is_open();
+        let is_queued = self.is_in_transaction();
         let reply = match invocation {
             Invocation::Session(Select(database)) if !is_queued => {
                 self.complete_select(Some(database));
@@ -187,7 +176,7 @@ impl Session {
                 return Err(InvalidRequest::Other("CLIENT TRACKING needs a server".to_owned()));
             }
             _ if !is_queued => return Ok(invocation),
-            Invocation::Session(Select(database)) if database == self.database => Reply::Ok,
+            Invocation::Session(Select(database)) if database == self.database() => Reply::Ok,
             Invocation::Session(SetLibraryName(_) | SetLibraryVersion(_))
             | Invocation::Reply(Reply::Ok) => Reply::Ok,
             Invocation::Request(request::ClientRequest::MemoryUsage { .. }) => {
@@ -200,14 +189,14 @@ impl Session {
     }
 }
 
-impl From<admit::Incoming> for Incoming {
-    fn from(incoming: admit::Incoming) -> Incoming {
-        let admit::Incoming { step, protocol, bytes, filter, .. } = incoming;
+impl From<session::Incoming> for Incoming {
+    fn from(incoming: session::Incoming) -> Incoming {
+        let session::Incoming { step, protocol, bytes, filter, .. } = incoming;
         let step = match step {
-            super::Step::Execute(request) => Step::Execute(request.into()),
-            super::Step::Reply(reply) => Step::Reply(reply.into()),
-            super::Step::Push(pushes) => Step::Push(pushes.into_iter().map(Into::into).collect()),
-            super::Step::Close(reason) => Step::Close(reason),
+            session::Step::Execute(request) => Step::Execute(request.into()),
+            session::Step::Reply(reply) => Step::Reply(reply.into()),
+            session::Step::Push(pushes) => Step::Push(pushes.into_iter().map(Into::into).collect()),
+            session::Step::Close(reason) => Step::Close(reason),
         };
         Incoming { step, protocol, bytes, filter }
     }

@@ -4,37 +4,35 @@
 
 use std::hash::Hasher;
 
-use super::log::Log;
-use super::message::HeartbeatSeq;
-use super::progress::{Progress, SnapshotTransfer};
-use super::quorum::Membership;
-use super::timer::Rng;
-use super::types::{Index, ServerId, Timestamp};
-use super::{ElectionTimer, Options, Raft, ReadOutcome, Refused, Snapshots};
+use crate::raft::log::Log;
+use crate::raft::message::HeartbeatSeq;
+use crate::raft::progress::{Progress, SnapshotTransfer};
+use crate::raft::quorum::Membership;
+use crate::raft::timer::Rng;
+use crate::raft::types::{Index, ServerId, Timestamp};
+use crate::raft::{ElectionTimer, Options, Raft, ReadOutcome, Refused, Snapshots};
 
-pub(super) mod root {
-    pub use crate::raft::{
-        PendingReplies as Owed, PendingSnapshotReply as OwedInstall, ReadOutcome as DoneRead,
-    };
+pub use crate::raft::{
+    PendingReplies as Owed, PendingSnapshotReply as OwedInstall, ReadOutcome as DoneRead,
+};
 
-    #[deprecated(note = "use `DISK_STALL_TIMEOUTS`")]
-    #[doc(hidden)]
-    pub const DISK_PATIENCE: u32 = crate::raft::DISK_STALL_TIMEOUTS;
-}
+#[deprecated(note = "use `DISK_STALL_TIMEOUTS`")]
+#[doc(hidden)]
+pub const DISK_PATIENCE: u32 = crate::raft::DISK_STALL_TIMEOUTS;
 
-pub(super) mod membership {
+pub(crate) mod membership {
     pub use crate::raft::membership::Learner as Joining;
 }
 
-pub(super) mod message {
+pub(crate) mod message {
     pub use crate::raft::message::{FullyReplicated as Settled, HeartbeatSeq as Round};
 }
 
-pub(super) mod read_index {
+pub(crate) mod read_index {
     pub use crate::raft::read_index::ReadOutcome as DoneRead;
 }
 
-pub(super) mod types {
+pub(crate) mod types {
     pub use crate::raft::types::Timestamp as Stamp;
 
     #[doc(hidden)]

@@ -1,18 +1,21 @@
 //! Names from earlier releases.
 #![allow(deprecated, missing_docs)]
 
+use super::{InvalidRequest, Local, Reply, Request, without_users};
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::{Section, Spec};
-use crate::protocol::compat::{Local, Request, without_users};
 use crate::protocol::types::Limits;
-use crate::protocol::{InvalidRequest, Reply};
 
-use super::table::LISTED;
-use super::{Context, Hello, Invocation, ScriptCache, SessionCommand};
-pub use super::{ScriptCache as ScriptNames, ScriptKind as Purpose};
+use crate::protocol::commands::table::LISTED;
+use crate::protocol::commands::{Context, Hello, Invocation, ScriptCache, SessionCommand};
+pub use crate::protocol::commands::{ScriptCache as ScriptNames, ScriptKind as Purpose};
 pub use CommandSpec as Entry;
+
+pub(crate) mod help {
+    pub use crate::compat::protocol::functions::help;
+}
 
 /// All commands.
 pub static COMMANDS: &[CommandSpec] = &{
@@ -181,7 +184,7 @@ pub fn understand(
         has_users: false,
         cluster_version: ClusterVersion::V1,
     };
-    Ok(match super::parse(&arguments, &context)?.1 {
+    Ok(match crate::protocol::commands::parse(&arguments, &context)?.1 {
         Invocation::Request(request) => Action::Ask(Request::of(request.into())?),
         Invocation::Reply(reply) => Action::Answer(reply.into()),
         Invocation::Session(command) => session_action(command, scripts)?,
@@ -212,7 +215,7 @@ fn session_action(
         | SessionCommand::GetRedirect
         | SessionCommand::SetNoEvict(_)
         | SessionCommand::SetNoTouch(_) => {
-            return Err(crate::protocol::compat::unsupported());
+            return Err(super::unsupported());
         }
         SessionCommand::LoadScript { name, kind } => {
             scripts.remember(name.clone(), kind);

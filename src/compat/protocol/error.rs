@@ -299,7 +299,7 @@ impl From<new::Error> for Error {
             New::Loading { doing, seconds } => Refused::Loading { doing, seconds },
             New::Shutdown => Refused::Shutdown,
             New::RightsChanged | New::ScriptTextGone => {
-                let outcome = crate::kv::command::Outcome::from(new::Reply::from(refused));
+                let outcome = crate::compat::kv::command::Outcome::from(new::Reply::from(refused));
                 Refused::Busy(outcome.as_error().map_or("", |(_, message)| message))
             }
         })

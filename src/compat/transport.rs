@@ -5,11 +5,12 @@
 use std::io::Read;
 use std::time::Duration;
 
-use self::frame_names::Frame;
-use super::frame::{FrameError, FrameReader};
-use super::link::{LinkGuard, Sent};
-use super::listener::{Inbound, ReceiveError};
-use crate::server::gateway::message::{GatewayMessage, MessageBatch};
+use self::frame::Frame;
+use crate::compat::gateway::message::GatewayMessage;
+use crate::server::gateway::message::MessageBatch;
+use crate::transport::frame::{FrameError, FrameReader};
+use crate::transport::link::{LinkGuard, Sent};
+use crate::transport::listener::{Inbound, ReceiveError};
 
 pub mod hello {
     pub use crate::transport::handshake::{
@@ -19,20 +20,18 @@ pub mod hello {
     };
 }
 
-/// Re-exported by `dial`.
-pub(super) mod dial_names {
+pub(crate) mod dial {
     pub use crate::transport::dial::{
         CONNECT_TIMEOUT as CONNECT_MAX, LONG_TIMEOUT_EVERY as FAR_EVERY,
         connect_timeout as connect_max,
     };
 }
 
-/// Re-exported by `frame`.
-pub(super) mod frame_names {
+pub(crate) mod frame {
     use serde::{Deserialize, Serialize};
 
+    use crate::compat::gateway::message::GatewayMessage;
     use crate::raft::message::Message;
-    use crate::server::gateway::message::GatewayMessage;
 
     #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
     pub struct Frame {
@@ -41,18 +40,16 @@ pub(super) mod frame_names {
     }
 }
 
-/// Re-exported by `link`.
-pub(super) mod link_names {
+pub(crate) mod link {
     pub use crate::transport::link::LinkGuard as OpenWire;
 }
 
-/// Re-exported by `listener`.
-pub(super) mod listener_names {
+pub(crate) mod listener {
     pub use crate::transport::listener::accept_peer as accept_hello;
 }
 
 #[doc(hidden)]
-impl super::dial::Backoff {
+impl crate::transport::dial::Backoff {
     #[deprecated(note = "use `next_delay`")]
     pub fn next_pause(&mut self) -> Duration {
         self.next_delay()
@@ -103,6 +100,6 @@ impl Inbound {
     }
 
     pub fn receive_nonblocking(&mut self) -> Result<Option<Frame>, ReceiveError> {
-        Ok(self.receive_with(super::socket::receive_nonblocking)?.map(Frame::of))
+        Ok(self.receive_with(crate::transport::socket::receive_nonblocking)?.map(Frame::of))
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::VecDeque;
 
-use crate::kv::command::Outcome;
+use super::Task;
+use crate::compat::gateway::{Answered, ClientId, Slot};
+use crate::compat::kv::command::Outcome;
 use crate::kv::dedup::Sessions;
 use crate::kv::reply::Reply;
 use crate::kv::request::RequestId;
@@ -11,8 +13,7 @@ use crate::kv::{ReadClock, StateMachine};
 use crate::raft::types::Timestamp;
 use crate::server::apply::run_tasks;
 use crate::server::divergence::StateHash;
-use crate::server::gateway::{Answered, ClientId, Slot};
-use crate::server::{ApplyLimits, Server, SnapshotHandoff, StoreStats, Task, executed};
+use crate::server::{ApplyLimits, Server, SnapshotHandoff, StoreStats, executed};
 
 /// The results of executing tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -172,7 +173,7 @@ impl Server {
         hash: Option<StateHash>,
     ) {
         let finished = finished.into_iter().map(Into::into).collect();
-        let applied = Some((self.places.applied_index, store));
+        let applied = Some((self.executed_index(), store));
         self.report_executed(executed::Executed { finished, applied, hash, ..Default::default() });
     }
 

@@ -4,16 +4,16 @@
 
 use std::time::Duration;
 
-use super::directory::{
+use crate::raft::types::ServerId;
+use crate::storage::directory::{
     DataDirectory, DirectoryError, Identity, KnownPeers, PeerIdentityError, PeerIncarnation,
 };
-use super::disk::{Disk, Throttle};
-use super::journal::maintenance::SegmentTask;
-use super::journal::reserve::{Reservation, Spare};
-use super::journal::{Journal, JournalError};
-use crate::raft::types::ServerId;
+use crate::storage::disk::{Disk, Throttle};
+use crate::storage::journal::maintenance::SegmentTask;
+use crate::storage::journal::reserve::{Reservation, Spare};
+use crate::storage::journal::{Journal, JournalError};
 
-pub use super::journal::{batch, reserve, scan};
+pub use crate::storage::journal::{batch, reserve, scan};
 
 pub mod chores {
     pub use crate::storage::journal::is_spare;
@@ -72,6 +72,21 @@ pub mod recording_disk {
 pub mod recovery {
     pub use super::walk::{Found, Report, Walked, walk};
     pub use crate::storage::journal::recovery::{Recovered, apply, create, inspect as look, open};
+}
+
+pub(crate) mod snapshot {
+    pub use crate::storage::snapshot::{Discovered as Found, is_temporary as is_draft};
+
+    pub mod draft {
+        pub use crate::storage::snapshot::{Receiver, Writer};
+    }
+
+    pub mod store {
+        pub use crate::storage::snapshot::{
+            Discovered as Found, Listing, Options, SnapshotFile, Snapshots, discover as look, list,
+            open, verify,
+        };
+    }
 }
 
 pub mod walk {

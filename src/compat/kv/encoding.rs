@@ -2,7 +2,7 @@
 
 use byteview::ByteView;
 
-use super::{Proposal, Write};
+use super::command::{Proposal, Write};
 use crate::kv::request::encoding::{self, EntryBody};
 use crate::kv::request::{self, Action, Command, Complexity, Cost, RequestId};
 use crate::kv::users::UserChange;

@@ -2,8 +2,9 @@
 
 use super::error::InvalidRequest;
 pub use super::error::{Error, Refused, Unknown, Wrong};
+use crate::compat::kv::command::{Outcome, Shape};
+use crate::compat::kv::replies::from_list;
 use crate::kv::bytes::Bytes;
-use crate::kv::command::{Outcome, Shape};
 use crate::kv::reply as new;
 use crate::kv::store::Change;
 
@@ -202,7 +203,7 @@ impl From<&Reply> for new::Reply {
             Reply::Integer(number) => Self::Integer(*number),
             Reply::Value(value) => Self::Value(value.clone()),
             Reply::Text(text) => Self::Text(text),
-            Reply::List(items) => new::compat::from_list(items.iter().map(Self::from).collect()),
+            Reply::List(items) => from_list(items.iter().map(Self::from).collect()),
             Reply::Map(pairs) => {
                 Self::Map(pairs.iter().map(|(name, value)| [name.into(), value.into()]).collect())
             }

@@ -1,20 +1,25 @@
 //! The released request types and their methods, as adapters over `kv::request`.
 #![allow(missing_docs)]
 
-pub mod encoding;
-mod requests;
-
 use std::fmt;
 
-use super::{Bytes, Condition, Database, RangeLimit};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::cost::OVERHEAD_BYTES;
 use crate::kv::request::encoding::legacy;
 use crate::kv::request::{self, Cost};
 
-pub use super::SetReply as SetAnswer;
-pub use crate::kv::reply::compat::{DeferredQuery, Outcome, Shape};
-pub use requests::{Action, Command, Operation, Proposal, Query, Statement, Write};
+pub use super::encoding;
+pub use super::replies::{DeferredQuery, Outcome, Shape};
+pub use super::requests::{Action, Command, Operation, Proposal, Query, Statement, Write};
+pub use crate::kv::arity::Arity;
+pub use crate::kv::bytes::{Bytes, parse_integer};
+pub use crate::kv::database::Database;
+pub use crate::kv::read_context::ReadClock;
+pub use crate::kv::request::{
+    Call, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, RangeLimit, RequestId,
+    ScriptAction, ScriptCall, ScriptDigest, SetReply, SetReply as SetAnswer, Watch,
+};
+pub use crate::kv::store::{Change, Effect, Event};
 
 pub mod coalesce {
     pub use crate::kv::request::coalesce::COALESCED_KEYS_MAX;

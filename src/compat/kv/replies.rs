@@ -3,12 +3,12 @@
 //! Released programs match on it exhaustively, so it cannot grow. A reply without a variant is a
 //! list that starts with the mark of its [`Shape`], or a text that starts with a minus sign.
 
-pub use super::legacy::Shape;
-use super::{Error, InvalidRequest, ReadResult, Refused, Reply, SlowQuery, Unknown};
 use crate::kv::bytes::Bytes;
+pub use crate::kv::reply::legacy::Shape;
+use crate::kv::reply::{Error, InvalidRequest, ReadResult, Refused, Reply, SlowQuery, Unknown};
 use crate::kv::users::UsersError;
 
-const NO_TIME_OF_DAY: &str = super::message::NO_TIME_OF_DAY;
+const NO_TIME_OF_DAY: &str = crate::kv::reply::message::NO_TIME_OF_DAY;
 
 const SCRIPT_TEXT_GONE: &str = "-TRYAGAIN the script was flushed or evicted while the request was \
                                 on its way; nothing was executed, try again";

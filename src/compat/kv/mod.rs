@@ -1,33 +1,42 @@
 //! Released names and module paths that have been replaced.
 
+pub mod command;
+pub mod encoding;
+pub(super) mod replies;
+mod requests;
+
 use byteview::ByteView;
 
-use super::StateMachine;
-use super::bytes::Bytes;
-use super::cluster::{ClusterVersion, Control};
-use super::command::{Outcome, Query};
-use super::request::RequestId;
-use super::request::encoding::{EntryBody, decode, decode_committed};
-use super::store::{Change, Event, Store};
+use self::command::{Outcome, Query};
+use crate::kv::StateMachine;
+use crate::kv::bytes::Bytes;
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::request::RequestId;
+use crate::kv::request::encoding::{EntryBody, decode, decode_committed};
+use crate::kv::store::{Change, Event, Store};
 
-pub use super::command::{DeferredQuery, DeferredQuery as FrozenQuery, encoding};
+pub use self::command::{DeferredQuery, DeferredQuery as FrozenQuery};
+
+pub mod types {
+    pub use crate::kv::commands::*;
+}
 
 #[doc(hidden)]
 pub mod outcome {
-    pub use crate::kv::command::Outcome;
+    pub use super::command::Outcome;
     pub use crate::kv::store::Change;
 }
 
 #[doc(hidden)]
 pub mod query {
-    pub use crate::kv::command::Query;
+    pub use super::command::Query;
     pub use crate::kv::request::DeadlineFormat;
 }
 
 #[doc(hidden)]
 pub mod run {
     #[deprecated(note = "use `command::coalesce::COALESCED_KEYS_MAX`")]
-    pub const KEYS_MAX: usize = crate::kv::command::coalesce::COALESCED_KEYS_MAX;
+    pub const KEYS_MAX: usize = super::command::coalesce::COALESCED_KEYS_MAX;
 }
 
 #[doc(hidden)]

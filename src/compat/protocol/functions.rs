@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::error::InvalidRequest;
 use super::reply::Reply;
+use crate::compat::kv::command::{DeferredQuery, Outcome};
 use crate::kv::bytes::Bytes;
-use crate::kv::command::{DeferredQuery, Outcome};
 use crate::kv::users::Users;
 use crate::protocol::acl::{DenialLog, KeyFilter, Rights, Secret, render};
 use crate::protocol::wire::{CloseReason, Framing, LineEnd, Parser, parser};

@@ -5,11 +5,11 @@ use std::num::NonZeroU64;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use super::{BenchError, BenchOptions, Commands, Progress, Protocol, Report, RunError, To, Until};
+pub use crate::cli::bench::*;
 use crate::cli::client::Connector;
 
 #[deprecated(note = "use `ADDRESSES_MAX`")]
-pub const PLACES_MAX: usize = super::ADDRESSES_MAX;
+pub const PLACES_MAX: usize = ADDRESSES_MAX;
 
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -81,5 +81,5 @@ pub fn run_with_extra(
         rate: extra.rate,
         commands: extra.commands,
     };
-    super::measure(&options, connector, stop, on_progress)
+    measure(&options, connector, stop, on_progress)
 }

@@ -3,8 +3,8 @@
 
 use std::fmt;
 
-use crate::kv::command::{Operation, Outcome, Proposal, Query, Write};
-use crate::server::gateway::{Answered, ClientId, Request, Slot};
+use crate::compat::gateway::{Answered, ClientId, Request, Slot};
+use crate::compat::kv::command::{Operation, Outcome, Proposal, Query, Write};
 use crate::sim::base::{CheckResult, HostId, Micros, Violation};
 use crate::sim::workload::{self, ClientAction, ClientProfile, ClientRequest, HistoryEntry};
 

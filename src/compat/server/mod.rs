@@ -4,21 +4,23 @@ mod results;
 
 mod tasks;
 
+pub use self::results::execute_bounded as execute_some;
 pub use self::results::*;
 pub use self::tasks::*;
 
-use super::Server;
-use super::clock::LogClock;
-use super::divergence::{Divergence, StateHash};
-pub use super::{
-    ApplyLimits as AnswerBounds, LocalHandoff as Shelf, SnapshotHandoff as SnapshotShelf,
-    StoreStats as StoreFacts, execute_bounded as execute_some,
-};
+use crate::compat::gateway::message::GatewayMessage;
 use crate::raft::Refused;
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId, Timestamp};
-use crate::server::gateway::message::{GatewayMessage, MessageBatch};
+use crate::server::Server;
+use crate::server::clock::LogClock;
+use crate::server::divergence::{Divergence, StateHash};
+use crate::server::gateway::message::MessageBatch;
+pub use crate::server::{
+    ApplyLimits as AnswerBounds, LocalHandoff as Shelf, SnapshotHandoff as SnapshotShelf,
+    StoreStats as StoreFacts,
+};
 
 /// The messages that one server sends another in one frame.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
