@@ -26,7 +26,7 @@ pub fn run(arguments: ResetPasswordArguments) -> Result<i32, Failure> {
     if is_standard_stream(&password_file) && server.reads_stdin()? {
         return Err(Failure::usage("--password-file and --config cannot both be standard input"));
     }
-    let config = node::addresses::adopt(&server.effective(false)?);
+    let config = node::peers::addresses::adopt(&server.effective(false)?);
     check_directory(&config.data, &config.cluster, config.id)?;
     let password = config::read_password(&password_file)?;
     let file = node::request_password_reset(&config.data, &password).map_err(|error| {

@@ -158,10 +158,10 @@ fn check_config(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Fai
     let warn = |text: &str| output::note(&format!("raft-server: warning: {text}"));
     // It reports the mistakes in RUST_LOG. Nothing else is logged, because no thread writes.
     let _logger = crate::node::logging::logger::install();
-    let config = &node::addresses::adopt(config);
+    let config = &node::peers::addresses::adopt(config);
     let mut lines = config.to_lines();
     if config.origin("id") != Some(Origin::Default) {
-        let findings = node::dry_run::check(config, when_empty).map_err(failure)?;
+        let findings = node::lifecycle::dry_run::check(config, when_empty).map_err(failure)?;
         findings.warnings.iter().for_each(|warning| warn(warning));
         let expiry = findings.certificate.map(|it| humantime::format_rfc3339_seconds(it.not_after));
         lines.extend(expiry.map(|expiry| format!("# its certificate is valid until {expiry}")));

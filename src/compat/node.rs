@@ -26,7 +26,7 @@ pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), Serve
 }
 
 pub fn adopt(config: &Effective) -> Effective {
-    Effective::of(crate::node::addresses::adopt(&config.current()))
+    Effective::of(crate::node::peers::addresses::adopt(&config.current()))
 }
 
 pub fn expected(config: &Effective) -> ExpectedIdentity {
@@ -34,7 +34,7 @@ pub fn expected(config: &Effective) -> ExpectedIdentity {
 }
 
 pub fn credentials(config: &Effective) -> Result<Option<TlsCredentials>, TlsError> {
-    crate::node::lifecycle::reload::credentials(&config.current())
+    crate::node::ext::tls::credentials(&config.current())
 }
 
 /// Moved into the manual.

@@ -8,10 +8,11 @@ use std::time::Instant;
 
 use super::client::Client;
 use super::context::{AppliedState, Node};
-use super::shared::ApplyBatch;
-use super::shared::replay_watch::ReplayWatch;
-use super::tracking::{Invalidator, TrackingObserver};
-use super::{blocking, users};
+use super::ext::blocking;
+use super::ext::replay::watch::ReplayWatch;
+use super::ext::tracking::{Invalidator, TrackingObserver};
+use super::own_requests;
+use super::shared_server::ApplyBatch;
 use crate::kv::StateMachine;
 use crate::kv::store::Event;
 use crate::raft::types::Index;
@@ -136,7 +137,7 @@ fn publish(node: &Node, state: &mut AppliedState, changes: Changes<'_>) -> Vec<C
         skipped_to = skipped_to.or((step > 0).then(|| node.changes.applied_index() + step));
     }
     if is_unusual || state.has_recovered_users {
-        state.has_recovered_users = !users::publish(node, machine); // ext::users
+        state.has_recovered_users = !own_requests::publish(node, machine); // ext::users
     }
     let Some((applied_index, store)) = executed.applied else { return Vec::new() };
 

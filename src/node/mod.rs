@@ -38,62 +38,56 @@
 //! the client threads and writers while many connections are open. `[tuning] fast_paths = false`
 //! turns both off. The [architecture](crate::docs::architecture) page lists every thread and lock.
 
-pub(crate) mod addresses;
 mod apply;
-mod auth;
-mod backup_space;
-mod blocking;
-mod bootstrap;
 mod client;
-mod client_port;
 mod commands;
 mod context;
-mod crash;
-mod cut_off;
-mod dashboard;
-mod disk_monitor;
-pub(crate) mod dry_run;
 pub(crate) mod error;
+pub(crate) mod ext;
 mod fast_path;
-mod http;
-mod http_port;
-mod inputs;
-mod inquiries;
 pub(crate) mod lifecycle;
+mod links;
 pub(crate) mod logging;
-mod metrics;
-mod scheduled_backups;
-mod shared;
+mod notifier;
+mod own_requests;
+pub(crate) mod peers;
+mod shared_server;
+mod snapshots;
+mod spawner;
 mod start;
+#[cfg(test)]
+mod testing;
 mod threads;
-mod tracking;
-mod users;
 
 use std::io;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use self::addresses::cached_addresses;
-pub use self::auth::reset::request_password_reset;
-pub use self::bootstrap::WhenEmpty;
-pub use self::client::Scripts;
 pub(crate) use self::error::is_rolled_back;
 pub use self::error::{MajorityLost, ServeError};
-pub use self::shared::faults::crash::allow_crash_fault;
+pub use self::ext::auth::passwords::reset::request_password_reset;
+pub use self::ext::faults::crash::allow_crash_fault;
+pub use self::ext::membership::bootstrap::WhenEmpty;
+pub use self::ext::scripts::cache::Scripts;
+pub use self::peers::addresses::cached_addresses;
 #[doc(hidden)]
 pub use crate::compat::node::*;
 
-use self::client_port::ClientPort;
+use self::threads::client_port::ClientPort;
 // `ShutdownReason` is the released enum here.
 use self::error::ShutdownReason as Stop;
-use self::http_port::HttpPort;
-use self::inputs::Inputs;
+use self::ext::faults::restart;
+use self::ext::http::port::HttpPort;
+use self::ext::membership::bootstrap;
+use self::ext::tls;
+use self::ext::tls::certificate_watcher;
 use self::lifecycle::descriptors::Budget;
+use self::lifecycle::inputs::Inputs;
 use self::lifecycle::progress::Progress;
-use self::lifecycle::{listen, recovery, reload, service_manager, shutdown};
-use self::shared::spawn;
-use self::threads::certificate_watcher;
+use self::lifecycle::{listen, recovery, service_manager, shutdown};
+use self::peers::addresses;
+use self::spawner::spawn;
 use crate::config::{LogFormat, ServerConfig};
 use crate::node::logging::logger::{self, Logger};
 use crate::raft::types::ServerId;
@@ -141,8 +135,14 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let mut progress = Progress::new("verifying the newest snapshot");
     let budget = Budget::new(config);
     let http = HttpPort::start(config, addresses[0], tls.as_ref(), budget, progress.clone())?;
-    let (client_listener, peer_listener, faults) =
-        crash::wait_for_restart(config, listeners, tls.as_ref(), budget, &mut progress, &sighups)?;
+    let (client_listener, peer_listener, faults) = restart::wait_for_restart(
+        config,
+        listeners,
+        tls.as_ref(),
+        budget,
+        &mut progress,
+        &sighups,
+    )?;
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
     let recover = |config: &ServerConfig, directory: &DataDirectory| {
         recovery::recover(config, directory, &progress, faults.clone())
@@ -173,7 +173,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     http.open(&node);
     service_manager::report_ready();
 
-    match reload::run(&node, &sighups, &shutdown_reasons) {
+    match tls::run(&node, &sighups, &shutdown_reasons) {
         Stop::Signal(signal) => {
             node.readiness.stop();
             log::info!("signal={signal}: stops accepting connections, finishing pending requests");
@@ -181,17 +181,17 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
             port.stop_accepting();
             node.faults.stop();
             node.links.say_goodbye();
-            let has_pops = || threads::pop_settler::has_unsettled_pops(&node);
+            let has_pops = || ext::redelivery::settler::has_unsettled_pops(&node);
             let result =
                 shutdown::stop_gracefully(&node.server, &node.clients, has_pops, &shutdown_reasons);
             node.links.wait_for_goodbyes();
-            threads::commit_recorder::record(&node)?;
-            threads::log_archiver::wait_until_archived(&node);
+            ext::rollback::record(&node)?;
+            ext::backups::log_archiver::wait_until_archived(&node);
             result.inspect(|()| node.discovery.store_latest())
         }
         Stop::Disk(error) => Err(error.into()),
         Stop::Diverged(error) => {
-            threads::commit_recorder::rule_out_rollback(&node, error.index)?;
+            ext::rollback::rule_out_rollback(&node, error.index)?;
             Err(error.into())
         }
         Stop::RolledBack(error) => Err(error.into()),
@@ -203,7 +203,7 @@ fn load_inputs(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Inputs, S
     let inputs = Inputs::load(config, when_empty)?;
     inputs.warnings.iter().for_each(|warning| log::warn!("{warning}"));
     if let Some(credentials) = inputs.tls.clone() {
-        reload::describe("certificates loaded", &credentials);
+        tls::describe("certificates loaded", &credentials);
         spawn("certificate-watcher", move || certificate_watcher::run(&credentials))?;
     }
     Ok(inputs)

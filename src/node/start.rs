@@ -7,44 +7,48 @@ use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::Mutex;
 
 use super::apply;
-use super::auth::password_file::PasswordFile;
-use super::auth::{Attempt, Auth};
-use super::client::{ClientIds, Clients, MemoryBudget, PollQueue};
+use super::client::{ClientIds, Clients, PollQueue};
 use super::context::{AppliedState, Node};
 use super::error::{ServeError, ShutdownReason};
-use super::inputs::{Inputs, unusable_password};
+use super::ext::auth::authenticator::Authenticator;
+use super::ext::auth::passwords::file::PasswordFile;
+use super::ext::auth::passwords::{default_password, hasher};
+use super::ext::auth::{Attempt, Auth};
+use super::ext::backups::backup_writer;
+use super::ext::backups::log_archiver::LogArchiver;
+use super::ext::dashboard::records::Dashboard;
+use super::ext::dashboard::sampler;
+use super::ext::disk::scrubber;
+use super::ext::feed::change_buffer::ChangeBuffer;
+use super::ext::membership::discovery::{Discovery, StartSender, thread};
+use super::ext::membership::founding::Founding;
+use super::ext::memory::budget::MemoryBudget;
+use super::ext::memory::{enforcer, reclaimer};
+use super::ext::pubsub::publisher::Publisher;
+use super::ext::pubsub::{PubSub, reporter};
+use super::ext::readiness::Readiness;
+use super::ext::redelivery::{Redelivery, settler};
+use super::ext::replay::watch::ReplayWatch;
+use super::ext::rollback;
+use super::ext::tracking::table::SharedTracking;
 use super::lifecycle::descriptors::Budget;
+use super::lifecycle::inputs::{Inputs, unusable_password};
 use super::lifecycle::options;
 use super::lifecycle::recovery::{RecoveredState, Storage};
-use super::shared::change_buffer::ChangeBuffer;
-use super::shared::dashboard::Dashboard;
-use super::shared::discovery::{Discovery, StartSender};
-use super::shared::founding::Founding;
-use super::shared::links::Links;
-use super::shared::notifier::{Notifier, notifier};
-use super::shared::peers::{Peers, peer_tls};
-use super::shared::pubsub::PubSub;
-use super::shared::readiness::Readiness;
-use super::shared::redelivery::Redelivery;
-use super::shared::replay_watch::ReplayWatch;
-use super::shared::snapshot_files::SnapshotFiles;
-use super::shared::snapshot_handoff::SharedHandoff;
-use super::shared::tracking_table::SharedTracking;
-use super::shared::{Channels, SharedServer, spawn};
-use super::threads::authenticator::Authenticator;
+use super::links::Links;
+use super::notifier::{Notifier, notifier};
+use super::peers::{Peers, peer_tls};
+use super::shared_server::{Channels, SharedServer};
+use super::snapshots::files::SnapshotFiles;
+use super::snapshots::handoff::SharedHandoff;
+use super::spawner::spawn;
 use super::threads::client_poller::Poller;
-use super::threads::log_archiver::LogArchiver;
 use super::threads::log_writer::LogWriter;
 use super::threads::peer_acceptor::PeerAcceptor;
 use super::threads::peer_sender::PeerSender;
-use super::threads::publisher::Publisher;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
-use super::threads::{
-    applier, backup_writer, client_memory, client_timer, commit_recorder, default_password,
-    discovery, password_hasher, pop_settler, reclaimer, sampler, scrubber, subscription_reporter,
-    ticker,
-};
+use super::threads::{applier, client_timer, ticker};
 use crate::config::limits::ATTEMPT_QUEUE_MAX;
 use crate::config::{ConfigError, Password, Reads, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
@@ -104,7 +108,7 @@ pub fn start_threads(
     start_backups(&node)?; // first, so that no entry is compacted before the archiver has seen it
     start(&node, "ticker", move |node| ticker::run(&node, &client_timer, &recorder))?;
     let stop = channels.shutdown.clone();
-    start(&node, "commit-recorder", move |it| commit_recorder::run(&it, &recorder_wakeups, &stop))?;
+    start(&node, "commit-recorder", move |it| rollback::run(&it, &recorder_wakeups, &stop))?;
     start(&node, "scrubber", |node| scrubber::run(&node))?;
     start(&node, "client-timer", move |node| client_timer::run(&node, &due_work))?;
     start(&node, "log-writer", move |node| {
@@ -122,20 +126,20 @@ pub fn start_threads(
     })?;
     spawn("reclaimer", move || reclaimer::run(&garbage))?;
     start(&node, "segment-worker", |_| segment_worker.run())?;
-    start(&node, "discovery", move |node| discovery::run(&node, &discovery_wakeups))?;
+    start(&node, "discovery", move |node| thread::run(&node, &discovery_wakeups))?;
     node.discovery.refresh()?; // starts `peer-send-N`
     start(&node, "peer-accept", move |node| {
         PeerAcceptor::new(node, budget.peer_handshakes).run(peer_listener);
     })?;
-    start(&node, "client-memory", move |node| client_memory::run(&node, &memory_wakeups))?;
+    start(&node, "client-memory", move |node| enforcer::run(&node, &memory_wakeups))?;
     start(&node, "authenticator", move |node| Authenticator::new(node).run(&attempts))?;
-    for number in 1..=password_hasher::count() {
-        start(&node, &format!("password-hasher-{number}"), |node| password_hasher::run(&node))?;
+    for number in 1..=hasher::count() {
+        start(&node, &format!("password-hasher-{number}"), |node| hasher::run(&node))?;
     }
     start(&node, "default-password", move |node| default_password::run(&node, &sighups))?;
     start(&node, "publisher", |node| Publisher::new(&node).run())?;
-    start(&node, "subscription-reporter", |node| subscription_reporter::run(&node))?;
-    start(&node, "pop-settler", |node| pop_settler::run(&node))?;
+    start(&node, "subscription-reporter", |node| reporter::run(&node))?;
+    start(&node, "pop-settler", |node| settler::run(&node))?;
     start(&node, "sampler", |node| sampler::run(&node))?;
     if let Some(poller) = poller {
         start(&node, "client-poller", |node| poller.run(&node))?;

@@ -57,7 +57,7 @@ fn graph(module: &str, files: &[(PathBuf, String)]) -> Graph {
         for name in names_used(module, path, code) {
             // Anything else is defined in `mod.rs`.
             let to = defined_in.get(&name).map_or(ROOT, String::as_str);
-            if to != from {
+            if to != from && to != "ext" {
                 graph.entry(from.clone()).or_default().insert(to.to_owned(), (*file).clone());
             }
         }

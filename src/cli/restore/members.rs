@@ -121,7 +121,7 @@ fn moved(
     records: &[&Record],
     blocks: &BTreeMap<u32, Addresses>,
 ) -> Vec<Difference> {
-    let in_use = node::addresses::adopt(config).members;
+    let in_use = node::peers::addresses::adopt(config).members;
     let difference = |(&at, block): (&u32, &Addresses)| {
         let differs =
             |client: &String, peer: &String| (client, peer) != (&block.client, &block.peer);

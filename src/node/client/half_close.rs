@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 use rustix::net::{SendFlags, send};
 use socket2::{SockRef, TcpKeepalive};
 
-use super::connection::HalfClose;
-use super::{Client, ClientSocket, Connection, ReadAheadStatus};
-use crate::node::shared::change_buffer::ChangeBuffer;
+use super::{Client, ClientSocket, Connection};
+use crate::node::ext::blocking::connection::HalfClose;
+use crate::node::ext::feed::change_buffer::ChangeBuffer;
+use crate::node::ext::memory::read_ahead::ReadAheadStatus;
 use crate::transport::socket::{is_read_closed, send_nonblocking};
 
 /// The idle time before the first keepalive probe, and between probes.

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::activity::Activity;
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
-use crate::node::shared::change_buffer::ChangeBuffer;
-use crate::node::shared::notifier::Notifier;
+use crate::node::ext::feed::change_buffer::ChangeBuffer;
+use crate::node::ext::stats::Activity;
+use crate::node::notifier::Notifier;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::{ClientId, Slot};
 
@@ -38,7 +38,7 @@ pub struct Client {
     pub opened: Instant,
     /// The progress of its own thread, if it has one, for `arrival_order`.
     pub turns: InputTurns,
-    pub(super) activity: Arc<Activity>,
+    pub activity: Arc<Activity>,
     state: Mutex<State>,
 }
 
@@ -66,7 +66,7 @@ impl InputTurns {
         self.0.store(self.get().next_multiple_of(2), SeqCst);
     }
 
-    pub(super) fn get(&self) -> u64 {
+    pub fn get(&self) -> u64 {
         self.0.load(SeqCst)
     }
 }
@@ -120,7 +120,7 @@ impl Client {
 
     /// Like [`with_connection`](Self::with_connection), and says since when the socket is full.
     /// `access` may read the socket without blocking.
-    pub(super) fn with_connection_and_stall<R>(
+    pub fn with_connection_and_stall<R>(
         &self,
         access: impl FnOnce(&mut Connection, Option<Instant>) -> R,
     ) -> R {
@@ -220,7 +220,7 @@ impl Client {
     }
 
     /// Whether a thread is writing to the socket.
-    pub(super) fn is_writing(&self) -> bool {
+    pub fn is_writing(&self) -> bool {
         self.state.lock().is_writing
     }
 

@@ -10,47 +10,29 @@
 //!
 //! TLS ends in [`ClientSocket`], after a [`handshake`]. A `Connection` sees only plain text.
 
-mod activity;
-mod answer;
-mod applied_scripts;
-mod arrival_order;
-mod connection;
+pub mod answer;
+pub mod connection;
 mod half_close;
 mod handle;
-pub mod handshake;
 mod ids;
-mod memory;
 mod memory_usage;
-mod meter;
-mod monitors;
-mod output;
-mod own_logins;
+pub mod output;
 mod own_requests;
 mod poll_queue;
-mod pops;
-mod read_ahead;
 mod registry;
-mod reply_queue;
-mod request_stats;
-mod scripts;
+pub mod reply_queue;
 mod settings;
 mod socket;
 
-pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
-pub use self::arrival_order::await_earlier_input;
-pub use self::connection::{
-    Connection, ConnectionReport, DriverAction, LoginRequest, LoginVerdict, RequestTracking, Stall,
-    Submission, TurnReport, WaitRequest,
-};
+pub use self::connection::{Connection, DriverAction, LoginRequest, Submission, TurnReport};
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::ids::ClientIds;
-pub use self::memory::MemoryBudget;
-pub use self::meter::RequestOutcome;
-pub use self::monitors::MonitorQueue;
 pub use self::poll_queue::{PollEvent, PollQueue};
-pub use self::read_ahead::ReadAheadStatus;
 pub use self::registry::Clients;
-pub use self::request_stats::CommandTotals;
-pub use self::scripts::Scripts;
 pub use self::socket::ClientSocket;
+pub use super::ext::auth::connection::login::LoginVerdict;
+pub use super::ext::blocking::connection::WaitRequest;
+pub use super::ext::client_list::connection::ConnectionReport;
+pub use super::ext::memory::connection::Stall;
+pub use super::ext::tracking::connection::RequestTracking;

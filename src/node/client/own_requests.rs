@@ -9,7 +9,7 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
-use crate::node::shared::SharedServer;
+use crate::node::shared_server::SharedServer;
 use crate::server::Server;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::request::Request;

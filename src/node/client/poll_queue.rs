@@ -4,7 +4,8 @@
 //! also wake it. One wake-up can follow many events.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 
 use crossbeam_channel::Sender;
 use mio::Waker;

@@ -8,17 +8,19 @@ use std::time::Instant;
 
 use parking_lot::RwLock;
 
-use super::activity::Activity;
-use super::own_logins::OwnLogins;
 use super::own_requests::OwnRequests;
-use super::request_stats::RequestStats;
 use super::settings::{AppliedVersion, RuntimeSettings};
-use super::{Client, ClientIds, ClientSocket, Connection, MemoryBudget, Scripts};
+use super::{Client, ClientIds, ClientSocket, Connection};
 use crate::config::LimitsSection;
 use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
-use crate::node::auth::Auth;
-use crate::node::shared::pubsub::PubSubStatus;
-use crate::node::shared::redelivery::Redelivery;
+use crate::node::ext::auth::Auth;
+use crate::node::ext::auth::own_logins::OwnLogins;
+use crate::node::ext::memory::budget::MemoryBudget;
+use crate::node::ext::pubsub::PubSubStatus;
+use crate::node::ext::redelivery::Redelivery;
+use crate::node::ext::scripts::cache::Scripts;
+use crate::node::ext::stats::Activity;
+use crate::node::ext::stats::requests::RequestStats;
 use crate::protocol::{self, Session};
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answered;

@@ -10,15 +10,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::activity::Activity;
-use super::memory::MemoryBudget;
-use super::meter::{Arrival, RequestMeter, RequestOutcome};
 use super::output::{Output, OutputBuffer};
 use crate::config::LimitsSection;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::Watch;
+use crate::node::ext::memory::budget::MemoryBudget;
+use crate::node::ext::stats::Activity;
+use crate::node::ext::stats::meter::{Arrival, RequestMeter, RequestOutcome};
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::wire::Sink;

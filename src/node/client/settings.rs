@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64};
 
 use parking_lot::Mutex;
 
-use super::applied_scripts::AppliedScripts;
-use super::monitors::Monitors;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::{Proposal, StoreLimit};
 use crate::kv::store::Notifications;
+use crate::node::ext::monitor::Monitors;
+use crate::node::ext::scripts::AppliedScripts;
 
 /// Counts the changes of what connections keep a copy of: the users, the cluster version,
 /// `maxmemory` and the monitors. A connection compares this one number before it parses.

@@ -22,7 +22,7 @@ pub struct ClientSocket {
     relay: Option<Relay>,
     /// Set while the reply to a pop is in transit. A client that has read the reply and has closed
     /// its socket would answer `close_notify` with a reset, which means that the reply was lost.
-    pub(super) omits_close_notify: AtomicBool,
+    pub omits_close_notify: AtomicBool,
     /// The client has connected to the Sentinel port.
     pub is_sentinel: bool,
 }

@@ -1,13 +1,15 @@
 //! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET and more.
 
-use super::info::{info, latency_histograms, memory_stats, sentinel_info};
 use super::status::{status, status_lines};
 use super::why::Facts;
-use super::{clients, monitor, replicas, saving, settings, slow_log};
+use super::{replicas, saving, settings};
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::node::client::Client;
 use crate::node::context::Node;
+use crate::node::ext::stats::info::{info, latency_histograms, memory_stats, sentinel_info};
+use crate::node::ext::stats::slow_log;
+use crate::node::ext::{client_list, monitor};
 use crate::protocol::introspect::explain;
 use crate::protocol::{ClientFilter, Introspection};
 use crate::raft::types::{Entry, Index, Payload};
@@ -19,7 +21,9 @@ const LOG_BYTES_MAX: usize = 1024 * 1024;
 pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
     match query {
         Introspection::Status => Reply::Lines(status_lines(node)),
-        Introspection::Topology(query) => super::topology::answer(node, client, query),
+        Introspection::Topology(query) => {
+            crate::node::ext::sentinel::topology::answer(node, client, query)
+        }
         Introspection::Why => Reply::Lines(node.server.read(Facts::of).explain(node)),
         Introspection::Explain { command, route } => {
             Reply::Lines(explain(command, *route, &status(node)))
@@ -30,12 +34,12 @@ pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
         Introspection::Info { sections } => Reply::Info(info(node, sections)),
         Introspection::Log { from, count } => Reply::Lines(log_lines(node, *from, *count)),
         Introspection::ConfigGet { patterns } => settings::get(node, patterns),
-        Introspection::ClientList => clients::list(node, &ClientFilter::default()),
-        Introspection::SelectedClients(filter) => clients::list(node, filter),
-        Introspection::ClientInfo => clients::info(client),
-        Introspection::SlowLog { count } => slow_log::entries(node, *count),
-        Introspection::SlowLogLength => slow_log::length(node),
-        Introspection::Monitor => monitor::begin(node, client),
+        Introspection::ClientList => client_list::list(node, &ClientFilter::default()),
+        Introspection::SelectedClients(filter) => client_list::list(node, filter),
+        Introspection::ClientInfo => client_list::info(client),
+        Introspection::SlowLog { count } => slow_log::commands::entries(node, *count),
+        Introspection::SlowLogLength => slow_log::commands::length(node),
+        Introspection::Monitor => monitor::commands::begin(node, client),
         Introspection::LastSave => Reply::Integer(saving::last_save_unix_s(node)),
         Introspection::LatencyHistogram { commands } => latency_histograms(node, commands),
         Introspection::MemoryStats => memory_stats(node),

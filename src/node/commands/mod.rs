@@ -1,28 +1,17 @@
 //! Commands that a server answers by itself. Only ACL and CONFIG make requests to the gateway.
 
-mod acl;
-mod admin;
-pub mod clients;
-pub mod fault;
-mod info;
 mod introspect;
-mod members;
-mod monitor;
-mod notifications;
-pub mod relay;
 mod replicas;
-mod saving;
-mod settings;
-mod slow_log;
-mod status;
-pub mod topology;
-mod version;
+pub mod saving;
+pub mod settings;
+pub mod status;
+pub mod version;
 pub mod why;
 
 pub use self::status::{status, status_lines};
 use super::client::Client;
 use super::context::Node;
-use super::tracking;
+use super::ext::{auth, membership, tracking};
 use crate::config::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -51,14 +40,14 @@ pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
                 (introspect::answer(node, client, query), node.config.limits.reply_bytes);
             if reply.heap_bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
-        ServerCommand::Admin(command) => admin::execute(node, client, command),
+        ServerCommand::Admin(command) => membership::commands::execute(node, client, command),
         ServerCommand::LearnVersion => version::learn(node),
         ServerCommand::Track(None) => tracking::turn_off(node, client),
         ServerCommand::Track(Some(options)) => match node.changes.health() {
             Ok(()) => tracking::turn_on(node, client, options),
             Err(unhealthy) => refuse_listener(unhealthy),
         },
-        ServerCommand::Acl(command) => acl::execute(node, client, command),
+        ServerCommand::Acl(command) => auth::commands::execute(node, client, command),
         ServerCommand::Feed { database, prefix, from, progress_ms } => {
             subscribe(node, client, (*database, prefix), *from, *progress_ms)
         }

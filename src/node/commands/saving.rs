@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
-use crate::node::shared::snapshot_files::NoSnapshot;
+use crate::node::snapshots::files::NoSnapshot;
 use crate::server::Server;
 
 const SAVE_TIMEOUT: Duration = Duration::from_secs(600);

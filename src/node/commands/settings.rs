@@ -1,13 +1,14 @@
 //! CONFIG GET and CONFIG SET.
 
-use super::info::{port_of, store_bytes_max};
-use super::{notifications, slow_log};
 use crate::kv::bytes::Bytes;
 use crate::kv::glob::Pattern;
 use crate::kv::reply::Reply;
 use crate::kv::store::Notifications;
 use crate::node::client::Client;
 use crate::node::context::Node;
+use crate::node::ext::pubsub::notifications;
+use crate::node::ext::stats::info::{port_of, store_bytes_max};
+use crate::node::ext::stats::slow_log;
 use crate::protocol::Settings;
 use crate::protocol::commands::{CommandId, FIXED_SETTINGS, IGNORED_SETTINGS};
 use crate::protocol::types::request::matches_replicated_setting;
@@ -27,7 +28,7 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
     ];
     let own = node.config.settings().into_iter();
     let own = own.map(|(section, key, value)| (format!("{section}.{key}"), value));
-    let all = fixed.into_iter().chain(derived).chain(slow_log::settings(node)).chain(own);
+    let all = fixed.into_iter().chain(derived).chain(slow_log::commands::settings(node)).chain(own);
     let globs: Vec<Pattern> =
         patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
     let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
@@ -71,7 +72,7 @@ pub fn set(node: &Node, client: &Client, settings: &Settings) -> Reply {
     if let Some(bytes) = settings.max_memory_bytes {
         current.set_max_memory_bytes(bytes);
     }
-    slow_log::configure(node, settings.slow_log)
+    slow_log::commands::configure(node, settings.slow_log)
 }
 
 /// CONFIG SET from a client that may not change these settings. Libraries set

@@ -2,7 +2,7 @@ use std::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::kv::request::{Action, Command, Proposal, Query, RequestId, Statement, encoding};
-use crate::node::shared::testing::{Harness, persist_all, server};
+use crate::node::testing::{Harness, persist_all, server};
 use crate::raft::types::{Entry, EntryId, HardState, Index, Payload, SnapshotId, Term, Timestamp};
 use crate::raft::{Recovered, SnapshotOptions};
 use crate::server::gateway::request::{PendingRead, Request};

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
-use super::cgroup;
 use crate::config::limits::{self, TICK_MS};
 use crate::config::{LimitsSection, Member, Origin, ServerConfig};
 use crate::kv::budget::EntryBudget;
-use crate::node::disk_monitor::DiskMonitor;
+use crate::node::ext::disk::space::DiskMonitor;
+use crate::node::ext::memory::cgroup;
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::gateway;

@@ -13,9 +13,9 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
 use crate::node::error::{RolledBack, ServeError};
+use crate::node::ext::faults::Faults;
+use crate::node::ext::membership::founding::FoundingFacts;
 use crate::node::logging::logger;
-use crate::node::shared::faults::Faults;
-use crate::node::shared::founding::FoundingFacts;
 use crate::raft;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId, SnapshotId};
@@ -25,13 +25,10 @@ use crate::storage::directory::{
     DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, read_rollback,
     unreleased_version,
 };
-use crate::storage::disk::RealDisk;
-use crate::storage::disk::{Throttle, Urgency};
-use crate::storage::journal::Journal;
-use crate::storage::journal::recovery;
+use crate::storage::disk::{RealDisk, Throttle, Urgency};
+use crate::storage::journal::{Journal, recovery};
 use crate::storage::snapshot::{self, SnapshotFile, Snapshots};
-use crate::storage::state_file;
-use crate::storage::state_file::StateFileError;
+use crate::storage::state_file::{self, StateFileError};
 use crate::transport::handshake::Identity;
 
 /// How long to wait for a data directory that another process has locked. This is longer than a

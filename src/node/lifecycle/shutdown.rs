@@ -13,7 +13,8 @@ use signal_hook::iterator::Signals;
 use crate::node::client::Clients;
 use crate::node::error::{ServeError, ShutdownReason};
 use crate::node::logging::logger::Logger;
-use crate::node::shared::{SharedServer, spawn};
+use crate::node::shared_server::SharedServer;
+use crate::node::spawner::spawn;
 use crate::raft::types::Term;
 use crate::raft::{Raft, RoleName};
 use crate::server::Server;
@@ -197,8 +198,8 @@ mod tests {
     use super::*;
     use crate::config::LimitsSection;
     use crate::kv::request::{Action, Query, Statement};
-    use crate::node::client::MemoryBudget;
-    use crate::node::shared::testing::Harness;
+    use crate::node::ext::memory::budget::MemoryBudget;
+    use crate::node::testing::Harness;
     use crate::server::gateway::{ClientId, Request, Slot};
 
     /// A requested shutdown must not hide the failure from the operator.

@@ -7,3 +7,4 @@ pub mod events;
 mod format;
 pub(crate) mod histogram;
 pub mod logger;
+pub mod sampler;

@@ -5,8 +5,8 @@
 
 use crate::node::client::wake_all;
 use crate::node::context::Node;
-use crate::node::shared::ApplyBatch;
-use crate::node::shared::notifier::Wakeups;
+use crate::node::notifier::Wakeups;
+use crate::node::shared_server::ApplyBatch;
 use crate::node::{apply, fast_path};
 
 /// The body of the thread.

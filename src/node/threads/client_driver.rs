@@ -8,14 +8,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use crate::kv::reply::Reply;
-use crate::node::auth::Attempt;
-use crate::node::auth::password::Digest;
 use crate::node::client::{
-    Client, ClientSocket, DriverAction, LoginRequest, LoginVerdict, PollQueue, ReadAheadStatus,
-    Submission, TurnReport,
+    Client, ClientSocket, DriverAction, LoginRequest, LoginVerdict, PollQueue, Submission,
+    TurnReport,
 };
 use crate::node::context::Node;
-use crate::node::{blocking, commands, fast_path};
+use crate::node::ext::auth::Attempt;
+use crate::node::ext::auth::passwords::Digest;
+use crate::node::ext::blocking;
+use crate::node::ext::memory::read_ahead::ReadAheadStatus;
+use crate::node::ext::sentinel::topology;
+use crate::node::{commands, fast_path};
 use crate::protocol::types::request::ServerCommand;
 use crate::server::Server;
 
@@ -104,7 +107,7 @@ pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAhead
 }
 
 fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
-    if commands::topology::take_query(node, client, &command) {
+    if topology::take_query(node, client, &command) {
         return;
     }
     let may_block = command.may_block();

@@ -12,7 +12,8 @@ use std::io::{self, ErrorKind};
 use std::mem;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, unbounded};
@@ -22,9 +23,10 @@ use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client_driver::{self, Next};
 use crate::node::client::{
-    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, ReadAheadStatus, Submission,
+    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Submission,
 };
 use crate::node::context::Node;
+use crate::node::ext::memory::read_ahead::ReadAheadStatus;
 use crate::server::gateway::ClientId;
 
 /// Bytes read from one client per round.

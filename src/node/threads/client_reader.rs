@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 
 use super::client_driver::{self, Next};
 use super::client_writer;
-use crate::node::client::{Client, Connection, ReadAheadStatus, TurnReport, await_earlier_input};
+use crate::node::client::{Client, Connection, TurnReport};
 use crate::node::context::Node;
+use crate::node::ext::memory::read_ahead::ReadAheadStatus;
+use crate::node::ext::pubsub::arrival_order::await_earlier_input;
 use crate::node::fast_path;
-use crate::node::shared::notifier::{Wakeups, notifier};
+use crate::node::notifier::{Wakeups, notifier};
 
 /// The stack is only reserved; an idle client uses a few pages of it.
 const STACK_BYTES: usize = 256 * 1024;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use crossbeam_channel::Receiver;
 
-use crate::node::blocking;
 use crate::node::client::wake_all;
 use crate::node::context::Node;
+use crate::node::ext::blocking;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answered;
 

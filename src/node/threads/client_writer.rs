@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::client_driver;
 use crate::node::client::{Client, ClientSocket, Flushed};
 use crate::node::context::Node;
-use crate::node::shared::notifier::Wakeups;
+use crate::node::notifier::Wakeups;
 
 /// A blocked write is woken only when a large part of the socket's buffer is free. Retrying this
 /// often shows the progress of a slow reader, which would otherwise be evicted as stalled.

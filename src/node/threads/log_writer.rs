@@ -13,16 +13,15 @@ use super::segment_worker::SegmentTasks;
 use crate::config::limits::WRITE_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::node::context::Node;
-use crate::node::disk_monitor::{CHECK_INTERVAL, DiskMonitor};
+use crate::node::ext::disk::space::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;
-use crate::node::shared::notifier::Wakeups;
+use crate::node::notifier::Wakeups;
 use crate::raft::durability::{Write, WriteTicket};
 use crate::raft::types::EntryId;
 use crate::server::Server;
 use crate::storage::directory::{ClockFile, DIRECTORY_FORMAT_MAX, FormatMarker};
 use crate::storage::disk::RealDisk;
-use crate::storage::journal::Journal;
-use crate::storage::journal::JournalError;
+use crate::storage::journal::{Journal, JournalError};
 
 /// A sync that takes longer than this is logged as a warning.
 const SLOW_SYNC: Duration = Duration::from_millis(500);

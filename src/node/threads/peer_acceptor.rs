@@ -11,13 +11,13 @@ use log::Level;
 use super::peer_receiver;
 use crate::config::limits::REFUSAL_LINGER_MS_MAX;
 use crate::config::naming::place;
-use crate::node::commands::fault;
 use crate::node::context::Node;
-use crate::node::inquiries;
-use crate::node::shared::links::Link;
-use crate::node::shared::log_sampler::{LogSampler, level_if_persistent};
-use crate::node::shared::pending_handshakes::PendingHandshakes;
-use crate::node::shared::presence::Presence;
+use crate::node::ext::faults::commands;
+use crate::node::ext::membership::bootstrap::inquiries;
+use crate::node::links::Link;
+use crate::node::links::presence::Presence;
+use crate::node::logging::sampler::{LogSampler, level_if_persistent};
+use crate::node::peers::pending_handshakes::PendingHandshakes;
 use crate::raft::ConnectionId;
 use crate::transport::handshake::inquiry::{Origin, Party};
 use crate::transport::handshake::{HANDSHAKE_TIMEOUT, HandshakeError, LogState, Refusal};
@@ -135,7 +135,7 @@ impl PeerAcceptor {
         }
         let is_trusted = opening.is_encrypted() || socket::is_local(&socket, address);
         let inject =
-            |sender, fault| fault::execute_forwarded(&self.node, sender, fault, is_trusted);
+            |sender, fault| commands::execute_forwarded(&self.node, sender, fault, is_trusted);
         opening.answer_fault_request(peers.identity(), &peers.ids(), inject).map(|()| None)
     }
 
@@ -169,7 +169,7 @@ impl PeerAcceptor {
         link.encryption.add_incoming(id, inbound.is_encrypted());
         link.check();
 
-        fault::recall(node, peer);
+        commands::recall(node, peer);
         let reason = peer_receiver::run(node, link, inbound);
 
         if logged.is_some() || start.elapsed() >= STABLE_AFTER {

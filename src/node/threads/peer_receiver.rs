@@ -2,16 +2,14 @@
 //!
 //! Injected faults act between the two steps: `accept` may drop an input, and `run` may delay it.
 
-mod delay;
-
 use std::thread;
 use std::time::{Duration, Instant};
 
-use self::delay::DelayQueue;
 use crate::node::context::Node;
+use crate::node::ext::faults::delay::DelayQueue;
 use crate::node::fast_path;
-use crate::node::shared::links::Link;
-use crate::node::shared::presence::Presence;
+use crate::node::links::Link;
+use crate::node::links::presence::Presence;
 use crate::raft::message::Message;
 use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;

@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use self::outage::{Outage, is_refusal};
 use crate::config::limits::REMOVAL_NOTICE_EVERY_MS;
-use crate::node::shared::SharedServer;
-use crate::node::shared::links::{Link, Links};
-use crate::node::shared::notifier::Wakeups;
-use crate::node::shared::peers::Peers;
-use crate::node::shared::snapshot_files::SnapshotFiles;
+use crate::node::links::{Link, Links};
+use crate::node::notifier::Wakeups;
+use crate::node::peers::Peers;
+use crate::node::shared_server::SharedServer;
+use crate::node::snapshots::files::SnapshotFiles;
 use crate::raft::types::ServerId;
 use crate::server::gateway::message::MessageBatch;
 use crate::transport::dial::{

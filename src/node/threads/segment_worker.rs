@@ -3,13 +3,11 @@
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
-use crate::node::shared::notifier::Notifier;
-use crate::storage::disk::Throttle;
-use crate::storage::disk::{RealDisk, RealFile};
-use crate::storage::journal::Journal;
-use crate::storage::journal::JournalError;
+use crate::node::notifier::Notifier;
+use crate::storage::disk::{RealDisk, RealFile, Throttle};
 use crate::storage::journal::maintenance::{self, SegmentTask};
 use crate::storage::journal::reserve::Spare;
+use crate::storage::journal::{Journal, JournalError};
 
 type TaskResult = Result<Option<Spare<RealFile>>, JournalError>;
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::kv::StateMachine;
 use crate::node::context::Node;
-use crate::node::shared::notifier::{Notifier, Wakeups};
-use crate::node::shared::snapshot_files::SnapshotFiles;
+use crate::node::notifier::{Notifier, Wakeups};
+use crate::node::snapshots::files::SnapshotFiles;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};
 use crate::raft::{SnapshotTransferId, SnapshotWork};

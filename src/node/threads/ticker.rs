@@ -12,11 +12,10 @@ use crossbeam_channel::Sender;
 
 use super::client_timer::Due;
 use crate::config::limits::TICK_MS;
-use crate::node::commands::topology;
 use crate::node::context::Node;
-use crate::node::cut_off;
-use crate::node::shared::notifier::Notifier;
-use crate::node::shared::readiness::Observation;
+use crate::node::ext::readiness::Observation;
+use crate::node::ext::sentinel::{cut_off, topology};
+use crate::node::notifier::Notifier;
 use crate::raft::types::Index;
 use crate::server::Server;
 use crate::server::divergence::StateHash;

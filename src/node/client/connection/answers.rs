@@ -42,7 +42,7 @@ impl Connection {
     }
 
     /// Makes an answer the reply to its request.
-    pub(super) fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
+    pub fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
         if self.access.is_revoked {
             answer = self.check_answer(slot, answer); // ext::users
         }
@@ -64,7 +64,7 @@ impl Connection {
     }
 
     /// Puts a reply in its place in the queue.
-    pub(super) fn reply(&mut self, slot: Slot, reply: Reply) {
+    pub fn reply(&mut self, slot: Slot, reply: Reply) {
         if matches!(reply, Reply::Error(_)) {
             self.pipeline.observe_reply(&reply); // ext::pipeline
         }

@@ -1,16 +1,16 @@
 //! A request that holds up the next one on its [`Connection`], and the steps that end the delay.
 
-use super::blocking::Wait;
 use super::local_steps::PendingExec;
 use super::{Connection, DriverAction, LoginRequest, Phase};
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::{PendingReply, Response};
+use crate::node::ext::blocking::connection::Wait;
 use crate::protocol::types::request::ServerCommand;
 use crate::server::gateway::Slot;
 
 /// Why the next request cannot be parsed yet.
-pub(super) enum Blocked {
+pub enum Blocked {
     /// The transaction that follows a WATCH depends on what the WATCH has found.
     Watch,
     /// The command must see the effects of all earlier requests. FEED does not wait, so

@@ -10,7 +10,7 @@ use crate::protocol::types::request::{ClientRequest, ServerCommand};
 use crate::server::gateway::Slot;
 
 /// An EXEC with local steps.
-pub(super) struct PendingExec {
+pub struct PendingExec {
     slot: Slot,
     steps: LocalSteps,
     /// `None` until the entry has been executed.

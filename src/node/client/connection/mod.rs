@@ -17,27 +17,14 @@
 //! `answers.rs`. Every other request goes through `routing.rs`, and `blocked.rs` decides when the
 //! next one may be parsed. The remaining files are features, each with its own state.
 
-mod access;
 mod answers;
-mod blocked;
-mod blocking;
-mod confirm;
-mod cut_off;
-mod feed;
+pub mod blocked;
 mod local_steps;
-mod login;
-mod memory;
-mod monitor;
 mod pipeline;
-mod pops;
-mod read_ahead;
-mod report;
-mod requests;
+pub mod requests;
 mod routing;
-mod subscriber;
 #[cfg(test)]
 mod tests;
-mod tracking;
 mod version;
 
 use std::collections::VecDeque;
@@ -46,33 +33,26 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Acquire;
 use std::time::{Duration, Instant};
 
-use self::access::AccessState;
 use self::answers::LongQuery;
 use self::blocked::Blocked;
-use self::blocking::HeldUp;
-pub use self::blocking::{HalfClose, WaitRequest};
-use self::feed::Feed;
-pub use self::login::LoginVerdict;
-use self::memory::Memory;
-pub use self::memory::Stall;
-use self::monitor::Monitoring;
 use self::pipeline::Pipeline;
-use self::pops::Pops;
-pub use self::pops::Transmission;
-pub use self::read_ahead::Intake;
-use self::read_ahead::ReadAhead;
-pub use self::report::ConnectionReport;
-use self::subscriber::Subscriber;
-pub use self::tracking::RequestTracking;
-use self::tracking::Tracker;
-use super::activity::Activity;
-use super::memory::{CHARGE_UNIT_BYTES, MemoryBudget};
-use super::meter::RequestMeter;
 use super::reply_queue::{PendingReply, ReplyQueue, Response};
 use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
+use crate::node::ext::auth::connection::AccessState;
+use crate::node::ext::blocking::connection::{HeldUp, WaitRequest};
+use crate::node::ext::feed::connection::Feed;
+use crate::node::ext::memory::budget::{CHARGE_UNIT_BYTES, MemoryBudget};
+use crate::node::ext::memory::connection::Memory;
+use crate::node::ext::memory::connection::read_ahead::ReadAhead;
+use crate::node::ext::monitor::connection::Monitoring;
+use crate::node::ext::pubsub::connection::Subscriber;
+use crate::node::ext::redelivery::connection::Pops;
+use crate::node::ext::stats::Activity;
+use crate::node::ext::stats::meter::RequestMeter;
+use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Protocol, Session};
@@ -138,26 +118,26 @@ pub struct LoginRequest {
 
 /// The state of one client connection.
 pub struct Connection {
-    id: ClientId,
-    session: Session,
-    access: AccessState,
-    replies: ReplyQueue,
-    memory: Memory,
-    phase: Phase,
-    blocked: Option<Blocked>,
-    pipeline: Pipeline,
-    feed: Option<Feed>,
-    monitoring: Monitoring,
-    settings: Arc<RuntimeSettings>,
+    pub id: ClientId,
+    pub session: Session,
+    pub access: AccessState,
+    pub replies: ReplyQueue,
+    pub memory: Memory,
+    pub phase: Phase,
+    pub blocked: Option<Blocked>,
+    pub pipeline: Pipeline,
+    pub feed: Option<Feed>,
+    pub monitoring: Monitoring,
+    pub settings: Arc<RuntimeSettings>,
     /// The generation of the settings that the session has; `None` if it must be given them again.
     followed_generation: Option<u64>,
     /// The server is not part of the cluster, and refuses requests for data.
-    is_excluded: bool,
+    pub is_excluded: bool,
     /// The current command is [`ServerCommand::LearnVersion`].
     is_learning_version: bool,
     reply_bytes_max: usize,
-    subscriber: Subscriber,
-    tracker: Tracker,
+    pub subscriber: Subscriber,
+    pub tracker: Tracker,
     /// Queries too slow for the applier, each with its own view of the store.
     long_queries: VecDeque<LongQuery>,
     /// A thread is working through `long_queries`.
@@ -166,17 +146,17 @@ pub struct Connection {
     request_deadline: Option<Instant>,
     request_timeout: Duration,
     /// The last action was [`DriverAction::Wait`].
-    is_waiting: bool,
-    held_up: HeldUp,
-    pops: Pops,
-    read_ahead: ReadAhead,
+    pub is_waiting: bool,
+    pub held_up: HeldUp,
+    pub pops: Pops,
+    pub read_ahead: ReadAhead,
     requests_parsed: u64,
     /// Why the server is closing the connection, until the driver has logged it.
-    protocol_error: Option<String>,
+    pub protocol_error: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
+pub enum Phase {
     /// Requests are parsed.
     Open,
     /// No more requests are parsed, and the remaining replies are sent.
@@ -281,7 +261,7 @@ impl Connection {
         action
     }
 
-    fn count_received(&mut self, bytes: usize) {
+    pub fn count_received(&mut self, bytes: usize) {
         self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
         self.memory.received_bytes = self.memory.received_bytes.saturating_add(bytes);
     }
@@ -337,7 +317,7 @@ impl Connection {
     }
 
     /// Answers the request that has not been handled yet. Nothing is parsed after it.
-    fn close_with(&mut self, error: Reply) {
+    pub fn close_with(&mut self, error: Reply) {
         self.replies.push(PendingReply::new(Protocol::UNKNOWN, 0, Some(Response::Reply(error))));
         self.phase = Phase::Draining { then_linger: true };
     }
@@ -453,7 +433,7 @@ impl Connection {
         self.memory.tls_buffer_bytes = bytes;
     }
 
-    fn held_bytes(&self) -> usize {
+    pub fn held_bytes(&self) -> usize {
         let paused_bytes = self.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
         self.session.held_bytes()
             + self.replies.held_bytes()

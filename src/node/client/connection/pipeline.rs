@@ -29,7 +29,7 @@ pub(super) const WITHHOLD_MAX: Duration = Duration::from_millis(REFUSED_PIPELINE
 
 /// The state of a connection's current pipeline.
 #[derive(Default)]
-pub(super) struct Pipeline {
+pub struct Pipeline {
     /// The reply to the rest of the pipeline, once a request has been refused.
     pub(super) refusal: Option<Refused>,
     pub(super) is_withholding: bool,
@@ -59,7 +59,7 @@ impl Pipeline {
     }
 
     /// Whether `step` is a request for data in a refused pipeline.
-    pub(super) fn refuses(&self, step: &Step) -> bool {
+    pub fn refuses(&self, step: &Step) -> bool {
         self.refusal.is_some()
             && !matches!(step, Step::Execute(ClientRequest::Server(ServerCommand::Introspect(_))))
     }
@@ -97,7 +97,7 @@ impl Connection {
     }
 
     /// Refuses a parsed request, and with it the rest of its pipeline.
-    pub(super) fn refuse_step(&mut self, step: &mut Step, refusal: Reply) {
+    pub fn refuse_step(&mut self, step: &mut Step, refusal: Reply) {
         self.pipeline.observe_reply(&refusal);
         if let Step::Execute(request) = step {
             self.refuse_request(request); // keeps the watches of an EXEC
@@ -114,7 +114,7 @@ impl Connection {
 
     /// The reply to the rest of a refused pipeline. That includes AUTH, or the retry would run the
     /// requests before it as the new user.
-    pub(super) fn pipeline_refusal(&self) -> Option<Reply> {
+    pub fn pipeline_refusal(&self) -> Option<Reply> {
         self.pipeline.refusal.clone().map(Reply::from)
     }
 

@@ -37,7 +37,7 @@ pub(super) struct Unsubmitted {
 }
 
 /// Why there is no next request.
-pub(super) enum NoRequest {
+pub enum NoRequest {
     /// All received bytes have been parsed, and more may be read.
     NeedsInput,
     /// The connection waits for a reservation of memory.
@@ -80,7 +80,7 @@ impl Connection {
     }
 
     /// More input is about to be parsed, so the pipeline has not paused.
-    pub(super) fn observe_input(&mut self, now: Instant) {
+    pub fn observe_input(&mut self, now: Instant) {
         self.pipeline.last_input = Some(now);
         self.pipeline.is_withholding = self.pipeline.refusal.is_some();
     }
@@ -133,7 +133,7 @@ impl Connection {
     }
 
     /// The next request from the session, and the memory that its execution takes.
-    pub(super) fn parse_request(&mut self) -> Option<(Incoming, usize)> {
+    pub fn parse_request(&mut self) -> Option<(Incoming, usize)> {
         let mut incoming = match self.monitoring.is_observed {
             false => self.session.next_request(|words| self.replies.meter.observe(words))?,
             true => self.next_monitored_request()?, // ext::monitor

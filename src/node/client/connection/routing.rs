@@ -3,8 +3,6 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::blocking::blocking_call;
-use super::feed::Feed;
 use super::requests::Turn;
 use super::{Blocked, Connection, LoginRequest};
 use crate::config::limits::TICK_MS;
@@ -12,6 +10,8 @@ use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::node::client::reply_queue::{Completion, ExecNotes, PendingReply, Response};
+use crate::node::ext::blocking::connection::blocking_call;
+use crate::node::ext::feed::connection::Feed;
 use crate::protocol::Protocol;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};

@@ -10,8 +10,8 @@ use crate::kv::StateMachine;
 use crate::kv::reply::Reply;
 use crate::kv::request::{self, Query, Statement};
 use crate::kv::store::Change;
-use crate::node::client::Scripts;
-use crate::node::shared::change_buffer::{Gone, Page};
+use crate::node::ext::feed::change_buffer::{Gone, Page};
+use crate::node::ext::scripts::cache::Scripts;
 use crate::protocol::{self, Introspection};
 use crate::server::gateway::answer::Answer;
 

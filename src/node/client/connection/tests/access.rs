@@ -8,9 +8,10 @@ use crate::config::limits::{
 };
 use crate::kv::request::encoding;
 use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersError};
-use crate::node::auth::Auth;
-use crate::node::auth::password_file::PasswordFile;
-use crate::node::shared::notifier::notifier;
+use crate::node::ext::auth::Auth;
+use crate::node::ext::auth::connection::login::LoginVerdict;
+use crate::node::ext::auth::passwords::file::PasswordFile;
+use crate::node::notifier::notifier;
 use crate::raft::types::{EntryId, Index, Term};
 use crate::server::RecoveredUsers;
 

@@ -1,8 +1,8 @@
 //! What follows a refusal, and where the refused pipeline ends.
 
-use super::super::pipeline::{PAUSE, WITHHOLD_MAX};
 use super::*;
 use crate::kv::request::{Proposal, RequestId, encoding};
+use crate::node::client::connection::pipeline::{PAUSE, WITHHOLD_MAX};
 use crate::server::gateway::Refusal;
 
 impl Driver {

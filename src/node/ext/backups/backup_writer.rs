@@ -1,0 +1,232 @@
+//! Takes the [scheduled backups](crate::node::ext::backups).
+//!
+//! As with `raft-server backup`, a linearizable read gives the index that the snapshot must reach.
+//! So a backup holds every write that was acknowledged before it began, and a server that is behind
+//! or cut off writes none.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use super::space::{self, Volume};
+use super::{ArchiveStatus, BackupDirectory, Entry, Kind};
+use crate::node::context::Node;
+use crate::node::notifier::Wakeups;
+use crate::node::own_requests;
+use crate::node::snapshots::files::NoSnapshot;
+use crate::raft::types::Index;
+use crate::server::gateway::answer::Answer;
+use crate::server::{Server, Unhealthy};
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::SnapshotFile;
+
+/// How long a scheduled backup waits for a linearizable read before it counts as failed. Elections
+/// and most starts take less.
+const BACKUP_READ_WAIT_S_MAX: u64 = 30;
+
+/// How long it waits for its snapshot. The disk may have hung.
+const BACKUP_SNAPSHOT_WAIT_S_MAX: u64 = 3600;
+
+/// The delay after a failure. It doubles each time, but never exceeds the interval of the backups.
+const BACKUP_RETRY_S: std::ops::RangeInclusive<u64> = 1..=300;
+
+/// How often to check whether the server can make a read.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The longest sleep without a look at the wall clock, which may be set.
+const SLEEP_MAX: Duration = Duration::from_secs(60);
+
+/// The shortest time between two backups that are taken early, because of gaps in the archive.
+const EARLY_BACKUP_INTERVAL_S: u64 = 10;
+
+/// What a file system may need for a backup beyond its length.
+const BACKUP_OVERHEAD_BYTES: u64 = 64 << 10;
+
+/// How the newest backup relates to this server's log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Relation {
+    /// The archived log continues it, or no log is archived.
+    Continued,
+    /// The archive has a gap after it.
+    BeforeGap,
+    /// It is of a lost cluster with the same id.
+    Foreign,
+}
+
+/// The body of the thread. No failure ends it. `wakeups` reports each gap in the archive.
+pub fn run(node: &Node, path: &Path, wakeups: &Wakeups) {
+    let directory = BackupDirectory::new(path, &node.config.cluster, node.config.id);
+    let mut retry_s = *BACKUP_RETRY_S.start();
+    let mut early_backup_unix_s = 0;
+    loop {
+        match back_up_if_due(node, &directory, &mut early_backup_unix_s) {
+            Ok(due_unix_s) => {
+                retry_s = *BACKUP_RETRY_S.start();
+                sleep_until(due_unix_s, wakeups);
+            }
+            Err(_) if node.server.read(Server::health) == Err(Unhealthy::Stopping) => return,
+            Err(error) => {
+                node.backup_stats.record_failure();
+                log::error!("no scheduled backup in {path:?}; retrying in {retry_s} s: {error}");
+                thread::sleep(Duration::from_secs(retry_s));
+                retry_s =
+                    (2 * retry_s).min(*BACKUP_RETRY_S.end()).min(node.config.backup.interval_s);
+            }
+        }
+    }
+}
+
+/// Returns when to call it again, in Unix time. `early_unix_s` is the time of the last backup that
+/// a gap has caused.
+fn back_up_if_due(
+    node: &Node,
+    directory: &BackupDirectory,
+    early_unix_s: &mut u64,
+) -> io::Result<u64> {
+    let entries = directory.list(unix_time().as_secs())?;
+    if let Some(backup) = entries.iter().rfind(|entry| entry.kind != Kind::Founded) {
+        node.backup_stats.record_success(backup.unix_s);
+    }
+    // Also if no backup is due: a new cluster's log may soon be as long as the lost one's.
+    let (now_unix_s, index) = read_index(node)?;
+    let interval_s = node.config.backup.interval_s;
+    let relation = entries.last().map(|newest| relation(node, directory, *newest, index));
+    match entries.last().map(|newest| (newest.kind, newest.unix_s)) {
+        Some((Kind::Backup(backed_up), _)) if relation == Some(Relation::Foreign) => {
+            directory.mark_founding(now_unix_s)?;
+            log::warn!(
+                "the last backup, up to index {backed_up}, is not of this cluster's log, which has \
+                 reached {index}, so the cluster was founded anew; the earlier backups are kept \
+                 until you remove them"
+            );
+            Ok(now_unix_s + 1)
+        }
+        Some((Kind::Backup(_), unix_s)) if relation == Some(Relation::BeforeGap) => {
+            // An early backup would take the space of a scheduled one, and no log could follow it.
+            let due_unix_s = unix_s + interval_s;
+            if now_unix_s < due_unix_s
+                && space::check_archive_fits(node, directory.path(), 0).is_err()
+            {
+                return Ok(due_unix_s.min(now_unix_s + EARLY_BACKUP_INTERVAL_S));
+            }
+            if now_unix_s.abs_diff(*early_unix_s) < EARLY_BACKUP_INTERVAL_S.min(interval_s) {
+                return Ok(now_unix_s + 1);
+            }
+            back_up(node, directory, now_unix_s, index)?;
+            *early_unix_s = now_unix_s;
+            Ok(now_unix_s + interval_s)
+        }
+        Some((Kind::Backup(_), unix_s)) if now_unix_s < unix_s + interval_s => {
+            Ok(unix_s + interval_s)
+        }
+        // In the same second, a backup would sort before the mark.
+        Some((Kind::Founded, unix_s)) if now_unix_s == unix_s => Ok(unix_s + 1),
+        Some((Kind::Founded, _)) if node.server.read(|server| server.store().keys == 0) => {
+            Err(io::Error::other(
+                "the cluster was founded anew and has no keys; restore a backup or write a key",
+            ))
+        }
+        _ => back_up(node, directory, now_unix_s, index).map(|()| now_unix_s + interval_s),
+    }
+}
+
+/// `index` is the end of this server's log.
+fn relation(node: &Node, directory: &BackupDirectory, newest: Entry, index: Index) -> Relation {
+    if newest.kind.index() > Some(index.0) {
+        return Relation::Foreign;
+    }
+    let Some(chain) = node.archive.chain() else { return Relation::Continued };
+    match directory.id_of(newest) {
+        Some(id) if id == chain.previous => Relation::Continued,
+        Some(id) if id.last.index > chain.previous.last.index => {
+            if id.stamp < chain.stamp_min {
+                Relation::Foreign
+            } else {
+                Relation::Continued
+            }
+        }
+        _ => Relation::BeforeGap,
+    }
+}
+
+fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) -> io::Result<()> {
+    let start = Instant::now();
+    let deadline = start + Duration::from_secs(BACKUP_SNAPSHOT_WAIT_S_MAX);
+    let request_snapshot = || node.server.update(Server::request_snapshot);
+    let snapshot = node.snapshot_files.wait_for(index, deadline, request_snapshot);
+    let snapshot = snapshot.map_err(|reason| match reason {
+        NoSnapshot::Failed => io::Error::other("this server could not write a snapshot"),
+        NoSnapshot::TimedOut => io::Error::other("this server's snapshot is taking too long"),
+    })?;
+    let file = write(node, directory, unix_s, &snapshot)?;
+    node.backup_stats.record_success(unix_s);
+    if let Err(error) = directory.prune(unix_s, &node.config.backup) {
+        node.backup_stats.record_failure();
+        log::error!("cannot remove the backups and the log before {file:?}: {error}");
+    }
+    let (index, keys) = (snapshot.id().last.index, snapshot.header().keys);
+    let (bytes, ms) = (snapshot.length_bytes(), start.elapsed().as_millis());
+    log::info!("wrote backup={file:?} index={index} keys={keys} bytes={bytes} ms={ms}");
+    Ok(())
+}
+
+/// Writes a backup, at the cost of the oldest archived log if the volume is too small for both.
+fn write(
+    node: &Node,
+    directory: &BackupDirectory,
+    unix_s: u64,
+    snapshot: &SnapshotFile<RealDisk>,
+) -> io::Result<PathBuf> {
+    let (path, servers, keep) = (directory.path(), space::servers(node), node.config.backup.keep);
+    let bytes = snapshot.length_bytes() + BACKUP_OVERHEAD_BYTES;
+    let attempt = |free_bytes| {
+        let files = directory.make_space(free_bytes, bytes, servers, keep)?;
+        if files > 0 {
+            ArchiveStatus::count(&node.archive.gaps);
+            log::warn!(
+                "removed the oldest files={files} of the archive in {path:?} to make space for a \
+                 backup. Enlarge the volume, or lower [backup] keep or interval_s"
+            );
+        }
+        directory.write(unix_s, snapshot)
+    };
+    directory.remove_partial_files()?;
+    match attempt(Volume::measure(path, &node.config.data)?.free_bytes) {
+        // A user's quota does not show in the free space.
+        Err(error) if error.kind() == ErrorKind::QuotaExceeded => attempt(0),
+        result => result,
+    }
+}
+
+/// A Unix time, and an index that no write acknowledged before that time exceeds.
+fn read_index(node: &Node) -> io::Result<(u64, Index)> {
+    let deadline = Instant::now() + Duration::from_secs(BACKUP_READ_WAIT_S_MAX);
+    // A server that is still joining may be unable to take a snapshot.
+    while Instant::now() < deadline {
+        let unix_s = unix_time().as_secs();
+        if own_requests::has_leader(node)
+            && node.server.read(|server| server.has_joined() && server.health().is_ok())
+            && let Answer::Done(_) =
+                own_requests::catch_up(node, own_requests::gateway_timeout(node))
+        {
+            // The reply is an index as clients see it, which is no log index after a restore.
+            return Ok((unix_s, node.server.read(Server::executed_index)));
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    Err(io::Error::other("this server is not an up-to-date member in touch with a leader"))
+}
+
+/// Returns early if it is woken or the clock is set back, which both change what is due.
+fn sleep_until(unix_s: u64, wakeups: &Wakeups) {
+    let start = unix_time();
+    while let Some(left) = Duration::from_secs(unix_s).checked_sub(unix_time())
+        && unix_time() >= start
+        && !wakeups.wait_timeout(left.min(SLEEP_MAX))
+    {}
+}
+
+fn unix_time() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}

@@ -1,0 +1,102 @@
+//! BACKUP: sends a snapshot file to a client, byte for byte.
+//!
+//! A backup must contain every write that was acknowledged before it began. The client therefore
+//! gets an index from a linearizable LASTINDEX, and BACKUP BEGIN waits for a snapshot that reaches
+//! that index.
+//!
+//! The file then stays open for that connection, even if a newer snapshot replaces it. The number
+//! of open backups is limited, so that abandoned connections cannot fill the disk with unlinked
+//! files.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::config::limits::{BACKUP_WAIT_MS_MAX, BACKUPS_MAX};
+use crate::kv::reply::Reply;
+use crate::node::shared_server::SharedServer;
+use crate::node::snapshots::files::{NoSnapshot, SnapshotFiles};
+use crate::raft::types::Index;
+use crate::server::gateway::ClientId;
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::SnapshotFile;
+
+/// The backups in progress.
+#[derive(Default)]
+pub struct Backups {
+    /// `None` while the client waits for its snapshot.
+    open: Mutex<BTreeMap<ClientId, Option<SnapshotFile<RealDisk>>>>,
+}
+
+impl Backups {
+    /// BACKUP BEGIN: waits for a snapshot at `index` or later, and replies with its index, term and
+    /// length in bytes.
+    ///
+    /// After a timeout the reply is an empty list, and the client retries with the same index. With
+    /// a newer index, the snapshot in progress would be too old every time.
+    pub fn begin(
+        &self,
+        client: ClientId,
+        index: u64,
+        server: &SharedServer,
+        files: &SnapshotFiles,
+    ) -> Reply {
+        self.end(client);
+        {
+            let mut open = self.open.lock();
+            if open.len() >= BACKUPS_MAX {
+                return Reply::try_again("backups being read from this server", BACKUPS_MAX);
+            }
+            open.insert(client, None);
+        }
+        let deadline = Instant::now() + Duration::from_millis(BACKUP_WAIT_MS_MAX);
+        let request_snapshot = || server.update(|server| server.request_snapshot());
+        match files.wait_for(Index(index), deadline, request_snapshot) {
+            Ok(file) => {
+                let last = file.id().last;
+                let numbers = [last.index.0, last.term.0, file.length_bytes()];
+                self.open.lock().insert(client, Some(file));
+                let integer = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+                Reply::List(numbers.into_iter().map(integer).map(Reply::Integer).collect())
+            }
+            Err(reason) => {
+                self.end(client);
+                match reason {
+                    NoSnapshot::Failed => {
+                        Reply::busy("this server could not write a snapshot; its log says why")
+                    }
+                    NoSnapshot::TimedOut => Reply::List(Vec::new()),
+                }
+            }
+        }
+    }
+
+    /// BACKUP READ: a chunk of the connection's snapshot; empty past the end of the file.
+    pub fn read(&self, client: ClientId, index: u64, offset_bytes: u64, count: usize) -> Reply {
+        let file = self.open.lock().get(&client).cloned().flatten();
+        let Some(file) = file.filter(|file| file.id().last.index == Index(index)) else {
+            return Reply::err(format!(
+                "BACKUP READ: no BACKUP BEGIN on this connection returned index {index}"
+            ));
+        };
+        match file.chunk(offset_bytes, count) {
+            Ok(bytes) => Reply::Value(bytes.into()),
+            Err(error) => {
+                log::error!("cannot read snapshot={} for a backup: {error}", file.id());
+                Reply::err(format!("BACKUP READ: the snapshot cannot be read: {error}"))
+            }
+        }
+    }
+
+    /// Whether the connection has a snapshot open.
+    pub fn is_open(&self, client: ClientId) -> bool {
+        self.open.lock().contains_key(&client)
+    }
+
+    /// Closes the connection's snapshot, if it has one.
+    pub fn end(&self, client: ClientId) {
+        let file = self.open.lock().remove(&client);
+        drop(file); // outside the lock: freeing an unlinked file is slow
+    }
+}

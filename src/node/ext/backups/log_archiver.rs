@@ -1,0 +1,242 @@
+//! Copies the entries that this server has executed to the [log archive](crate::storage::archive).
+//!
+//! It takes them from the log in memory, so no request does any work for it. Compaction leaves
+//! them there until they are archived, but only up to a limit: a backup directory that hangs or is
+//! full must not exhaust the memory. Beyond that limit, and when the leader sends a snapshot in
+//! place of entries, the archive gets a gap. The archiver then begins a new *chain* of files, and
+//! the backup writer takes a backup as its base. The directory counts as full once only the
+//! [space for the next backups](backup_space) is left.
+//!
+//! An executed entry is committed. It has also not killed the server, so it is never one that an
+//! operator will have to skip.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use super::{ArchiveStatus, LogDirectory, space};
+use crate::node::context::Node;
+use crate::node::notifier::Notifier;
+use crate::node::own_requests;
+use crate::raft::types::Entry;
+use crate::server::{Server, Unhealthy};
+use crate::storage::archive::Position;
+use crate::storage::archive::file::{Header, Name, Start};
+
+/// How often to check whether entries should be archived before the interval has passed.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A new file takes at most about this much, and is written as soon as so much is waiting.
+const FILE_BYTES_MAX: usize = 4 << 20;
+
+/// How much is copied while the server's mutex is held.
+const SLICE_BYTES_MAX: usize = 128 << 10;
+
+/// A smaller file is written again with the next entries, so that a quiet cluster does not leave a
+/// file for every interval. Both limits bound the bytes that are written in vain.
+const EXTENDED_FILE_BYTES_MAX: usize = 128 << 10;
+const EXTENSIONS_MAX: u32 = 60;
+
+/// The delay after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// A lasting failure is logged this often.
+const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a graceful shutdown waits for the last entries to be archived.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The state of the thread.
+pub struct LogArchiver {
+    directory: LogDirectory,
+    /// Notified of each new chain.
+    backup_writer: Notifier,
+    /// The entry after which to continue.
+    position: Position,
+    /// The file that ends at `position`, unless the next file begins a chain.
+    newest: Option<NewestFile>,
+}
+
+struct NewestFile {
+    name: Name,
+    header: Header,
+    /// Its entries, if it may be written again with more.
+    entries: Vec<Entry>,
+    extensions: u32,
+}
+
+impl LogArchiver {
+    /// Call it before the server executes or compacts anything. Touches no file.
+    pub fn new(node: &Node, backups: &Path, backup_writer: Notifier) -> LogArchiver {
+        let directory = LogDirectory::new(backups, &node.config.cluster, node.config.id);
+        let position = node.server.update(skip_to_executed).expect("the log follows the snapshot");
+        LogArchiver { directory, backup_writer, position, newest: None }
+    }
+
+    /// The body of the thread. No failure ends it.
+    pub fn run(mut self, node: &Node) {
+        let interval = Duration::from_millis(node.config.backup.archive_interval_ms);
+        let mut logged_at: Option<Instant> = None;
+        loop {
+            let start = Instant::now();
+            if let Err(error) = self.archive(node) {
+                ArchiveStatus::count(&node.archive.failures);
+                if logged_at.is_none_or(|time| time.elapsed() >= ERROR_LOG_INTERVAL) {
+                    let (directory, index) = (self.directory.path(), self.position.index());
+                    log::error!(
+                        "cannot archive the log after index={index} in {directory:?}: {error}"
+                    );
+                    logged_at = Some(Instant::now());
+                }
+                thread::sleep(RETRY_DELAY);
+                continue;
+            }
+            if logged_at.take().is_some() {
+                log::info!("the log is archived again, up to index={}", self.position.index());
+            }
+            while let Some(left) = interval.checked_sub(start.elapsed()) {
+                thread::sleep(left.min(POLL_INTERVAL));
+                if node.server.read(|server| self.is_urgent(server)) {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// After a restart, the entries that a snapshot covers would no longer be in memory.
+    fn is_urgent(&self, server: &Server) -> bool {
+        let (raft, index) = (server.raft(), self.position.index());
+        let waiting_bytes = || raft.log().bytes_between(index, server.executed_index());
+        index < server.executed_index()
+            && (index < raft.snapshots().newest().last.index
+                || raft.snapshots().is_being_written()
+                || server.health() == Err(Unhealthy::Stopping)
+                || waiting_bytes() >= FILE_BYTES_MAX as u64)
+    }
+
+    /// Archives all entries that have been executed.
+    fn archive(&mut self, node: &Node) -> io::Result<()> {
+        let (start, goal) = (Instant::now(), node.server.read(Server::executed_index));
+        if !self.newest.as_ref().is_some_and(|it| self.directory.has(it.name, &it.header)) {
+            self.resume(node)?;
+        }
+        while self.position.index() < goal {
+            let entries = self.take_entries(node);
+            if !entries.is_empty() {
+                self.write(node, entries)?;
+            } else if let Some(position) = node.server.update(skip_to_executed) {
+                self.note_gap(node, self.position, position);
+                (self.position, self.newest) = (position, None);
+            } else {
+                return Ok(()); // the leader's snapshot is still being loaded
+            }
+            self.publish(node);
+        }
+        node.archive.record_complete(start);
+        Ok(())
+    }
+
+    /// Continues after the directory's newest file, if the log in memory has its last entry.
+    fn resume(&mut self, node: &Node) -> io::Result<()> {
+        let found = self.directory.newest()?;
+        let is_in_log = |server: &mut Server, last: Position| {
+            let log = server.raft().log();
+            let is_in_log =
+                log.term_at(last.index()).is_some() && log.snapshot_id_at(last.index()) == last.id;
+            if is_in_log {
+                server.keep_log_after(last.index());
+            }
+            is_in_log
+        };
+        let had_chain = self.newest.take().is_some() || node.archive.chain().is_none();
+        match found {
+            Some((name, header)) if node.server.update(|it| is_in_log(it, header.last)) => {
+                self.position = header.last;
+                self.newest = Some(NewestFile { name, header, entries: Vec::new(), extensions: 0 });
+            }
+            Some((_, header)) if had_chain && header.last.index() < self.position.index() => {
+                self.note_gap(node, header.last, self.position);
+            }
+            _ => {}
+        }
+        self.publish(node);
+        Ok(())
+    }
+
+    /// The next executed entries. There are none if they have been compacted.
+    fn take_entries(&self, node: &Node) -> Vec<Entry> {
+        let (mut entries, mut bytes) = (Vec::<Entry>::new(), 0);
+        while bytes < FILE_BYTES_MAX {
+            let after = entries.last().map_or(self.position.index(), |entry| entry.id.index);
+            let slice = node.server.read(|server| server.executed_entries(after, SLICE_BYTES_MAX));
+            if slice.is_empty() {
+                break;
+            }
+            bytes += slice.iter().map(Entry::bytes).sum::<usize>();
+            entries.extend(slice);
+        }
+        entries
+    }
+
+    fn write(&mut self, node: &Node, new_entries: Vec<Entry>) -> io::Result<()> {
+        let (name, previous, extensions, mut entries) = match &self.newest {
+            Some(it) if !it.entries.is_empty() => {
+                (it.name, it.header.previous, it.extensions + 1, it.entries.clone())
+            }
+            _ => {
+                let (index, stamp) = (new_entries[0].id.index, new_entries[0].stamp);
+                (Name { stamp, index, nonce: fastrand::u32(..) }, self.position, 0, Vec::new())
+            }
+        };
+        entries.extend(new_entries);
+        let chain = self.newest.as_ref().map(|it| it.header.chain);
+        let header = Header::new(&node.config.cluster, chain, previous, &entries);
+        let bytes: usize = entries.iter().map(Entry::bytes).sum();
+        space::check_archive_fits(node, self.directory.path(), bytes as u64)?;
+        self.directory.write(name, &header, &entries)?;
+
+        if bytes > EXTENDED_FILE_BYTES_MAX || extensions >= EXTENSIONS_MAX {
+            entries = Vec::new();
+        }
+        self.position = header.last;
+        self.newest = Some(NewestFile { name, header, entries, extensions });
+        node.server.update(|server| server.keep_log_after(self.position.index()));
+        Ok(())
+    }
+
+    fn publish(&self, node: &Node) {
+        let empty = Start { previous: self.position.id, stamp_min: self.position.id.stamp };
+        let chain = self.newest.as_ref().map_or(empty, |it| it.header.chain);
+        if node.archive.record_progress(self.position.index(), chain) {
+            self.backup_writer.notify();
+        }
+    }
+
+    fn note_gap(&self, node: &Node, archived: Position, resumed: Position) {
+        ArchiveStatus::count(&node.archive.gaps);
+        log::warn!(
+            "the archive in {:?} has a gap: this server no longer has the entries from index={} to \
+             index={}; a new backup will make later points restorable",
+            self.directory.path(),
+            archived.index().next(),
+            resumed.index(),
+        );
+    }
+}
+
+/// The last executed entry, after which the log is kept from now on. `None` if the state machine
+/// has yet to load the snapshot at which the log begins.
+fn skip_to_executed(server: &mut Server) -> Option<Position> {
+    let (index, log) = (server.executed_index(), server.raft().log());
+    let id = log.term_at(index).map(|_| log.snapshot_id_at(index))?;
+    server.keep_log_after(index);
+    Some(Position::new(id, server.cluster()))
+}
+
+/// Gives the archiver a moment for the last entries, when the server stops.
+pub fn wait_until_archived(node: &Node) {
+    if node.config.backup.is_archiving() {
+        let index = node.server.read(Server::executed_index);
+        own_requests::wait_until(node, SHUTDOWN_TIMEOUT, |_| node.archive.last_index() >= index);
+    }
+}

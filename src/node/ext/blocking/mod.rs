@@ -1,0 +1,129 @@
+//! Drives the [`Waiters`]: gives them their answers, and carries out their orders.
+//!
+//! A waiter's requests have its client's id and the slot of its command. The connection has nothing
+//! else at the gateway meanwhile, so every answer for that client belongs to the wait.
+
+pub(crate) mod connection;
+pub mod waiters;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::kv::request::Annotations;
+use crate::node::client::{Client, Connection, Submission, WaitRequest, wake_all};
+use crate::node::context::Node;
+use crate::server::Unhealthy;
+use crate::server::blocking::{Order, WaiterRequest, Waiters};
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answered;
+
+/// Begins a client's wait. Returns its first request, which is a read.
+pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
+    let WaitRequest { slot, database, call, revision } = request;
+    let first = node.waiters.update(|it| it.join(client, database, call, node.waiters.now_ms()));
+    (client, slot, first.encode(revision, Annotations::default()))
+}
+
+/// Gives each answer to its waiter or its connection, and lets the waiters take their next steps.
+/// Returns the clients whose drivers must be woken.
+///
+/// The attempts that a push has caused are submitted before that push is answered. They therefore
+/// precede the next write of the client that has pushed, as in Redis.
+pub fn complete(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Client>> {
+    let ended = node.waiters.update_if_any(|waiters| {
+        let own: Vec<Answered> = answers.extract_if(.., |it| waiters.contains(it.client)).collect();
+        own.into_iter().for_each(|it| waiters.answered(it.client, it.answer));
+        carry_out(node, waiters, &mut answers)
+    });
+    let mut clients = node.clients.complete(answers);
+    clients.extend(ended.unwrap_or_default());
+    clients
+}
+
+/// CLIENT UNBLOCK. Returns whether the client was waiting.
+pub fn unblock(node: &Node, client: ClientId, with_error: bool) -> bool {
+    let was_waiting = node.waiters.update(|waiters| waiters.unblock(client, with_error));
+    proceed(node);
+    was_waiting
+}
+
+/// Forgets a closed connection. Call it before the gateway does.
+pub fn leave(node: &Node, client: ClientId) {
+    let leave = |waiters: &mut Waiters| waiters.contains(client).then(|| waiters.leave(client));
+    if node.waiters.update_if_any(leave).flatten().is_some() {
+        proceed(node);
+    }
+}
+
+fn proceed(node: &Node) {
+    wake_all(complete(node, Vec::new()).iter().map(Arc::as_ref));
+}
+
+/// Appends the answers of the finished waits to `answers`, and returns the clients whose waits have
+/// ended otherwise. Submits under the lock, so that attempts enter the log in their order.
+fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) -> Vec<Arc<Client>> {
+    let (mut requests, mut ended) = (Vec::new(), Vec::new());
+    // A waiter that leaves passes its turn on, which creates more orders.
+    while let orders = waiters.take_orders()
+        && !orders.is_empty()
+    {
+        for (id, order) in orders {
+            let Some(client) = node.clients.get(id) else { continue };
+            match order {
+                Order::Submit(request) => match admit(node, &client, request) {
+                    Some(request) => requests.push(request),
+                    None => {
+                        waiters.leave(id);
+                        ended.push(client);
+                    }
+                },
+                Order::Block => {
+                    client.with_connection(Connection::block);
+                    client.abort_if_waiter_is_gone();
+                    if client.with_connection(|connection| connection.is_waiting()) {
+                        client.wake(); // it must read ahead from now on
+                    }
+                }
+                Order::Finish(answer) => {
+                    let slot = client.with_connection(|connection| connection.waiting_slot());
+                    answers.extend(slot.map(|slot| Answered { client: id, slot, answer }));
+                }
+                Order::Dismiss(unhealthy) => {
+                    dismiss(node, &client, unhealthy);
+                    ended.push(client);
+                }
+            }
+        }
+    }
+    if !requests.is_empty() {
+        // Not the fast path, which could execute a batch and so come back here.
+        node.server.update(|server| server.submit_requests(requests));
+    }
+    ended
+}
+
+/// `None` if the client has disconnected or has lost its right. Its wait is then over.
+fn admit(node: &Node, client: &Client, request: WaiterRequest) -> Option<Submission> {
+    let now = Instant::now();
+    client.with_connection(|connection| connection.block_if_delayed(now));
+    if request.writes() {
+        client.check_before_pop(&node.changes, now);
+    }
+    client.abort_if_waiter_is_gone();
+    let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, now);
+    let (slot, revision, annotations) = client.with_connection(admit)?;
+    Some((client.id, slot, request.encode(revision, annotations)))
+}
+
+fn dismiss(node: &Node, client: &Client, unhealthy: Unhealthy) {
+    if let Some(times) = node.client_warnings.count("a blocked client is dismissed", Instant::now())
+    {
+        let address = client.address;
+        log::info!("closing the connection of blocked client {address} times={times}: {unhealthy}");
+    }
+    client.with_connection(|connection| connection.dismiss(unhealthy));
+    if client.with_connection(|connection| connection.is_idle()) {
+        client.socket.end_tls(); // no reply is lost, so this is an orderly end
+        client.abort();
+    }
+}

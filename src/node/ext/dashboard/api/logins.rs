@@ -1,0 +1,64 @@
+//! The user of a request below `/api/`.
+//!
+//! A page sends its password several times a second. The authenticator would make a linearizable
+//! read each time, which adds heartbeats to the picture, and is slow just when the cluster is split
+//! or paused. So a password that it has verified before is looked up in its cache, and compared
+//! with the users in force on this server. Any other password goes to the authenticator.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use crate::node::context::Node;
+use crate::node::ext::auth::passwords::Digest;
+use crate::node::ext::auth::{Accounts, ClientHost, Lookup, Throttle};
+use crate::node::ext::http::access::{Credentials, no_credentials};
+use crate::node::ext::http::{Caller, Request, Response};
+use crate::protocol::acl::Rights;
+
+/// Checks the credentials of requests.
+#[derive(Default)]
+pub struct Logins {
+    /// Counts the passwords that were not in the cache. A host that sends many must wait for a
+    /// right one too, or the speed of the cache would tell a guesser all that it needs.
+    throttle: Mutex<Throttle>,
+}
+
+impl Logins {
+    /// The rights of the request's user. Without credentials, those of an anonymous client.
+    pub fn identify(
+        &self,
+        node: &Node,
+        request: &Request,
+        caller: Caller,
+    ) -> Result<Arc<Rights>, Response> {
+        let accounts = node.auth.directory.current();
+        let Some(credentials) = Credentials::of(request) else {
+            return accounts.anonymous_rights().cloned().ok_or_else(no_credentials);
+        };
+        let known = look_up(node, &accounts, &credentials);
+        let (host, now) = (ClientHost::of(caller.address.ip()), Instant::now());
+        let mut throttle = self.throttle.lock();
+        throttle.expire(now);
+        let Some(rights) = known else {
+            throttle.count_failure(host, now);
+            drop(throttle);
+            return credentials.check(node, caller);
+        };
+        let delay = throttle.success_delay(host, now);
+        drop(throttle);
+        thread::sleep(delay);
+        Ok(rights)
+    }
+}
+
+/// The user's rights, if the password is known to be right.
+fn look_up(node: &Node, accounts: &Accounts, credentials: &Credentials) -> Option<Arc<Rights>> {
+    let password = Digest::of(&credentials.password);
+    let user = accounts.users.get(&credentials.user).filter(|user| user.is_enabled())?;
+    let is_right = user.accepts_any_password()
+        || matches!(node.auth.cache.look_up(&password, user.passwords()), Lookup::Right(_));
+    accounts.rights(&credentials.user).filter(|_| is_right).cloned()
+}

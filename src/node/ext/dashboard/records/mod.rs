@@ -1,0 +1,76 @@
+//! What a server keeps for the dashboard. [`node::dashboard`](crate::node::ext::dashboard) fills
+//! it, and answers viewers from it.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `report.rs` | a server's report, and a viewer's position in it |
+//! | `timeline.rs` | the recent events and messages |
+//! | `capture.rs` | the latest copy of the Raft state |
+//! | `store.rs` | the latest copy of the first keys and values |
+//! | `mirror.rs` | what is known of a peer's report |
+
+pub mod capture;
+pub mod mirror;
+pub mod report;
+pub mod store;
+pub mod timeline;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use self::capture::{Capture, Captures};
+use self::mirror::Mirror;
+use self::report::{Sample, unix_time_ms};
+use self::store::LatestStore;
+use self::timeline::Timeline;
+use crate::dashboard::Narration;
+use crate::raft::message::Message;
+use crate::raft::types::ServerId;
+use crate::server::Server;
+use crate::server::gateway::message::PeerMessage;
+
+/// No thread waits for the server mutex while it holds one of these locks.
+pub struct Dashboard {
+    /// Tells this process from all earlier ones, whose sequence numbers mean something else.
+    pub run: u32,
+    pub timeline: Arc<Timeline>,
+    pub captures: Captures,
+    pub store: LatestStore,
+    pub samples: Mutex<VecDeque<Sample>>,
+    /// By server id. It is empty without a viewer.
+    pub mirrors: Mutex<BTreeMap<u32, Arc<Mirror>>>,
+}
+
+impl Dashboard {
+    pub fn new(timeline: Arc<Timeline>) -> Dashboard {
+        let (captures, store, samples, mirrors) = Default::default();
+        Dashboard { run: fastrand::u32(1..), timeline, captures, store, samples, mirrors }
+    }
+
+    /// Adds a sentence about a fault to the timeline.
+    pub fn narrate_fault(&self, text: String) {
+        self.timeline.narrate(Narration::new(None, "fault", text), unix_time_ms());
+    }
+
+    /// Records the messages of a frame that has come off the socket, if there is a viewer.
+    pub fn record_messages(
+        &self,
+        from: ServerId,
+        raft: &[Message],
+        gateway: &[PeerMessage],
+        delay: Duration,
+        is_lost: bool,
+    ) {
+        if self.timeline.is_watched() {
+            self.timeline.record_messages(from, raft, gateway, delay, is_lost);
+        }
+    }
+
+    /// Call it at the start of a pause. Reports show this state while the mutex is held.
+    pub fn remember_state(&self, server: &Server) {
+        self.captures.store(Capture::of(server), Vec::new());
+    }
+}

@@ -1,0 +1,153 @@
+use std::fs;
+
+use tempfile::{TempDir, tempdir};
+
+use super::*;
+use crate::node::testing::{Harness, elect, server};
+use crate::raft::types::{
+    Command, Entry, EntryId, HardState, Index, Payload, SnapshotId, Term, Timestamp,
+};
+use crate::raft::{Recovered, SnapshotOptions};
+use crate::storage::disk::MemoryDisk;
+use crate::storage::journal::{Options, recovery};
+use crate::storage::snapshot::file_name;
+
+const SEGMENT_BYTES: u64 = 64 * 1024;
+
+/// A monitor for an empty directory, with a journal in memory.
+struct Fixture {
+    data: TempDir,
+    monitor: DiskMonitor,
+    journal: Journal<MemoryDisk>,
+    harness: Harness,
+}
+
+impl Fixture {
+    fn new() -> Fixture {
+        let data = tempdir().expect("a temporary directory");
+        let monitor =
+            DiskMonitor::new(data.path(), 0, SEGMENT_BYTES, 1 << 20, 10, Urgency::default());
+        let disk = MemoryDisk::new();
+        let mut options = Options::new(1, 1);
+        options.segment_bytes = SEGMENT_BYTES;
+        recovery::create(&disk, options.journal_id).expect("the disk works");
+        let journal = recovery::open(disk, options, SnapshotId::NONE).expect("it is intact").0;
+        Fixture { data, monitor, journal, harness: Harness::follower_of_three() }
+    }
+
+    fn step(&mut self) {
+        self.monitor.step(&self.harness.server, &mut self.journal).expect("the disk works");
+    }
+
+    fn check(&mut self) -> Level {
+        self.monitor.check(&self.harness.server, &mut self.journal).expect("the disk works");
+        self.monitor.space.level
+    }
+}
+
+/// With large entries and small segments the reservation takes many steps, and writes wait for it.
+#[test]
+fn reservation_steps_follow_each_other_quickly() {
+    let mut fixture = Fixture::new();
+    fixture.journal.enable_reservation(fixture.monitor.reservation);
+    let mut steps = 0;
+    fixture.step();
+    while fixture.monitor.until_next_step() <= STEP_INTERVAL {
+        fixture.step();
+        steps += 1;
+    }
+    assert!(steps > 10, "{steps}");
+    assert!(fixture.journal.available_bytes() >= 1 << 20);
+}
+
+/// Terms and deletions need that space.
+#[test]
+fn a_start_over_the_quota_reserves_as_much_as_any_other() {
+    let reserved_with = |quota_bytes| {
+        let Fixture { data, mut monitor, mut journal, harness } = Fixture::new();
+        fs::write(data.path().join("more than the quota"), [1; 100]).expect("it is writable");
+        monitor.quota_bytes = quota_bytes;
+        monitor.start(&harness.server, &mut journal).expect("the disk works");
+        journal.available_bytes()
+    };
+    assert_eq!(reserved_with(1), reserved_with(0));
+}
+
+#[test]
+fn a_failed_measurement_is_not_repeated_at_every_write() {
+    let mut fixture = Fixture::new();
+    fixture.monitor.data = PathBuf::from("/does/not/exist");
+    fixture.check();
+    assert!(fixture.monitor.until_next_step() > Duration::ZERO);
+    assert!(fixture.monitor.check_at_bytes > fixture.journal.written_bytes());
+}
+
+/// Another program may have filled the disk.
+#[test]
+fn a_refused_reservation_brings_the_next_check_forward() {
+    let mut fixture = Fixture::new();
+    fixture.step();
+    assert!(fixture.monitor.until_check() > CHECK_INTERVAL, "space is plentiful");
+    fixture.journal.enable_reservation(fixture.monitor.reservation);
+    fixture.journal.set_budget(0, false);
+    fixture.step();
+    assert!(fixture.monitor.until_check() <= CHECK_INTERVAL);
+}
+
+/// The grace period afterwards applies only if an older snapshot is about to be freed.
+#[test]
+fn a_snapshot_in_progress_does_not_make_the_disk_full() {
+    const MIB: u64 = 1 << 20;
+    let name = |index| file_name(EntryId { index: Index(index), term: Term(1) });
+    for (old_mib, level_after) in [(49, Level::Ample), (0, Level::Low)] {
+        let mut fixture = Fixture::new();
+        let data = fixture.data.path().to_owned();
+        let partial = data.join("written-1.new");
+        for (path, mib) in [(data.join(name(1)), old_mib), (partial.clone(), 99 - old_mib)] {
+            let file = fs::File::create(path).expect("the directory is writable");
+            file.set_len(mib * MIB).expect("the file is sparse");
+        }
+        fixture.monitor.quota_bytes = 100 * MIB;
+        assert_eq!(fixture.check(), Level::Ample, "{old_mib}");
+        fs::rename(partial, data.join(name(2))).expect("the directory is writable");
+        assert_eq!(fixture.check(), level_after, "{old_mib}");
+        fixture.monitor.last_partial_snapshot = None;
+        assert_eq!(fixture.check(), Level::Low, "{old_mib}");
+    }
+}
+
+/// The leader of a cluster of one, whose only entry has been handed to the state machine.
+fn leader_with(payload: Payload, snapshots: SnapshotOptions) -> Server {
+    let id = EntryId { index: Index(1), term: Term(1) };
+    let entries = vec![Entry { id, stamp: Timestamp(1), payload }];
+    let hard_state = HardState { current_term: Term(1), voted_for: None };
+    let mut server =
+        server(1, 1, Recovered { hard_state, entries, ..Recovered::default() }, snapshots);
+    elect(&mut server);
+    assert!(!server.take_tasks(usize::MAX).is_empty());
+    server
+}
+
+/// An idle leader appends a timestamp each minute. That must not rewrite the store on a full disk.
+#[test]
+fn timestamps_alone_are_no_reason_for_a_snapshot() {
+    let command = Payload::Command(Command::from(&[1][..]));
+    for (payload, is_reason) in [(Payload::Noop, false), (command, true)] {
+        let needs = Fixture::new().monitor.needs(&leader_with(payload, SnapshotOptions::NEVER));
+        assert_eq!(needs.log_bytes > 0, is_reason);
+    }
+}
+
+/// A restart reads the whole log into memory, so it must not grow during a throttled snapshot.
+#[test]
+fn a_snapshot_is_not_throttled_once_the_log_is_long() {
+    for (bytes, is_long) in [(1000, false), (2000, true)] {
+        let snapshots = SnapshotOptions { log_bytes_max: 1000, ..SnapshotOptions::NEVER };
+        let server = leader_with(Payload::Command(Command::from(&vec![1; bytes][..])), snapshots);
+        assert!(server.raft().snapshots().is_being_written());
+        let mut fixture = Fixture { harness: Harness::new(server), ..Fixture::new() };
+        fixture.step();
+        assert_eq!(fixture.monitor.snapshot_urgency.is_on(), is_long, "{bytes} bytes");
+        assert!(!fixture.monitor.space_urgency().is_on(), "space is not short");
+    }
+}

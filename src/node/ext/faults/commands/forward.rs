@@ -1,0 +1,146 @@
+//! Sends faults to other servers.
+//!
+//! A request goes to the peer port, on a connection of its own that a partition does not affect. It
+//! needs no password there. An older server is sent PARTITION and HEAL on its client port instead.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::thread;
+use std::time::Duration;
+
+use crate::config::Member;
+use crate::node::context::Node;
+use crate::node::ext::faults;
+use crate::node::ext::faults::crash::{CRASHING, RESTARTS};
+use crate::protocol::FaultAction;
+use crate::raft::types::ServerId;
+use crate::transport::dial::DialError;
+use crate::transport::handshake::{ClusterFault, HandshakeError};
+use crate::transport::secure::is_closed;
+
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A server answers CRASH only after it has notified its own peers, of which one may be frozen.
+const CRASH_TIMEOUT: Duration = Duration::from_secs(4);
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
+const REPLY_BYTES_MAX: u64 = 4096;
+
+/// Returns a line for each peer. They are told in parallel, so that they all enter slow motion
+/// within much less than an election timeout.
+pub(super) fn to_all(node: &Node, action: &FaultAction) -> Vec<String> {
+    let tell = |member: &Member| forward(node, member, action).unwrap_or_else(|error| error);
+    in_parallel(&node.peers.members(), tell)
+}
+
+/// Returns the other server's reply, or why there is none.
+pub(super) fn forward(
+    node: &Node,
+    member: &Member,
+    action: &FaultAction,
+) -> Result<String, String> {
+    let (fault, is_crash) = (faults::encode(action), matches!(action, FaultAction::Crash { .. }));
+    let timeout = if is_crash { CRASH_TIMEOUT } else { FORWARD_TIMEOUT };
+    let is_new = matches!(fault, ClusterFault::Action(_));
+    let too_old = || io::Error::other("its version is too old for this fault");
+    let reply = match request_past_crash(node, member, &fault, timeout) {
+        Ok(Some(reply)) => Ok(reply),
+        Ok(None) if is_new => Err(too_old()),
+        Ok(None) => send_command(&member.client, &format!("FAULT HERE {action}\n")),
+        Err(DialError::Resolve { source, .. } | DialError::Connect { source, .. }) => Err(source),
+        Err(DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. }) => {
+            Err(io::Error::other(reason))
+        }
+        Err(DialError::Hello { source, .. }) if is_new && is_closed(&source) => Err(too_old()),
+        Err(DialError::Hello { source, .. }) => Err(io::Error::other(source)),
+    };
+    // Waits for one more answer, so that the client finds the server down, or up again.
+    if reply.as_ref().is_ok_and(|line| is_crash || line.contains(RESTARTS)) {
+        let _any = request_past_crash(node, member, &ClusterFault::Recall, FORWARD_TIMEOUT);
+    }
+    reply.map_err(|error| format!("server {} could not be told: {error}", member.id))
+}
+
+/// Asks a peer that has just connected for the faults that this server has lost in a restart.
+pub fn recall(node: &Node, peer: ServerId) {
+    let identity = node.peers.identity();
+    let is_founding = identity.incarnation <= 1 && !identity.has_joined;
+    if node.config.teaching.faults
+        && !is_founding
+        && node.faults.begin_recall(peer)
+        && let Some(member) = node.peers.member(peer)
+        && let Ok(Some(answer)) = request(node, &member, &ClusterFault::Recall)
+    {
+        node.faults.finish_recall(peer, &answer);
+    }
+}
+
+/// `None` if the peer has closed the connection, as one does that is too old for the request.
+pub(super) fn request(
+    node: &Node,
+    member: &Member,
+    fault: &ClusterFault,
+) -> Result<Option<String>, DialError> {
+    node.peers.dialler(ServerId(member.id), FORWARD_TIMEOUT).request_fault(&member.peer, fault)
+}
+
+/// Like [`request`], but repeats it while the peer is between its old and its new program.
+fn request_past_crash(
+    node: &Node,
+    member: &Member,
+    fault: &ClusterFault,
+    timeout: Duration,
+) -> Result<Option<String>, DialError> {
+    let peer = ServerId(member.id);
+    loop {
+        let result = node.peers.dialler(peer, timeout).request_fault(&member.peer, fault);
+        let is_answered = match &result {
+            Err(DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. }) => {
+                !reason.ends_with(CRASHING)
+            }
+            result => matches!(result, Ok(Some(_))),
+        };
+        if is_answered || !node.faults.may_be_crashing(peer) {
+            return result;
+        }
+        thread::sleep(RETRY_INTERVAL);
+    }
+}
+
+/// Calls `work` for each member on a thread of its own, or on this one if there are no threads.
+pub(super) fn in_parallel<R: Send>(
+    members: &[Member],
+    work: impl Fn(&Member) -> R + Sync,
+) -> Vec<R> {
+    let work = &work;
+    thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for member in members {
+            let thread = thread::Builder::new().name(format!("fault-forward-{}", member.id));
+            threads.push((member, thread.spawn_scoped(scope, move || work(member))));
+        }
+        let results = threads.into_iter().map(|(member, thread)| match thread {
+            Ok(thread) => thread.join().expect("a panic ends the process"),
+            Err(_) => work(member),
+        });
+        results.collect()
+    })
+}
+
+/// Sends one line to a client port, and returns the text of the first line of the reply.
+fn send_command(address: &str, line: &str) -> io::Result<String> {
+    let unresolved = || io::Error::other("its name does not resolve");
+    let address = address.to_socket_addrs()?.next().ok_or_else(unresolved)?;
+    let mut stream = TcpStream::connect_timeout(&address, FORWARD_TIMEOUT)?;
+    stream.set_read_timeout(Some(FORWARD_TIMEOUT))?;
+    stream.set_write_timeout(Some(FORWARD_TIMEOUT))?;
+    stream.write_all(line.as_bytes())?;
+    for line in BufReader::new(stream.take(REPLY_BYTES_MAX)).lines() {
+        match line?.split_at_checked(1) {
+            Some(("+", text)) => return Ok(text.to_owned()),
+            Some(("-", error)) => return Err(io::Error::other(error.to_owned())),
+            _ => {} // the list header, `*1`
+        }
+    }
+    Err(io::Error::from(io::ErrorKind::UnexpectedEof))
+}

@@ -1,0 +1,179 @@
+//! FEED on a [`Connection`]: pulls changes only as fast as the client reads them.
+//!
+//! LASTINDEX during a feed is a linearizable read like any other. Its reply is then held back until
+//! the changes up to that index have been sent, and names the index from which to resume.
+
+use std::collections::VecDeque;
+
+use super::change_buffer::{Gone, Page};
+use crate::kv::bytes::Bytes;
+use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::store::{Change, Effect, Event};
+use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::reply_queue::{PendingReply, Response};
+use crate::protocol::Protocol;
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
+
+/// No further changes are pulled while more output than this is unsent.
+const UNSENT_BYTES_MAX: usize = 256 * 1024;
+
+/// A connection's subscription.
+pub struct Feed {
+    prefix: Bytes,
+    protocol: Protocol,
+    /// The slot after the FEED request. Changes are sent only after that request's reply.
+    start_slot: Slot,
+    /// The change buffer may have something for this connection.
+    has_changes: bool,
+    /// The last page was left in the change buffer for lack of memory.
+    is_postponed: bool,
+    /// The client has shut down its sending side without QUIT, as `nc -N` does.
+    is_half_closed: bool,
+    /// Each LASTINDEX that is held back, with the index that it has read.
+    held_replies: VecDeque<(Slot, u64)>,
+    /// The error that has ended the feed.
+    end: Option<Reply>,
+}
+
+impl Feed {
+    pub fn new(prefix: Bytes, protocol: Protocol, request_slot: Slot) -> Feed {
+        Feed {
+            prefix,
+            protocol,
+            start_slot: Slot(request_slot.0 + 1),
+            has_changes: true,
+            is_postponed: false,
+            is_half_closed: false,
+            held_replies: VecDeque::new(),
+            end: None,
+        }
+    }
+}
+
+impl Connection {
+    /// The change buffer has something new for this connection.
+    pub fn changes_available(&mut self) {
+        if let Some(feed) = &mut self.feed {
+            feed.has_changes = true;
+        }
+    }
+
+    /// Whether the feed may have changes, and the connection can take them.
+    pub fn is_feed_ready(&self) -> bool {
+        let is_ready = |feed: &Feed| {
+            (self.phase == Phase::Open || feed.is_half_closed || !feed.held_replies.is_empty())
+                && (feed.has_changes || feed.is_postponed && !self.memory.is_waiting())
+                && feed.end.is_none()
+                && self.replies.has_reached(feed.start_slot)
+        };
+        self.feed.as_ref().is_some_and(is_ready)
+            && !self.is_closed()
+            && !self.is_suspended()
+            && self.unsent_bytes() <= UNSENT_BYTES_MAX
+    }
+
+    /// With its output sent, a postponed feed needs a smaller reservation than it is waiting for.
+    pub fn retry_postponed_changes(&mut self) {
+        if let Some(feed) = &mut self.feed {
+            feed.has_changes |= feed.is_postponed && self.replies.unsent_bytes() == 0;
+        }
+    }
+
+    /// Takes what the driver has read. A client that has fallen too far behind, or whose server
+    /// has, gets an error and is disconnected, so that it never misses a change unknowingly.
+    pub fn push_changes(&mut self, page: Result<Page, Gone>) {
+        let Some(feed) = &mut self.feed else { return };
+        let Page { changes, is_caught_up, is_postponed, resume_from, is_progress_due, end } =
+            match page {
+                Ok(page) => page,
+                Err(gone) => return self.end_feed(format!("has fallen too far behind: {gone}")),
+            };
+        (feed.has_changes, feed.is_postponed) = (!is_caught_up && !is_postponed, is_postponed);
+        for Event { index, key, effect, .. } in changes {
+            let value = match effect {
+                Effect::String(value) => Some(value),
+                Effect::Deleted => None,
+                Effect::Collection(type_name) => {
+                    self.replies.push_modified(feed.protocol, index, &key, type_name);
+                    continue;
+                }
+                Effect::Gap => unreachable!("a page ends before a gap"),
+                _ => unreachable!("the change buffer holds no messages"),
+            };
+            let change = Reply::Change(Box::new(Change { index, key, value }));
+            self.replies.push_unsolicited(feed.protocol, &change);
+        }
+        if is_progress_due {
+            self.replies.push_progress(feed.protocol, resume_from);
+        }
+        while let Some((slot, _)) = feed.held_replies.pop_front_if(|(_, read)| *read < resume_from)
+        {
+            let index = i64::try_from(resume_from).unwrap_or(i64::MAX);
+            self.replies.complete(slot, Reply::Integer(index));
+        }
+        if let Some(why) = end {
+            self.end_feed(format!("has ended: {why}; resume at another server FROM {resume_from}"));
+        }
+    }
+
+    /// Whether the connection is open and has a feed, even one whose last error is still unsent.
+    pub fn has_feed(&self) -> bool {
+        self.feed.is_some() && !self.is_closed()
+    }
+
+    /// Whether only a feed keeps the connection open. The driver no longer reads the socket, and
+    /// must notice in another way that the client is gone.
+    pub fn outlives_input(&self) -> bool {
+        let is_running = |feed: &Feed| feed.is_half_closed && feed.end.is_none();
+        self.feed.as_ref().is_some_and(is_running) && !self.is_closed()
+    }
+
+    /// The input has ended. A feed goes on unless the session has been closed.
+    pub fn keep_feed_after_input(&mut self) {
+        if let Some(feed) = &mut self.feed {
+            feed.is_half_closed = !self.session.is_closed();
+        }
+    }
+
+    /// Takes the index that a LASTINDEX has read. The change buffer has all changes up to there.
+    pub fn complete_last_index(&mut self, slot: Slot, answer: Answer) {
+        let index = match self.check_answer(slot, answer) {
+            Answer::Done(Reply::Integer(index)) => index,
+            failure => return self.answer(slot, failure, None),
+        };
+        let Some(feed) = &mut self.feed else { return };
+        match &feed.end {
+            Some(error) => self.replies.complete(slot, error.clone()),
+            None => feed.held_replies.push_back((slot, index.unsigned_abs())),
+        }
+        feed.has_changes = true;
+    }
+
+    /// Ends a feed that the user has no right to any more.
+    pub fn check_feed(&mut self) {
+        let Some(feed) = self.feed.as_ref().filter(|feed| feed.end.is_none()) else { return };
+        let checked = match self.session.rights() {
+            Some(rights) => rights.check_feed_prefix(&feed.prefix),
+            None => Err(InvalidRequest::not_authenticated().into()),
+        };
+        if let Err(error) = checked {
+            self.end_feed_with(error);
+        }
+    }
+
+    fn end_feed(&mut self, what_happened: String) {
+        self.end_feed_with(Reply::err(format!("this FEED {what_happened}")));
+    }
+
+    /// The error follows all pending replies, so that the client does not take it for one of them.
+    fn end_feed_with(&mut self, error: Reply) {
+        let Some(feed) = &mut self.feed else { return };
+        for (slot, _) in feed.held_replies.drain(..) {
+            self.replies.complete(slot, error.clone());
+        }
+        feed.end = Some(error.clone());
+        self.replies.push(PendingReply::new(feed.protocol, 0, Some(Response::Reply(error))));
+        self.phase = Phase::Draining { then_linger: false };
+    }
+}

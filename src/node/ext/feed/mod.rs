@@ -1,0 +1,5 @@
+//! FEED.
+
+pub mod change_buffer;
+pub(crate) mod connection;
+pub(crate) mod prefix_map;

@@ -1,0 +1,137 @@
+//! The open HTTP connections, and which of them makes way for a new one.
+//!
+//! Only a connection that waits for its client is evicted: the oldest of the host that has the
+//! most. A probe sends its request at once and reads a short response, so it does not wait.
+//! Requests that wait for the server cannot be evicted, so they may take only part of the table.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+
+use super::Response;
+use crate::node::ext::auth::ClientHost;
+use crate::transport::socket;
+
+/// At the limit, a connection is evicted only once it is this old for each connection that the
+/// limit allows. So a flood is still accepted at 10,000 connections a second.
+const HTTP_GRACE_US_PER_CONNECTION: u64 = 100;
+
+/// How often a full table is searched for a connection to evict.
+const RETRY_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The table of connections.
+pub struct Connections {
+    entries: Mutex<BTreeMap<u64, Entry>>,
+    has_closed: Condvar,
+    max: usize,
+}
+
+struct Entry {
+    host: ClientHost,
+    socket: Arc<TcpStream>,
+    opened: Instant,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Running,
+    WaitsForClient,
+    WaitsForServer,
+    Evicted,
+}
+
+/// A connection's place in the table. Dropping it closes the connection.
+pub struct Registration {
+    table: Arc<Connections>,
+    id: u64,
+    /// The client's address.
+    pub address: SocketAddr,
+    pub socket: Arc<TcpStream>,
+}
+
+impl Connections {
+    pub fn new(max: usize) -> Arc<Connections> {
+        Arc::new(Connections { entries: Mutex::default(), has_closed: Condvar::new(), max })
+    }
+
+    /// Adds a connection. At the limit, blocks until another one has been closed.
+    pub fn add(self: &Arc<Self>, socket: TcpStream, address: SocketAddr) -> Registration {
+        self.insert(Arc::new(socket), address)
+    }
+
+    fn insert(self: &Arc<Self>, socket: Arc<TcpStream>, address: SocketAddr) -> Registration {
+        let mut entries = self.entries.lock();
+        while entries.len() >= self.max {
+            self.evict(&mut entries);
+            self.has_closed.wait_for(&mut entries, RETRY_INTERVAL);
+        }
+        let id = entries.last_key_value().map_or(0, |(last, _)| last + 1);
+        let host = ClientHost::of(address.ip());
+        let (opened, state) = (Instant::now(), State::Running);
+        entries.insert(id, Entry { host, socket: Arc::clone(&socket), opened, state });
+        Registration { table: Arc::clone(self), id, address, socket }
+    }
+
+    fn evict(&self, entries: &mut BTreeMap<u64, Entry>) {
+        let grace = Duration::from_micros(HTTP_GRACE_US_PER_CONNECTION * self.max as u64);
+        let mut counts = HashMap::<ClientHost, usize>::new();
+        let waiting = || entries.iter().filter(|(_, it)| it.state == State::WaitsForClient);
+        waiting().for_each(|(_, it)| *counts.entry(it.host).or_default() += 1);
+        let oldest = waiting().min_by_key(|(id, it)| (Reverse(counts[&it.host]), **id));
+        let evicted = oldest.filter(|(_, it)| it.opened.elapsed() >= grace).map(|(id, _)| *id);
+        if let Some(entry) = evicted.and_then(|id| entries.get_mut(&id)) {
+            entry.state = State::Evicted;
+            socket::close(&entry.socket); // ends its thread
+        }
+    }
+}
+
+impl Registration {
+    /// Runs a read or write that blocks. Meanwhile the connection may be evicted.
+    pub fn wait_for_client<R>(&self, transfer: impl FnOnce() -> R) -> R {
+        self.set_state(&mut self.table.entries.lock(), State::WaitsForClient);
+        let result = transfer();
+        self.set_state(&mut self.table.entries.lock(), State::Running);
+        result
+    }
+
+    /// Runs `work`, which may block on the server, unless too many connections do. They get three
+    /// quarters of the table, and one host gets half of what the other hosts have left of that.
+    pub fn wait_for_server<R>(&self, work: impl FnOnce() -> R) -> Result<R, Response> {
+        let (mut entries, host) = (self.table.entries.lock(), ClientHost::of(self.address.ip()));
+        let waiting = entries.values().filter(|it| it.state == State::WaitsForServer);
+        let weight: usize = waiting.map(|it| if it.host == host { 2 } else { 1 }).sum();
+        if weight >= self.table.max * 3 / 4 {
+            return Err(Response::text(503, "too many requests are waiting; try again"));
+        }
+        self.set_state(&mut entries, State::WaitsForServer);
+        drop(entries);
+        let result = work();
+        self.set_state(&mut self.table.entries.lock(), State::Running);
+        Ok(result)
+    }
+
+    /// The same for `work` that opens a file descriptor, which takes a second place in the table.
+    pub fn wait_with_descriptor<R>(&self, work: impl FnOnce() -> R) -> Result<R, Response> {
+        let second_place = || self.table.insert(Arc::clone(&self.socket), self.address);
+        self.wait_for_server(|| second_place().wait_for_server(work))?
+    }
+
+    fn set_state(&self, entries: &mut BTreeMap<u64, Entry>, state: State) {
+        if let Some(entry) = entries.get_mut(&self.id) {
+            entry.state = state;
+        }
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.table.entries.lock().remove(&self.id);
+        self.table.has_closed.notify_one();
+    }
+}

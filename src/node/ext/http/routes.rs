@@ -1,0 +1,124 @@
+//! The response to each path.
+
+use std::io::Read;
+use std::sync::{Arc, OnceLock};
+
+use serde::Serialize;
+
+use super::{Caller, Policy, Registration, Request, Response, access};
+use crate::node::commands::status_lines;
+use crate::node::context::Node;
+use crate::node::ext::dashboard::api::{Call, Dashboard};
+use crate::node::ext::stats::metrics::{self, Format};
+use crate::node::lifecycle::progress::Progress;
+use crate::protocol::introspect::{StatusDetails, StatusReport};
+
+/// Answers requests from the moment the port is bound.
+pub struct Routes {
+    policy: Policy,
+    dashboard: Dashboard,
+    progress: Progress,
+    /// Set when the server begins to serve.
+    node: OnceLock<Arc<Node>>,
+}
+
+/// A path that only some clients may read.
+type Page = fn(&Arc<Node>, &Request) -> Response;
+
+impl Routes {
+    pub fn new(policy: Policy, dashboard: Dashboard, progress: Progress) -> Routes {
+        Routes { policy, dashboard, progress, node: OnceLock::new() }
+    }
+
+    /// The server has started.
+    pub fn open(&self, node: &Arc<Node>) {
+        self.node.get_or_init(|| Arc::clone(node));
+    }
+
+    /// `input` continues with the body of the request.
+    pub fn respond(
+        &self,
+        request: &Request,
+        caller: Caller,
+        connection: &Registration,
+        input: &mut dyn Read,
+    ) -> Response {
+        let page = |page| self.page(page, request, caller, connection);
+        // A health check of HAProxy is `OPTIONS /`, unless it is configured otherwise.
+        let result = match (request.method.as_str(), request.path.as_str()) {
+            ("GET" | "HEAD" | "OPTIONS", "/livez") => self.live(),
+            ("GET" | "HEAD" | "OPTIONS", "/readyz") | ("OPTIONS", "/" | "*") => self.ready(),
+            ("GET" | "HEAD", "/status") => page(status),
+            ("GET" | "HEAD", "/metrics") => page(scrape),
+            (_, "/livez" | "/readyz") => Err(Response::not_allowed("GET, HEAD, OPTIONS")),
+            (_, "/status" | "/metrics") => Err(Response::not_allowed("GET, HEAD")),
+            (_, path) if Dashboard::has_path(path) => {
+                Ok(self.dashboard.respond(self.node(), Call { request, caller, connection }, input))
+            }
+            _ => Err(Response::text(404, "the paths are /, /livez, /readyz, /status and /metrics")),
+        };
+        result.unwrap_or_else(|refusal| refusal)
+    }
+
+    /// A server that is starting is live: recovery may take long, and a restart would repeat it.
+    fn live(&self) -> Result<Response, Response> {
+        let verdict = self.node.get().map_or(Ok(()), |node| node.readiness.check_live());
+        verdict.map(|()| Response::text(200, "ok")).map_err(|why| Response::text(503, why))
+    }
+
+    fn ready(&self) -> Result<Response, Response> {
+        let verdict = self.node()?.readiness.check_ready();
+        verdict.map(|()| Response::text(200, "ok")).map_err(|why| Response::text(503, why))
+    }
+
+    fn page(
+        &self,
+        page: Page,
+        request: &Request,
+        caller: Caller,
+        connection: &Registration,
+    ) -> Result<Response, Response> {
+        self.policy.check(caller)?;
+        let node = self.node()?;
+        // Each scrape would keep its connection, until none is left for the dashboard's RESUME.
+        if node.faults.is_paused_until_resumed() {
+            return Err(Response::text(503, "paused by FAULT PAUSE"));
+        }
+        let respond = || access::check_user(node, request, caller).map(|()| page(node, request));
+        connection.wait_for_server(respond)?
+    }
+
+    fn node(&self) -> Result<&Arc<Node>, Response> {
+        self.node.get().ok_or_else(|| match self.progress.stage() {
+            Progress::CRASHED => Response::text(503, Progress::CRASHED),
+            stage => Response::text(503, format!("starting: {stage}")),
+        })
+    }
+}
+
+/// The object that `raft-server status --json` prints, from the same lines.
+fn status(node: &Arc<Node>, _: &Request) -> Response {
+    #[derive(Serialize)]
+    struct Status<'a> {
+        address: &'a str,
+        #[serde(flatten)]
+        report: StatusReport,
+        #[serde(flatten)]
+        details: StatusDetails,
+    }
+    let (lines, address) = (status_lines(node), &node.config.member().client);
+    let parsed = StatusReport::parse_lines(&lines)
+        .and_then(|report| Ok((report, StatusDetails::parse_lines(&lines)?)));
+    match parsed {
+        Ok((report, details)) => {
+            let json = serde_json::to_string_pretty(&Status { address, report, details });
+            Response::ok("application/json", json.expect("a report serializes to JSON") + "\n")
+        }
+        Err(error) => Response::text(500, error),
+    }
+}
+
+fn scrape(node: &Arc<Node>, request: &Request) -> Response {
+    let format = Format::accepted(request.field("Accept").unwrap_or_default());
+    Response::ok(format.content_type(), metrics::encode(node, format))
+}

@@ -1,0 +1,132 @@
+//! An inquirer: sends an empty server's inquiry to one address, and ends with the answer.
+//!
+//! A round starts one for each address, so that a dead host or a slow name server holds up no other
+//! answer. An inquirer that outlasts its round still records the address that has answered, and the
+//! next one needs no lookup. Until it ends, its address is left out of the rounds.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Sender, bounded};
+use parking_lot::Mutex;
+
+use super::inquiries::{self, InquiryReply};
+use crate::config::limits::INQUIRY_ROUND_MS_MAX;
+use crate::kv::roster::Record;
+use crate::server::bootstrap::{Answer, Former, Inquiry, Target};
+use crate::transport::dial::{self, DialError};
+use crate::transport::handshake::HandshakeError;
+use crate::transport::handshake::inquiry::{self, Party, Request, Topic};
+use crate::transport::secure::{PeerTls, TlsFailure};
+
+const ROUND_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
+
+/// How long a round goes on once a leader has answered. Silent places do not matter then.
+const AFTER_LEADER: Duration = Duration::from_millis(100);
+
+/// Starts the inquirers of each round.
+pub struct Inquirers {
+    ours: Party,
+    tls: Option<PeerTls>,
+    /// What a damaged server sends after each inquiry.
+    pub former: Option<Former>,
+    /// Where each target has last answered. Its inquirer holds the lock.
+    last_addresses: BTreeMap<Target, Arc<Mutex<Option<SocketAddr>>>>,
+}
+
+/// What has arrived within one round.
+#[derive(Default)]
+pub struct Replies {
+    pub answers: Vec<(Target, Answer)>,
+    /// See [`InquiryReply::records`].
+    pub records: Vec<Record>,
+    /// Why one of the other targets has not answered.
+    pub failure: Option<String>,
+}
+
+impl Inquirers {
+    pub fn new(ours: Party, tls: Option<PeerTls>, former: Option<Former>) -> Inquirers {
+        Inquirers { ours, tls, former, last_addresses: BTreeMap::new() }
+    }
+
+    /// Runs one round.
+    pub fn ask(&mut self, inquiry: &Inquiry, targets: Vec<Target>) -> Replies {
+        if inquiry.admission.is_none() {
+            self.last_addresses.retain(|target, _| targets.contains(target));
+        }
+        let (sender, results) = bounded(targets.len());
+        targets.into_iter().for_each(|target| self.start(inquiry, target, sender.clone()));
+        drop(sender);
+        let (mut replies, mut deadline) = (Replies::default(), Instant::now() + ROUND_TIMEOUT);
+        while let Ok((target, result)) = results.recv_deadline(deadline) {
+            match result {
+                Ok(InquiryReply { answer, records }) => {
+                    if matches!(&answer, Answer::Initialized(server) if server.is_leader) {
+                        deadline = deadline.min(Instant::now() + AFTER_LEADER);
+                    }
+                    replies.answers.push((target, answer));
+                    replies.records.extend(records);
+                }
+                Err(failure) => replies.failure = Some(failure),
+            }
+        }
+        replies
+    }
+
+    fn start(
+        &mut self,
+        inquiry: &Inquiry,
+        target: Target,
+        results: Sender<(Target, Result<InquiryReply, String>)>,
+    ) {
+        let last_address = Arc::clone(self.last_addresses.entry(target.clone()).or_default());
+        let (sender, mut body) = (self.ours.clone(), inquiries::encode(inquiry));
+        body.extend(self.former.iter().flat_map(inquiries::encode));
+        let request = Request { sender, receiver: target.place, topic: Topic::Bootstrap, body };
+        let tls = self.tls.clone();
+        let thread = thread::Builder::new().name(format!("inquirer-{}", target.place));
+        // Without a thread there is no answer, and the next round tries again.
+        drop(thread.spawn(move || {
+            let Some(mut last_address) = last_address.try_lock() else { return };
+            let result = inquire(&target.address, &mut last_address, &request, tls.as_ref());
+            drop(last_address);
+            drop(results.send((target, result))); // the round may have ended
+        }));
+    }
+}
+
+fn inquire(
+    name: &str,
+    last_address: &mut Option<SocketAddr>,
+    request: &Request,
+    tls: Option<&PeerTls>,
+) -> Result<InquiryReply, String> {
+    match dial::inquire(name, *last_address, request, tls, ROUND_TIMEOUT) {
+        Ok((address, bytes)) => {
+            *last_address = Some(address);
+            postcard::from_bytes(&bytes).map_err(|_| format!("{address}: the answer is invalid"))
+        }
+        Err(error) if is_refusal(&error) => {
+            Ok(InquiryReply { answer: Answer::Refused(error.to_string()), records: Vec::new() })
+        }
+        Err(error @ DialError::Hello { source: HandshakeError::Io(_), .. }) => {
+            Err(format!("{error}; it may be too old for --bootstrap and --join"))
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Whether something answers at the address, and an operator must find out why it is not a peer.
+fn is_refusal(error: &DialError) -> bool {
+    match error {
+        DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. } => {
+            ![inquiry::STARTING, inquiry::CRASHED, inquiry::PAUSED].contains(&reason.as_str())
+        }
+        DialError::Hello { source: HandshakeError::NotAPeer(_), .. } => true,
+        DialError::Hello { source, .. } => TlsFailure::of(source).is_some(),
+        DialError::Resolve { .. } | DialError::Connect { .. } => false,
+    }
+}

@@ -1,0 +1,168 @@
+//! The main thread of an empty server: rounds of inquiries, until the rule has decided.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use super::inquirer::{Inquirers, Replies};
+use super::responder::EmptyAcceptor;
+use super::undecided::Undecided;
+use super::{Unnamed, damage};
+use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
+use crate::config::{self, ServerConfig, naming};
+use crate::kv::roster::{Addresses, Record};
+use crate::node::error::{MajorityLost, ServeError};
+use crate::node::lifecycle::descriptors::Budget;
+use crate::node::lifecycle::progress::Progress;
+use crate::raft::types::ServerId;
+use crate::server::bootstrap::{Decision, FoundingRecord, Mode, Setup, Wait};
+use crate::transport::handshake::inquiry::Party;
+use crate::transport::listener::Listener;
+use crate::transport::secure::PeerTls;
+
+const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
+
+/// How the server gets its id.
+pub(super) enum Conclusion {
+    Found(FoundingRecord),
+    /// `records` are the servers that the leader knows, including this one.
+    Join {
+        cluster: String,
+        server: ServerId,
+        records: Vec<Record>,
+    },
+}
+
+/// Answers on the peer `port` in the meantime, if it is bound, and returns its listener.
+pub(super) fn run(
+    config: &ServerConfig,
+    directory: &mut Unnamed,
+    tls: Option<&PeerTls>,
+    port: Option<(Listener, Budget)>,
+    progress: &Progress,
+) -> Result<(Conclusion, Option<Listener>), ServeError> {
+    progress.set_stage("waiting for the other servers");
+    let rule = Arc::new(Undecided::new(setup(config, directory)));
+    let ours = Party::new(&config.cluster, config.id);
+    let start_acceptor = |(listener, budget): (Listener, Budget)| {
+        EmptyAcceptor::new(&rule, ours.clone(), tls.cloned(), budget.peer_handshakes)
+            .start(listener)
+    };
+    let acceptor = port.map(start_acceptor).transpose()?;
+    let former = matches!(directory, Unnamed::Damaged(_)).then(|| damage::former(config));
+    let mut inquirers = Inquirers::new(ours, tls.cloned(), former);
+    let conclusion = loop {
+        if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress)? {
+            break conclusion;
+        }
+        log::info!("the cluster has used up this directory's token: starting over with a new one");
+        match directory {
+            Unnamed::Empty(directory, _) => directory.renew_token()?,
+            Unnamed::Damaged(directory) => directory.renew_token()?,
+        }
+        rule.start_over(setup(config, directory));
+    };
+    Ok((conclusion, acceptor.map(|thread| thread.join().expect("a panic ends the process"))))
+}
+
+fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
+    let (place, mut blocks) = (naming::place(config.id), config.blocks());
+    let (mode, token, is_damaged) = match directory {
+        Unnamed::Empty(directory, mode) => (*mode, directory.token(), false),
+        Unnamed::Damaged(directory) => (Mode::Bootstrap, directory.token(), true),
+    };
+    // A damaged directory may still know of servers and addresses that the file lacks.
+    for other in config.members.iter().filter(|it| is_damaged && it.id != config.id) {
+        let addresses = config::Addresses::new(other.client.clone(), other.peer.clone(), None);
+        blocks.insert(naming::place(other.id), addresses);
+    }
+    let file = (blocks.into_iter())
+        .map(|(place, it)| (place, Addresses { client: it.client, peer: it.peer, http: it.http }));
+    let cluster = naming::configured_cluster(&config.cluster).to_owned();
+    Setup { mode, cluster, place, token, file: file.collect(), is_damaged }
+}
+
+/// `None` if the server needs a new token.
+fn decide(
+    config: &ServerConfig,
+    rule: &Undecided,
+    inquirers: &mut Inquirers,
+    progress: &Progress,
+) -> Result<Option<Conclusion>, ServeError> {
+    let mut log = WaitLog::new();
+    loop {
+        let (inquiry, targets) = rule.round();
+        let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets);
+        if let Some(former) = &mut inquirers.former {
+            answers.iter().try_for_each(|(_, it)| damage::check_answer(config, former, it))?;
+        }
+        match rule.decide(answers) {
+            Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
+            Decision::NewToken => return Ok(None),
+            Decision::Join { cluster, server, .. } => {
+                return Ok(Some(Conclusion::Join { cluster, server, records }));
+            }
+            Decision::MajorityLost { empty, running } => {
+                let source = io::Error::other(MajorityLost { empty, running });
+                return Err(ServeError::System { doing: "the majority is lost", source });
+            }
+            // The request itself follows at once, unless this was its answer.
+            Decision::Ask { progress: None, .. } if inquiry.admission.is_none() => continue,
+            Decision::Ask { leader, progress: step } => {
+                progress.set_stage(ADMISSION_STAGE);
+                let step = step.map_or(String::new(), |step| format!(": {step}"));
+                log.waiting(format!("for admission by the leader {leader}{step}"), None);
+            }
+            Decision::Wait(wait) => {
+                progress.set_stage(stage(&wait));
+                log.waiting(wait.to_string(), failure);
+            }
+        }
+        thread::sleep(log.pause());
+    }
+}
+
+/// What clients and probes are told. They have not authenticated, so the details are only logged.
+fn stage(wait: &Wait) -> &'static str {
+    match wait {
+        Wait::NoCluster => "waiting for a cluster to join",
+        Wait::Leader { .. } | Wait::MajorityInDoubt { .. } => "waiting for a leader to admit it",
+        Wait::NotAdmitted { .. } => ADMISSION_STAGE,
+        Wait::MajorityOfOthers(_) => "damaged, and waiting for a majority of the other servers",
+        _ => "waiting for the other servers",
+    }
+}
+
+/// Logs each reason for waiting when it is new, and at intervals while it lasts.
+struct WaitLog {
+    started: Instant,
+    /// The reasons that were logged within the last interval, and when.
+    recent: Vec<(String, Instant)>,
+}
+
+impl WaitLog {
+    /// More reasons than this within one interval are noise.
+    const RECENT_MAX: usize = 16;
+
+    fn new() -> WaitLog {
+        WaitLog { started: Instant::now(), recent: Vec::new() }
+    }
+
+    /// The pause before the next round. It grows while nothing changes.
+    fn pause(&self) -> Duration {
+        let unchanged_since = self.recent.last().map_or(self.started, |(_, at)| *at);
+        let [min, max] = [INQUIRY_PAUSE_MS_MIN, INQUIRY_PAUSE_MS_MAX].map(Duration::from_millis);
+        (unchanged_since.elapsed() / 20).clamp(min, max)
+    }
+
+    fn waiting(&mut self, reason: String, failure: Option<String>) {
+        self.recent.retain(|(_, at)| at.elapsed() < Duration::from_millis(WAIT_REMINDER_MS));
+        let is_logged = self.recent.iter().any(|(logged, _)| *logged == reason);
+        if is_logged || self.recent.len() >= Self::RECENT_MAX {
+            return;
+        }
+        let failure = failure.map_or(String::new(), |failure| format!(" ({failure})"));
+        log::info!("waiting {reason}{failure} seconds={}", self.started.elapsed().as_secs());
+        self.recent.push((reason, Instant::now()));
+    }
+}

@@ -1,0 +1,184 @@
+//! Admin commands: RAFT, BACKUP and FAULT.
+//!
+//! A RAFT command only starts an operation; STATUS shows its progress.
+
+pub(crate) mod members;
+pub mod relay;
+
+use crate::config::Member;
+use crate::kv::reply::{Refused, Reply};
+use crate::kv::roster::State;
+use crate::node::client::Client;
+use crate::node::commands::{saving, settings};
+use crate::node::context::Node;
+use crate::node::ext::stats::{info, slow_log};
+use crate::node::ext::{client_list, faults};
+use crate::protocol::topology::unknown_master;
+use crate::protocol::{AdminCommand, FaultAction, FaultScope};
+use crate::raft;
+use crate::raft::types::ServerId;
+use crate::server::Server;
+
+/// Executes an admin command.
+pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
+    match *command {
+        AdminCommand::Transfer { to } => transfer(node, to),
+        AdminCommand::Failover { ref name } => failover(node, name),
+        AdminCommand::StepDown => {
+            let text = "this server leads no more; an election will follow";
+            reply(node, node.server.update(Server::request_step_down).map(|()| text))
+        }
+        AdminCommand::Add { server } => add(node, resolve(node, server)),
+        AdminCommand::Remove { server } => remove(node, resolve(node, server)),
+        AdminCommand::Members => Reply::Value(members::report(node).into_bytes().into()),
+        AdminCommand::Member(ref request) => relay::execute(node, request),
+        AdminCommand::Snapshot => {
+            node.server.update(Server::request_snapshot);
+            Reply::Text("a snapshot will be taken")
+        }
+        AdminCommand::Save { waits } => saving::save(node, waits),
+        AdminCommand::BackupBegin { index } => {
+            let offset = node.server.read(|server| server.cluster().index_offset());
+            let index = index.saturating_sub(offset);
+            node.backups.begin(client.id, index, &node.server, &node.snapshot_files)
+        }
+        AdminCommand::BackupRead { index, offset_bytes, count_bytes } => {
+            node.backups.read(client.id, index, offset_bytes, count_bytes)
+        }
+        AdminCommand::KillClients { ref filter, returns_count } => {
+            client_list::kill(node, client, filter, returns_count)
+        }
+        AdminCommand::UnblockClient { id, with_error } => {
+            client_list::unblock(node, id, with_error)
+        }
+        AdminCommand::ResetSlowLog => slow_log::commands::reset(node),
+        AdminCommand::Configure(ref changes) => settings::set(node, client, changes),
+        AdminCommand::ResetStatistics => info::reset_statistics(node),
+        AdminCommand::Fault { ref fault, local_only } => {
+            let is_everywhere = fault.is_cluster_wide() && !local_only;
+            let scope = if is_everywhere { FaultScope::Cluster } else { FaultScope::Here };
+            faults::commands::execute(node, &FaultAction::Basic(fault.clone()), scope)
+        }
+        AdminCommand::FaultAction { ref action, scope } => {
+            faults::commands::execute(node, action, scope)
+        }
+    }
+}
+
+/// A place stands for its current server, and the id of a replacement for itself.
+pub fn resolve(node: &Node, id: u32) -> ServerId {
+    node.server.read(|server| server.occupant(id)).unwrap_or_else(|| node.peers.resolve(id))
+}
+
+pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
+    let to = to.map(|id| resolve(node, id));
+    if let Some(id) = to.filter(|id| member(node, *id).is_none()) {
+        return Reply::err(format!("there is no server {}", id.0));
+    }
+    if let Some(id) = to.filter(|id| node.server.read(|server| server.is_read_replica(*id))) {
+        return Reply::err(format!("{id} is a read replica, so it cannot lead"));
+    }
+    let result = node.server.update(|server| {
+        if to == Some(server.raft().id()) && server.raft().is_leader() {
+            return Ok("this server leads already");
+        }
+        server.transfer_leadership(to).map(|_| "leadership is being handed over")
+    });
+    reply(node, result)
+}
+
+/// Sentinel clients expect the reply OK.
+fn failover(node: &Node, name: &[u8]) -> Reply {
+    if name != node.config.redis.sentinel_name.as_bytes() {
+        return unknown_master();
+    }
+    match transfer(node, None) {
+        error @ Reply::Error(_) => error,
+        _ => Reply::Ok,
+    }
+}
+
+fn add(node: &Node, id: ServerId) -> Reply {
+    if id.0 != node.config.id
+        && let Err(reason) = node.discovery.look_up(id)
+    {
+        return Reply::err(reason);
+    }
+    if node.server.read(|server| server.raft().is_leader() && server.is_retired(id)) {
+        return Reply::err(format!(
+            "server id {0} is retired: it has been used in this cluster before. Add a new server \
+             with `raft-server member add`, which gives it an id that was never used. The old \
+             server {0} can be added again once it runs with its original data directory",
+            id.0
+        ));
+    }
+    if let Some(required) = node.server.read(|it| it.is_too_old(id).then(|| it.required_version()))
+    {
+        return Reply::err(format!(
+            "server {} is too old for cluster version {required}: upgrade and start it first",
+            id.0
+        ));
+    }
+    let occupant = node.server.read(|server| server.occupant(crate::config::naming::place(id.0)));
+    if let Some(other) = occupant.filter(|other| *other != id) {
+        return Reply::err(format!("the place of server {} is taken by {other}", id.0));
+    }
+    let text = "it is sent the log, and votes when it has caught up: see STATUS";
+    reply(node, node.server.update(|server| server.add_server(id)).map(|()| text))
+}
+
+pub fn remove(node: &Node, id: ServerId) -> Reply {
+    let is_unknown = node.server.read(|server| {
+        let raft = server.raft();
+        let is_member = raft.membership().contains(id) || raft.learner() == Some(id);
+        let is_recorded = server.roster().is_non_voter(id.0)
+            || server.roster().state_of(id.0) == Some(State::Vacated);
+        raft.is_leader() && !is_member && !is_recorded
+    });
+    if is_unknown {
+        return Reply::err(format!("server {} has no vote", id.0));
+    }
+    let text = "it loses its vote: stop it when STATUS of the others says so";
+    reply(node, node.server.update(|server| server.remove_server(id)).map(|()| text))
+}
+
+fn reply(node: &Node, result: Result<&'static str, raft::Refused>) -> Reply {
+    match result {
+        Ok(text) => Reply::Text(text),
+        Err(raft::Refused::NotLeader { hint: Some(leader) }) => redirect(node, leader),
+        Err(raft::Refused::NotLeader { hint: None }) => {
+            Reply::no_leader("no leader is known; nothing was done")
+        }
+        Err(raft::Refused::NobodyIsReady) => {
+            Reply::busy("no such follower is ready to take over; nothing was done")
+        }
+        Err(raft::Refused::ChangeUnderWay) => Reply::busy(
+            "the last membership change is not complete; nothing was done. STATUS shows the \
+             learner, and RAFT REMOVE cancels it",
+        ),
+        Err(raft::Refused::NoMajorityLeft) => Reply::busy(
+            "no majority of the remaining servers is reachable and storing entries; nothing was \
+             done",
+        ),
+        Err(raft::Refused::RemovesItself) => {
+            Reply::err("a leader does not remove itself: RAFT TRANSFER first")
+        }
+        Err(_) => Reply::busy("too many entries are waiting for the disks; nothing was done"),
+    }
+}
+
+pub fn redirect(node: &Node, leader: ServerId) -> Reply {
+    match member(node, leader) {
+        Some(Member { id, client, .. }) => {
+            Reply::from(Refused::NotLeader { server: id, address: client })
+        }
+        None => Reply::err(format!(
+            "server {} leads, but this server's cluster.toml has no address for it",
+            leader.0
+        )),
+    }
+}
+
+pub fn member(node: &Node, id: ServerId) -> Option<Member> {
+    if id.0 == node.config.id { Some(node.config.member().clone()) } else { node.peers.member(id) }
+}

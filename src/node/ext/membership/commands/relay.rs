@@ -1,0 +1,104 @@
+//! Passes a [`MemberRequest`] from a follower to the leader.
+//!
+//! Without authentication, a server accepts admin commands only from its own host, and the leader
+//! may be on another. So the follower checks its client, and asks the leader on the peer port,
+//! which is trusted. A request is relayed at most once.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::members;
+use crate::config::limits::INQUIRY_ROUND_MS_MAX;
+use crate::config::{Member, naming};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::reply::Reply;
+use crate::node::context::Node;
+use crate::node::ext::membership::commands;
+use crate::protocol::{MemberOutcome as Outcome, MemberRequest, WAITING};
+use crate::raft::types::ServerId;
+use crate::server::{AdmissionError, Server};
+use crate::transport::dial::{self, DialError};
+use crate::transport::handshake::inquiry::{Party, Request, Topic};
+
+/// The inquiry itself names only the place and the configured cluster, which a replaced server, or
+/// one from before a restore, has too.
+#[derive(Serialize, Deserialize)]
+pub struct Relayed<T> {
+    pub cluster: String,
+    pub sender: u32,
+    pub request: T,
+}
+
+impl<T: Serialize> Relayed<T> {
+    /// The inquiry that takes `request` from this server to `peer`.
+    pub fn inquiry(node: &Node, peer: &Member, topic: Topic, request: T) -> Request {
+        let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
+        Request {
+            sender: Party::new(&cluster, sender),
+            receiver: naming::place(peer.id),
+            topic,
+            body: encode(&Relayed { cluster, sender, request }),
+        }
+    }
+}
+
+/// Executes a client's request here, or has the leader execute it.
+pub fn execute(node: &Node, request: &MemberRequest) -> Reply {
+    let outcome = match members::execute(node, request.clone()) {
+        Outcome::NotLeader => ask_leader(node, request),
+        outcome => Ok(outcome),
+    };
+    let text = |text: String| Reply::Value(text.into_bytes().into());
+    match outcome {
+        Ok(Outcome::Done(done)) => text(done),
+        Ok(Outcome::Admitted(server)) => Reply::Integer(server.into()),
+        Ok(Outcome::Waiting(step)) => text(format!("{WAITING}{step}")),
+        Ok(Outcome::Refused(why)) => Reply::err(why.replace(char::is_control, " ")),
+        Ok(Outcome::NotLeader) => Reply::no_leader("no leader can be reached; nothing was done"),
+        Err(reply) => reply,
+    }
+}
+
+fn ask_leader(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
+    let leader = node.server.read(|server| server.raft().leader());
+    let Some(leader) = leader.and_then(|leader| node.peers.member(leader)) else {
+        return Ok(Outcome::NotLeader);
+    };
+    // An older leader could not decode these.
+    let version = node.server.read(Server::required_version);
+    if matches!(request, MemberRequest::AdmitReadReplica { .. } | MemberRequest::Promote { .. })
+        && version < ClusterVersion::V7
+    {
+        return Ok(Outcome::Refused(AdmissionError::NoReadReplicas(version).to_string()));
+    }
+    let inquiry = Relayed::inquiry(node, &leader, Topic::Relay, request);
+    let timeout = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
+    let problem = match dial::inquire(&leader.peer, None, &inquiry, node.peers.tls(), timeout) {
+        Ok((_, answer)) => match postcard::from_bytes(&answer) {
+            Ok(outcome) => return Ok(outcome),
+            Err(error) => error.to_string(),
+        },
+        Err(DialError::Resolve { .. } | DialError::Connect { .. }) => {
+            return Err(commands::redirect(node, ServerId(leader.id)));
+        }
+        Err(error) => error.to_string(),
+    };
+    Err(Reply::unknown(format!("the leader n{} has not answered: {problem}", leader.id)))
+}
+
+/// The leader's side. Returns the encoded outcome, or the reason for refusing.
+pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
+    let Relayed { cluster, sender, request } =
+        postcard::from_bytes(&inquiry.body).map_err(|_| "the request cannot be decoded")?;
+    let place = inquiry.sender.place;
+    let (is_leader, occupant) = node.server.read(|it| (it.raft().is_leader(), it.occupant(place)));
+    if cluster != node.config.cluster || is_leader && occupant != Some(ServerId(sender)) {
+        return Err(format!("n{sender} is not a member of this cluster"));
+    }
+    Ok(encode(&if is_leader { members::execute(node, request) } else { Outcome::NotLeader }))
+}
+
+pub fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_stdvec(message).expect("writing to memory cannot fail")
+}

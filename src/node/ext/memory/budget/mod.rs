@@ -1,0 +1,193 @@
+//! The one memory budget of all client connections (`limits.client_memory_bytes`).
+//!
+//! Each connection has an [`Account`], to which it charges what it holds: received bytes, queued
+//! transactions, unanswered requests and unsent replies.
+//!
+//! - While most of the budget is free, connections only report what they hold.
+//! - Beyond that, a connection reserves memory before it grows, and waits if there is none. A
+//!   reservation covers the whole request or transaction, unless that grows fourfold, so most
+//!   connections finish without waiting again. Small requests, one at a time, need no reservation.
+//! - An eighth of the budget is the *small share*, for connections that need little. It is counted
+//!   separately, so it stays available when large connections have exceeded the budget.
+//! - The budget may be held by connections that all wait for more. One connection at a time may
+//!   therefore exceed it (the *overdraft*; see [`Account::grant`] for how long).
+//! - Stored values in replies are charged when they arrive, without a reservation. The
+//!   read window of the [reply queue](crate::node::client::reply_queue)
+//!   limits how many arrive at once.
+//! - The thread `client-memory` serves the waiting connections, and evicts those that hold memory
+//!   without making progress.
+//!
+//! A request that gets no memory before its deadline is refused.
+
+mod account;
+#[cfg(test)]
+mod tests;
+mod waiters;
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+
+use parking_lot::Mutex;
+
+pub use self::account::{Account, CHARGE_UNIT_BYTES};
+use self::waiters::Waiters;
+use crate::kv::bytes::Bytes;
+use crate::node::notifier::Notifier;
+use crate::server::gateway::ClientId;
+
+/// A connection is small if its reservation and the values in its replies are below this size. That
+/// includes the estimate for a PREFIX without a limit.
+const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
+
+/// The memory of all client connections.
+pub struct MemoryBudget {
+    limit_bytes: usize,
+    used_bytes: AtomicUsize,
+    /// The part of `used_bytes` that is charged to small connections.
+    small_bytes: AtomicUsize,
+    /// Locked after a connection and the change buffer, never before them.
+    waiters: Mutex<Waiters>,
+    /// The length of `waiters`, for reading without the lock.
+    waiting: AtomicUsize,
+    /// A connection has the overdraft.
+    is_overdrawn: AtomicBool,
+    /// How many [`ChargedValue`]s exist for each address and length.
+    values: Mutex<HashMap<(usize, usize), usize>>,
+    evictions: AtomicU64,
+    /// Wakes the thread `client-memory`.
+    monitor: Notifier,
+}
+
+impl MemoryBudget {
+    /// An unused budget. `monitor` is notified when a connection begins to wait.
+    pub fn new(limit_bytes: usize, monitor: Notifier) -> Arc<MemoryBudget> {
+        Arc::new(MemoryBudget {
+            limit_bytes,
+            used_bytes: AtomicUsize::new(0),
+            small_bytes: AtomicUsize::new(0),
+            waiters: Mutex::default(),
+            waiting: AtomicUsize::new(0),
+            is_overdrawn: AtomicBool::new(false),
+            values: Mutex::default(),
+            evictions: AtomicU64::new(0),
+            monitor,
+        })
+    }
+
+    /// A budget for tests that do not concern memory.
+    #[cfg(test)]
+    pub fn unlimited() -> Arc<MemoryBudget> {
+        MemoryBudget::new(usize::MAX, crate::node::notifier::notifier().0)
+    }
+
+    /// The size of the budget.
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes
+    }
+
+    /// The part of the budget that large connections cannot reserve.
+    pub fn small_share_bytes(&self) -> usize {
+        self.limit_bytes / 8
+    }
+
+    /// The most that one connection may read ahead. The rest is for its replies and for others.
+    pub fn read_ahead_bytes_max(&self) -> usize {
+        self.limit_bytes / 4 * 3
+    }
+
+    /// What the connections hold or have reserved.
+    pub fn used_bytes(&self) -> usize {
+        self.used_bytes.load(Relaxed)
+    }
+
+    /// How many connections wait for a reservation.
+    pub fn waiting(&self) -> usize {
+        self.waiting.load(Relaxed)
+    }
+
+    /// Whether a connection may grow by `bytes` without a reservation.
+    pub fn is_plentiful(&self, bytes: usize) -> bool {
+        self.used_bytes().saturating_add(bytes) <= self.limit_bytes / 4
+    }
+
+    /// Whether a reservation may well fail, so that sockets must be read in small steps.
+    pub fn is_scarce(&self) -> bool {
+        self.used_bytes() > self.limit_bytes / 4 * 3 || self.waiting() > 0
+    }
+
+    /// Whether memory must be freed.
+    pub fn is_exhausted(&self) -> bool {
+        self.used_bytes() > self.limit_bytes || self.waiting() > 0
+    }
+
+    /// Whether more is used than the overdraft and a burst of replies explain.
+    pub fn is_far_exceeded(&self) -> bool {
+        let margin_bytes =
+            self.limit_bytes.max(crate::config::limits::REPLY_BYTES_MAX).saturating_mul(2);
+        self.used_bytes().saturating_sub(self.limit_bytes) > margin_bytes
+    }
+
+    /// The connection whose [`Account::grant`] is next.
+    pub fn next_waiter(&self) -> Option<ClientId> {
+        self.waiters.lock().next()
+    }
+
+    /// The connection that waits for the least, if it is small. It need not wait for its turn.
+    pub fn small_waiter(&self) -> Option<ClientId> {
+        let (client, bytes) = self.waiters.lock().smallest()?;
+        (bytes <= SMALL_CONNECTION_BYTES).then_some(client)
+    }
+
+    /// Records that a connection was closed to free its memory.
+    pub fn count_eviction(&self) {
+        self.evictions.fetch_add(1, Relaxed);
+    }
+
+    /// The number of evictions since the start.
+    pub fn evictions(&self) -> u64 {
+        self.evictions.load(Relaxed)
+    }
+
+    /// Charges `value` until the result is dropped. All replies that refer to the same value share
+    /// one charge, as they share its memory.
+    pub fn charge_value(self: &Arc<Self>, value: &Bytes) -> ChargedValue {
+        let key = (value.as_ptr().addr(), value.len());
+        let mut values = self.values.lock();
+        let count = values.entry(key).or_default();
+        if *count == 0 {
+            self.used_bytes.fetch_add(value.len(), Relaxed);
+        }
+        *count += 1;
+        ChargedValue { budget: Arc::clone(self), key }
+    }
+
+    fn fits_large(&self, bytes: usize) -> bool {
+        self.used_bytes().saturating_add(bytes) <= self.limit_bytes - self.small_share_bytes()
+    }
+
+    fn fits_small(&self, bytes: usize) -> bool {
+        self.small_bytes.load(Relaxed) + bytes <= self.small_share_bytes()
+            || self.used_bytes() + bytes <= self.limit_bytes
+    }
+}
+
+/// See [`MemoryBudget::charge_value`]. It must be dropped before its value.
+pub struct ChargedValue {
+    budget: Arc<MemoryBudget>,
+    key: (usize, usize),
+}
+
+impl Drop for ChargedValue {
+    fn drop(&mut self) {
+        if let Entry::Occupied(mut count) = self.budget.values.lock().entry(self.key) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+                self.budget.used_bytes.fetch_sub(self.key.1, Relaxed);
+            }
+        }
+    }
+}

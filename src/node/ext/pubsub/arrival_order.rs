@@ -1,0 +1,41 @@
+//! Lets a PUBLISH follow the requests that other connections have sent before it.
+//!
+//! Many programs send SUBSCRIBE or UNSUBSCRIBE, do not wait for the confirmation, and publish on
+//! another connection. That works with Redis, and with the polling thread, because one thread reads
+//! the sockets in the order of arrival. With a thread for each connection the two would race. So a
+//! thread that has read a PUBLISH first lets the others submit the input that they already have.
+//!
+//! This is best effort: the wait is short, and is skipped if there are many connections.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::node::client::{Client, Clients, Connection};
+
+const CONNECTIONS_MAX: usize = 16;
+const WAIT_MAX: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_micros(20);
+
+/// Blocks until each other client thread that has input has submitted it.
+pub fn await_earlier_input(clients: &Clients, caller: &Client) {
+    if clients.count() > CONNECTIONS_MAX {
+        return;
+    }
+    let deadline = Instant::now() + WAIT_MAX;
+    for other in clients.all().iter().filter(|other| other.id != caller.id) {
+        // A turn that is in progress may have begun before the input arrived.
+        let end = other.turns.get().next_multiple_of(2) + 2;
+        while is_busy(other) && other.turns.get() < end && Instant::now() < deadline {
+            thread::sleep(CHECK_INTERVAL);
+        }
+    }
+}
+
+fn is_busy(client: &Client) -> bool {
+    // In this order, because a read empties the socket and then begins a turn.
+    let (has_input, is_in_turn) = (client.socket.has_input(), client.turns.get() % 2 == 1);
+    // Two publishers must not wait for each other.
+    let is_held_up =
+        |it: &mut Connection| it.is_closed() || it.is_waiting() || is_in_turn && it.is_publishing();
+    (has_input || is_in_turn) && !client.is_polled() && !client.with_connection(is_held_up)
+}

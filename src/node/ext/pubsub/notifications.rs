@@ -1,0 +1,54 @@
+//! `notify-keyspace-events`, the one setting that is replicated. Reading or changing it blocks.
+
+use std::time::Duration;
+
+use crate::config::limits::AUTHENTICATION_READ_MS_MAX;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::reply::Reply;
+use crate::kv::store::Notifications;
+use crate::node::client::{Client, to_reply};
+use crate::node::commands::version;
+use crate::node::context::Node;
+use crate::node::own_requests;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::request::Request;
+
+/// The setting after a linearizable read. If that fails it is this server's own, because CONFIG GET
+/// must also work without a majority.
+pub fn get(node: &Node) -> Notifications {
+    let timeout = match own_requests::has_leader(node) {
+        true => own_requests::gateway_timeout(node),
+        false => Duration::from_millis(AUTHENTICATION_READ_MS_MAX),
+    };
+    own_requests::catch_up(node, timeout);
+    node.clients.settings.notifications()
+}
+
+/// Changes the setting through the log.
+pub fn set(node: &Node, client: &Client, setting: Notifications) -> Result<(), Reply> {
+    let applied_version = || node.server.read(|server| server.cluster().version());
+    if applied_version() < ClusterVersion::V6 {
+        match version::learn(node) {
+            Reply::Ok => {}
+            refusal => return Err(refusal),
+        }
+    }
+    let version = applied_version();
+    if version < ClusterVersion::V6 {
+        return setting.is_off().then_some(()).ok_or(Reply::err(format!(
+            "{} needs cluster version 6, and the cluster is at version {version}: upgrade every \
+             server; STATUS shows which are left",
+            Notifications::NAME
+        )));
+    }
+    let revision = client.with_connection(|connection| connection.authorized_revision())?;
+    let request = Request::write(&setting.proposal(), revision);
+    match node.clients.own_requests().execute(
+        &node.server,
+        request,
+        own_requests::gateway_timeout(node),
+    ) {
+        Answer::Done(Reply::Ok) => Ok(()),
+        answer => Err(to_reply(answer)),
+    }
+}

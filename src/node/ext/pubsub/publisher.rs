@@ -1,0 +1,295 @@
+//! The publisher: passes applied messages to this server's subscribers, and confirms their
+//! subscriptions. See [`pubsub`](crate::node::ext::pubsub) for the whole path.
+//!
+//! It writes to the sockets itself, as far as they accept it without blocking. A message for
+//! thousands of subscribers thus delays neither the applier nor the polling thread, and a
+//! connection keeps only what its client is too slow to read.
+//!
+//! A subscriber never misses a message silently. Whenever it might, it is disconnected.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+use std::{iter, mem};
+
+use super::{Item, SubscriberIndex};
+use crate::config::limits::PATTERN_STEPS_MAX;
+use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::glob;
+use crate::kv::reply::Reply;
+use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
+use crate::node::client::{Client, ClientSocket, Connection, Flushed};
+use crate::node::context::Node;
+use crate::node::ext::blocking;
+use crate::node::ext::tracking::Invalidator;
+use crate::server::Unhealthy;
+use crate::server::gateway::ClientId;
+
+/// How often the server's health is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// For how long the cluster must have been available before provisional subscribers are
+/// disconnected. By then they have received the event that names the new master.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+
+/// A round ends once its messages have this size, or once it has this many deliveries.
+const ROUND_BYTES_MAX: usize = 256 * 1024;
+const ROUND_DELIVERIES_MAX: usize = 256 * 1024;
+
+/// The state of the thread.
+pub struct Publisher<'a> {
+    node: &'a Node,
+    index: SubscriberIndex,
+    round: Round,
+    write_buffer: Vec<u8>,
+    /// When the health was last checked, and when the server last lacked a leader.
+    checked_at: Instant,
+    leaderless_at: Instant,
+}
+
+/// Deliveries that are collected so that each connection is locked and written to once.
+#[derive(Default)]
+struct Round {
+    pushes: Vec<Reply>,
+    deliveries: HashMap<ClientId, Vec<Delivery>>,
+    count: usize,
+    bytes: usize,
+}
+
+enum Delivery {
+    /// The message at this position in `Round::pushes`.
+    Message(usize),
+    /// The confirmation of the connection's request with this number.
+    Confirmation(u64),
+}
+
+impl Round {
+    fn add(&mut self, parts: &[&Bytes], clients: &BTreeSet<ClientId>) {
+        let push = Reply::List(parts.iter().map(|part| Reply::Value((*part).clone())).collect());
+        for client in clients {
+            self.deliveries.entry(*client).or_default().push(Delivery::Message(self.pushes.len()));
+        }
+        (self.count, self.bytes) = (self.count + clients.len(), self.bytes + push.heap_bytes());
+        self.pushes.push(push);
+    }
+}
+
+impl<'a> Publisher<'a> {
+    pub fn new(node: &'a Node) -> Publisher<'a> {
+        let (index, round, write_buffer) = Default::default();
+        let now = Instant::now();
+        Publisher { node, index, round, write_buffer, checked_at: now, leaderless_at: now }
+    }
+
+    /// The body of the thread.
+    pub fn run(mut self) {
+        let pubsub = &self.node.pubsub;
+        loop {
+            for item in pubsub.take_items(CHECK_INTERVAL) {
+                self.take(item);
+                if self.round.bytes >= ROUND_BYTES_MAX || self.round.count >= ROUND_DELIVERIES_MAX {
+                    self.finish_round();
+                }
+            }
+            self.finish_round();
+            if self.checked_at.elapsed() >= CHECK_INTERVAL {
+                self.check_health();
+            }
+        }
+    }
+
+    fn take(&mut self, item: Item) {
+        match item {
+            Item::Event(Event { key, effect, .. }) => match effect {
+                Effect::Message(message) => self.publish(&key, &message),
+                Effect::ShardMessage(message) => {
+                    if let Some(clients) = self.index.of(SubscriptionKind::Shard).get(&key) {
+                        self.round
+                            .add(&[&"smessage".into(), &copy(&key), &copy(&message)], clients);
+                    }
+                }
+                Effect::Subscriptions(change) => self.change(&change),
+                _ => self
+                    .end(self.index.clients(), "this server could not keep up with the messages"),
+            },
+            Item::Restored => {
+                let clients = mem::take(&mut self.index).clients();
+                self.end(clients, "this server has skipped entries to catch up");
+            }
+            // The entries of these subscriptions were skipped, so they were never confirmed.
+            Item::Recorded(clients) => {
+                let known = self.index.clients();
+                let unknown = clients.into_iter().map(ClientId).filter(|it| !known.contains(it));
+                unknown.for_each(|client| self.node.pubsub.report_closed(client));
+            }
+        }
+    }
+
+    fn publish(&mut self, channel: &Bytes, message: &Bytes) {
+        let mut copies = None;
+        let mut add = |head: &[&Bytes], clients| {
+            let (channel, message) = copies.get_or_insert_with(|| (copy(channel), copy(message)));
+            self.round.add(&[head, &[channel, message]].concat(), clients);
+        };
+        if let Some(clients) = self.index.of(SubscriptionKind::Channel).get(channel) {
+            add(&[&"message".into()], clients);
+        }
+        let mut undecided = BTreeSet::new();
+        for (pattern, clients) in self.index.of(SubscriptionKind::Pattern) {
+            match glob::match_within(pattern, channel, PATTERN_STEPS_MAX).0 {
+                Some(true) => add(&[&"pmessage".into(), pattern], clients),
+                Some(false) => {}
+                None => undecided.extend(clients),
+            }
+        }
+        self.end(undecided, "one of its patterns takes too long to match");
+    }
+
+    fn change(&mut self, change: &SubscriptionChange) {
+        self.index.apply(change);
+        match change.request {
+            Some((client, number)) => {
+                let deliveries = self.round.deliveries.entry(ClientId(client)).or_default();
+                deliveries.push(Delivery::Confirmation(number));
+                self.round.count += 1;
+            }
+            None => {
+                let clients = change.removed.iter().map(|it| ClientId(it.client)).collect();
+                self.end(clients, "the cluster has dropped it");
+            }
+        }
+    }
+
+    fn finish_round(&mut self) {
+        let Round { pushes, deliveries, .. } = mem::take(&mut self.round);
+        let (clients, pubsub) = (&self.node.clients, &self.node.pubsub);
+        iter::zip(&pubsub.names, self.index.counts())
+            .for_each(|(it, n)| it.store(n as u64, Relaxed));
+        let share_bytes = clients.memory_share_bytes();
+        for (id, deliveries) in deliveries {
+            let client = clients.get(id);
+            let (mut messages, mut is_abandoned) = (0, false);
+            let mut deliver = |connection: &mut Connection| {
+                connection.meter().set_time(Instant::now());
+                let is_too_slow =
+                    !pushes.is_empty() && connection.is_too_slow_for_messages(share_bytes);
+                for delivery in &deliveries {
+                    match *delivery {
+                        _ if is_too_slow => is_abandoned = true,
+                        Delivery::Message(at) => {
+                            messages += u64::from(connection.push(&pushes[at]))
+                        }
+                        Delivery::Confirmation(number) => {
+                            is_abandoned |= !connection.confirm(number)
+                        }
+                    }
+                }
+                is_too_slow
+            };
+            match client {
+                Some(client) if client.with_connection(&mut deliver) => self.evict(&client),
+                Some(client) => self.send(&client),
+                None => {
+                    is_abandoned = deliveries.iter().any(|it| !matches!(it, Delivery::Message(_)))
+                }
+            }
+            pubsub.delivered.fetch_add(messages, Relaxed);
+            if is_abandoned {
+                pubsub.report_closed(id);
+            }
+        }
+    }
+
+    /// Writes what the socket accepts, and leaves the rest to the client's driver.
+    fn send(&mut self, client: &Client) {
+        loop {
+            let buffer = &mut self.write_buffer;
+            let flushed = client.flush(&self.node.changes, buffer, ClientSocket::send_nonblocking);
+            let (has_output, is_waiting) =
+                client.with_connection(|it| (it.has_output(), it.is_waiting()));
+            match flushed {
+                Flushed::More if has_output => {}
+                Flushed::Done if !has_output && !is_waiting => return,
+                _ => return client.wake(),
+            }
+        }
+    }
+
+    fn evict(&self, client: &Client) {
+        client.abort();
+        self.log_disconnection(client, "it does not read the messages of its channels");
+    }
+
+    /// Disconnects these subscribers, after the messages so far.
+    fn end(&mut self, clients: BTreeSet<ClientId>, reason: &str) {
+        let node = self.node;
+        for client in clients.into_iter().filter_map(|id| node.clients.get(id)) {
+            if !self.round.deliveries.is_empty() {
+                self.finish_round();
+            }
+            if client.with_connection(|connection| connection.end_subscriptions(reason)) {
+                self.log_disconnection(&client, reason);
+                // In RESP3 it may be in a BLPOP, which would keep the connection open.
+                if client.with_connection(|connection| connection.waiting_slot().is_some()) {
+                    blocking::unblock(node, client.id, false);
+                }
+                self.send(&client);
+                // A driver that is blocked in a read would not notice.
+                if client.with_connection(|connection| connection.is_drained()) {
+                    client.abort();
+                }
+            }
+        }
+    }
+
+    fn log_disconnection(&self, client: &Client, reason: &str) {
+        self.node.pubsub.disconnected.fetch_add(1, Relaxed);
+        if let Some(times) = self.node.client_warnings.count(reason, Instant::now()) {
+            log::warn!("disconnecting subscriber {} times={times}: {reason}", client.address);
+        }
+    }
+
+    /// Neither a subscriber nor a caching client can tell a quiet cluster from a server that is cut
+    /// off.
+    fn check_health(&mut self) {
+        let (node, status) = (self.node, &self.node.pubsub.status);
+        self.checked_at = Instant::now();
+        let health = node.changes.health();
+        let has_master = node.master_watch.lock().has_live_master();
+        if let Err(trouble) = health {
+            self.end_tracking(&trouble.to_string());
+            self.end(self.clients_where(Connection::is_subscribed), &trouble.to_string());
+        }
+        // This server will never announce another master to the subscribers of Sentinel's events.
+        if let Err(removal @ Unhealthy::Excluded(_)) = health {
+            self.end(self.clients_where(Connection::awaits_messages), &removal.to_string());
+        }
+        if health.is_err() || !has_master || node.clients.version().get() < ClusterVersion::V6 {
+            self.leaderless_at = self.checked_at;
+        } else if self.leaderless_at.elapsed() >= SETTLING_TIME
+            && status.has_provisional.swap(false, Relaxed)
+        {
+            let reason = "it began while the cluster could not record it";
+            self.end(self.clients_where(Connection::is_provisional), reason);
+        }
+    }
+
+    /// Empties the caches of the tracking clients, and disconnects them.
+    fn end_tracking(&mut self, reason: &str) {
+        let mut invalidator = Invalidator::new(self.node);
+        invalidator.invalidate_all();
+        invalidator.into_receivers().iter().for_each(|client| self.send(client));
+        self.end(self.clients_where(|it| it.tracking().is_some()), reason);
+    }
+
+    fn clients_where(&self, holds: fn(&Connection) -> bool) -> BTreeSet<ClientId> {
+        let all = self.node.clients.all().into_iter();
+        all.filter(|client| client.with_connection(|it| holds(it))).map(|it| it.id).collect()
+    }
+}
+
+/// A slow subscriber must not keep the whole entry alive. All subscribers share the copy.
+fn copy(bytes: &[u8]) -> Bytes {
+    Bytes::from(bytes)
+}

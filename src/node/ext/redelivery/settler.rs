@@ -1,0 +1,93 @@
+//! The pop settler: confirms the held pops whose confirmations have found no other entry to ride
+//! on, and returns those that their clients may not have received.
+//!
+//! [`server::redelivery`](crate::server::redelivery) has the rules.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::kv::commands::Settlement;
+use crate::kv::reply::Reply;
+use crate::kv::store::HeldPops;
+use crate::node::context::Node;
+use crate::node::own_requests;
+use crate::server::gateway::answer::Answer;
+use crate::server::{Server, Unhealthy};
+
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// The same on a server whose own clients' pops are not held.
+const DISABLED_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A client that sends nothing for this long after a reply has arrived is working on its job.
+const SILENCE: Duration = Duration::from_secs(3);
+
+/// The same during a graceful shutdown, which waits for it.
+const SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
+
+/// The body of the thread.
+pub fn run(node: &Node) {
+    let redelivery = &node.clients.redelivery;
+    let mut leader_since = None;
+    loop {
+        thread::sleep(if redelivery.is_enabled { INTERVAL } else { DISABLED_INTERVAL });
+        leader_since =
+            own_requests::has_leader(node).then(|| leader_since.unwrap_or_else(Instant::now));
+        check_clients(node, leader_since);
+
+        let held = node.applied.lock().machine.held_pops();
+        let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
+        redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
+        let context = node.server.read(Server::settlement_context);
+        let settlements = redelivery.ledger.lock().settle(&held, &context);
+        if leader_since.is_some() {
+            settlements.into_iter().for_each(|settlement| propose(node, settlement));
+        }
+    }
+}
+
+/// Whether a server that is stopping should wait, because a pop of its clients would otherwise be
+/// delivered again.
+pub fn has_unsettled_pops(node: &Node) -> bool {
+    let is_own = |table: &HeldPops| table.iter().any(|(id, _)| id.host == node.pubsub.status.host);
+    node.clients.redelivery.is_enabled
+        && own_requests::has_leader(node)
+        && node.applied.try_lock().is_none_or(|it| it.machine.held_pops().iter().any(is_own))
+}
+
+/// Silence counts only while there is a leader. Otherwise the client may be waiting, on another
+/// connection, for a write that is going to fail.
+fn check_clients(node: &Node, leader_since: Option<Instant>) {
+    let is_stopping = node.changes.health() == Err(Unhealthy::Stopping);
+    let (now, silence) =
+        (Instant::now(), if is_stopping { SILENCE_WHILE_STOPPING } else { SILENCE });
+    let silent_since = leader_since.filter(|since| now - *since >= silence).map(|_| now - silence);
+    let clients = node.clients.redelivery.ledger.lock().clients();
+    for client in clients.into_iter().filter_map(|id| node.clients.get(id)) {
+        node.clients.check_pops(&client, silent_since, now);
+    }
+}
+
+/// After a failure, the next check proposes the settlement again.
+fn propose(node: &Node, settlement: Settlement) {
+    let answer = own_requests::write_as_server(node, &settlement.into_proposal());
+    let Answer::Done(Reply::List(counts)) = answer else { return };
+    let [Reply::Integer(returned), Reply::Integer(dropped)] = counts[..] else { return };
+    node.clients.redelivery.returned_elements.fetch_add(returned.unsigned_abs(), Relaxed);
+    node.clients.redelivery.dropped_elements.fetch_add(dropped.unsigned_abs(), Relaxed);
+    let sample = |topic| node.client_warnings.count(topic, Instant::now());
+    if returned > 0
+        && let Some(times) = sample("pops are returned")
+    {
+        log::info!("returned unconfirmed pops to their keys: elements={returned} times={times}");
+    }
+    if dropped > 0
+        && let Some(times) = sample("pops are dropped")
+    {
+        log::warn!(
+            "dropped unconfirmed pops whose key has expired or changed its type: \
+             elements={dropped} times={times}"
+        );
+    }
+}

@@ -1,0 +1,74 @@
+//! How a server that is cut off from the majority, or has been removed, sends Redis clients away.
+//!
+//! Many libraries pass an error to the application and keep their connection. They look for the
+//! master again only when it ends. So the server closes the connections that it has when it finds
+//! itself cut off, and from then on each one whose request fails. It first answers what it has
+//! accepted, so the client knows what was executed.
+//!
+//! A new connection that needs no leader stays open, for metrics or stale reads. So does a line
+//! client, and an operator who is examining or repairing the server.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::node::client::connection::blocked::Blocked;
+use crate::node::client::connection::{Connection, Phase};
+use crate::protocol::Protocol;
+
+/// A connection counts as an operator's while its last command is one of these.
+const OPERATOR_COMMANDS: [&str; 7] = ["STATUS", "WHY", "LOG", "EXPLAIN", "RAFT", "BACKUP", "FAULT"];
+
+impl Connection {
+    /// The server has found itself cut off. Returns whether the connection has begun to close.
+    pub fn send_away(&mut self) -> bool {
+        // These end by their own rules, which tell the client where to resume.
+        let listens = self.feed.is_some() || self.is_subscribed() || self.waiting_slot().is_some();
+        // The next command will show whether this is an operator.
+        let is_logging_in = matches!(self.blocked, Some(Blocked::Authentication(_)));
+        if listens || is_logging_in || !self.is_application() {
+            return false;
+        }
+        // Any other driver may be blocked in a read, and could not end the lingering.
+        let then_linger = self.is_waiting || self.replies.awaits_answer();
+        self.phase = Phase::Draining { then_linger };
+        true
+    }
+
+    /// A write has timed out. Its connection may have been too young or in a blocking command when
+    /// the server found itself cut off.
+    pub fn send_away_if_cut_off(&mut self) {
+        if self.settings.is_cut_off.load(Relaxed) {
+            self.send_away();
+        }
+    }
+
+    /// A refused pipeline has ended. A removed server refuses even PING, with which tools begin.
+    pub fn close_if_cut_off(&mut self) {
+        let is_probe = self.is_excluded && self.last_command() == Some("PING");
+        if self.settings.is_cut_off.load(Relaxed) && self.is_application() && !is_probe {
+            self.close_after_reply();
+        }
+    }
+
+    /// Disconnects a Redis client without the reply to the command that is being executed.
+    pub fn close_instead_of_reply(&mut self) {
+        if let Some(Blocked::Command(slot)) = self.blocked
+            && self.session.is_redis_client()
+            && !self.is_closed()
+        {
+            self.replies.set_protocol(slot, Protocol::Silence);
+            self.close_after_reply();
+        }
+    }
+
+    /// Before its first request, a connection may be anybody's.
+    fn is_application(&self) -> bool {
+        self.phase == Phase::Open
+            && self.replies.meter.last().is_some()
+            && self.session.is_redis_client()
+            && !self.last_command().is_some_and(|name| OPERATOR_COMMANDS.contains(&name))
+    }
+
+    fn last_command(&self) -> Option<&'static str> {
+        Some(self.replies.meter.last()?.0?.spec().name)
+    }
+}

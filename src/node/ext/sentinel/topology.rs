@@ -1,0 +1,188 @@
+//! SENTINEL, CLUSTER and ROLE: collects this server's view of the cluster, and announces a new
+//! master to subscribers. [`master_watch`](super::master_watch) says when.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use super::master_watch::Master;
+use crate::config::{Member, TlsMode};
+use crate::kv::reply::Reply;
+use crate::node::client::{Client, wake_all};
+use crate::node::context::Node;
+use crate::protocol::topology::{Endpoint, Instance, Topology, node_id};
+use crate::protocol::types::request::ServerCommand;
+use crate::protocol::{Introspection, SentinelQuery, TopologyQuery};
+use crate::raft::types::ServerId;
+use crate::server::{Server, Unhealthy};
+
+/// How many of the longest election timeouts a query waits for a leader: one for the election, and
+/// one in case it splits the vote.
+const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
+
+/// Answers a query from the present view.
+pub fn answer(node: &Node, client: &Client, query: &TopologyQuery) -> Reply {
+    Topology { is_sentinel_port: client.socket.is_sentinel, ..topology(node) }.answer(query)
+}
+
+/// Takes a command whose reply names the master, and returns whether it is one. During an election
+/// it is kept for [`tick`] to complete.
+pub fn take_query(node: &Node, client: &Client, command: &ServerCommand) -> bool {
+    let ServerCommand::Introspect(Introspection::Topology(query)) = command else { return false };
+    let is_disabled = matches!(query, TopologyQuery::Cluster(_)) && !node.config.redis.cluster_mode;
+    let is_constant = client.socket.is_sentinel && *query == TopologyQuery::Role;
+    if is_disabled || is_constant || !query.depends_on_master() {
+        return false;
+    }
+    let leader = live_master(node);
+    let mut watch = node.master_watch.lock();
+    if watch.is_settled(leader.as_ref()) {
+        drop(watch);
+        complete(node, client, query, &mut topology(node));
+    } else {
+        watch.add_waiting(client.id, query.clone());
+    }
+    true
+}
+
+/// Only a lost connection makes every client ask its next sentinel. On the client port, where the
+/// connection may also carry data, that waits until the server turns all its clients away.
+fn complete(node: &Node, client: &Client, query: &TopologyQuery, view: &mut Topology) {
+    view.is_sentinel_port = client.socket.is_sentinel;
+    let must_ask_another =
+        matches!(query, TopologyQuery::Sentinel { query: SentinelQuery::MasterAddress, .. })
+            && view.live_master().is_none()
+            && (view.is_sentinel_port || node.clients.settings.is_cut_off.load(Ordering::Relaxed));
+    let reply = view.answer(query);
+    client.with_connection(|connection| {
+        connection.meter().set_time(Instant::now());
+        if must_ask_another {
+            connection.close_instead_of_reply();
+        }
+        connection.complete_command(reply);
+    });
+}
+
+/// Publishes a change of the master, and then answers the queries that have waited for it.
+pub fn tick(node: &Node) {
+    let leader = live_master(node);
+    let wait_ticks = node.server.read(wait_ticks);
+    let (change, queries) = {
+        let mut watch = node.master_watch.lock();
+        let change = watch.tick(leader, wait_ticks);
+        node.pubsub.status.is_unavailable.store(watch.is_settled(None), Ordering::Relaxed);
+        (change, watch.take_settled())
+    };
+    let mut clients = Vec::new();
+    if let Some(change) = change {
+        clients = node.clients.all();
+        let events = change.events(&node.config.redis.sentinel_name);
+        clients.retain(|client| client.with_connection(|connection| connection.deliver(&events)));
+        let overflowed = clients.iter().filter(|it| it.with_connection(|it| it.is_closed()));
+        overflowed.for_each(|client| client.abort());
+    }
+    let mut view = None;
+    for (client, query) in queries {
+        let Some(client) = node.clients.get(client) else { continue };
+        complete(node, &client, &query, view.get_or_insert_with(|| topology(node)));
+        clients.push(client);
+    }
+    wake_all(clients.iter().map(Arc::as_ref));
+}
+
+/// A server that is stopping or has been removed expects no leader.
+fn wait_ticks(server: &Server) -> u64 {
+    match server.health() {
+        Err(Unhealthy::Stopping | Unhealthy::Excluded(_)) => 0,
+        _ => ELECTION_TIMEOUTS_AWAITED * u64::from(server.raft().options().election_max_ticks),
+    }
+}
+
+fn live_master(node: &Node) -> Option<Master> {
+    let id = node.server.read(live_leader)?;
+    Some((id, Endpoint::of(&member(node, id)?.client)))
+}
+
+/// The leader, unless it may have been replaced. No election starts before the shortest election
+/// timeout has passed without contact, but a leader steps down only after the longest.
+fn live_leader(server: &Server) -> Option<ServerId> {
+    let (raft, status) = (server.raft(), server.raft().status());
+    let is_recent = |ticks: u32| ticks < raft.options().election_min_ticks;
+    let has_replied = |id: ServerId| {
+        id == status.id
+            || status.peers.iter().any(|it| it.id == id && is_recent(it.heard_ago_ticks))
+    };
+    let is_live = match server.health() {
+        Err(Unhealthy::Excluded(_)) => false,
+        Err(Unhealthy::Stopping) if raft.is_leader() => false,
+        _ if raft.is_leader() => raft.membership().has_majority(has_replied),
+        _ => status.leader_heard_ago_ticks.is_some_and(is_recent),
+    };
+    status.leader.filter(|_| is_live)
+}
+
+/// What the Raft state says about one server.
+struct Sighting {
+    id: ServerId,
+    is_up: bool,
+    offset: u64,
+}
+
+/// This server's view of the cluster, as the client port shows it.
+pub fn topology(node: &Node) -> Topology {
+    let last_master = node.master_watch.lock().master().map(|(id, _)| *id);
+    let (myself, master, voters, epoch) = node.server.read(|server| {
+        let (raft, leader) = (server.raft(), live_leader(server));
+        let status = raft.status();
+        let sighting = |id: ServerId| {
+            let progress = status.peers.iter().find(|peer| peer.id == id);
+            let (is_up, offset) = match id == status.id {
+                true => (leader.is_some() && server.health().is_ok(), status.last_applied.0),
+                false => (
+                    raft.is_connected(id) && !raft.is_silent(id),
+                    progress.map_or(0, |peer| peer.match_index.0),
+                ),
+            };
+            Sighting { id, is_up, offset }
+        };
+        // A former leader may have been removed since.
+        let last_master = last_master.filter(|id| raft.membership().contains(*id));
+        let master =
+            leader.or(last_master).map(|id| Sighting { is_up: leader.is_some(), ..sighting(id) });
+        let voters: Vec<Sighting> = raft.membership().servers().map(sighting).collect();
+        (sighting(status.id), master, voters, status.term.0)
+    });
+    let replicas =
+        voters.iter().filter(|it| master.as_ref().is_none_or(|master| master.id != it.id));
+    Topology {
+        name: node.config.redis.sentinel_name.clone(),
+        is_cluster_mode: node.config.redis.cluster_mode,
+        is_sentinel_port: false,
+        has_tls: node.config.client_tls() != TlsMode::Off,
+        epoch,
+        down_after_ms: node.config.raft.election_ms[1],
+        quorum: voters.len() / 2 + 1,
+        myself: instance(node, &myself).expect("a server knows its own addresses"),
+        replicas: replicas.filter_map(|it| instance(node, it)).collect(),
+        master: master.and_then(|it| instance(node, &it)),
+    }
+}
+
+/// `None` if the server's addresses are not known here.
+fn instance(node: &Node, &Sighting { id, is_up, offset }: &Sighting) -> Option<Instance> {
+    let Member { client, peer, .. } = member(node, id)?;
+    let (endpoint, peer_port) = (Endpoint::of(&client), Endpoint::of(&peer).port);
+    let sentinel = node.peers.sentinel_address(id).as_deref().map(Endpoint::of);
+    Some(Instance {
+        id: node_id(&node.config.cluster, id.0),
+        endpoint,
+        sentinel,
+        peer_port,
+        is_up,
+        offset,
+    })
+}
+
+fn member(node: &Node, id: ServerId) -> Option<Member> {
+    node.peers.member(id).or_else(|| (id.0 == node.config.id).then(|| node.config.member().clone()))
+}

@@ -1,0 +1,113 @@
+//! The metrics of clients' requests, and of what they use up: connections, memory and disk.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::scrape::{Scrape, Value};
+use crate::kv::StopReason;
+use crate::node::context::Node;
+use crate::node::ext::stats::meter::RequestOutcome;
+use crate::node::ext::stats::requests::CommandTotals;
+use crate::server::gateway::Level;
+
+/// Other commands get their series when they are first used.
+const ALWAYS_LISTED: [&str; 2] = ["get", "set"];
+
+pub fn collect(node: &Node, out: &mut Scrape) {
+    requests(node, out);
+    connections(node, out);
+    pubsub(node, out);
+    scripts(node, out);
+    let (store, store_max, pending, pending_bytes, level) = node.server.read(|server| {
+        let (gateway, level) = (server.gateway(), server.space().level);
+        let store_max = gateway.options().store_bytes_max;
+        (server.store(), store_max, gateway.pending_requests(), gateway.pending_bytes(), level)
+    });
+    out.gauge("pending_requests", "Requests that wait for an answer.", pending as u64);
+    out.gauge("pending_bytes", "The size of the pending requests.", pending_bytes as u64);
+    let limit = node.config.limits.gateway_bytes as u64;
+    out.gauge("pending_limit_bytes", "The size at which requests are refused.", limit);
+
+    out.gauge("keys", "The keys in the store.", store.keys);
+    out.counter("expired_keys", "Keys that have expired.", node.expired_keys.load(Relaxed));
+    let memory_bytes = node.server.read(|server| server.store_memory_bytes());
+    out.gauge("store_memory_bytes", "The memory of keys and values.", memory_bytes);
+    out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
+
+    let measured = node.server.measurements();
+    let (used, limit) = (&measured.disk_used_bytes, &measured.disk_limit_bytes);
+    out.gauge("disk_used_bytes", "The size of the data directory.", used.load(Relaxed));
+    let help = "The size that the quota or the free space allows the directory to reach.";
+    out.gauge("disk_limit_bytes", help, limit.load(Relaxed));
+    let help = "Whether the disk has no space for writes that grow the store.";
+    out.gauge("disk_full", help, (level < Level::Ample).into());
+}
+
+fn scripts(node: &Node, out: &mut Scrape) {
+    let stopped = out.family("scripts_stopped", "Scripts that were undone at a limit.");
+    for reason in StopReason::ALL {
+        let count = node.clients.settings.scripts.stopped(reason);
+        stopped.add(&[("reason", reason.name())], Value::Counter(count));
+    }
+}
+
+fn requests(node: &Node, out: &mut Scrape) {
+    let commands: Vec<(String, CommandTotals)> = (node.clients.stats().totals())
+        .map(|totals| (totals.name(), totals))
+        .filter(|(name, it)| it.latency.count() > 0 || ALWAYS_LISTED.contains(&name.as_str()))
+        .collect();
+    let requests = out.family("requests", "Requests of clients, by command and outcome.");
+    for (command, totals) in &commands {
+        for outcome in RequestOutcome::ALL {
+            let labels = [("command", command.as_str()), ("outcome", outcome_label(outcome))];
+            requests.add(&labels, Value::Counter(totals.count(outcome)));
+        }
+    }
+    let help = "The time from parsing a request until its reply can be sent.";
+    let durations = out.family("request_duration_seconds", help);
+    for (command, totals) in commands {
+        durations.add(&[("command", &command)], Value::Histogram(totals.latency));
+    }
+}
+
+fn outcome_label(outcome: RequestOutcome) -> &'static str {
+    match outcome {
+        RequestOutcome::Ok => "ok",
+        RequestOutcome::Error => "error",
+        RequestOutcome::Refused => "refused",
+        RequestOutcome::Unknown => "unknown",
+    }
+}
+
+fn pubsub(node: &Node, out: &mut Scrape) {
+    let pubsub = &node.pubsub;
+    let [channels, patterns, shards] = pubsub.names.each_ref().map(|it| it.load(Relaxed));
+    out.gauge("pubsub_channels", "Channels with subscribers at this server.", channels + shards);
+    out.gauge("pubsub_patterns", "Patterns with subscribers at this server.", patterns);
+    let help = "Messages passed to subscribers, once for each subscription.";
+    out.counter("pubsub_messages", help, pubsub.delivered.load(Relaxed));
+    let help = "Subscribers that were disconnected because they would have missed a message.";
+    out.counter("pubsub_disconnections", help, pubsub.disconnected.load(Relaxed));
+}
+
+fn connections(node: &Node, out: &mut Scrape) {
+    let (clients, memory) = (&node.clients, node.clients.memory());
+    out.gauge("connections", "Open client connections.", clients.count() as u64);
+    let limit = clients.connections_max() as u64;
+    out.gauge("connections_limit", "How many client connections may be open.", limit);
+    let blocked = node.waiters.update_if_any(|waiters| waiters.blocked_count()).unwrap_or(0);
+    out.gauge("blocked_clients", "Clients that wait for a key, as in BLPOP.", blocked as u64);
+    out.counter("connections_received", "Client connections received.", clients.totals().0);
+    let activity = clients.activity();
+    for (name, help, counter) in [
+        ("connections_rejected", "Clients refused at the limit.", &activity.rejected_connections),
+        ("network_received_bytes", "Bytes received from clients.", &activity.input_bytes),
+        ("network_sent_bytes", "Bytes sent to clients.", &activity.output_bytes),
+    ] {
+        out.counter(name, help, counter.load(Relaxed));
+    }
+    let (used, limit) = (memory.used_bytes() as u64, memory.limit_bytes() as u64);
+    out.gauge("client_memory_bytes", "The memory of requests and unsent replies.", used);
+    out.gauge("client_memory_limit_bytes", "The memory at which clients must wait.", limit);
+    let help = "Connections that were closed to free their memory.";
+    out.counter("client_evictions", help, memory.evictions());
+}

@@ -1,0 +1,70 @@
+//! SLOWLOG, and its settings in CONFIG.
+
+use crate::kv::reply::Reply;
+use crate::node::context::Node;
+use crate::node::ext::stats::SlowEntry;
+use crate::protocol::SlowLogSettings;
+
+/// SLOWLOG GET
+pub fn entries(node: &Node, count: usize) -> Reply {
+    let (mut replies, mut bytes) = (Vec::new(), 0);
+    for (id, entry) in node.clients.activity().slow_log.newest(count) {
+        let reply = entry_reply(id, &entry);
+        bytes += reply.heap_bytes();
+        if bytes > node.config.limits.reply_bytes {
+            let count = replies.len();
+            return Reply::too_big_because(format!(
+                "only {count} entries fit in one reply (limits.reply_bytes); ask for fewer"
+            ));
+        }
+        replies.push(reply);
+    }
+    Reply::List(replies)
+}
+
+/// SLOWLOG LEN
+pub fn length(node: &Node) -> Reply {
+    integer(node.clients.activity().slow_log.count() as u128)
+}
+
+/// SLOWLOG RESET
+pub fn reset(node: &Node) -> Reply {
+    node.clients.activity().slow_log.clear();
+    Reply::Ok
+}
+
+/// The names and values for CONFIG GET.
+pub fn settings(node: &Node) -> [(String, String); 2] {
+    let slow_log = &node.clients.activity().slow_log;
+    [
+        (SlowLogSettings::THRESHOLD.to_owned(), slow_log.threshold_us().to_string()),
+        (SlowLogSettings::ENTRIES_MAX.to_owned(), slow_log.entries_max().to_string()),
+    ]
+}
+
+/// CONFIG SET. The change concerns this server, and lasts until it restarts.
+pub fn configure(node: &Node, settings: SlowLogSettings) -> Reply {
+    let slow_log = &node.clients.activity().slow_log;
+    if let Some(threshold_us) = settings.threshold_us {
+        slow_log.set_threshold_us(threshold_us);
+    }
+    if let Some(entries_max) = settings.entries_max {
+        slow_log.set_entries_max(entries_max);
+    }
+    Reply::Ok
+}
+
+fn entry_reply(id: u64, entry: &SlowEntry) -> Reply {
+    Reply::List(vec![
+        integer(id.into()),
+        integer(entry.unix_s.into()),
+        integer(entry.latency.as_micros()),
+        Reply::List(entry.arguments.iter().cloned().map(Reply::Value).collect()),
+        Reply::Value(entry.client_address.to_string().into()),
+        Reply::Value(entry.client_name.clone()),
+    ])
+}
+
+fn integer(number: u128) -> Reply {
+    Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX))
+}

@@ -1,0 +1,139 @@
+//! The slow log: the latest requests that took long, from their arrival to their reply.
+
+pub(crate) mod commands;
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicUsize};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+
+use crate::config;
+use crate::kv::bytes::Bytes;
+
+/// Stands for an argument that may be a password.
+const REDACTED: &str = "(redacted)";
+
+/// The slow log of one server. It is off until it is configured.
+#[derive(Default)]
+pub struct SlowLog {
+    /// Negative if nothing is logged.
+    pub threshold_us: AtomicI64,
+    pub entries_max: AtomicUsize,
+    /// Locked after a connection, never before one.
+    entries: Mutex<Entries>,
+}
+
+#[derive(Default)]
+struct Entries {
+    /// The newest first, each with its id.
+    kept: VecDeque<(u64, Arc<SlowEntry>)>,
+    next_id: u64,
+}
+
+/// One slow request.
+pub struct SlowEntry {
+    /// When it was answered, in seconds since the Unix epoch.
+    pub unix_s: u64,
+    pub latency: Duration,
+    /// Truncated, and without passwords.
+    pub arguments: Vec<Bytes>,
+    pub client_address: SocketAddr,
+    pub client_name: Bytes,
+}
+
+impl SlowEntry {
+    /// A request that has just been answered.
+    pub fn new(
+        latency: Duration,
+        arguments: Vec<Bytes>,
+        client_address: SocketAddr,
+        client_name: Bytes,
+    ) -> SlowEntry {
+        let unix_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        SlowEntry { unix_s, latency, arguments, client_address, client_name }
+    }
+}
+
+impl SlowLog {
+    /// Takes the settings of `[log]`.
+    pub fn configure(&self, settings: &config::Log) {
+        self.set_threshold_us(settings.slow_ms.saturating_mul(1000).try_into().unwrap_or(i64::MAX));
+        self.set_entries_max(settings.slow_entries);
+    }
+
+    pub fn threshold_us(&self) -> i64 {
+        self.threshold_us.load(Relaxed)
+    }
+
+    pub fn set_threshold_us(&self, threshold_us: i64) {
+        self.threshold_us.store(threshold_us, Relaxed);
+    }
+
+    pub fn entries_max(&self) -> usize {
+        self.entries_max.load(Relaxed)
+    }
+
+    pub fn set_entries_max(&self, entries_max: usize) {
+        let mut entries = self.entries.lock();
+        self.entries_max.store(entries_max, Relaxed);
+        entries.kept.truncate(entries_max);
+    }
+
+    pub fn push(&self, entry: SlowEntry) {
+        let Entries { kept, next_id } = &mut *self.entries.lock();
+        kept.push_front((*next_id, Arc::new(entry)));
+        kept.truncate(self.entries_max());
+        *next_id += 1;
+    }
+
+    /// At most `count` entries with their ids, the newest first.
+    pub fn newest(&self, count: usize) -> Vec<(u64, Arc<SlowEntry>)> {
+        self.entries.lock().kept.iter().take(count).cloned().collect()
+    }
+
+    pub fn count(&self) -> usize {
+        self.entries.lock().kept.len()
+    }
+
+    /// Removes all entries. Their ids are not used again, so a tool can tell which ones are new.
+    pub fn clear(&self) {
+        self.entries.lock().kept.clear();
+    }
+}
+
+/// An argument of `length` bytes, of which only `start` is kept.
+pub fn shown_argument(start: &[u8], length: usize) -> Bytes {
+    match length - start.len() {
+        0 => start.into(),
+        more => [start, format!("... ({more} more bytes)").as_bytes()].concat().into(),
+    }
+}
+
+/// A request with `count` arguments, of which only the first are `kept`, without its passwords.
+pub fn shown_request(mut kept: Vec<Bytes>, count: usize) -> Vec<Bytes> {
+    redact(&mut kept);
+    if kept.len() < count {
+        kept.push(format!("... ({} more arguments)", count - kept.len()).into());
+    }
+    kept
+}
+
+/// Hides whatever may be a password. Except for AUTH, the request is known to be valid.
+fn redact(arguments: &mut [Bytes]) {
+    let Some(name) = arguments.first() else { return };
+    let is = |word: &Bytes, keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
+    let public = if is(name, "AUTH") {
+        1
+    } else if is(name, "HELLO") {
+        arguments.iter().position(|it| is(it, "AUTH")).map_or(arguments.len(), |at| at + 1)
+    } else if is(name, "ACL") || is(name, "EXPLAIN") {
+        2
+    } else {
+        return;
+    };
+    arguments.iter_mut().skip(public).for_each(|argument| *argument = REDACTED.into());
+}

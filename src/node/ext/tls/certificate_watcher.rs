@@ -1,0 +1,27 @@
+//! Reloads the certificates when their files change. It starts before recovery, because a server
+//! may wait for the others until its certificates have been corrected.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use crate::node::ext::tls;
+use crate::transport::tls::{RenewalWatch, TlsCredentials};
+
+/// A change takes effect at the second poll after it.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The body of the thread.
+pub fn run(credentials: &Arc<TlsCredentials>) {
+    let mut watch = RenewalWatch::new(Arc::clone(credentials));
+    loop {
+        thread::sleep(POLL_INTERVAL);
+        match watch.poll() {
+            None => {}
+            Some(Ok(())) => tls::describe("certificates reloaded", credentials),
+            Some(Err(error)) => log::warn!(
+                "certificates not reloaded, the old ones stay until the files are usable: {error}"
+            ),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Loads the certificates at the start, and again at each SIGHUP. Between those,
+//! `threads/certificate_watcher.rs` notices new files.
+
+pub mod certificate_watcher;
+pub(crate) mod eviction;
+pub mod handshake;
+pub mod handshaker;
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crossbeam_channel::{Receiver, select};
+use log::Level;
+
+use crate::config::limits::CERTIFICATE_WARNING_DAYS;
+use crate::config::naming::{configured_cluster, place};
+use crate::config::{ServerConfig, TlsMode};
+use crate::node::context::Node;
+use crate::node::error::ShutdownReason;
+use crate::transport::tls::{PeerName, Settings, TlsCredentials, TlsError};
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// How often the warning about a certificate that expires soon is repeated.
+const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+
+/// Reads and checks the server's certificates. `None` if neither port uses TLS.
+pub fn credentials(config: &ServerConfig) -> Result<Option<TlsCredentials>, TlsError> {
+    let is_used = [config.client_tls(), config.peer_tls()] != [TlsMode::Off; 2];
+    let Some(tls) = config.tls.as_ref().filter(|_| is_used) else { return Ok(None) };
+    let name = PeerName::new(configured_cluster(&config.cluster), place(config.id));
+    let mut settings = Settings::new(name, &tls.ca_file, &tls.cert_file, &tls.key_file);
+    settings.is_for_peers = tls.peers != TlsMode::Off;
+    settings.client_certificates = tls.client_certificates;
+    TlsCredentials::load(settings).map(Some).map_err(advise_if_missing)
+}
+
+fn advise_if_missing(mut error: TlsError) -> TlsError {
+    if error.file.try_exists().is_ok_and(|exists| !exists) {
+        error.problem += "; create it with `raft-server certs`, or copy it to this host";
+    }
+    error
+}
+
+/// What the main thread does while the server runs: handles each SIGHUP, until it must stop.
+pub fn run(
+    node: &Arc<Node>,
+    sighups: &Receiver<()>,
+    reasons: &Receiver<ShutdownReason>,
+) -> ShutdownReason {
+    loop {
+        select! {
+            recv(reasons) -> reason => return reason.expect("the signal thread keeps its sender"),
+            recv(sighups) -> _ => reload(node),
+            default(EXPIRY_CHECK_INTERVAL) => node.tls.iter().for_each(|it| warn_of_expiry(it)),
+        }
+    }
+}
+
+/// Open connections are not affected.
+fn reload(node: &Arc<Node>) {
+    node.auth.reset_check.notify();
+    if let Some(credentials) = &node.tls {
+        match credentials.reload() {
+            Ok(()) => describe("certificates reloaded", credentials),
+            Err(error) => log::error!("certificates not reloaded, the old ones stay: {error}"),
+        }
+    }
+}
+
+/// Logs the certificate that is in use after `event`.
+pub fn describe(event: &str, credentials: &TlsCredentials) {
+    let certificate = credentials.certificate();
+    let expires = humantime::format_rfc3339_seconds(certificate.not_after);
+    log::info!("{event} subject=\"{}\" expires={expires}", certificate.subject);
+    warn_of_expiry(credentials);
+}
+
+fn warn_of_expiry(credentials: &TlsCredentials) {
+    if let Some((level, text)) = expiry_warning(credentials) {
+        log::log!(level, "{text}");
+    }
+}
+
+/// What to say if the server's certificate expires soon, or has expired.
+pub fn expiry_warning(credentials: &TlsCredentials) -> Option<(Level, String)> {
+    let left = credentials.certificate().not_after.duration_since(SystemTime::now());
+    let (level, state) = match left.map(|left| left.as_secs().div_ceil(DAY.as_secs())) {
+        Ok(days @ ..=CERTIFICATE_WARNING_DAYS) => {
+            (Level::Warn, format!("expires within days={days}"))
+        }
+        Ok(_) => return None,
+        Err(_) => (Level::Error, "has expired".to_owned()),
+    };
+    let command = format!("raft-server certs --renew --id {}", credentials.name().server);
+    Some((level, format!("this server's certificate {state}: renew it with `{command}`")))
+}

@@ -1,0 +1,130 @@
+//! Client-side caching: CLIENT TRACKING, and the delivery of invalidations.
+//!
+//! Every server applies every write, so tracking is local and nothing about it is replicated. The
+//! applier records reads and invalidates keys in the order in which it executes them (`observer`).
+//! A change therefore either precedes a read, or finds that read in the table. The connection then
+//! keeps this order in its output.
+//!
+//! An unnecessary invalidation is harmless. So whenever the server cannot name the keys, it
+//! invalidates all of them, and if it cannot deliver that either, it closes the connection.
+
+pub(crate) mod connection;
+mod observer;
+pub mod table;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub use self::observer::TrackingObserver;
+use self::table::TooManyPrefixes;
+use crate::kv::reply::{InvalidRequest, Reply};
+use crate::node::client::{Client, Connection};
+use crate::node::context::Node;
+use crate::protocol::types::{Invalidation, TrackingOptions};
+use crate::server::gateway::ClientId;
+
+/// CLIENT TRACKING ON
+pub(crate) fn turn_on(node: &Node, client: &Client, options: &TrackingOptions) -> Reply {
+    if options.redirect.is_some_and(|id| redirect_target(node, client, id).is_none()) {
+        return Reply::err(
+            "The client ID you want redirect to does not exist on this server, or belongs to \
+             another user",
+        );
+    }
+    leave_if_off(node, client);
+    match node.tracking.update(|table| table.join(client.id, &options.prefixes)) {
+        Ok(()) => {
+            client.with_connection(|connection| connection.set_tracking(Some(options.clone())));
+            Reply::Ok
+        }
+        Err(TooManyPrefixes { bytes_max }) => Reply::from(InvalidRequest::TooBig(format!(
+            "the tracked prefixes of this server may take {bytes_max} bytes (an eighth of \
+             limits.client_memory_bytes); use fewer"
+        ))),
+    }
+}
+
+/// CLIENT TRACKING OFF
+pub fn turn_off(node: &Node, client: &Client) -> Reply {
+    client.with_connection(|connection| connection.set_tracking(None));
+    leave_if_off(node, client);
+    Reply::Ok
+}
+
+/// RESET turns tracking off in the session alone. The client stays in the table, and gets nothing,
+/// until its next CLIENT TRACKING or the end of its connection.
+fn leave_if_off(node: &Node, client: &Client) {
+    if client.with_connection(|connection| connection.tracking().is_none()) {
+        node.tracking.update(|table| table.leave(client.id));
+    }
+}
+
+/// The connection with this id, if it is open on the client port and has the same user as `client`.
+fn redirect_target(node: &Node, client: &Client, id: u64) -> Option<Arc<Client>> {
+    let user_of = |client: &Client| client.with_connection(|it| it.listening_user());
+    let user = user_of(client)?;
+    node.clients
+        .get(ClientId(id))
+        .filter(|target| !target.socket.is_sentinel && user_of(target) == Some(user))
+}
+
+/// Passes invalidations to their connections, and collects the clients that must then be woken.
+pub struct Invalidator<'a> {
+    node: &'a Node,
+    receivers: BTreeMap<ClientId, Arc<Client>>,
+}
+
+impl<'a> Invalidator<'a> {
+    pub fn new(node: &'a Node) -> Invalidator<'a> {
+        Invalidator { node, receivers: BTreeMap::new() }
+    }
+
+    /// Makes a tracking client drop keys from its cache.
+    pub(crate) fn invalidate(&mut self, id: ClientId, invalidation: Invalidation) {
+        let Some(client) = self.node.clients.get(id) else { return };
+        let Some((redirect, invalidation)) = client.with_connection(|connection| {
+            Some((connection.tracking()?.redirect, connection.restrict(invalidation)?))
+        }) else {
+            return;
+        };
+        let share_bytes = self.node.clients.memory_share_bytes();
+        let push = |it: &mut Connection| it.push_invalidation(invalidation, share_bytes);
+        match redirect.map(|id| redirect_target(self.node, &client, id)) {
+            None => self.deliver(client, push),
+            Some(Some(target)) => self.deliver(target, push),
+            Some(None) => {
+                // If one of the two has changed its user, the target may no longer see the key.
+                if let Some(target) = redirect.and_then(|id| self.node.clients.get(ClientId(id))) {
+                    self.deliver(target, |it| it.push_invalidation(Invalidation::All, share_bytes));
+                }
+                self.deliver(client, |it| it.report_broken_redirect(share_bytes));
+            }
+        }
+    }
+
+    /// Makes every tracking client drop its whole cache.
+    pub fn invalidate_all(&mut self) {
+        let clients = self.node.tracking.update(|table| {
+            table.clear_reads();
+            table.clients()
+        });
+        clients.into_iter().for_each(|client| self.invalidate(client, Invalidation::All));
+    }
+
+    fn deliver(&mut self, client: Arc<Client>, push: impl FnOnce(&mut Connection)) {
+        let has_overflowed = client.with_connection(|connection| {
+            let was_closed = connection.is_closed();
+            push(connection);
+            connection.is_closed() && !was_closed
+        });
+        if has_overflowed {
+            client.abort();
+        }
+        self.receivers.insert(client.id, client);
+    }
+
+    /// The clients whose drivers must be woken.
+    pub fn into_receivers(self) -> Vec<Arc<Client>> {
+        self.receivers.into_values().collect()
+    }
+}

@@ -1,0 +1,52 @@
+//! The files that a server reads besides its configuration and its data: the certificates and the
+//! first password. `serve` and `serve --check-config` both load them here.
+
+use std::io;
+use std::sync::Arc;
+
+use crate::config::{self, ConfigError, Password, ServerConfig};
+use crate::node::error::ServeError;
+use crate::node::ext::membership::bootstrap::WhenEmpty;
+use crate::node::ext::tls;
+use crate::storage::directory::{DirectoryError, read_identity};
+use crate::transport::tls::TlsCredentials;
+
+/// What a server has read before it touches its data directory.
+pub struct Inputs {
+    /// `None` if neither port uses TLS.
+    pub tls: Option<Arc<TlsCredentials>>,
+    /// `None` without `[auth] password_file`. An error stops the server only if its data has no
+    /// password, which is known after recovery.
+    pub password: Option<Result<Password, ConfigError>>,
+    /// What is usable, but probably a mistake.
+    pub warnings: Vec<String>,
+}
+
+impl Inputs {
+    /// Reads each file once, because it may be a pipe.
+    pub fn load(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Inputs, ServeError> {
+        let tls = tls::credentials(config).map_err(|error| ServeError::System {
+            doing: "loading the certificates",
+            source: io::Error::other(error),
+        })?;
+        let is_empty =
+            || matches!(read_identity(&config.data), Err(DirectoryError::NotInitialized { .. }));
+        let password = match config.auth.password_file.as_deref().map(config::read_password) {
+            // An empty server would otherwise become a member first, and fail then.
+            Some(Err(error)) if when_empty != WhenEmpty::Refuse && is_empty() => {
+                return Err(unusable_password(error));
+            }
+            password => password,
+        };
+        let oddity = password.iter().flatten().filter_map(Password::oddity);
+        let warnings = oddity.map(|oddity| {
+            format!("the password in [auth] password_file {oddity}, which clients must send too")
+        });
+        Ok(Inputs { tls: tls.map(Arc::new), warnings: warnings.collect(), password })
+    }
+}
+
+/// The error of a server that needs its password file.
+pub fn unusable_password(error: ConfigError) -> ServeError {
+    ServeError::System { doing: "[auth] password_file", source: io::Error::other(error) }
+}

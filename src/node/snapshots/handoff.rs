@@ -1,0 +1,62 @@
+//! Passes state machines between the applier and the snapshotter.
+//!
+//! The applier leaves a copy-on-write view here to be written to disk. The snapshotter leaves the
+//! state that it has built from a leader's snapshot here to be applied. The state that it replaces,
+//! and other garbage, goes on to the reclaimer.
+
+use crossbeam_channel::Sender;
+use parking_lot::Mutex;
+
+use crate::kv::StateMachine;
+use crate::kv::store::Garbage;
+use crate::node::notifier::Notifier;
+use crate::raft::types::SnapshotId;
+use crate::server::{LocalHandoff, SnapshotHandoff};
+
+/// A thread-safe [`LocalHandoff`].
+#[derive(Debug)]
+pub struct SharedHandoff {
+    states: Mutex<LocalHandoff>,
+    snapshotter: Notifier,
+    reclaimer: Sender<Garbage>,
+}
+
+impl SharedHandoff {
+    /// `snapshotter` is notified when there is a state to write.
+    pub fn new(snapshotter: Notifier, reclaimer: Sender<Garbage>) -> SharedHandoff {
+        SharedHandoff { states: Mutex::default(), snapshotter, reclaimer }
+    }
+
+    /// Takes the state that waits to be written.
+    pub fn take_to_write(&self) -> Option<(SnapshotId, StateMachine)> {
+        self.states.lock().frozen.take()
+    }
+
+    /// Leaves a state for the applier. This must happen before the core learns of the snapshot.
+    pub fn put_restored(&self, snapshot: SnapshotId, state: StateMachine) {
+        self.states.lock().restored.push((snapshot, state));
+    }
+
+    /// Drops the state of the last `put_restored`, because the core did not need the snapshot.
+    pub fn discard_restored(&self, snapshot: SnapshotId) {
+        self.states.lock().discard_unused(snapshot);
+    }
+}
+
+impl SnapshotHandoff for &SharedHandoff {
+    fn freeze(&mut self, snapshot: SnapshotId, state: StateMachine) {
+        self.states.lock().freeze(snapshot, state);
+        self.snapshotter.notify();
+    }
+
+    fn restored(&mut self, snapshot: SnapshotId) -> StateMachine {
+        self.states.lock().restored(snapshot)
+    }
+
+    fn discard(&mut self, garbage: Garbage) {
+        if !garbage.is_empty() {
+            // If the queue is full, the error has the garbage, and dropping it frees that.
+            drop(self.reclaimer.try_send(garbage));
+        }
+    }
+}

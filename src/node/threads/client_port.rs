@@ -1,0 +1,140 @@
+//! The way of a new connection from the client port to its driver.
+//!
+//! ```text
+//! client-accept ──▶ client-handshake ──▶ startup gate ──▶ client_acceptor::admit
+//!                   (only with TLS)      (until recovery has ended)
+//! ```
+//!
+//! These threads start before recovery, so that a client learns of a slow start. The handshake
+//! comes first, so that every refusal reaches a TLS client inside TLS.
+//!
+//! The Sentinel port has an acceptor of its own, `sentinel-accept`, and shares all later steps and
+//! their limits.
+
+use std::net::{SocketAddr, TcpStream};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use super::client_acceptor;
+use crate::config::limits::CLIENT_HANDSHAKES_MAX;
+use crate::config::{self, ServerConfig, TlsMode};
+use crate::node::client::ClientSocket;
+use crate::node::context::Node;
+use crate::node::error::ServeError;
+use crate::node::ext::tls::handshaker::{Handshaker, Handshakes, Policy};
+use crate::node::lifecycle::descriptors::Budget;
+use crate::node::lifecycle::listen;
+use crate::node::lifecycle::progress::Progress;
+use crate::node::lifecycle::startup_gate::StartupGate;
+use crate::node::spawner::spawn;
+use crate::transport::listener::{Listener, ListenerCloser};
+use crate::transport::tls::TlsCredentials;
+
+/// A client port that accepts connections.
+pub struct ClientPort {
+    gate: StartupGate,
+    /// What the Sentinel port is bound to.
+    pub sentinel_address: Option<SocketAddr>,
+    closers: Vec<ListenerCloser>,
+    /// Set when the server begins to serve.
+    node: OnceLock<Arc<Node>>,
+}
+
+impl ClientPort {
+    /// Binds the Sentinel port, and starts the threads. Connections are held until
+    /// [`open`](Self::open).
+    pub fn start(
+        listener: Listener,
+        config: &ServerConfig,
+        credentials: Option<&Arc<TlsCredentials>>,
+        budget: Budget,
+        progress: Progress,
+    ) -> Result<Arc<ClientPort>, ServeError> {
+        let sentinel = listen::bind_optional("sentinel", config.sentinel_listen.as_deref())?;
+        let port = Arc::new(ClientPort {
+            gate: StartupGate::new(progress),
+            sentinel_address: sentinel.as_ref().map(listen::address).transpose()?,
+            closers: sentinel.iter().chain([&listener]).map(Listener::closer).collect(),
+            node: OnceLock::new(),
+        });
+        let handshakes = match (&config.tls, credentials) {
+            (Some(tls), Some(credentials)) if config.client_tls() != TlsMode::Off => {
+                Some(port.start_handshaker(tls, credentials, budget)?)
+            }
+            _ => None,
+        };
+        for (name, listener) in [("client-accept", Some(listener)), ("sentinel-accept", sentinel)] {
+            let Some(listener) = listener else { continue };
+            let (entry, handshakes) = (Arc::clone(&port), handshakes.clone());
+            spawn(name, move || {
+                client_acceptor::run(listener, |socket, address| {
+                    entry.gate.wait_for_capacity();
+                    match &handshakes {
+                        Some(handshakes) => handshakes.start(socket, address),
+                        None => entry.enter_plain(socket, address),
+                    }
+                });
+            })?;
+        }
+        let refuser = Arc::clone(&port);
+        spawn("startup-gate", move || refuser.gate.refuse_requests())?;
+        Ok(port)
+    }
+
+    /// Serves the connections that wait, and all later ones.
+    pub fn open(&self, node: &Arc<Node>) {
+        let node = Arc::clone(self.node.get_or_init(|| Arc::clone(node)));
+        self.gate.open(Box::new(move |socket, address| {
+            client_acceptor::admit(&node, socket, address);
+        }));
+    }
+
+    /// Closes the listeners. Open connections are still served.
+    pub fn stop_accepting(&self) {
+        self.closers.iter().for_each(ListenerCloser::close);
+    }
+
+    fn enter(&self, mut socket: ClientSocket, address: SocketAddr) {
+        socket.is_sentinel = self.sentinel_address.is_some_and(|sentinel| {
+            socket.tcp().local_addr().is_ok_and(|local| listen::covers(sentinel, local))
+        });
+        self.gate.enter(socket, address);
+    }
+
+    fn enter_plain(&self, socket: TcpStream, address: SocketAddr) {
+        self.enter(ClientSocket::plain(socket), address);
+        if let Some(node) = self.node.get() {
+            client_acceptor::wait_for_evicted(node);
+        }
+    }
+
+    fn start_handshaker(
+        self: &Arc<Self>,
+        tls: &config::Tls,
+        credentials: &Arc<TlsCredentials>,
+        budget: Budget,
+    ) -> Result<Arc<Handshakes>, ServeError> {
+        let (counter, entry) = (Arc::clone(self), Arc::clone(self));
+        let policy = Policy {
+            credentials: Arc::clone(credentials),
+            timeout: Duration::from_millis(tls.handshake_ms),
+            allows_plain_text: tls.clients == TlsMode::Optional,
+            pending_max: Box::new(move || counter.handshakes_max(budget)),
+            admit: Box::new(move |socket, address| entry.enter(socket, address)),
+        };
+        let (handshaker, handshakes) = Handshaker::new(policy)
+            .map_err(|source| ServeError::System { doing: "creating a poller", source })?;
+        spawn("client-handshake", move || handshaker.run())?;
+        Ok(handshakes)
+    }
+
+    /// Handshakes have descriptors of their own, and may use those of clients that are not there.
+    fn handshakes_max(&self, budget: Budget) -> usize {
+        let in_use = match self.node.get() {
+            Some(node) => node.clients.count(),
+            None => self.gate.waiting_count(),
+        };
+        let unused = (budget.client_handshakes + budget.clients).saturating_sub(in_use);
+        unused.clamp(1, CLIENT_HANDSHAKES_MAX)
+    }
+}
