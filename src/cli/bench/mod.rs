@@ -28,9 +28,9 @@ mod gaps;
 mod options;
 mod report;
 mod schedule;
-mod servers;
 mod stats;
 mod status;
+mod targets;
 mod wire;
 mod workload;
 
@@ -43,12 +43,12 @@ pub use error::{BenchError, RunError};
 pub(crate) use options::BenchOptions;
 pub use options::{Commands, FILL_PIPELINE_MIN, To, Until};
 pub use report::Report;
-pub use servers::ADDRESSES_MAX;
+pub use targets::ADDRESSES_MAX;
 pub use wire::Protocol;
 
 use crate::cli::client::Connector;
 use driver::{Driver, Phase};
-use servers::Servers;
+use targets::Servers;
 
 /// File descriptors needed besides the clients' sockets: the poller, the connections for STATUS
 /// and the standard streams.

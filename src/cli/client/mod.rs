@@ -6,6 +6,7 @@
 pub(crate) mod blocking;
 mod rejection;
 pub(crate) mod resp;
+pub(crate) mod servers;
 mod stream;
 #[cfg(test)]
 mod tests;

@@ -10,10 +10,10 @@ use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER};
 use crate::protocol::WAITING;
 use crate::protocol::introspect::MembersReport;
 
-use super::servers::{self, Link, Server, Servers};
 use super::view::View;
 use crate::cli::client::blocking;
 use crate::cli::client::resp::Received;
+use crate::cli::client::servers::{self, Link, Server, Servers};
 use crate::cli::connection::Target;
 use crate::cli::exit::{CONFIG, DENIED, FAILED, FALSE, Failure, REFUSED};
 use crate::cli::output;

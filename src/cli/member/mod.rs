@@ -12,7 +12,6 @@ mod name;
 mod promote;
 mod reachability;
 mod remove;
-mod servers;
 mod transfer;
 mod update;
 mod view;

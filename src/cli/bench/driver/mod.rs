@@ -16,8 +16,8 @@ use super::error::{BenchError, RunError, STALL_TIMEOUT};
 use super::gaps::Gap;
 use super::options::{BenchOptions, FILL_PIPELINE_MIN, Until};
 use super::schedule::Schedule;
-use super::servers::{Leadership, Servers};
 use super::stats::Stats;
+use super::targets::{Leadership, Servers};
 use super::workload::Workload;
 use crate::cli::client::AUTH_TIMEOUT;
 
