@@ -334,8 +334,8 @@ fn the_load_follows_the_leader() {
         wait_for("all clients are connected", Duration::from_secs(3), || {
             let status = request(&cluster, server, "STATUS");
             let count = status.lines().find_map(|line| line.strip_prefix("+connections: "));
-            // The nine clients, and this one.
-            (count.and_then(|count| count.parse().ok()).unwrap_or(0) >= 10).then_some(())
+            // The nine clients, the search for the leader, and this one.
+            (count.and_then(|count| count.parse().ok()).unwrap_or(0) >= 11).then_some(())
         });
     };
     report_during(&cluster, "--to leader --clients 9", || {
@@ -391,9 +391,9 @@ fn no_reachable_server_is_exit_1() {
 #[test]
 fn a_foreign_service_is_exit_1_with_its_reply() {
     let cases = [
-        ("-ERR unknown command 'STATUS'\r\n", "it replied -ERR unknown command 'STATUS'"),
-        ("HTTP/1.1 400 Bad Request\r\n", "it replied HTTP/1.1 400 Bad Request"),
-        ("", "no answer to STATUS"),
+        ("-ERR unknown command 'STATUS'\r\n", "refused: ERR unknown command 'STATUS'"),
+        ("HTTP/1.1 400 Bad Request\r\n", "it replied \"HTTP/1.1 400 Bad Request\""),
+        ("", "connected, but no answer"),
     ];
     for (answer, message) in cases {
         let address = fake_server_replying(answer);
@@ -432,6 +432,10 @@ fn fake_server_replying(answer: &'static str) -> String {
     fake_server(move |_| answer.to_owned())
 }
 
+const LEADER_STATUS: &str = "*15\n+server: 1\n+cluster: c\n+version: 0\n+role: leader\n+term: 7\n\
+    +leader: 1\n+voted_for: 1\n+commit: 3\n+applied: 3\n+last_index: 3\n+durable_index: 3\n\
+    +committed_in_term: yes\n+connections: 1\n+pending: 0\n+pending_bytes: 0\n";
+
 /// After one refusal the clients must return to the leader. Otherwise they would drift to the
 /// followers while the report still says "leader".
 #[test]
@@ -439,7 +443,7 @@ fn clients_go_back_to_a_leader_that_has_refused() {
     let writes = Arc::new(AtomicU64::new(0));
     let observed = Arc::clone(&writes);
     let leader = fake_server(move |request| match request {
-        b"STATUS\n" => "*3\n+role: leader\n+term: 7\n+committed_in_term: yes\n".to_owned(),
+        b"STATUS\n" => LEADER_STATUS.to_owned(),
         _ if observed.fetch_add(1, Ordering::Relaxed) == 0 => "-TRYAGAIN busy\r\n".to_owned(),
         _ => "+OK\r\n".to_owned(),
     });

@@ -6,7 +6,7 @@ use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_co
 
 /// The paths that each layer may use, besides its own, the limits and the naming of servers. `*` is
 /// all. A module belongs to the innermost layer that contains it.
-const LAYERS: [(&str, &[&str]); 31] = [
+const LAYERS: [(&str, &[&str]); 32] = [
     ("config::limits", &[]),
     ("config::naming", &[]),
     ("docs", &[]),
@@ -60,7 +60,7 @@ const LAYERS: [(&str, &[&str]); 31] = [
     ("config", &["config::small_file"]),
     ("transport::tls", &["config::small_file"]),
     ("cli::client", &["transport::tls", "config::Password"]),
-    ("cli::bench", &["cli::client"]),
+    ("cli::bench", &["cli::client", "cli::client::blocking", "cli::client::servers"]),
     ("storage::state_file", &["kv", "storage", "raft::types"]),
     ("storage::archive", &["kv", "storage", "storage::state_file", "raft::types"]),
     (
@@ -100,6 +100,7 @@ const LAYERS: [(&str, &[&str]); 31] = [
     ("cli", &["*"]),
     ("cli::bench::command", &["*"]),
     ("cli::client::blocking", &["cli::client", "cli::exit"]),
+    ("cli::client::servers", &["cli::client", "cli::client::blocking", "protocol::introspect"]),
     ("main", &["*"]),
 ];
 

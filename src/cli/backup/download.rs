@@ -112,7 +112,7 @@ fn server_error(code: i32, text: impl Into<String>) -> DownloadError {
 
 fn unexpected(reply: &Received) -> DownloadError {
     let Received::Error(error) = reply else {
-        return blocking::unexpected(&format!("{reply:?}")).into();
+        return blocking::unexpected(reply).into();
     };
     match error.split(' ').next() {
         Some(code) if RETRYABLE.contains(&code) => {

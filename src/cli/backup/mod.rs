@@ -97,7 +97,7 @@ pub fn to_spool(target: &Target) -> Result<Spool, Failure> {
 
 fn addresses_to_try(target: &Target) -> Vec<String> {
     let Some(file) = &target.file else { return target.addresses.clone() };
-    let mut members = status::members::probe(file, &target.connector);
+    let mut members = status::members::survey(file, &target.connector).members;
     // A frozen server would hold up the others for the whole timeout of a download.
     members.sort_by_key(|probe| probe.code != exit::OK);
     members.into_iter().map(|probe| probe.address).collect()

@@ -15,8 +15,8 @@
 //!   `outage`, the report also lists the periods in which no write succeeded.
 //! - **Replies are validated.** Every value can be recomputed from its header, so a value that no
 //!   client wrote is detected. Staleness is not; the simulator and the tests check that.
-//! - **It shares no protocol code with the server.** It uses only its [`Commands`], AUTH and, to
-//!   find the leader, STATUS. With [`To::Spread`] it can load any server that speaks RESP.
+//! - **It is an ordinary client.** It sends only its [`Commands`], AUTH and, to find the leader,
+//!   STATUS. With [`To::Spread`] it can load any server that speaks RESP.
 //! - **Connecting is not measured.** With TLS or a password, the clock starts when all clients are
 //!   ready. A denial ends the run, because every retry would fail too.
 
@@ -29,7 +29,6 @@ mod options;
 mod report;
 mod schedule;
 mod stats;
-mod status;
 mod targets;
 mod wire;
 mod workload;
@@ -48,7 +47,7 @@ pub use wire::Protocol;
 
 use crate::cli::client::Connector;
 use driver::{Driver, Phase};
-use targets::Servers;
+use targets::Targets;
 
 /// File descriptors needed besides the clients' sockets: the poller, the connections for STATUS
 /// and the standard streams.
@@ -63,16 +62,16 @@ pub(crate) fn measure(
     on_progress: &mut dyn FnMut(&Progress),
 ) -> Result<Report, RunError> {
     raise_descriptor_limit(options.clients)?;
-    let servers = Servers::find(&options.addresses, connector, options.to, stop)?;
+    let targets = Targets::resolve(&options.addresses, connector, options.to)?;
     let mut run_phase = |phase: Phase| {
-        let stats = Driver::new(options, phase, &servers, stop)?.run(on_progress)?;
+        let stats = Driver::new(options, phase, &targets, stop)?.run(on_progress)?;
         if stats.succeeded() == 0 {
             let trouble = stats.failures.to_string();
             return Err(RunError::Other(BenchError::NothingDone { trouble }));
         }
         Ok(stats)
     };
-    servers.with_leader_tracking(|| {
+    targets.with_leader_tracking(stop, || {
         if options.fill {
             run_phase(Phase::fill(options))?;
         }

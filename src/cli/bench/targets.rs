@@ -1,169 +1,138 @@
-//! The servers under load, and which of them is the leader, found by polling STATUS.
+//! The servers under load, and which of them each client should use.
 
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use super::error::{BenchError, LEADER_TIMEOUT, RunError};
 use super::options::To;
-use super::status::{LeaderTerm, STATUS_TIMEOUT, Server};
-use crate::cli::client::{Connector, Rejection};
+use crate::cli::client::servers::{Query, Servers};
+use crate::cli::client::{Connector, blocking};
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Maximum number of server addresses. The index of one must fit in a byte.
+/// A cluster has at most this many servers.
 pub const ADDRESSES_MAX: usize = 255;
 
-/// The result of the leader search, packed for one atomic: successful searches × 256 + the index of
-/// the leader.
-pub type Leadership = u64;
-
-pub struct Servers {
-    to: To,
-    all: Vec<Server>,
-    pub connector: Connector,
-    /// Written only by the thread that searches for the leader.
-    leadership: AtomicU64,
+/// The result of the search for the leader. It changes whenever a search finds a leader, even the
+/// same one, and all clients then return to that leader. This includes the clients that it has
+/// refused, because it may only have been busy.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Leadership {
+    position: usize,
+    times_found: u64,
 }
 
-impl Servers {
-    /// Resolves the addresses and checks that at least one accepts connections. With
-    /// [`To::Leader`], also waits for a leader.
-    pub fn find(
-        names: &[String],
-        connector: &Connector,
-        to: To,
-        stop: &AtomicBool,
-    ) -> Result<Servers, RunError> {
-        let mut all = Vec::new();
-        let (mut any_reachable, mut reason) = (false, String::new());
-        for name in names {
-            let resolved: Vec<SocketAddr> = match name.to_socket_addrs() {
-                Ok(resolved) => resolved.collect(),
-                Err(error) => {
-                    let (address, reason) = (name.clone(), error.to_string());
-                    return Err(BenchError::Address { address, reason }.into());
-                }
-            };
-            // `localhost` may resolve to ::1 first while the server listens on 127.0.0.1.
-            let mut chosen = resolved.first().copied();
-            for address in resolved {
-                match TcpStream::connect_timeout(&address, STATUS_TIMEOUT) {
-                    Ok(_) => {
-                        (chosen, any_reachable) = (Some(address), true);
-                        break;
-                    }
-                    Err(error) => reason = error.to_string(),
-                }
-            }
-            all.extend(chosen.map(|address| Server::new(name, address)));
-        }
-        if !any_reachable {
-            return Err(BenchError::NoServer { addresses: names.join(", "), reason }.into());
-        }
-        let connector = connector.clone();
-        let servers = Servers { to, all, connector, leadership: AtomicU64::new(0) };
-        if to == To::Leader {
-            servers.wait_for_leader(names, stop)?;
-        }
-        Ok(servers)
-    }
-
-    /// An election may be in progress, so this retries, unless no address supports STATUS.
-    fn wait_for_leader(&self, names: &[String], stop: &AtomicBool) -> Result<(), RunError> {
-        let deadline = Instant::now() + LEADER_TIMEOUT;
-        loop {
-            let replies = self.search_leader();
-            if replies.iter().any(|reply| matches!(reply, Ok(Some(_)))) {
-                return Ok(());
-            }
-            if stop.load(Ordering::Relaxed) {
-                return Err(BenchError::Stopped.into());
-            }
-            for (name, reply) in names.iter().zip(&replies) {
-                if let Some(denial) = reply.as_ref().err().filter(|it| Rejection::is_denial(it)) {
-                    return Err(RunError::Denied(format!("{name} {denial}")));
-                }
-            }
-            let describe = |(name, reply): (&String, &LeaderTerm)| match reply {
-                Ok(_) => format!("{name} is not the leader"),
-                Err(reason) => format!("{name}: {reason}"),
-            };
-            let said = names.iter().zip(&replies).map(describe).collect::<Vec<_>>().join("; ");
-            if replies.iter().all(Result::is_err) {
-                return Err(BenchError::NoStatus { said }.into());
-            }
-            if Instant::now() >= deadline {
-                return Err(BenchError::NoLeader { said }.into());
-            }
-            thread::sleep(Duration::from_millis(50));
-        }
-    }
-
-    /// The server that a client uses when nothing fails.
-    fn preferred(&self, client: usize) -> usize {
-        match self.to {
-            To::Leader => (self.leadership() % 256) as usize,
-            To::Spread => client % self.all.len(),
-        }
-    }
-
-    /// The server that a client uses after `failures` failures: round robin from the preferred one.
-    pub fn target(&self, client: usize, failures: usize) -> usize {
-        (self.preferred(client) + failures) % self.all.len()
-    }
-
-    pub fn address(&self, index: usize) -> SocketAddr {
-        self.all[index].address
-    }
-
+pub struct Target {
     /// The address as it was given. Its host must be in the server's certificate.
-    pub fn name(&self, index: usize) -> &str {
-        &self.all[index].name
+    pub name: String,
+    pub address: SocketAddr,
+}
+
+pub struct Targets {
+    to: To,
+    pub all: Vec<Target>,
+    pub connector: Connector,
+    leadership: Mutex<Leadership>,
+}
+
+impl Targets {
+    /// Resolves the addresses, and checks that at least one accepts connections.
+    pub fn resolve(names: &[String], connector: &Connector, to: To) -> Result<Targets, BenchError> {
+        let (mut all, mut is_any_reachable, mut reason) = (Vec::new(), false, String::new());
+        for name in names {
+            let resolved = name.to_socket_addrs().map_err(|error| BenchError::Address {
+                address: name.clone(),
+                reason: error.to_string(),
+            })?;
+            let reached = blocking::connect_any(resolved.as_slice()).and_then(|it| it.peer_addr());
+            let reached = reached.map_err(|error| reason = error.to_string()).ok();
+            is_any_reachable |= reached.is_some();
+            let address = reached.or(resolved.as_slice().first().copied());
+            all.extend(address.map(|address| Target { name: name.clone(), address }));
+        }
+        if !is_any_reachable {
+            return Err(BenchError::NoServer { addresses: names.join(", "), reason });
+        }
+        Ok(Targets { to, all, connector: connector.clone(), leadership: Mutex::default() })
     }
 
-    /// Changes whenever a search finds a leader, even the same one, and clients then return to it.
-    /// That includes clients that it refused, since it may only have been busy. Constant with
-    /// [`To::Spread`].
+    /// The position of the server that a client uses after `failures` failures. The client starts
+    /// with its preferred server, and tries the others in turn.
+    pub fn choose(&self, client: usize, failures: usize) -> usize {
+        let preferred = match self.to {
+            To::Leader => self.leadership().position,
+            To::Spread => client,
+        };
+        (preferred + failures) % self.all.len()
+    }
+
     pub fn leadership(&self) -> Leadership {
-        self.leadership.load(Ordering::Relaxed)
+        *self.leadership.lock()
     }
 
-    /// Runs `body` while the thread `bench-leader` keeps track of the leader.
-    pub fn with_leader_tracking<T>(&self, body: impl FnOnce() -> T) -> T {
-        let stop = AtomicBool::new(false);
+    /// Runs `body`. With [`To::Leader`], it first waits for a leader, and another thread then keeps
+    /// track of it.
+    pub fn with_leader_tracking<T>(
+        &self,
+        stop: &AtomicBool,
+        body: impl FnOnce() -> Result<T, RunError>,
+    ) -> Result<T, RunError> {
+        if self.to == To::Spread {
+            return body();
+        }
+        let names: Vec<String> = self.all.iter().map(|target| target.name.clone()).collect();
+        let mut servers = Servers::new(&names, &self.connector, Query::Status);
+        self.wait_for_leader(&mut servers, stop)?;
+        let is_done = AtomicBool::new(false);
         thread::scope(|scope| {
-            let watch = || {
-                while !stop.load(Ordering::Relaxed) {
+            let watcher = scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    self.find_leader(&mut servers);
                     thread::park_timeout(STATUS_INTERVAL);
-                    self.search_leader();
                 }
-            };
-            let watcher = (self.to == To::Leader).then(|| {
-                let builder = thread::Builder::new().name("bench-leader".to_owned());
-                builder.spawn_scoped(scope, watch).expect("a thread can be spawned")
             });
             let result = body();
-            stop.store(true, Ordering::Relaxed);
-            if let Some(watcher) = watcher {
-                watcher.thread().unpark();
-            }
+            is_done.store(true, Ordering::Relaxed);
+            watcher.thread().unpark();
             result
         })
     }
 
-    /// Queries all servers. If two claim to be the leader, the higher term wins (§5.1).
-    fn search_leader(&self) -> Vec<LeaderTerm> {
-        let replies: Vec<LeaderTerm> =
-            self.all.iter().map(|server| server.leader_term(&self.connector)).collect();
-        let indexed = (0..).zip(&replies);
-        let leading =
-            indexed.filter_map(|(index, reply)| Some((reply.as_ref().ok()?.as_ref()?, index)));
-        if let Some((_, index)) = leading.max() {
-            let searches = self.leadership() / 256 + 1;
-            self.leadership.store(searches * 256 + index, Ordering::Relaxed);
+    /// An election may be in progress, so this retries, unless no address supports STATUS.
+    fn wait_for_leader(&self, servers: &mut Servers, stop: &AtomicBool) -> Result<(), RunError> {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        while !self.find_leader(servers) {
+            if stop.load(Ordering::Relaxed) {
+                return Err(BenchError::Stopped.into());
+            }
+            if let Some(server) = servers.all.iter().find(|server| server.is_denied()) {
+                return Err(RunError::Denied(server.describe()));
+            }
+            if servers.all.iter().all(|server| server.error.is_some()) {
+                return Err(BenchError::NoStatus { said: servers.describe() }.into());
+            }
+            if Instant::now() >= deadline {
+                return Err(BenchError::NoLeader { said: servers.describe() }.into());
+            }
+            thread::sleep(Duration::from_millis(50));
         }
-        replies
+        Ok(())
+    }
+
+    /// Returns whether a server leads. If two claim to, the one with the higher term does (§5.1).
+    fn find_leader(&self, servers: &mut Servers) -> bool {
+        servers.poll();
+        let leaders = servers.all.iter().enumerate().filter_map(|(position, server)| {
+            let report = &server.link.as_ref()?.report;
+            report.is_from_leader().then_some((report.term, position))
+        });
+        let Some((_, position)) = leaders.max() else { return false };
+        let mut leadership = self.leadership.lock();
+        *leadership = Leadership { position, times_found: leadership.times_found + 1 };
+        true
     }
 }

@@ -1,11 +1,10 @@
 //! A minimal blocking client for a server's client port, shared by the commands that query one.
-//!
-//! Errors are phrased to follow the server's address: "host:7001 cannot be reached: …".
 
 use std::io::{self, BufReader, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use super::rejection::not_a_server;
 use super::resp::{self, NotAReply, Received};
 use super::{Connector, Rejection, Stream};
 use crate::config::limits::BACKUP_READ_BYTES_MAX;
@@ -16,33 +15,21 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The largest reply is a chunk of a backup with its header. STATUS of 255 servers is far smaller.
+/// The largest reply is a chunk of a backup with its header.
 const REPLY_BYTES_MAX: usize = BACKUP_READ_BYTES_MAX + 1024;
-
-/// How much of an unexpected reply an error message shows.
-const EXCERPT_CHARS_MAX: usize = 200;
 
 pub struct Connection {
     stream: BufReader<Stream<TcpStream>>,
 }
 
 impl Connection {
-    /// Connects to `host:port`. Tries every address of the host, because `localhost` may resolve to
-    /// ::1 first while the server listens on 127.0.0.1.
+    /// Connects to `host:port`.
     pub fn open(address: &str, connector: &Connector) -> io::Result<Connection> {
-        let unreachable =
-            |error: io::Error| io::Error::new(error.kind(), format!("cannot be reached: {error}"));
-        let mut last_error = io::Error::new(ErrorKind::NotFound, "the name has no address");
-        for resolved in address.to_socket_addrs().map_err(unreachable)? {
-            match TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT) {
-                Ok(socket) => {
-                    let stream = connector.establish(socket, address, HANDSHAKE_TIMEOUT)?;
-                    return Ok(Connection { stream: BufReader::new(stream) });
-                }
-                Err(error) => last_error = error,
-            }
-        }
-        Err(unreachable(last_error))
+        let socket = address.to_socket_addrs().and_then(|it| connect_any(it.as_slice()));
+        let socket = socket
+            .map_err(|error| io::Error::new(error.kind(), format!("cannot be reached: {error}")))?;
+        let stream = connector.establish(socket, address, HANDSHAKE_TIMEOUT)?;
+        Ok(Connection { stream: BufReader::new(stream) })
     }
 
     /// Sends a RESP command and reads its reply. `timeout` applies to each read and write.
@@ -80,6 +67,16 @@ impl Connection {
     }
 }
 
+/// Tries every address of a host, because `localhost` may resolve to ::1 first while the server
+/// listens on 127.0.0.1.
+pub fn connect_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    let mut result = Err(io::Error::new(ErrorKind::NotFound, "the name has no address"));
+    for address in addresses {
+        result = result.or_else(|_| TcpStream::connect_timeout(address, CONNECT_TIMEOUT));
+    }
+    result
+}
+
 /// The exit code for an error of a [`Connection`].
 pub fn exit_code(error: &io::Error) -> i32 {
     match Rejection::of(error) {
@@ -97,16 +94,19 @@ pub fn is_not_local(error: &io::Error) -> bool {
     Rejection::is_denial(error) && texts.iter().any(|it| text.contains(it))
 }
 
-/// The error for a reply that no raft-server sends.
-pub fn unexpected(reply: &str) -> io::Error {
-    let excerpt: String = reply.chars().take(EXCERPT_CHARS_MAX).collect();
-    io::Error::other(format!("is not a raft-server: it replied {excerpt:?}"))
+/// The error for a reply that is not of the type which the request calls for.
+pub fn unexpected(reply: &Received) -> io::Error {
+    match reply {
+        Received::Error(error) => Rejection::Refused(error.clone()).into(),
+        other => not_a_server(format!("{other:?}").as_bytes()),
+    }
 }
 
-/// The system's message for a read timeout, "resource temporarily unavailable", would mislead.
+/// Rewords an error. The system's message for a read timeout, "resource temporarily unavailable",
+/// would mislead.
 fn explain(error: io::Error, timeout: Duration) -> io::Error {
     if let Some(NotAReply(line)) = NotAReply::of(&error) {
-        return unexpected(line);
+        return not_a_server(line.as_bytes());
     }
     let cause = match error.kind() {
         ErrorKind::Other => return error, // a `Rejection`

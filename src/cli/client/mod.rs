@@ -1,7 +1,16 @@
 //! How the tools connect to a client port: the TLS handshake, and then AUTH.
 //!
-//! `status` and `backup` use blocking sockets, and `bench` uses non-blocking ones. A [`Stream`]
-//! works on both. Messages are phrased to follow the server's address.
+//! The clients of `bench` use non-blocking sockets, and everything else uses blocking ones. A
+//! [`Stream`] works on both. An error message has no subject, because the caller puts the server's
+//! address before it: "host:7001 cannot be reached: …".
+//!
+//! | file | contents |
+//! |---|---|
+//! | `stream.rs` | a socket, with or without TLS |
+//! | `rejection.rs` | why a server turns a client away, and the advice for the user |
+//! | `resp.rs` | encodes commands and reads replies |
+//! | `blocking.rs` | one connection, for one request at a time |
+//! | `servers.rs` | queries many servers at once, and finds the other members |
 
 pub(crate) mod blocking;
 mod rejection;
@@ -30,7 +39,6 @@ pub use stream::Stream;
 /// that has sent wrong passwords.
 pub(crate) const AUTH_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The user and the password for AUTH.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Login {
@@ -56,7 +64,7 @@ impl Login {
         Login { is_on_demand: true, ..self }
     }
 
-    /// In RESP, so that any bytes can be sent. The form with a user name also succeeds on a cluster
+    /// The AUTH request. It always names the user, because that form also succeeds on a cluster
     /// that has no password.
     fn request(&self) -> Vec<u8> {
         let mut request = Vec::new();
@@ -77,7 +85,6 @@ pub struct Connector {
     pub login: Option<Arc<Login>>,
     /// Called with the address before the password goes to another host without TLS.
     pub on_exposed_password: Option<fn(&str)>,
-    /// Whose options the advice in error messages names.
     pub(crate) remote: Remote,
 }
 

@@ -12,7 +12,8 @@ const EXCERPT_CHARS_MAX: usize = 200;
 /// The start of a TLS alert record.
 const ALERT: [u8; 2] = [21, 3];
 
-/// What a tool connects to. Each has its own options, which the advice in a message must name.
+/// What a tool connects to. The options for the cluster and for a Redis have different names, and
+/// the advice in an error message must use the right ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Remote {
     #[default]
@@ -24,7 +25,7 @@ pub(crate) enum Remote {
 }
 
 impl Remote {
-    /// The option that is `--{name}` for the cluster.
+    /// The full name of an option, such as `--source-cacert` for `cacert`.
     pub(crate) fn option(self, name: &str) -> String {
         match self {
             Remote::Cluster => format!("--{name}"),
@@ -54,7 +55,8 @@ impl Remote {
     }
 }
 
-/// It travels inside an [`io::Error`], because any read can produce it.
+/// A server has turned this client away. Any read can find that out, so the value is carried inside
+/// an [`io::Error`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Rejection {
@@ -67,17 +69,15 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    /// The rejection inside `error`.
     pub fn of(error: &io::Error) -> Option<&Rejection> {
         error.get_ref()?.downcast_ref()
     }
 
-    /// Whether `error` is a [`Rejection::Denied`].
     pub fn is_denial(error: &io::Error) -> bool {
         matches!(Rejection::of(error), Some(Rejection::Denied(_)))
     }
 
-    /// The denial that this error reply, without its `-`, stands for.
+    /// Recognizes an error reply that is a denial. `error` is the reply without its leading `-`.
     pub fn in_reply(error: &[u8]) -> Option<Rejection> {
         let code = error.split(|byte| *byte == b' ').next()?;
         let text = match code {
@@ -93,7 +93,7 @@ impl Rejection {
         Some(Rejection::Denied(text))
     }
 
-    /// The denial if a server's first bytes on a plain connection are TLS.
+    /// Recognizes a server that has answered a plain connection with a TLS alert.
     pub(super) fn in_first_bytes(bytes: &[u8], remote: Remote) -> Option<Rejection> {
         bytes.starts_with(&ALERT).then(|| needs_tls(remote))
     }
@@ -157,7 +157,12 @@ fn client_certificate_advice(remote: Remote) -> String {
     format!("see {} and {}", remote.option("cert"), remote.option("key"))
 }
 
-/// Without control characters, which a terminal would act on.
+/// The error for a reply that no raft-server sends.
+pub(super) fn not_a_server(reply: &[u8]) -> io::Error {
+    io::Error::other(format!("is not a raft-server: it replied {:?}", excerpt(reply)))
+}
+
+/// The start of a reply, without control characters, which a terminal would act on.
 pub(super) fn excerpt(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
     text.chars().filter(|it| !it.is_control()).take(EXCERPT_CHARS_MAX).collect()

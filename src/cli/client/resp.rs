@@ -1,16 +1,13 @@
 //! A client's side of the protocol: encodes commands, and reads replies from a blocking stream.
 //!
 //! Replies in RESP2 and in the line protocol start with the same type bytes, so one parser reads
-//! both. Errors are phrased to follow the server's address.
+//! both.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 
 /// The longest line of a reply, and its deepest nesting.
 const LINE_BYTES_MAX: u64 = 1024 * 1024;
 const DEPTH_MAX: usize = 8;
-
-/// How much of an unexpected line an error message shows.
-const EXCERPT_CHARS_MAX: usize = 200;
 
 /// A reply, as a client receives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +21,7 @@ pub(crate) enum Received {
     Error(String),
 }
 
-/// The start of a line that is not a reply. [`read`] returns it inside an [`io::Error`].
+/// A line that is not a reply. [`read`] returns it inside an [`io::Error`].
 #[derive(Debug, thiserror::Error)]
 #[error("its reply is not in the protocol of Redis")]
 pub(crate) struct NotAReply(pub(crate) String);
@@ -56,7 +53,7 @@ impl Received {
     }
 }
 
-/// Appends a command in RESP, in which any bytes can be sent.
+/// Appends a command in RESP, which is binary-safe.
 pub(crate) fn encode(words: &[&[u8]], output: &mut Vec<u8>) {
     output.extend(format!("*{}\r\n", words.len()).bytes());
     for word in words {
@@ -66,7 +63,8 @@ pub(crate) fn encode(words: &[&[u8]], output: &mut Vec<u8>) {
     }
 }
 
-/// Reads one reply. Memory follows the bytes received, not the lengths announced.
+/// Reads one reply. It allocates only for bytes that have arrived, so a false length cannot exhaust
+/// the memory.
 pub(crate) fn read(input: &mut dyn BufRead) -> io::Result<Received> {
     read_nested(input, DEPTH_MAX)
 }
@@ -77,8 +75,7 @@ fn read_nested(input: &mut dyn BufRead, depth_left: usize) -> io::Result<Receive
         return Err(ErrorKind::UnexpectedEof.into());
     }
     let text = String::from_utf8_lossy(&bytes);
-    let not_a_reply =
-        || io::Error::other(NotAReply(text.trim_end().chars().take(EXCERPT_CHARS_MAX).collect()));
+    let not_a_reply = || io::Error::other(NotAReply(text.trim_end().to_owned()));
     let line = text.strip_suffix('\n').ok_or_else(not_a_reply)?;
     let line = line.strip_suffix('\r').unwrap_or(line);
     let (kind, rest) = line.split_at_checked(1).ok_or_else(not_a_reply)?;

@@ -1,42 +1,54 @@
-//! Keeps a connection to every server that it can find, and their latest reports.
+//! How the tools find servers: a connection to each known address, and its latest report.
 //!
-//! Each query has a thread of its own, and a round does not wait for a slow one. So a dead or
-//! frozen server costs little. Any one report leads to the other members.
+//! Each query has a thread of its own, and a round need not wait for a slow one. So a dead or
+//! frozen server costs little.
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::cli::client::{Connector, Rejection};
+use super::blocking::{self, Connection};
+use super::rejection::not_a_server;
+use super::resp::Received;
+use super::{Connector, Rejection};
 use crate::config::naming::PLACE_MAX;
-use crate::protocol::introspect::MembersReport;
+use crate::protocol::introspect::{MembersReport, ServerStatus};
 
-use crate::cli::client::blocking::{self, Connection};
-use crate::cli::client::resp::Received;
-use crate::cli::status::probe::{self, REPLY_TIMEOUT};
+/// A server that takes longer counts as unreachable.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a round waits. A later answer counts for a later round.
+/// How long [`Servers::poll`] waits. A later reply counts for a later round.
 const ROUND: Duration = Duration::from_millis(300);
 
 /// No more addresses are learned beyond this. Each member may also be given under another name.
 const SERVERS_MAX: usize = 2 * PLACE_MAX as usize;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Query {
+    /// Sends STATUS, and only to the given addresses.
+    Status,
+    /// Sends RAFT MEMBERS, also to every member that a reply names.
+    Members,
+}
+
 /// What is known about one client address.
 #[derive(Default)]
 pub struct Server {
     pub address: String,
-    /// It is from the command line or the file, not from another server.
+    /// The address is from the command line or the file, not from another server.
     pub is_given: bool,
-    /// The cluster that it has last reported; empty at first.
+    /// The cluster that the server has last reported; empty at first.
     pub cluster: String,
-    /// The answer to the latest query, unless another query is in progress.
+    /// The result of the latest query, unless another query is in progress.
     pub link: Option<Link>,
     /// Why the latest completed query has failed.
     pub error: Option<io::Error>,
     /// Whether any query has been completed.
     pub is_known: bool,
-    /// It takes admin commands only from its own host, which is not this one.
+    /// Whether the latest completed query had a connection, even if it got no report.
+    pub is_listening: bool,
+    /// The server takes admin commands only from its own host, which is not this one.
     pub is_remote: bool,
     is_querying: bool,
 }
@@ -45,49 +57,52 @@ pub struct Server {
 pub struct Link {
     pub connection: Connection,
     pub report: MembersReport,
+    /// With [`Query::Status`], the reply that `report` is derived from.
+    pub status: Option<ServerStatus>,
     /// The report is no older than this.
     pub asked_at: Instant,
 }
 
-type Answer = (usize, io::Result<Link>);
+struct Answer {
+    position: usize,
+    is_listening: bool,
+    link: io::Result<Link>,
+}
 
 pub struct Servers {
     pub all: Vec<Server>,
     pub connector: Connector,
+    query: Query,
     answers: (Sender<Answer>, Receiver<Answer>),
 }
 
 impl Servers {
-    pub fn new(addresses: Vec<String>, connector: Connector) -> Servers {
-        let mut servers = Servers { all: Vec::new(), connector, answers: channel() };
-        for address in addresses {
-            servers.add(address, true);
-        }
-        servers
+    pub fn new(addresses: &[String], connector: &Connector, query: Query) -> Servers {
+        let given =
+            |it: &String| Server { address: it.clone(), is_given: true, ..Server::default() };
+        let all = addresses.iter().map(given).collect();
+        Servers { all, connector: connector.clone(), query, answers: channel() }
     }
 
-    /// Queries all servers, including those that the answers name.
+    /// Queries all servers, and waits briefly for their replies.
     pub fn poll(&mut self) {
+        self.poll_for(ROUND);
+    }
+
+    /// Queries all servers, and waits until each has replied or failed, or `limit` has passed.
+    pub fn poll_for(&mut self, limit: Duration) {
         let mut awaited: Vec<usize> = (0..self.all.len()).filter(|at| self.query(*at)).collect();
-        let end = Instant::now() + ROUND;
+        let start = Instant::now();
         loop {
-            let left = end.saturating_duration_since(Instant::now());
+            let left = limit.saturating_sub(start.elapsed());
             let timeout = if awaited.is_empty() { Duration::ZERO } else { left };
-            let Ok((at, answer)) = self.answers.1.recv_timeout(timeout) else { return };
-            awaited.retain(|it| *it != at);
-            let members = answer.iter().flat_map(|link| &link.report.members);
+            let Ok(answer) = self.answers.1.recv_timeout(timeout) else { return };
+            awaited.retain(|it| *it != answer.position);
+            let members = answer.link.iter().flat_map(|link| &link.report.members);
             for address in members.filter_map(|member| member.client.clone()) {
-                awaited.extend(self.add(address, false).filter(|new| self.query(*new)));
+                awaited.extend(self.learn(address).filter(|new| self.query(*new)));
             }
-            let server = &mut self.all[at];
-            (server.is_querying, server.is_known) = (false, true);
-            (server.link, server.error) = match answer {
-                Ok(link) => {
-                    server.cluster.clone_from(&link.report.cluster);
-                    (Some(link), None)
-                }
-                Err(error) => (None, Some(error)),
-            };
+            self.all[answer.position].record(answer);
         }
     }
 
@@ -98,14 +113,7 @@ impl Servers {
 
     /// The state of every server, for an error message.
     pub fn describe(&self) -> String {
-        let describe = |server: &Server| match (&server.link, &server.error) {
-            (Some(Link { report, .. }), _) => {
-                format!("{} is n{} of cluster {}", server.address, report.server, report.cluster)
-            }
-            (_, Some(error)) => format!("{} {error}", server.address),
-            _ => format!("{} has not answered", server.address),
-        };
-        self.all.iter().map(describe).collect::<Vec<_>>().join("; ")
+        self.all.iter().map(Server::describe).collect::<Vec<_>>().join("; ")
     }
 
     /// The servers that have answered.
@@ -113,70 +121,118 @@ impl Servers {
         self.all.iter().filter_map(|server| Some((server, server.link.as_ref()?)))
     }
 
-    /// Returns the position of the address, if it is new.
-    fn add(&mut self, address: String, is_given: bool) -> Option<usize> {
-        let is_full = !is_given && self.all.len() >= SERVERS_MAX;
-        if is_full || self.all.iter().any(|server| server.address == address) {
+    /// Returns the position of the address, if it is new and is to be queried.
+    fn learn(&mut self, address: String) -> Option<usize> {
+        let is_wanted = self.query == Query::Members && self.all.len() < SERVERS_MAX;
+        if !is_wanted || self.all.iter().any(|server| server.address == address) {
             return None;
         }
-        self.all.push(Server { address, is_given, ..Server::default() });
+        self.all.push(Server { address, ..Server::default() });
         Some(self.all.len() - 1)
     }
 
-    /// Returns whether it has started a query. Repeating a wrong password would get this host
-    /// throttled.
-    fn query(&mut self, at: usize) -> bool {
-        let server = &mut self.all[at];
-        if server.is_querying || server.error.as_ref().is_some_and(Rejection::is_denial) {
+    /// Returns whether it has started a query. A denied one is not repeated, because a server
+    /// throttles a host that keeps sending a wrong password.
+    fn query(&mut self, position: usize) -> bool {
+        let server = &mut self.all[position];
+        if server.is_querying || server.is_denied() {
             return false;
         }
         server.is_querying = true;
         let connection = server.link.take().map(|link| link.connection);
         let (address, connector) = (server.address.clone(), self.connector.clone());
-        let answers = self.answers.0.clone();
+        let (query, answers) = (self.query, self.answers.0.clone());
         thread::spawn(move || {
             let connection = connection.map_or_else(|| Connection::open(&address, &connector), Ok);
-            drop(answers.send((at, connection.and_then(|it| ask(it, &address)))));
+            let is_listening = connection.is_ok();
+            let link = connection.and_then(|connection| query.run(connection, &address));
+            drop(answers.send(Answer { position, is_listening, link }));
         });
         true
     }
 }
 
-/// Parses the reply to RAFT MEMBERS.
-pub fn parse_report(json: &[u8]) -> io::Result<MembersReport> {
-    serde_json::from_slice(json).map_err(|_| blocking::unexpected(&String::from_utf8_lossy(json)))
+impl Server {
+    pub fn is_denied(&self) -> bool {
+        self.error.as_ref().is_some_and(Rejection::is_denial)
+    }
+
+    pub fn describe(&self) -> String {
+        match (&self.link, &self.error) {
+            (Some(Link { report, .. }), _) => {
+                format!("{} is n{} of cluster {}", self.address, report.server, report.cluster)
+            }
+            (_, Some(error)) => format!("{} {error}", self.address),
+            _ => format!("{} has not answered", self.address),
+        }
+    }
+
+    fn record(&mut self, answer: Answer) {
+        (self.is_querying, self.is_known, self.is_listening) = (false, true, answer.is_listening);
+        (self.link, self.error) = match answer.link {
+            Ok(link) => {
+                self.cluster.clone_from(&link.report.cluster);
+                (Some(link), None)
+            }
+            Err(error) => (None, Some(error)),
+        };
+    }
 }
 
-fn ask(mut connection: Connection, address: &str) -> io::Result<Link> {
-    let asked_at = Instant::now();
-    let report = match connection.call(&["RAFT", "MEMBERS"], REPLY_TIMEOUT) {
-        Ok(Received::Bulk(json)) => parse_report(&json)?,
-        Ok(Received::Error(error)) if error.starts_with("ERR") => {
-            ask_status(&mut connection, address)?
-        }
-        Ok(Received::Error(error)) => return Err(Rejection::Refused(error).into()),
-        Ok(other) => return Err(blocking::unexpected(&format!("{other:?}"))),
-        // A user who is no administrator may still have the right to STATUS.
-        Err(error) if error.to_string().contains("NOPERM") => ask_status(&mut connection, address)?,
-        Err(error) => return Err(error),
+impl Query {
+    fn run(self, mut connection: Connection, address: &str) -> io::Result<Link> {
+        let asked_at = Instant::now();
+        let (report, status) = match self {
+            Query::Status => status(&mut connection).map(|it| (it.members(), Some(it)))?,
+            Query::Members => (members(&mut connection, address)?, None),
+        };
+        Ok(Link { connection, report, status, asked_at })
+    }
+}
+
+/// Parses the reply to RAFT MEMBERS.
+pub fn parse_report(json: &[u8]) -> io::Result<MembersReport> {
+    serde_json::from_slice(json).map_err(|_| not_a_server(json))
+}
+
+fn status(connection: &mut Connection) -> io::Result<ServerStatus> {
+    let items = match connection.call_line("STATUS", REPLY_TIMEOUT)? {
+        Received::Array(items) => items,
+        other => return Err(blocking::unexpected(&other)),
     };
-    Ok(Link { connection, report, asked_at })
+    let lines = items.into_iter().map(|item| match item {
+        Received::Text(line) => Ok(line),
+        other => Err(blocking::unexpected(&other)),
+    });
+    ServerStatus::parse_lines(&lines.collect::<io::Result<Vec<_>>>()?).map_err(io::Error::other)
+}
+
+fn members(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
+    match connection.call(&["RAFT", "MEMBERS"], REPLY_TIMEOUT) {
+        Ok(Received::Bulk(json)) => parse_report(&json),
+        Ok(Received::Error(it)) if it.starts_with("ERR") => members_by_status(connection, address),
+        Ok(other) => Err(blocking::unexpected(&other)),
+        // A user who is no administrator may still have the right to STATUS.
+        Err(it) if it.to_string().contains("NOPERM") => members_by_status(connection, address),
+        Err(error) => Err(error),
+    }
 }
 
 /// For a server that does not know RAFT MEMBERS.
-fn ask_status(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
-    let (status, mut details) = probe::query(connection)?;
+fn members_by_status(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
+    let mut status = status(connection)?;
+    let ServerStatus { report, details } = &mut status;
     let addresses = &mut details.client_addresses;
-    addresses.insert(status.server, address.to_owned());
+    addresses.insert(report.server, address.to_owned());
     // Release 0.1.0 names the leader's address only in a redirection. This transfer would do
     // nothing even if the server had become the leader meanwhile.
-    let own = status.server.to_string();
-    if let Some(leader) = status.leader.filter(|leader| !addresses.contains_key(leader))
+    let own = report.server.to_string();
+    if let Some(leader) = report.leader.filter(|leader| !addresses.contains_key(leader))
         && let Ok(Received::Error(error)) =
             connection.call(&["RAFT", "TRANSFER", &own], REPLY_TIMEOUT)
         && let Some(address) = error.strip_prefix("MOVED 0 ")
     {
         addresses.insert(leader, address.to_owned());
     }
-    Ok(MembersReport::from_status(&status, &details))
+    Ok(status.members())
 }

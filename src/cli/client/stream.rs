@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustls::ClientConnection;
 
 use super::Login;
-use super::rejection::{Rejection, Remote, excerpt};
+use super::rejection::{Rejection, Remote, not_a_server};
 use crate::transport::tls::Encryption;
 
 /// A reply to AUTH is one short line.
@@ -61,7 +61,7 @@ impl<S> Stream<S> {
         &self.socket
     }
 
-    /// Whether a read may return more although the last one did not fill its buffer.
+    /// Whether TLS has buffered input, for which the socket will not report a readable event.
     pub fn has_input(&self) -> bool {
         self.encryption.as_ref().is_some_and(|encryption| encryption.has_input())
     }
@@ -70,7 +70,7 @@ impl<S> Stream<S> {
         self.handshake.is_some()
     }
 
-    /// Says what `establish` has waited for in vain.
+    /// The error message for a call of `establish` that has not finished within `timeout`.
     pub fn timeout_text(&self, timeout: Duration) -> String {
         let seconds = timeout.as_secs_f64();
         match self.handshake {
@@ -90,7 +90,7 @@ impl<S: Read + Write> Stream<S> {
                 (None, None) => return Ok(()),
             };
             match step {
-                // This is what a plain port does, but also a server that is stopping or busy.
+                // A port without TLS closes the connection, but so does a stopping or busy server.
                 Err(error) if self.is_handshaking() && is_closed(&error) => {
                     return Err(closed("during the TLS handshake; does that port use TLS?"));
                 }
@@ -124,7 +124,8 @@ impl<S: Read + Write> Stream<S> {
         result
     }
 
-    /// Nothing else has been sent, so no byte follows the reply.
+    /// Sends the request and reads its reply. Reading ahead is safe, because no other request has
+    /// been sent yet.
     fn exchange(&mut self, auth: &mut PendingAuth) -> io::Result<()> {
         if let Some((warn, address)) = auth.warning.take_if(|_| !auth.is_probe) {
             warn(&address);
@@ -151,10 +152,7 @@ impl<S: Read + Write> Stream<S> {
                 Ok(())
             }
             [b'-', error @ ..] => Err(Rejection::of_auth(error, &auth.login).into()),
-            other => {
-                let text = format!("is not a raft-server: it replied {:?}", excerpt(other));
-                Err(io::Error::other(text))
-            }
+            other => Err(not_a_server(other)),
         }
     }
 }

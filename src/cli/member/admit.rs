@@ -184,7 +184,7 @@ fn admit(
         match cluster.request(&view, &words)? {
             Answer::Done(Received::Integer(id)) if let Ok(id) = u32::try_from(id) => return Ok(id),
             Answer::Done(other) => {
-                let error = blocking::unexpected(&format!("{other:?}"));
+                let error = blocking::unexpected(&other);
                 return Err(Failure::new(FAILED, format!("the leader {error}")));
             }
             Answer::Waiting(step) => cluster.wait(&step)?,

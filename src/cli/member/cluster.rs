@@ -13,7 +13,7 @@ use crate::protocol::introspect::MembersReport;
 use super::view::View;
 use crate::cli::client::blocking;
 use crate::cli::client::resp::Received;
-use crate::cli::client::servers::{self, Link, Server, Servers};
+use crate::cli::client::servers::{self, Link, Query, Server, Servers};
 use crate::cli::connection::Target;
 use crate::cli::exit::{CONFIG, DENIED, FAILED, FALSE, Failure, REFUSED};
 use crate::cli::output;
@@ -55,16 +55,14 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn new(target: Target, timeout: Duration) -> Cluster {
-        let (servers, started) = (Servers::new(target.addresses, target.connector), Instant::now());
-        let (file, progress) = (target.file, (String::new(), started));
         Cluster {
-            servers,
-            file,
+            servers: Servers::new(&target.addresses, &target.connector, Query::Members),
+            file: target.file,
             timeout,
-            started,
+            started: Instant::now(),
             leadership: None,
             has_requested: false,
-            progress,
+            progress: (String::new(), Instant::now()),
         }
     }
 

@@ -39,7 +39,7 @@ pub fn problem(member: &MemberReport) -> Option<String> {
 /// A warning if this host cannot connect to the client address of a running member.
 pub fn client_warning(member: &MemberReport, connector: &Connector) -> Option<String> {
     let probe = Probe::of(member.client.as_ref().filter(|_| member.connected)?, connector);
-    let problem = probe.report().err().filter(|_| !probe.is_listening)?;
+    let problem = probe.status().err().filter(|_| !probe.is_listening)?;
     Some(format!(
         "clients on this host cannot use n{}: {problem}. If its name resolves to loopback on its \
          own host, restart it with --client-listen",

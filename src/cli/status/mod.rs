@@ -17,8 +17,9 @@ use super::connection::{ConnectionArguments, Target};
 use super::exit::{self, Failure};
 use super::output;
 use crate::config::{ClusterConfig, is_standard_stream};
+use crate::protocol::introspect::ServerStatus;
 use members::Survey;
-use probe::{Probe, Unready};
+use probe::{Probe, Unready, statuses};
 use readiness::{Readiness, Scope};
 use render::{to_json, to_table};
 
@@ -75,14 +76,14 @@ pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
         let survey = match &file {
             Some(file) => members::survey(file, &connector),
             None => {
-                let members = Probe::of_all(addresses.iter().map(String::as_str), &connector);
+                let members = Probe::of_all(&addresses, &connector);
                 Survey { members, others: Vec::new(), places: Vec::new() }
             }
         };
         let probes = &survey.members;
         let result = match (wait_leader, wait_ready, denial(probes)) {
             (None, None, _) => Ok(()),
-            (Some(_), ..) if probes.iter().any(Probe::is_serving_leader) => Ok(()),
+            (Some(_), ..) if statuses(probes).any(ServerStatus::is_serving_leader) => Ok(()),
             (.., Some(denial)) => Err(denial),
             (Some(seconds), ..) => {
                 Err(Unready::NotYet(format!("no leader with a committed entry within {seconds} s")))
@@ -130,5 +131,5 @@ fn listed_places(connection: &ConnectionArguments) -> Option<BTreeSet<u32>> {
 
 fn denial(probes: &[Probe]) -> Option<Unready> {
     let denied = probes.iter().find(|probe| probe.code == exit::DENIED)?;
-    denied.report().err().map(Unready::Denied)
+    denied.status().err().map(Unready::Denied)
 }

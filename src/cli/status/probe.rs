@@ -1,30 +1,26 @@
 //! Queries servers with STATUS, and with a read.
 
 use std::time::Duration;
-use std::{io, thread};
+use std::{slice, thread};
 
-use crate::cli::client::{Connector, Rejection};
-use crate::protocol::introspect::{RoleName, StatusDetails, StatusReport};
 use serde::Serialize;
 
 use crate::cli::client::blocking::{self, Connection};
 use crate::cli::client::resp::Received;
+use crate::cli::client::servers::{Query, Server, Servers};
+use crate::cli::client::{Connector, Rejection};
 use crate::cli::exit;
+use crate::protocol::introspect::{ServerStatus, StatusReport};
 
-/// A server that takes longer counts as unreachable.
-pub const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// One server's report, or the reason why there is none.
-#[derive(Clone, Serialize)]
+/// One server's status, or the reason why there is none.
+#[derive(Clone, Default, Serialize)]
 pub struct Probe {
     pub address: String,
     /// The member that should have answered, if it is known and has not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<u32>,
     #[serde(flatten)]
-    pub report: Option<StatusReport>,
-    #[serde(flatten)]
-    pub details: Option<StatusDetails>,
+    pub status: Option<ServerStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// The exit code that this result calls for.
@@ -36,61 +32,43 @@ pub struct Probe {
 }
 
 impl Probe {
-    pub fn of(address: &str, connector: &Connector) -> Probe {
-        let opened = Connection::open(address, connector);
-        let is_listening = opened.is_ok();
-        match opened.and_then(|mut it| query(&mut it)) {
-            Ok((report, details)) => Probe::answered(address, report, details),
-            Err(error) => {
-                let code = blocking::exit_code(&error);
-                let (address, error) = (address.to_owned(), Some(error.to_string()));
-                Probe {
-                    address,
-                    member: None,
-                    report: None,
-                    details: None,
-                    error,
-                    code,
-                    is_listening,
-                }
-            }
-        }
-    }
-
-    pub fn answered(address: &str, report: StatusReport, details: StatusDetails) -> Probe {
-        // Such a server refuses every request, and waiting does not change that.
-        let is_excluded = matches!(details.health.as_deref(), Some("removed" | "cluster-exists"));
-        let code = if is_excluded { exit::REFUSED } else { exit::OK };
-        let (address, report, details) = (address.to_owned(), Some(report), Some(details));
-        Probe { address, member: None, report, details, error: None, code, is_listening: true }
+    pub fn of(address: &String, connector: &Connector) -> Probe {
+        Probe::of_all(slice::from_ref(address), connector).remove(0)
     }
 
     /// Queries all at once, so that the reports can be compared.
-    pub fn of_all<'a>(
-        addresses: impl IntoIterator<Item = &'a str>,
-        connector: &Connector,
-    ) -> Vec<Probe> {
-        in_parallel(addresses, |address| Probe::of(address, connector))
+    pub fn of_all(addresses: &[String], connector: &Connector) -> Vec<Probe> {
+        let mut servers = Servers::new(addresses, connector, Query::Status);
+        servers.poll_for(Duration::MAX);
+        servers.all.into_iter().map(Probe::of_server).collect()
     }
 
-    /// The report, or else a message that names the address.
-    pub fn report(&self) -> Result<&StatusReport, String> {
+    fn of_server(Server { address, link, error, is_listening, .. }: Server) -> Probe {
+        let status = link.and_then(|link| link.status);
+        let code = match (&error, status.as_ref().and_then(ServerStatus::health_problem)) {
+            (Some(error), _) => blocking::exit_code(error),
+            // Such a server refuses every request, and waiting does not change that.
+            (None, Some("removed" | "cluster-exists")) => exit::REFUSED,
+            (None, _) => exit::OK,
+        };
+        let error = error.map(|error| error.to_string());
+        Probe { address, member: None, status, error, code, is_listening }
+    }
+
+    /// The status, or else a message that names the address.
+    pub fn status(&self) -> Result<&ServerStatus, String> {
         let error = self.error.as_deref().unwrap_or_default();
-        self.report.as_ref().ok_or_else(|| format!("{} {error}", self.address))
+        self.status.as_ref().ok_or_else(|| format!("{} {error}", self.address))
     }
 
-    /// Whether the server that has answered is a read replica.
-    pub fn is_read_replica(&self) -> bool {
-        let mut both = self.report.iter().zip(&self.details);
-        both.any(|(report, details)| details.read_replicas.contains(&report.server))
+    pub fn report(&self) -> Option<&StatusReport> {
+        self.status.as_ref().map(|status| &status.report)
     }
+}
 
-    /// A leader can serve reads and writes once it has committed an entry of its own term (§8).
-    pub fn is_serving_leader(&self) -> bool {
-        let is_serving =
-            |report: &StatusReport| report.role == RoleName::Leader && report.committed_in_term;
-        self.report.as_ref().is_some_and(is_serving)
-    }
+/// The status of each server that has answered.
+pub fn statuses(probes: &[Probe]) -> impl Iterator<Item = &ServerStatus> {
+    probes.iter().flat_map(|probe| &probe.status)
 }
 
 /// Why the condition that `status` waits for does not hold.
@@ -103,8 +81,8 @@ pub enum Unready {
 /// Runs a linearizable read on each server. Its success proves that the server and a leader reach
 /// each other, that this leader has a majority, and that the server has applied every write that
 /// was acknowledged before.
-pub fn confirm_all<'a>(
-    addresses: impl IntoIterator<Item = &'a str>,
+pub fn confirm_all(
+    addresses: &[String],
     connector: &Connector,
     timeout: Duration,
 ) -> Result<(), Unready> {
@@ -113,7 +91,7 @@ pub fn confirm_all<'a>(
         let problem = match read() {
             Ok(Received::Integer(_)) => return Ok(()),
             Ok(Received::Error(error)) => error,
-            Ok(other) => blocking::unexpected(&format!("{other:?}")).to_string(),
+            Ok(other) => blocking::unexpected(&other).to_string(),
             Err(error) if Rejection::is_denial(&error) => {
                 return Err(Unready::Denied(format!("{address} {error}")));
             }
@@ -121,34 +99,8 @@ pub fn confirm_all<'a>(
         };
         Err(Unready::NotYet(format!("{address} does not serve reads: {problem}")))
     };
-    in_parallel(addresses, confirm).into_iter().collect()
-}
-
-fn in_parallel<'a, T: Send>(
-    addresses: impl IntoIterator<Item = &'a str>,
-    call: impl Fn(&'a str) -> T + Sync,
-) -> Vec<T> {
-    let call = &call;
     thread::scope(|scope| {
-        let threads: Vec<_> =
-            addresses.into_iter().map(|it| scope.spawn(move || call(it))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("a query does not panic")).collect()
+        let reads: Vec<_> = addresses.iter().map(|it| scope.spawn(|| confirm(it))).collect();
+        reads.into_iter().try_for_each(|read| read.join().expect("a read does not panic"))
     })
-}
-
-/// Sends STATUS.
-pub fn query(connection: &mut Connection) -> io::Result<(StatusReport, StatusDetails)> {
-    let unexpected = |reply: Received| blocking::unexpected(&format!("{reply:?}"));
-    let items = match connection.call_line("STATUS", REPLY_TIMEOUT)? {
-        Received::Array(items) => items,
-        Received::Error(error) => return Err(Rejection::Refused(error).into()),
-        other => return Err(unexpected(other)),
-    };
-    let lines = items.into_iter().map(|item| match item {
-        Received::Text(line) => Ok(line),
-        other => Err(unexpected(other)),
-    });
-    let lines = lines.collect::<io::Result<Vec<String>>>()?;
-    let report = StatusReport::parse_lines(&lines).map_err(io::Error::other)?;
-    Ok((report, StatusDetails::parse_lines(&lines).map_err(io::Error::other)?))
 }

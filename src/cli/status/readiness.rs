@@ -8,16 +8,16 @@
 
 mod majority;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::cli::client::Connector;
-use crate::protocol::introspect::{PeerState, RoleName, StatusReport};
+use crate::protocol::introspect::{PeerState, ServerStatus, StatusReport};
 
 pub use self::majority::Scope;
 use self::majority::Voters;
 use super::members::Survey;
-use super::probe::{self, Probe, Unready};
+use super::probe::{self, Probe, Unready, statuses};
 
 /// A server that lags more is not ready: if another one stops, writes wait until it catches up.
 const LAG_MAX: Duration = Duration::from_millis(200);
@@ -56,10 +56,10 @@ impl Readiness {
         let mut addresses: Vec<String> = given.iter().map(|it| it.address.clone()).collect();
 
         let leader = find_leader(&given, found.as_ref()).map_err(Unready::NotYet)?;
-        let is_leader = |it: &&Probe| leader.is_some() && it.report.as_ref() == leader;
+        let is_leader = |it: &&Probe| leader.is_some() && it.report() == leader;
         let voters = Voters::of(given.iter().chain(&found).find(is_leader).unwrap_or(&given[0]));
         if self.scope.is_whole_cluster(&given, &voters) {
-            let spare = Probe::of_all(voters.addresses_to_ask(&given), connector);
+            let spare = Probe::of_all(&voters.addresses_to_ask(&given), connector);
             let needed = leader.map(|leader| self.needed_index(leader.commit, now));
             let is_ready = |it: &Probe| {
                 let lag = leader.zip(needed).map(|(leader, needed)| compare(it, leader, needed));
@@ -75,7 +75,7 @@ impl Readiness {
             self.notes = warning.into_iter().chain(problems).collect();
             addresses.extend(spare.into_iter().map(|it| it.address));
         }
-        probe::confirm_all(addresses.iter().map(String::as_str), connector, read_timeout)
+        probe::confirm_all(&addresses, connector, read_timeout)
             .inspect_err(|_| self.committed.clear())
     }
 
@@ -113,11 +113,10 @@ impl Readiness {
 
 /// Checks what a server knows about itself.
 fn check_alone(probe: &Probe) -> Result<(), String> {
-    let report = probe.report()?;
-    let health = probe.details.as_ref().and_then(|details| details.health.as_deref());
-    let problem = match health {
-        Some(health) if health != "ok" => format!("reports the health {health}"),
-        _ if !report.votes && !probe.is_read_replica() => "is not a voter".to_owned(),
+    let status @ ServerStatus { report, .. } = probe.status()?;
+    let problem = match status.health_problem() {
+        Some(health) => format!("reports the health {health}"),
+        _ if !report.votes && !status.is_read_replica() => "is not a voter".to_owned(),
         _ if report.disk_full => "has a full disk".to_owned(),
         _ => return Ok(()),
     };
@@ -127,9 +126,9 @@ fn check_alone(probe: &Probe) -> Result<(), String> {
 /// Compares a server with its leader. A voter must have stored and applied the index `needed`. No
 /// write waits for a read replica, which may be far away, so only its read bounds its lag.
 fn compare(probe: &Probe, leader: &StatusReport, needed: u64) -> Result<(), String> {
-    let report = probe.report()?;
+    let status @ ServerStatus { report, .. } = probe.status()?;
     let reached = report.applied.min(report.durable_index);
-    let is_replica = probe.is_read_replica();
+    let is_replica = status.is_read_replica();
     let as_peer = leader.peers.iter().find(|it| it.id == report.server && (it.votes || is_replica));
     let problem = if report.server != leader.server && as_peer.is_none() {
         "is not a voter".to_owned()
@@ -151,38 +150,37 @@ fn find_leader<'a>(
     given: &'a [Probe],
     found: Option<&'a Probe>,
 ) -> Result<Option<&'a StatusReport>, String> {
-    let first = given[0].report()?;
+    let first = given[0].status()?;
     for probe in given {
-        if probe.report()?.cluster != first.cluster || have_no_address_in_common(&given[0], probe) {
+        if !are_of_one_cluster(first, probe.status()?) {
             let (one, other) = (&given[0].address, &probe.address);
             return Err(format!("{one} and {other} belong to different clusters"));
         }
     }
-    let id = first.leader.ok_or_else(|| format!("{} knows no leader", given[0].address))?;
-    let mut reports = given.iter().chain(found).filter_map(|probe| probe.report.as_ref());
-    match reports.find(|report| report.server == id && report.cluster == first.cluster) {
-        Some(leader) if leader.role != RoleName::Leader || !leader.committed_in_term => {
+    let id = first.report.leader.ok_or_else(|| format!("{} knows no leader", given[0].address))?;
+    let mut all = statuses(given).chain(found.and_then(|probe| probe.status.as_ref()));
+    match all.find(|it| it.report.server == id && it.report.cluster == first.report.cluster) {
+        Some(leader) if !leader.is_serving_leader() => {
             Err(format!("n{id} does not lead yet, or no longer"))
         }
-        leader => Ok(leader),
+        leader => Ok(leader.map(|leader| &leader.report)),
     }
 }
 
-/// Tells apart two clusters that have the same id, such as a restored copy and its original.
-fn have_no_address_in_common(one: &Probe, other: &Probe) -> bool {
-    let [one, other] = [one, other].map(|probe| {
-        let details = probe.details.iter();
-        details.flat_map(|details| details.client_addresses.values()).collect::<BTreeSet<_>>()
-    });
-    !one.is_empty() && !other.is_empty() && one.is_disjoint(&other)
+/// Two clusters may have the same id, such as a restored copy and its original. They then have no
+/// address in common.
+fn are_of_one_cluster(one: &ServerStatus, other: &ServerStatus) -> bool {
+    let [ours, theirs] = [one, other].map(|it| &it.details.client_addresses);
+    let is_shared = |address| theirs.values().any(|it| it == address);
+    one.report.cluster == other.report.cluster
+        && (ours.is_empty() || theirs.is_empty() || ours.values().any(is_shared))
 }
 
 /// The client address that the first server has for its leader, unless that leader was given.
-fn address_of_missing_leader(given: &[Probe]) -> Option<&str> {
-    let id = given[0].report.as_ref()?.leader?;
-    let is_given = given.iter().flat_map(|probe| &probe.report).any(|report| report.server == id);
-    let address = given[0].details.as_ref()?.client_addresses.get(&id);
-    address.filter(|_| !is_given).map(String::as_str)
+fn address_of_missing_leader(given: &[Probe]) -> Option<&String> {
+    let ServerStatus { report, details } = given[0].status.as_ref()?;
+    let id = report.leader.filter(|id| statuses(given).all(|it| it.report.server != *id))?;
+    details.client_addresses.get(&id)
 }
 
 #[cfg(test)]

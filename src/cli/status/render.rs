@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::introspect::{PeerReport, StatusDetails, StatusReport};
+use crate::protocol::introspect::{PeerReport, ServerStatus, StatusDetails, StatusReport};
 
-use super::probe::Probe;
+use super::probe::{Probe, statuses};
 
 pub fn to_json(probes: &[Probe]) -> Vec<String> {
     let json = match probes {
@@ -16,15 +16,15 @@ pub fn to_json(probes: &[Probe]) -> Vec<String> {
 
 pub fn to_table(probes: &[Probe]) -> Vec<String> {
     let width = probes.iter().map(|probe| probe.address.len()).max().unwrap_or(0).max(7);
-    let reports = probes.iter().filter_map(|probe| probe.report.as_ref());
+    let reports = probes.iter().filter_map(Probe::report);
     let indexes = reports.map(|report| report.commit.max(report.applied).to_string().len());
     let digits = indexes.max().unwrap_or(0).max(9);
     let mut lines = vec![format!(
         "{:width$}  {:6}  {:13}  {:>6}  {:6}  {:>digits$}  {:>digits$}  peers",
         "address", "server", "role", "term", "leader", "commit", "applied"
     )];
-    for Probe { address, member, report, details, error, .. } in probes {
-        let Some(report) = report else {
+    for Probe { address, member, status, error, .. } in probes {
+        let Some(status @ ServerStatus { report, .. }) = status else {
             let member = member.map_or(String::new(), |id| format!("{:6}  ", format!("n{id}")));
             let error = error.as_deref().unwrap_or_default();
             lines.push(format!("{address:width$}  {member}{error}"));
@@ -39,24 +39,7 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
              {applied:>digits$}  {}",
             peers.join(", ")
         ));
-        if details.as_ref().is_some_and(|it| it.read_replicas.contains(&report.server)) {
-            lines.push(format!("{:width$}  {server:6}  read replica (a learner: no vote)", ""));
-        } else if !report.votes {
-            lines.push(format!("{:width$}  {server:6}  not a voter", ""));
-        }
-        let health = details.as_ref().and_then(|details| details.health.as_deref());
-        if let Some(health) = health.filter(|health| *health != "ok") {
-            lines.push(format!("{:width$}  {server:6}  UNHEALTHY: {health}", ""));
-        }
-        let links = details.iter().flat_map(|details| &details.peer_links);
-        for (peer, _) in links.filter(|(_, link)| *link == "plain") {
-            lines.push(format!("{:width$}  {server:6}  PLAIN TEXT to n{peer}", ""));
-        }
-        for (is_full, what) in [(report.disk_full, "DISK"), (report.memory_full, "MEMORY")] {
-            if is_full {
-                lines.push(format!("{:width$}  {server:6}  {what} FULL: writes are refused", ""));
-            }
-        }
+        lines.extend(remarks(status).iter().map(|it| format!("{:width$}  {server:6}  {it}", "")));
     }
     lines.extend(change_lines(probes));
     if are_all_links_encrypted(probes) {
@@ -67,11 +50,27 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
     lines
 }
 
+/// What is unusual about a server. Each remark gets a line below the server's row.
+fn remarks(status: &ServerStatus) -> Vec<String> {
+    let ServerStatus { report, details } = status;
+    let mut remarks = Vec::new();
+    if status.is_read_replica() {
+        remarks.push("read replica (a learner: no vote)".to_owned());
+    } else if !report.votes {
+        remarks.push("not a voter".to_owned());
+    }
+    remarks.extend(status.health_problem().map(|health| format!("UNHEALTHY: {health}")));
+    let plain_links = details.peer_links.iter().filter(|(_, link)| *link == "plain");
+    remarks.extend(plain_links.map(|(peer, _)| format!("PLAIN TEXT to n{peer}")));
+    remarks.extend(report.disk_full.then(|| "DISK FULL: writes are refused".to_owned()));
+    remarks.extend(report.memory_full.then(|| "MEMORY FULL: writes are refused".to_owned()));
+    remarks
+}
+
 /// The additions and replacements that are under way.
 fn change_lines(probes: &[Probe]) -> Vec<String> {
-    let details = || probes.iter().filter_map(|probe| probe.details.as_ref());
-    let admitted: BTreeSet<_> = details().flat_map(|details| &details.admitted).collect();
-    let vacated: BTreeSet<_> = details().flat_map(|details| &details.vacated).collect();
+    let admitted: BTreeSet<_> = statuses(probes).flat_map(|it| &it.details.admitted).collect();
+    let vacated: BTreeSet<_> = statuses(probes).flat_map(|it| &it.details.vacated).collect();
     let votes = |id| format!("n{id} is admitted, and votes once it runs and has caught up");
     let waits = |id| format!("n{id} was removed to be replaced, and has no successor yet");
     admitted.into_iter().map(votes).chain(vacated.into_iter().map(waits)).collect()
@@ -80,19 +79,18 @@ fn change_lines(probes: &[Probe]) -> Vec<String> {
 /// Whether every server has reported, and has only encrypted links. Until then, a cluster that is
 /// moving to TLS must not require it.
 fn are_all_links_encrypted(probes: &[Probe]) -> bool {
-    let has_reported =
-        |id: &u32| probes.iter().flat_map(|probe| &probe.report).any(|it| it.server == *id);
+    let has_reported = |id: &u32| statuses(probes).any(|it| it.report.server == *id);
     probes.iter().all(|probe| {
-        let Some(StatusDetails { peer_links, .. }) = &probe.details else { return false };
+        let Some(ServerStatus { details, .. }) = &probe.status else { return false };
         let is_encrypted = |(peer, link): (&u32, &String)| link == "tls" && has_reported(peer);
-        !peer_links.is_empty() && peer_links.iter().all(is_encrypted)
+        !details.peer_links.is_empty() && details.peer_links.iter().all(is_encrypted)
     })
 }
 
 /// The cluster version, according to the server that has applied most. One that supports a higher
 /// version is preferred, because it knows what the upgrade waits for.
 fn version_line(probes: &[Probe]) -> Option<String> {
-    let details = probes.iter().filter_map(|probe| probe.details.as_ref());
+    let details = statuses(probes).map(|status| &status.details);
     let StatusDetails { cluster_version, cluster_version_max, upgrade_waits_for, .. } =
         details.max_by_key(|it| (it.cluster_version, it.cluster_version_max))?;
     let servers: Vec<String> = upgrade_waits_for.iter().map(|id| format!("n{id}")).collect();
@@ -106,8 +104,7 @@ fn version_line(probes: &[Probe]) -> Option<String> {
 
 /// The budget of an entry, according to the server that has applied most.
 fn budget_line(probes: &[Probe]) -> Option<String> {
-    let newest = probes.iter().max_by_key(|probe| probe.report.as_ref().map(|it| it.applied))?;
-    let details = newest.details.as_ref()?;
+    let details = &statuses(probes).max_by_key(|status| status.report.applied)?.details;
     let (ms, mib) = (details.entry_time_ms?, details.entry_memory_bytes? >> 20);
     let mut line = format!("an entry may take {ms} ms and {mib} MiB");
     if !details.entry_memory_limited_by.is_empty() {

@@ -6,8 +6,13 @@ use crate::protocol::introspect::{StatusDetails, StatusReport};
 
 use super::*;
 
-fn probe_of(address: &str) -> Probe {
+fn probe_of(address: &String) -> Probe {
     Probe::of(address, &Connector::default())
+}
+
+pub(super) fn answered(report: StatusReport, details: StatusDetails) -> Probe {
+    let status = Some(ServerStatus { report, details });
+    Probe { address: "a:1".to_owned(), status, is_listening: true, ..Probe::default() }
 }
 
 /// Starts a mock server that sends `reply` to one connection.
@@ -33,7 +38,7 @@ const LEADER: &str = "*16\n+server: 1\n+cluster: c\n+version: 0\n+role: leader\n
 fn a_leader_is_recognized_and_shown() {
     let address = mock_server(LEADER);
     let probes = [probe_of(&address)];
-    assert!(probes[0].is_serving_leader());
+    assert!(probes[0].status().is_ok_and(ServerStatus::is_serving_leader));
     assert!(to_table(&probes)[1].contains("n2 stream match 3 9 ms ago"));
     let json = to_json(&probes).concat();
     assert!(json.contains("\"role\": \"leader\"") && json.contains("\"address\""), "{json}");
@@ -41,10 +46,10 @@ fn a_leader_is_recognized_and_shown() {
 
 #[test]
 fn the_table_shows_a_full_disk_and_full_memory() {
-    let healthy = probe_of(&mock_server(LEADER)).report.expect("the mock replies");
+    let healthy = probe_of(&mock_server(LEADER)).status.expect("the mock replies").report;
     let table = |disk_full, memory_full| {
         let report = StatusReport { disk_full, memory_full, ..healthy.clone() };
-        to_table(&[Probe::answered("a:1", report, StatusDetails::default())]).concat()
+        to_table(&[answered(report, StatusDetails::default())]).concat()
     };
     assert!(table(true, false).contains("DISK FULL"));
     assert!(table(false, true).contains("MEMORY FULL"));
@@ -77,11 +82,11 @@ fn a_refusal_is_distinguished_from_an_unexpected_reply() {
 
 #[test]
 fn the_table_says_all_tls_only_if_every_server_reports_it() {
-    let healthy = probe_of(&mock_server(LEADER)).report.expect("the mock replies");
+    let healthy = probe_of(&mock_server(LEADER)).status.expect("the mock replies").report;
     let probe = |server: u32, link: &str| {
         let mut details = StatusDetails::default();
         details.peer_links.insert(3 - server, link.to_owned());
-        Probe::answered("a:1", StatusReport { server, ..healthy.clone() }, details)
+        answered(StatusReport { server, ..healthy.clone() }, details)
     };
     assert!(to_table(&[probe(1, "tls"), probe(2, "tls")]).concat().contains("all TLS"));
     assert!(!to_table(&[probe(1, "tls")]).concat().contains("all TLS"));

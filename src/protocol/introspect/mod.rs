@@ -11,5 +11,6 @@ mod why;
 
 pub use explain::explain;
 pub use members::{MemberReport, MemberState, MembersReport};
+pub(crate) use status::ServerStatus;
 pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusError, StatusReport};
 pub use why::{voters_and_quorum, why};

@@ -45,6 +45,7 @@
 //! The object also has the fields of [`StatusDetails`].
 
 mod details;
+mod whole;
 
 use std::fmt;
 use std::str::FromStr;
@@ -53,6 +54,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 pub use details::StatusDetails;
+pub(crate) use whole::ServerStatus;
 
 /// A server's view of itself and its cluster at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

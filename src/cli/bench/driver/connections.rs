@@ -55,7 +55,7 @@ impl Driver<'_> {
         let client = &mut self.clients[index];
         let state = std::mem::replace(&mut client.state, State::Backoff(self.start));
         let State::Connecting(socket, _) = state else { return };
-        match self.servers.connector.start(socket, self.servers.name(client.server)) {
+        match self.targets.connector.start(socket, &self.targets.all[client.server].name) {
             Ok(stream) => client.state = State::Establishing(stream, Instant::now()),
             Err(error) => self.on_closed(index, &error.into()),
         }
@@ -89,7 +89,7 @@ impl Driver<'_> {
     }
 
     fn on_connect_failed(&mut self, index: usize, reason: &str) {
-        let address = self.servers.address(self.clients[index].server);
+        let address = self.targets.all[self.clients[index].server].address;
         let failures = &mut self.shared.stats.failures;
         failures.not_connected += 1;
         failures.keep_example("not connected", || format!("{address}: {reason}"));
@@ -98,11 +98,11 @@ impl Driver<'_> {
 
     pub(super) fn on_closed(&mut self, index: usize, closed: &Closed) {
         if let Closed::Denied(why) = closed {
-            let name = self.servers.name(self.clients[index].server);
+            let name = &self.targets.all[self.clients[index].server].name;
             self.denial.get_or_insert_with(|| format!("{name} {why}"));
         }
         if let Closed::Failed(reason) = closed {
-            let address = self.servers.address(self.clients[index].server);
+            let address = self.targets.all[self.clients[index].server].address;
             let failures = &mut self.shared.stats.failures;
             failures.cut += 1;
             failures.keep_example("cut", || format!("{address}: {reason}"));
@@ -114,7 +114,7 @@ impl Driver<'_> {
         let client = &mut self.clients[index];
         // A client that left to follow the leader has not tried its new server yet, so it must not
         // skip that one.
-        if client.server == self.servers.target(index, client.failures) {
+        if client.server == self.targets.choose(index, client.failures) {
             client.failures += 1;
         }
         let now = Instant::now();
@@ -123,7 +123,7 @@ impl Driver<'_> {
 
     /// Reconnects clients whose backoff is over, enforces timeouts and follows the leader.
     pub(super) fn sweep(&mut self, now: Instant) {
-        let leadership = self.servers.leadership();
+        let leadership = self.targets.leadership();
         let leader_found = leadership != self.leadership;
         self.leadership = leadership;
         let (mut connects_left, establish_timeout) = match self.is_preparing {
@@ -134,7 +134,7 @@ impl Driver<'_> {
             let client = &mut self.clients[index];
             if leader_found {
                 client.failures = 0;
-                let is_preferred = client.server == self.servers.target(index, 0);
+                let is_preferred = client.server == self.targets.choose(index, 0);
                 client.draining |= !is_preferred && !matches!(client.state, State::Backoff(_));
             }
             match client.state {
@@ -163,12 +163,13 @@ impl Driver<'_> {
 
     fn connect(&mut self, index: usize, now: Instant) {
         let client = &mut self.clients[index];
-        client.server = self.servers.target(index, client.failures);
+        client.server = self.targets.choose(index, client.failures);
         let both = Interest::READABLE | Interest::WRITABLE;
-        let stream = Client::connect(self.servers.address(client.server)).and_then(|mut stream| {
-            self.poll.registry().register(&mut stream, Token(index), both)?;
-            Ok(stream)
-        });
+        let stream =
+            Client::connect(self.targets.all[client.server].address).and_then(|mut stream| {
+                self.poll.registry().register(&mut stream, Token(index), both)?;
+                Ok(stream)
+            });
         match stream {
             Ok(stream) => client.state = State::Connecting(stream, now),
             Err(error) => self.on_connect_failed(index, &error.to_string()),

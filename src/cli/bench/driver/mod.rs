@@ -17,7 +17,7 @@ use super::gaps::Gap;
 use super::options::{BenchOptions, FILL_PIPELINE_MIN, Until};
 use super::schedule::Schedule;
 use super::stats::Stats;
-use super::targets::{Leadership, Servers};
+use super::targets::{Leadership, Targets};
 use super::workload::Workload;
 use crate::cli::client::AUTH_TIMEOUT;
 
@@ -95,7 +95,7 @@ pub struct Progress {
 /// Runs one phase.
 pub struct Driver<'a> {
     phase: Phase,
-    servers: &'a Servers,
+    targets: &'a Targets,
     options: &'a BenchOptions,
     stop: &'a AtomicBool,
     clients: Vec<Client>,
@@ -123,7 +123,7 @@ impl<'a> Driver<'a> {
     pub fn new(
         options: &'a BenchOptions,
         phase: Phase,
-        servers: &'a Servers,
+        targets: &'a Targets,
         stop: &'a AtomicBool,
     ) -> Result<Driver<'a>, BenchError> {
         let BenchOptions { protocol, keys, value_bytes, clients, .. } = *options;
@@ -146,15 +146,15 @@ impl<'a> Driver<'a> {
         };
         Ok(Driver {
             measuring: phase.warmup.is_zero(),
-            is_preparing: !servers.connector.is_plain() || shared.is_open_loop,
+            is_preparing: !targets.connector.is_plain() || shared.is_open_loop,
             phase,
-            servers,
+            targets,
             options,
             stop,
             clients: (0..clients).map(|_| Client::new(now)).collect(),
             shared,
             poll: Poll::new()?,
-            leadership: servers.leadership(),
+            leadership: targets.leadership(),
             start: now,
             last_report: (now, 0),
             last_completion: (now, 0),

@@ -9,10 +9,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::cli::status::probe::Probe;
+use crate::cli::status::probe::{Probe, statuses};
 use crate::config::naming::place;
 use crate::kv::cluster::ClusterVersion;
-use crate::protocol::introspect::{StatusDetails, StatusReport};
+use crate::protocol::introspect::{ServerStatus, StatusDetails, StatusReport};
 
 /// The fewest voters that keep a majority while one is stopped.
 const FAULT_TOLERANT_VOTERS_MIN: usize = 3;
@@ -30,11 +30,10 @@ pub enum Scope {
 impl Scope {
     /// The servers that must be ready. A read replica must be only if it was named.
     pub(super) fn required(&self, probes: &[Probe]) -> Vec<Probe> {
-        let answered = probes.iter().filter_map(|it| it.report.as_ref().zip(it.details.as_ref()));
-        let newest = answered.max_by_key(|(report, _)| report.applied);
-        let replicas = newest.map_or(&[][..], |(_, details)| &details.read_replicas);
+        let newest = statuses(probes).max_by_key(|status| status.report.applied);
+        let replicas = newest.map_or(&[][..], |status| &status.details.read_replicas);
         let is_no_replica = |probe: &&Probe| {
-            let id = probe.member.or(probe.report.as_ref().map(|report| report.server));
+            let id = probe.member.or(probe.report().map(|report| report.server));
             id.is_none_or(|id| !replicas.contains(&id))
         };
         let voters: Vec<Probe> = probes.iter().filter(is_no_replica).cloned().collect();
@@ -64,24 +63,21 @@ pub(super) struct Voters<'a> {
 
 impl<'a> Voters<'a> {
     pub(super) fn of(probe: &'a Probe) -> Voters<'a> {
-        let answer = probe.report.as_ref().zip(probe.details.as_ref());
-        let (report, details) = answer.expect("a server that is ready has answered");
-        let peers = report.peers.iter().filter(|peer| peer.votes).map(|peer| peer.id);
-        let ids = peers.chain(report.votes.then_some(report.server)).collect();
-        Voters { report, details, ids }
+        let status @ ServerStatus { report, details } = probe.status().expect("it is ready");
+        Voters { report, details, ids: status.members().voters().map(|it| it.id).collect() }
     }
 
     pub(super) fn is_ours(&self, probe: &Probe) -> bool {
-        probe.report.as_ref().is_some_and(|report| report.cluster == self.report.cluster)
+        probe.report().is_some_and(|report| report.cluster == self.report.cluster)
     }
 
     /// The client addresses of the other voters, unless the given ones are enough.
-    pub(super) fn addresses_to_ask(&self, given: &[Probe]) -> Vec<&'a str> {
+    pub(super) fn addresses_to_ask(&self, given: &[Probe]) -> Vec<String> {
         let given = ids_of(given);
         if self.ids.intersection(&given).count() >= self.needed() {
             return Vec::new();
         }
-        let address = |id| self.details.client_addresses.get(id).map(String::as_str);
+        let address = |id| self.details.client_addresses.get(id).cloned();
         self.ids.difference(&given).filter_map(address).collect()
     }
 
@@ -112,7 +108,7 @@ impl<'a> Voters<'a> {
         }
         // An older cluster does not record whether a server was removed to be replaced.
         let is_older = ClusterVersion(self.details.cluster_version) < ClusterVersion::V7;
-        match others.iter().find(|it| is_older && it.is_listening && it.report.is_none()) {
+        match others.iter().find(|it| is_older && it.is_listening && it.status.is_none()) {
             Some(it) => Err(format!("a server at {} is starting, and has no vote", it.address)),
             None => Ok(Some(format!(
                 "with fewer than {FAULT_TOLERANT_VOTERS_MIN} voters, the cluster is unavailable \
@@ -163,5 +159,5 @@ impl<'a> Voters<'a> {
 }
 
 fn ids_of<'a>(probes: impl IntoIterator<Item = &'a Probe>) -> BTreeSet<u32> {
-    probes.into_iter().flat_map(|probe| &probe.report).map(|report| report.server).collect()
+    probes.into_iter().filter_map(Probe::report).map(|report| report.server).collect()
 }

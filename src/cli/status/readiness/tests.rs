@@ -1,4 +1,5 @@
-use crate::protocol::introspect::{PeerReport, StatusDetails};
+use crate::cli::status::tests::answered;
+use crate::protocol::introspect::{PeerReport, RoleName, StatusDetails};
 
 use super::*;
 
@@ -40,7 +41,7 @@ fn cluster(size: u32, index: u64) -> Vec<StatusReport> {
 }
 
 fn probe(report: &StatusReport) -> Probe {
-    Probe::answered("a:1", report.clone(), StatusDetails::default())
+    answered(report.clone(), StatusDetails::default())
 }
 
 /// The servers in `given` are named by the operator, and the leader is found.
@@ -122,7 +123,7 @@ fn a_removed_server_is_not_ready_although_it_believes_that_it_votes() {
 #[test]
 fn an_unhealthy_server_is_not_ready() {
     let mut stopping = probe(&cluster(1, 7)[0]);
-    stopping.details.as_mut().expect("it has answered").health = Some("stopping".to_owned());
+    stopping.status.as_mut().expect("it has answered").details.health = Some("stopping".to_owned());
     let checked = Readiness::default().check_reports(&[stopping], None, Duration::ZERO);
     assert_eq!(checked, Err("a:1 reports the health stopping".to_owned()));
 }
@@ -170,9 +171,7 @@ fn the_whole_cluster_is_not_ready_at_any_step_of_a_replacement() {
     ];
     for (size, step) in [2, 4].into_iter().flat_map(|size| steps.map(|step| (size, step))) {
         let mut all = probes(size);
-        let Probe { report: Some(report), details: Some(details), .. } = &mut all[0] else {
-            unreachable!("it has answered")
-        };
+        let ServerStatus { report, details } = all[0].status.as_mut().expect("it has answered");
         step(report, details);
         assert!(gate(&all, size as usize).is_err());
     }
@@ -181,7 +180,7 @@ fn the_whole_cluster_is_not_ready_at_any_step_of_a_replacement() {
 #[test]
 fn an_older_cluster_of_two_is_not_ready_while_a_third_listed_server_is_starting() {
     let all = probes(2);
-    let third = |is_listening| [Probe { report: None, is_listening, ..all[0].clone() }];
+    let third = |is_listening| [Probe { status: None, is_listening, ..all[0].clone() }];
     assert!(Voters::of(&all[0]).check(&all, &third(true)).is_err());
     assert!(Voters::of(&all[0]).check(&all, &third(false)).is_ok());
 }
@@ -190,7 +189,7 @@ fn an_older_cluster_of_two_is_not_ready_while_a_third_listed_server_is_starting(
 fn a_small_cluster_waits_for_the_listed_places_that_it_has_never_had() {
     let check = |size, removed: &[u32], read_replicas: &[u32]| {
         let mut leader = probes(size).remove(0);
-        let details = leader.details.as_mut().expect("it has answered");
+        let details = &mut leader.status.as_mut().expect("it has answered").details;
         details.cluster_version = 7;
         (details.removed, details.read_replicas) = (removed.to_vec(), read_replicas.to_vec());
         Voters::of(&leader).check_none_expected(&[1, 2, 3, 4])

@@ -58,23 +58,7 @@ pub struct StatusDetails {
 
 impl Default for StatusDetails {
     fn default() -> StatusDetails {
-        StatusDetails {
-            cluster_version: 1,
-            cluster_version_max: 1,
-            upgrade_waits_for: Vec::new(),
-            health: None,
-            client_addresses: BTreeMap::new(),
-            peer_links: BTreeMap::new(),
-            authentication: false,
-            admitted: Vec::new(),
-            read_replicas: Vec::new(),
-            vacated: Vec::new(),
-            removed: Vec::new(),
-            member_change_pending: false,
-            entry_time_ms: None,
-            entry_memory_bytes: None,
-            entry_memory_limited_by: Vec::new(),
-        }
+        StatusDetails::parse_lines(&[]).expect("every line is optional")
     }
 }
 
@@ -148,7 +132,7 @@ mod tests {
     #[test]
     fn details_round_trip_and_an_older_server_has_the_default() {
         let mut details = StatusDetails::default();
-        assert_eq!(StatusDetails::parse_lines(&[]), Ok(details.clone()));
+        assert_eq!(details.to_lines(), ["cluster_version: 1", "cluster_version_max: 1"]);
         (details.cluster_version_max, details.upgrade_waits_for) = (2, vec![2, 3]);
         details.health = Some("cut-off".to_owned());
         details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();
