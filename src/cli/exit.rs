@@ -1,5 +1,6 @@
 //! Exit codes. Scripts and service managers rely on them to decide whether to retry.
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::{fmt, io};
 
@@ -105,6 +106,11 @@ impl From<io::Error> for Failure {
             _ => Failure::new(FAILED, format!("cannot write to stdout: {error}")),
         }
     }
+}
+
+/// For `map_err`: says which operation on which file has failed.
+pub fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    move |error| Failure::new(FAILED, format!("cannot {verb} {}: {error}", path.display()))
 }
 
 /// Converts an error that `serve` could also encounter, giving it the same exit code.

@@ -3,32 +3,26 @@
 use std::io;
 use std::path::Path;
 
-use crate::raft::types::SnapshotId;
 use crate::storage::archive::Catalog;
 use crate::storage::directory::{self, DirectoryError, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
-use crate::storage::snapshot::{self, SnapshotError};
+use crate::storage::snapshot::{self, Discovered};
 
-use super::exit::{FAILED, Failure, failure};
+use super::exit::{Failure, cannot, failure};
 use super::output;
+
+/// The directory that contains `path`, which is `.` for a bare name.
+pub fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
 
 /// Opens the directory that contains `file`, and returns it with the file's name.
 pub fn open_parent(file: &Path) -> Result<(RealDisk, String), Failure> {
     let Some(name) = file.file_name().and_then(|name| name.to_str()) else {
         return Err(Failure::usage(format!("{} is not a valid file name", file.display())));
     };
-    let parent = match file.parent() {
-        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
-        Some(parent) => parent,
-        None => Path::new("/"),
-    };
-    match RealDisk::open(parent) {
-        Ok(disk) => Ok((disk, name.to_owned())),
-        Err(error) => {
-            let text = format!("cannot open the directory {}: {error}", parent.display());
-            Err(Failure::new(FAILED, text))
-        }
-    }
+    let disk = RealDisk::open(parent(file)).map_err(cannot("open the directory", parent(file)))?;
+    Ok((disk, name.to_owned()))
 }
 
 /// Opens the snapshot directory of a data directory. Returns `None` if there is none: the data
@@ -42,26 +36,31 @@ pub fn open_snapshots(directory: &Path) -> Result<Option<RealDisk>, Failure> {
     }
 }
 
-/// The snapshot that startup would load, and the errors of the damaged ones that it would skip.
+/// The snapshot that startup would load, and the damaged ones that it would skip.
 pub fn newest_snapshot(
     directory: &Path,
     cluster_id: &str,
-) -> Result<(SnapshotId, Vec<String>), Failure> {
-    let Some(disk) = open_snapshots(directory)? else {
-        return Ok((SnapshotId::NONE, Vec::new()));
-    };
-    let found = snapshot::discover(&disk, cluster_id).map_err(failure)?;
-    Ok((found.id(), found.damaged.iter().map(SnapshotError::to_string).collect()))
+) -> Result<Discovered<RealDisk>, Failure> {
+    match open_snapshots(directory)? {
+        Some(disk) => snapshot::discover(&disk, cluster_id).map_err(failure),
+        None => Ok(Discovered { newest: None, damaged: Vec::new(), unrecognised: Vec::new() }),
+    }
+}
+
+/// Fails if a server is running on the data directory.
+pub fn check_stopped(directory: &Path) -> Result<(), Failure> {
+    match directory::lock_holder(directory).map_err(failure)? {
+        Some(process) => {
+            Err(failure(DirectoryError::Locked { directory: directory.into(), process }))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Lists a backup directory. Given one backup, it lists the log that belongs to that backup.
 pub fn read_catalog(path: &Path) -> Result<Catalog, Failure> {
-    let (directory, backup) = match path.parent().zip(path.file_name()).filter(|_| path.is_file()) {
-        Some((parent, name)) if parent.as_os_str().is_empty() => (Path::new("."), Some(name)),
-        Some((parent, name)) => (parent, Some(name)),
-        None => (path, None),
-    };
-    let backup = backup.map(|name| name.to_string_lossy());
+    let backup = path.file_name().filter(|_| path.is_file()).map(|name| name.to_string_lossy());
+    let directory = if backup.is_some() { parent(path) } else { path };
     Catalog::read(directory, backup.as_deref()).map_err(|source| {
         failure(DirectoryError::Io { doing: "listing", path: directory.to_owned(), source })
     })
@@ -69,9 +68,7 @@ pub fn read_catalog(path: &Path) -> Result<Catalog, Failure> {
 
 /// Prints what an operator should know about a new data directory.
 pub fn print_warnings(directory: &Path) {
-    for warning in directory::warnings(directory) {
-        output::note(&format!("raft-server: warning: {warning}"));
-    }
+    directory::warnings(directory).iter().for_each(|warning| output::warn(warning));
 }
 
 /// Creates the directories above a data directory.

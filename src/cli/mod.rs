@@ -10,6 +10,7 @@ mod certs;
 pub(crate) mod client;
 mod connection;
 mod course;
+mod destination;
 mod dev;
 mod exit;
 mod files;
@@ -31,6 +32,7 @@ mod snapshot;
 mod spool;
 mod status;
 mod stored_log;
+mod temp_file;
 mod values;
 
 use std::process::ExitCode;

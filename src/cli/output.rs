@@ -69,6 +69,10 @@ pub fn note(line: &str) {
     logger::print(log::Level::Info, line);
 }
 
+pub fn warn(text: &str) {
+    note(&format!("raft-server: warning: {text}"));
+}
+
 /// Writes `value` as one line of JSON.
 pub fn write_json(value: &impl Serialize, output: &mut impl Write) -> io::Result<()> {
     let text = serde_json::to_string(value).expect("the value serializes to JSON");
@@ -79,9 +83,14 @@ pub fn write_json(value: &impl Serialize, output: &mut impl Write) -> io::Result
 pub fn shell_word(path: &Path) -> String {
     let text = path.to_string_lossy();
     let start = if text.starts_with('-') { "./" } else { "" };
-    if text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+    if text.chars().all(|it| it.is_alphanumeric() || "/._-+:@%".contains(it)) {
         format!("{start}{text}")
     } else {
         format!("'{start}{}'", text.replace('\'', r"'\''"))
     }
+}
+
+/// The shortest text that parses as the same score of a sorted set.
+pub fn score_text(score: f64) -> String {
+    format!("{score:?}").trim_end_matches(".0").to_owned()
 }

@@ -7,7 +7,7 @@ use crate::node;
 use crate::storage::directory;
 use clap::Args;
 
-use super::exit::{DIRECTORY, FAILED, Failure, OK, failure};
+use super::exit::{DIRECTORY, Failure, OK, cannot, failure};
 use super::serve::ServerArguments;
 use super::{output, values};
 
@@ -29,9 +29,8 @@ pub fn run(arguments: ResetPasswordArguments) -> Result<i32, Failure> {
     let config = node::peers::addresses::adopt(&server.effective(false)?);
     check_directory(&config.data, &config.cluster, config.id)?;
     let password = config::read_password(&password_file)?;
-    let file = node::request_password_reset(&config.data, &password).map_err(|error| {
-        Failure::new(FAILED, format!("cannot write to {}: {error}", config.data.display()))
-    })?;
+    let file = node::request_password_reset(&config.data, &password)
+        .map_err(cannot("write to", &config.data))?;
     output::confirm(&format!(
         "wrote {}; send server {} a SIGHUP, or start it. Once the cluster has a leader, the user \
          default has all rights and only this password",

@@ -155,21 +155,22 @@ pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
 
 /// Prints the settings in force, if a start with them would succeed.
 fn check_config(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failure> {
-    let warn = |text: &str| output::note(&format!("raft-server: warning: {text}"));
     // It reports the mistakes in RUST_LOG. Nothing else is logged, because no thread writes.
     let _logger = crate::node::logging::logger::install();
     let config = &node::peers::addresses::adopt(config);
     let mut lines = config.to_lines();
     if config.origin("id") != Some(Origin::Default) {
         let findings = node::lifecycle::dry_run::check(config, when_empty).map_err(failure)?;
-        findings.warnings.iter().for_each(|warning| warn(warning));
+        findings.warnings.iter().for_each(|warning| output::warn(warning));
         let expiry = findings.certificate.map(|it| humantime::format_rfc3339_seconds(it.not_after));
         lines.extend(expiry.map(|expiry| format!("# its certificate is valid until {expiry}")));
     } else if config.tls.is_some()
         || config.auth.password_file.is_some()
         || config.backup.directory.is_some()
     {
-        warn("the files and directories in the settings were not checked: add --id or --bootstrap");
+        output::warn(
+            "the files and directories in the settings were not checked: add --id or --bootstrap",
+        );
     }
     output::print_lines(&lines)?;
     Ok(OK)

@@ -11,7 +11,7 @@ use super::exit::{FALSE, Failure, OK, failure};
 use super::{files, journal, output, stored_log, values};
 use crate::kv::request::encoding;
 use crate::raft::types::{EntryId, Index, Payload, Term};
-use crate::storage::directory::{self, Applying, ApplyingFile, DirectoryError, Identity};
+use crate::storage::directory::{self, Applying, ApplyingFile, Identity};
 
 #[derive(Args)]
 pub struct SkipEntryArguments {
@@ -32,9 +32,7 @@ pub struct SkipEntryArguments {
 pub fn run(arguments: &SkipEntryArguments) -> Result<i32, Failure> {
     let &SkipEntryArguments { ref directory, entry, force, undo } = arguments;
     let owner = directory::read_identity(directory).map_err(failure)?;
-    if let Some(process) = directory::lock_holder(directory).map_err(failure)? {
-        return Err(failure(DirectoryError::Locked { directory: directory.clone(), process }));
-    }
+    files::check_stopped(directory)?;
     let server = owner.server_id;
     let mut skipped = directory::read_skipped(directory).map_err(failure)?;
     if skipped.contains(&entry) != undo {
@@ -76,7 +74,7 @@ pub fn run(arguments: &SkipEntryArguments) -> Result<i32, Failure> {
 /// Describes the entry, if it is a client's request that the next start would apply.
 fn find_request(directory: &Path, owner: &Identity, id: EntryId) -> Result<String, Failure> {
     let server = owner.server_id;
-    let (snapshot, _) = files::newest_snapshot(directory, &owner.cluster_id)?;
+    let snapshot = files::newest_snapshot(directory, &owner.cluster_id)?.id();
     if id.index <= snapshot.last.index {
         return Err(refusal(format!(
             "{server} is past entry {id}: its snapshot {snapshot} includes the result. Replace \

@@ -20,6 +20,9 @@ use super::exit::{FAILED, Failure, failure};
 /// Far more than a snapshot's header.
 const CHUNK_BYTES: u64 = 1 << 20;
 
+/// What error messages call a spool that holds a download.
+pub const TEMPORARY_NAME: &str = "(temporary file in TMPDIR)";
+
 pub struct Spool {
     store: Store,
     /// For error messages.

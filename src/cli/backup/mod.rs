@@ -1,14 +1,10 @@
 //! `raft-server backup`: saves a snapshot of a running cluster to a file.
 //!
-//! A backup is a byte-for-byte copy of a server's snapshot file. It is downloaded under a temporary
-//! name, loaded, checked against its hash and synced, and only then renamed. So a file with the
-//! requested name is always a complete backup. Standard output likewise gets no byte before the
-//! whole backup is verified.
+//! A backup is a byte-for-byte copy of a server's snapshot file. It is loaded and checked against
+//! its hash before it reaches its [destination].
 
 mod download;
-mod temp_file;
 
-use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -20,10 +16,9 @@ use serde::Serialize;
 
 use super::connection::{ConnectionArguments, Target};
 use super::exit::{self, FAILED, Failure, REFUSED};
-use super::spool::Spool;
-use super::{output, status, values};
+use super::spool::{Spool, TEMPORARY_NAME};
+use super::{destination, output, status, values};
 use download::{DownloadError, download};
-pub use temp_file::TempFile;
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -56,7 +51,7 @@ pub struct BackupArguments {
 #[derive(Serialize)]
 struct Report<'a> {
     file: &'a Path,
-    address: &'a str,
+    address: String,
     cluster: String,
     index: u64,
     term: u64,
@@ -70,18 +65,9 @@ pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
     let BackupArguments { addresses, to, force, json, connection } = arguments;
     let target = connection.target(addresses, "an ADDRESS")?;
     let start = Instant::now();
-    check_destination(to, *force)?;
-    let (addresses, connector) = (addresses_to_try(&target), target.connector);
-    let (address, header, bytes) = if is_standard_stream(to) {
-        let spool = Spool::temporary("(temporary file in TMPDIR)");
-        let (address, header) = download_from_any(&addresses, &connector, &spool)?;
-        (address, header, spool.copy_to_stdout()?)
-    } else {
-        let mut temp_file = TempFile::create(to)?;
-        let (address, header) = download_from_any(&addresses, &connector, &temp_file.spool)?;
-        check_destination(to, *force)?;
-        (address, header, temp_file.publish()?)
-    };
+    destination::check_not_terminal(to, "a backup")?;
+    let ((address, header), bytes) =
+        destination::write(to, *force, |spool| download_from_any(&target, spool))?;
     let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     let (index, term) = (header.id.last.index.0, header.id.last.term.0);
     let Header { cluster_id: cluster, keys, .. } = header;
@@ -90,8 +76,8 @@ pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
 
 /// Downloads a verified backup to a temporary file.
 pub fn to_spool(target: &Target) -> Result<Spool, Failure> {
-    let spool = Spool::temporary("(temporary file in TMPDIR)");
-    download_from_any(&addresses_to_try(target), &target.connector, &spool)?;
+    let spool = Spool::temporary(TEMPORARY_NAME);
+    download_from_any(target, &spool)?;
     Ok(spool)
 }
 
@@ -104,15 +90,11 @@ fn addresses_to_try(target: &Target) -> Vec<String> {
 }
 
 /// Returns the address of the server that provided the backup, and the backup's header.
-fn download_from_any<'a>(
-    addresses: &'a [String],
-    connector: &Connector,
-    spool: &Spool,
-) -> Result<(&'a str, Header), Failure> {
-    let mut failures = Vec::new();
+fn download_from_any(target: &Target, spool: &Spool) -> Result<(String, Header), Failure> {
+    let (addresses, mut failures) = (addresses_to_try(target), Vec::new());
     for (number, address) in addresses.iter().enumerate() {
-        match download(address, connector, spool) {
-            Ok(header) => return Ok((address, header)),
+        match download(address, &target.connector, spool) {
+            Ok(header) => return Ok((address.clone(), header)),
             Err(DownloadError::Local(failure)) => return Err(failure),
             Err(DownloadError::Server { code, text }) => {
                 if let Some(next) = addresses.get(number + 1) {
@@ -141,27 +123,5 @@ fn print(report: &Report<'_>, json: bool) -> Result<i32, Failure> {
             file.display()
         )
     };
-    match is_standard_stream(report.file) {
-        true => output::note(&line),
-        false => output::print_lines(&[line])?,
-    }
-    Ok(exit::OK)
-}
-
-/// Checks that `file` may be created or replaced. The rename would replace a device or a symlink
-/// instead of writing through it, so those are always refused.
-pub fn check_destination(file: &Path, force: bool) -> Result<(), Failure> {
-    if is_standard_stream(file) {
-        let text = "standard output is a terminal, but a backup is binary: use > FILE or a pipe";
-        return if io::stdout().is_terminal() { Err(Failure::usage(text)) } else { Ok(()) };
-    }
-    let why = match file.symlink_metadata() {
-        Err(_) => return Ok(()),
-        Ok(metadata) if !metadata.is_file() => {
-            "is not a regular file and will not be replaced; for standard output, use --to -"
-        }
-        Ok(_) if force => return Ok(()),
-        Ok(_) => "already exists: use --force to replace it",
-    };
-    Err(Failure::new(FAILED, format!("{} {why}", file.display())))
+    destination::report(report.file, &[line])
 }

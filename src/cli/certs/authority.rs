@@ -7,10 +7,11 @@ use crate::transport::tls::issue::{self, Authority, IssueError};
 use crate::transport::tls::{TlsError, pem};
 
 use super::certificate::Certificate;
-use super::files::{self, TempFile};
+use super::files;
 use super::layout::Layout;
 use crate::cli::exit::{CONFIG, FAILED, Failure};
 use crate::cli::output;
+use crate::cli::temp_file::{self, TempFile};
 
 /// Long, because replacing a CA involves every client.
 const CA_DAYS_MIN: u16 = 3650;
@@ -71,8 +72,8 @@ pub fn create(layout: &Layout, days: u16, renews_all_servers: bool) -> Result<()
         return Err(Failure::new(CONFIG, text));
     }
     let Ca { authority, certificate } = Ca::generate(layout, days)?;
-    let key = TempFile::key(&layout.ca_key, &authority.own().key)?;
-    files::publish([key, TempFile::certificates(&layout.ca_file, &certificate.pem)?])?;
+    let key = TempFile::private(&layout.ca_key, &authority.own().key)?;
+    temp_file::publish([key, TempFile::public(&layout.ca_file, &certificate.pem)?])?;
     output::confirm(&format!("wrote {ca_file} and {ca_key}: {}", describe(&certificate)));
     Ok(())
 }

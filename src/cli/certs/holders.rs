@@ -9,10 +9,11 @@ use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 
 use super::authority::{self, Ca};
 use super::certificate::Certificate;
-use super::files::{self, TempFile};
+use super::files;
 use super::layout::{self, Holder, Layout, Role};
 use crate::cli::exit::{CONFIG, Failure};
 use crate::cli::output;
+use crate::cli::temp_file::{self, TempFile};
 
 /// Writes a new certificate and key, in place of any that exist.
 pub fn issue(holder: &Holder, ca: &Ca, days: u16) -> Result<(), Failure> {
@@ -42,8 +43,8 @@ pub fn issue(holder: &Holder, ca: &Ca, days: u16) -> Result<(), Failure> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates([ca.certificate.der.clone()]);
     verify_as_client(std::slice::from_ref(&new), roots).map_err(failed)?;
-    let key = TempFile::key(key_file, &issued.key)?;
-    files::publish([key, TempFile::certificates(cert_file, &issued.certificate)?])?;
+    let key = TempFile::private(key_file, &issued.key)?;
+    temp_file::publish([key, TempFile::public(cert_file, &issued.certificate)?])?;
     let (cert_file, key_file) = (cert_file.display(), key_file.display());
     output::confirm(&format!("wrote {cert_file} and {key_file}: {}", describe(role, &new)));
     Ok(())

@@ -117,7 +117,7 @@ impl Layout {
 
     /// The directory of the CA's files and of the clients' certificates.
     pub fn directory(&self) -> &Path {
-        files::parent(&self.ca_file)
+        crate::cli::files::parent(&self.ca_file)
     }
 
     /// `ca-new.key`, for example, if the CA file is `ca.pem`.

@@ -10,7 +10,7 @@
 //! | `authority.rs` | creates or opens the CA |
 //! | `holders.rs` | checks and issues the certificate of one server or client |
 //! | `rotation.rs` | replaces the CA in three steps |
-//! | `files.rs` | writes files atomically, and keys privately |
+//! | `files.rs` | locks the directory, and compares paths |
 
 mod authority;
 mod certificate;

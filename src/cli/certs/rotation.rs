@@ -18,11 +18,12 @@ use clap::ValueEnum;
 
 use super::authority::{self, Ca};
 use super::certificate::Certificate;
-use super::files::{self, TempFile};
+use super::files;
 use super::layout::{Holder, Layout};
 use super::{holders, print_destinations};
 use crate::cli::exit::{FAILED, Failure};
 use crate::cli::output;
+use crate::cli::temp_file::{self, TempFile};
 
 #[derive(Clone, Copy, ValueEnum)]
 pub enum Step {
@@ -65,10 +66,10 @@ impl Rotation<'_> {
             let trusted = Certificate::read_all(ca_file)?;
             let new = Ca::generate(self.layout, days)?;
             // The key comes last, because its presence says that this step is complete.
-            files::publish([
-                TempFile::certificates(&self.old_file, &join(self.in_use(&trusted)))?,
-                TempFile::certificates(ca_file, &(join(&trusted) + &new.certificate.pem))?,
-                TempFile::key(&self.new_key, &new.authority.own().key)?,
+            temp_file::publish([
+                TempFile::public(&self.old_file, &join(self.in_use(&trusted)))?,
+                TempFile::public(ca_file, &(join(&trusted) + &new.certificate.pem))?,
+                TempFile::private(&self.new_key, &new.authority.own().key)?,
             ])?;
         }
         let new = authority::describe(&Ca::open(self.layout, &self.new_key)?.certificate);
@@ -98,7 +99,7 @@ impl Rotation<'_> {
         if files::exists(&self.new_key) {
             Ca::open(self.layout, &self.new_key)?;
             self.set_old_key_aside()?;
-            files::rename(&self.new_key, &self.layout.ca_key)?;
+            temp_file::rename(&self.new_key, &self.layout.ca_key)?;
         }
         let ca = self.switched_ca()?;
         let old = Certificate::read_all(&self.old_file)?;
@@ -121,7 +122,7 @@ impl Rotation<'_> {
         }
         let mut names = (1..).map(|number| self.layout.beside_ca(&format!("-old-{number}.key")));
         let free = names.find(|name| !files::exists(name)).expect("the numbers do not end");
-        files::rename(&self.layout.ca_key, &free)?;
+        temp_file::rename(&self.layout.ca_key, &free)?;
         output::confirm(&format!("moved the old CA's key to {}", free.display()));
         Ok(())
     }
@@ -147,8 +148,8 @@ impl Rotation<'_> {
         let ca_file = &self.layout.ca_file;
         let mut trusted = Certificate::read_all(ca_file)?;
         trusted.retain(|ca| old.iter().all(|old| old.der != ca.der));
-        files::publish([TempFile::certificates(ca_file, &join(&trusted))?])?;
-        files::remove(&self.old_file)?;
+        temp_file::publish([TempFile::public(ca_file, &join(&trusted))?])?;
+        temp_file::remove(&self.old_file)?;
         let ca_file = ca_file.display();
         for ca in &old {
             output::confirm(&format!("removed from {ca_file}: {}", authority::describe(ca)));

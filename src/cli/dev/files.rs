@@ -1,17 +1,16 @@
 //! Prepares `data/N`: its `cluster.toml`, the password, the certificates and the data directories.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output};
+use std::{fs, io};
 
 use crate::config::{ConfigOverrides, ServerConfig};
 use crate::storage::directory::{lock_holder, random_id};
 
 use super::console::Console;
 use super::{Cluster, DevArguments, failed};
-use crate::cli::exit::{self, Failure, failure};
+use crate::cli::exit::{self, Failure, cannot, failure};
+use crate::cli::temp_file::{self, TempFile};
 
 /// `--clean` recognizes the directories of earlier runs by this line, so it must not change.
 const MARK: &str = "# Written by run_cluster.sh at each start; settings are taken from the \
@@ -43,7 +42,9 @@ pub fn prepare(
     }
     choose_security(cluster, settings.as_ref(), has_tls(&old_text), console);
     let text = cluster_file(cluster, &cluster_id(&old_text)?, settings.as_ref());
-    replace(&cluster.file(), &text, 0o644)?;
+    fs::create_dir_all(&cluster.directory).map_err(cannot("create", &cluster.directory))?;
+    // Atomic, because a lost cluster id would orphan the data.
+    temp_file::publish([TempFile::public(&cluster.file(), &text)?])?;
     if cluster.is_secure {
         create_password(cluster)?;
         create_certificates(cluster, console)?;
@@ -118,7 +119,7 @@ fn remove_old_data(cluster: &Cluster, was_secure: bool, console: &Console) -> Re
     for path in paths {
         let result = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
         if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
-            result.map_err(failed(format!("remove {}", path.display())))?;
+            result.map_err(cannot("remove", &path))?;
         }
     }
     let _absent_or_not_empty = fs::remove_dir(directory.join("tls"));
@@ -171,27 +172,13 @@ fn cluster_file(cluster: &Cluster, id: &str, settings: Option<&ServerConfig>) ->
     text
 }
 
-/// Atomic, because a lost cluster id would orphan the data.
-fn replace(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
-    let temporary = path.with_added_extension("new");
-    let write = || {
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let _usually_absent = fs::remove_file(&temporary);
-        let mut file = File::options().write(true).create_new(true).mode(mode).open(&temporary)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    };
-    write().map_err(failed(format!("write {}", path.display())))
-}
-
 fn create_password(cluster: &Cluster) -> Result<(), Failure> {
     if fs::metadata(password(cluster)).is_ok_and(|file| file.len() > 0) {
         return Ok(());
     }
     let digits = (0..3).map(|_| random_id().map(|number| format!("{number:016x}")));
     let text = digits.collect::<Result<String, _>>().map_err(failure)?;
-    replace(&password(cluster), &(text + "\n"), 0o600)
+    temp_file::publish([TempFile::private(&password(cluster), &(text + "\n"))?])
 }
 
 /// Issues what is missing, and renews everything if a certificate is unusable.

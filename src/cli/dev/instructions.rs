@@ -1,8 +1,7 @@
 //! What the user is told once the cluster is up. The commands can be pasted into a shell.
 
-use std::path::Path;
-
 use super::{Cluster, files};
+use crate::cli::output::shell_word;
 
 /// Whether the servers have accepted the password in the file, or the lack of one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,7 +36,7 @@ pub fn text(cluster: &Cluster, processes: &[(u16, u32)], access: Access) -> Stri
         text += "Inject a fault, then send WHY to a server (see HELP FAULT):\n";
         text += "  FAULT PARTITION 1\n  FAULT HEAL\n";
     }
-    let (binary, file) = (quoted(&cluster.binary), quoted(&cluster.file()));
+    let (binary, file) = (shell_word(&cluster.binary), shell_word(&cluster.file()));
     text += &format!("Find the leader:  {binary} status --config {file}\n");
     if cluster.has_sentinel {
         let ports = cluster.ids().filter_map(|id| cluster.sentinel_port(id));
@@ -60,19 +59,23 @@ fn dashboard(cluster: &Cluster, port: u16) -> String {
     format!(
         "Watch it in a browser:  https://localhost:{port}/\n  \
          The browser must trust {}. Log in as default, with the password in {}\n",
-        quoted(&cluster.directory.join("tls").join("ca.pem")),
-        quoted(&files::password(cluster))
+        shell_word(&cluster.directory.join("tls").join("ca.pem")),
+        shell_word(&files::password(cluster))
     )
 }
 
 pub fn serve_command(cluster: &Cluster, id: u16) -> String {
-    format!("  {} serve --config {} --id {id}", quoted(&cluster.binary), quoted(&cluster.file()))
+    format!(
+        "  {} serve --config {} --id {id}",
+        shell_word(&cluster.binary),
+        shell_word(&cluster.file())
+    )
 }
 
 /// The user's shell reads the password file, so that the password is never shown.
 fn secure_clients(cluster: &Cluster) -> String {
-    let tls = |name: &str| quoted(&cluster.directory.join("tls").join(name));
-    let (password, ca) = (quoted(&files::password(cluster)), tls("ca.pem"));
+    let tls = |name: &str| shell_word(&cluster.directory.join("tls").join(name));
+    let (password, ca) = (shell_word(&files::password(cluster)), tls("ca.pem"));
     let identity = |dashes: &str| match cluster.needs_client_certificate {
         true => {
             let (certificate, key) = (tls("client-default.pem"), tls("client-default.key"));
@@ -100,14 +103,4 @@ fn denial(cluster: &Cluster) -> String {
         false => "this cluster has users from ACL SETUSER, so send AUTH first.".to_owned(),
     };
     format!("WARNING: {cause}\nIf the password is lost, see `raft-server reset-password --help`.\n")
-}
-
-/// A path as one word of a shell command.
-fn quoted(path: &Path) -> String {
-    let quote = |it: char| match it {
-        _ if it.is_alphanumeric() || "/._-+:@%".contains(it) => it.to_string(),
-        '\n' => "'\n'".to_owned(),
-        _ => format!("\\{it}"),
-    };
-    path.to_string_lossy().chars().map(quote).collect()
 }

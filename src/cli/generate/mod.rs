@@ -65,9 +65,9 @@ pub fn run(command: &GenerateCommand, program: fn() -> clap::Command) -> Result<
 
 /// For a cluster that other hosts can reach, and that has neither TLS nor a password.
 fn warn_of_open_cluster(advice: &str) {
-    output::note(&format!(
-        "raft-server: warning: without --secure, whoever can reach a server can read and write all \
-         keys. The dashboard and its console are turned off. Add --secure, or {advice}"
+    output::warn(&format!(
+        "without --secure, whoever can reach a server can read and write all keys. The dashboard \
+         and its console are turned off. Add --secure, or {advice}"
     ));
 }
 

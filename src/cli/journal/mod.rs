@@ -123,9 +123,10 @@ fn inspect(
             return Err(failure(directory_error.unwrap_or(error)));
         }
     };
-    let (snapshot, damaged_snapshots) = files::newest_snapshot(directory, &owner.cluster_id)?;
+    let snapshots = files::newest_snapshot(directory, &owner.cluster_id)?;
+    let damaged_snapshots = snapshots.damaged.iter().map(ToString::to_string).collect();
     let options = owner.journal_options(0);
-    let mut verdict = dump::dump(&disk, &options, snapshot, &render, format, records)?;
+    let mut verdict = dump::dump(&disk, &options, snapshots.id(), &render, format, records)?;
     let mut code = if matches!(verdict, Verdict::Starts { .. }) { OK } else { DAMAGED };
     let short_log = match &verdict {
         Verdict::Starts { last, .. } if in_use_by.is_none() => {

@@ -18,7 +18,6 @@ use crate::kv::search::Search;
 use crate::raft::types::{Entry, Index, Payload, SnapshotId};
 use crate::storage::archive::{Point, Position, format_time};
 use crate::storage::directory;
-use crate::storage::snapshot;
 use crate::storage::state_file;
 
 #[derive(Args)]
@@ -154,10 +153,7 @@ impl Printer {
 }
 
 fn newest_snapshot(directory: &Path, cluster: &str) -> Result<Option<Position>, Failure> {
-    let Some(disk) = files::open_snapshots(directory)? else { return Ok(None) };
-    let Some(file) = snapshot::discover(&disk, cluster).map_err(failure)?.newest else {
-        return Ok(None);
-    };
+    let Some(file) = files::newest_snapshot(directory, cluster)?.newest else { return Ok(None) };
     let state = state_file::read_cluster(file.read().map_err(failure)?).map_err(failure)?;
     Ok(Some(Position::new(file.id(), &state)))
 }

@@ -171,7 +171,7 @@ fn admit(
         return Err(cluster.refusal(&why));
     }
     if let Some(warning) = new.and_then(|new| reachability::loopback_warning(&view.report, new)) {
-        output::note(&format!("raft-server: warning: {warning}"));
+        output::warn(&warning);
     }
     let start = match newcomer {
         Newcomer::Member { replaces: None } => format!("ADMIT {place}"),

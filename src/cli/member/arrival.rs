@@ -64,7 +64,7 @@ pub fn wait(context: &mut Context, id: u32) -> Result<String, Failure> {
 pub fn warn_if_closed_to_clients(context: &Context, member: &MemberReport) {
     if let Some(warning) = reachability::client_warning(member, &context.cluster.servers.connector)
     {
-        output::note(&format!("raft-server: warning: {warning}"));
+        output::warn(&warning);
     }
 }
 

@@ -39,8 +39,8 @@ fn find_report(cluster: &mut Cluster) -> Result<MembersReport, Failure> {
         }
         if start.elapsed() > LEADER_WAIT || cluster.is_overdue() {
             if let Some(report) = cluster.any_report() {
-                output::note(&format!(
-                    "raft-server: warning: no leader answers; this list from n{} may be outdated",
+                output::warn(&format!(
+                    "no leader answers; this list from n{} may be outdated",
                     report.server
                 ));
                 return Ok(report.clone());

@@ -275,13 +275,8 @@ impl Context {
     fn start_command(&self, place: u32) -> String {
         let path = self.file.as_ref().map(|file| file.path.as_path());
         let path = path.filter(|it| *it != Path::new("cluster.toml") && !is_standard_stream(it));
-        let config = path.map_or(String::new(), |path| {
-            let path = path.to_string_lossy();
-            match path.bytes().all(|it| it.is_ascii_alphanumeric() || b"/._-".contains(&it)) {
-                true => format!(" --config {path}"),
-                false => format!(" --config '{}'", path.replace('\'', r"'\''")),
-            }
-        });
+        let config =
+            path.map_or(String::new(), |it| format!(" --config {}", output::shell_word(it)));
         format!("raft-server serve --join --id {place}{config}")
     }
 }

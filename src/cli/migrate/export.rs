@@ -3,7 +3,6 @@
 //! A cluster is exported from a backup that is taken first, so all keys are from one moment.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use crate::config::{expand_home, is_standard_stream};
@@ -15,11 +14,10 @@ use super::passes::{self, Policy};
 use super::report::Report;
 use super::scope::ScopeArguments;
 use super::server::{Target, TargetArguments, Url};
-use crate::cli::backup::{self, TempFile};
 use crate::cli::connection::ConnectionArguments;
-use crate::cli::exit::{self, Failure};
+use crate::cli::exit::Failure;
 use crate::cli::spool::Spool;
-use crate::cli::{output, values};
+use crate::cli::{backup, destination, values};
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -70,10 +68,7 @@ pub fn run(arguments: &ExportArguments) -> Result<i32, Failure> {
     }
     match Url::in_argument(to)? {
         Some(url) => arguments.to_redis(url),
-        None => {
-            let path = expand_home(Path::new(to));
-            arguments.to_file(&path.map_err(|it| Failure::usage(it.to_string()))?)
-        }
+        None => arguments.to_file(&expand_home(Path::new(to)).map_err(Failure::usage)?),
     }
 }
 
@@ -103,23 +98,12 @@ impl ExportArguments {
             ));
         }
         let (scope, format) = (self.scope.scope(None)?, self.format_of(path)?);
-        if is_standard_stream(path) {
-            if format == Format::Rdb && io::stdout().is_terminal() {
-                let text = "standard output is a terminal, but RDB is binary: use > FILE or a pipe";
-                return Err(Failure::usage(text));
-            }
-            let spool = Spool::temporary("(temporary file in TMPDIR)");
-            let report = file::write(&self.state()?, &scope, format, &spool)?;
-            spool.copy_to_stdout()?;
-            report.lines(self.json).iter().for_each(|line| output::note(line));
-            return Ok(exit::OK);
+        if format == Format::Rdb {
+            destination::check_not_terminal(path, "RDB")?;
         }
-        backup::check_destination(path, self.force)?;
-        let mut temp_file = TempFile::create(path)?;
-        let report = file::write(&self.state()?, &scope, format, &temp_file.spool)?;
-        backup::check_destination(path, self.force)?;
-        temp_file.publish()?;
-        report.print(self.json)
+        let fill = |spool: &Spool| file::write(&self.state()?, &scope, format, spool);
+        let (report, _) = destination::write(path, self.force, fill)?;
+        destination::report(path, &report.lines(self.json))
     }
 
     fn format_of(&self, path: &Path) -> Result<Format, Failure> {

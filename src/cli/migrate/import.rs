@@ -58,8 +58,7 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
     let mut source: Box<dyn Source> = match url {
         Some(url) => Box::new(ServerSource::open(&redis.endpoint(url)?, &mut scope, &mut report)?),
         None => {
-            let path = expand_home(Path::new(source));
-            let file = FileSource::open(&path.map_err(|it| Failure::usage(it.to_string()))?)?;
+            let file = FileSource::open(&expand_home(Path::new(source)).map_err(Failure::usage)?)?;
             file.check_deletion(*policy, "the file")?;
             Box::new(file)
         }

@@ -54,7 +54,7 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
         return Err(refusal(&mut catalog, request, &reason));
     }
     for problem in catalog.problems() {
-        output::note(&format!("raft-server: warning: {problem}; the restore does not need it"));
+        output::warn(&format!("{problem}; the restore does not need it"));
     }
     source.command = Some(command(&catalog, at, last.id.last, request));
     source.finish(Kind::Point, request.until)

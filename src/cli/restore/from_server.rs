@@ -4,9 +4,8 @@ use std::path::Path;
 
 use crate::raft::types::{Entry, Index, SnapshotId};
 use crate::storage::archive::{Point, Position, Range};
-use crate::storage::directory::{self, DIRECTORY_FORMAT_MAX, DirectoryError, Identity};
+use crate::storage::directory::{self, DIRECTORY_FORMAT_MAX, Identity};
 use crate::storage::journal::RecoveredState;
-use crate::storage::snapshot;
 use crate::storage::state_file;
 
 use super::source::{Check, INDEX_OR_VERSION, Kind, Request, Source, unreachable};
@@ -22,10 +21,7 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     let directory = request.path;
     let owner = directory::read_identity(directory).map_err(failure)?;
     check(&owner.cluster_id)?;
-    if let Some(process) = directory::lock_holder(directory).map_err(failure)? {
-        let directory = directory.to_owned();
-        return Err(failure(DirectoryError::Locked { directory, process }));
-    }
+    files::check_stopped(directory)?;
     if owner.format > DIRECTORY_FORMAT_MAX {
         let (directory, format) = (directory.display(), owner.format);
         let text = format!("{directory} has format {format}, written by a newer version");
@@ -48,14 +44,14 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
 }
 
 fn newest_snapshot(directory: &Path, owner: &Identity) -> Result<Source, Failure> {
-    let empty = || Source::empty(&owner.cluster_id, owner.membership.clone());
-    let Some(disk) = files::open_snapshots(directory)? else { return Ok(empty()) };
-    let found = snapshot::discover(&disk, &owner.cluster_id).map_err(failure)?;
+    let found = files::newest_snapshot(directory, &owner.cluster_id)?;
     for error in &found.damaged {
         // Recovery fails later if the journal does not cover the damaged snapshot.
         output::note(&format!("raft-server: {error}; skipping it"));
     }
-    let Some(file) = found.newest else { return Ok(empty()) };
+    let Some(file) = found.newest else {
+        return Ok(Source::empty(&owner.cluster_id, owner.membership.clone()));
+    };
     let state = state_file::load(&file).map_err(failure)?;
     Ok(Source { header: file.header().clone(), state, kind: Kind::Directory, command: None })
 }

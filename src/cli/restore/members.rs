@@ -58,7 +58,7 @@ pub fn check(
         return Err(Failure::new(CONFIG, text));
     }
     for Difference { text, .. } in differences {
-        output::note(&format!("raft-server: warning: {file}: {text}"));
+        output::warn(&format!("{file}: {text}"));
     }
     Ok(())
 }

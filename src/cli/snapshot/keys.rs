@@ -10,6 +10,8 @@ use crate::kv::snapshot::{
 };
 use serde_json::Value;
 
+use crate::cli::output::score_text;
+
 pub struct KeyPrinter {
     json: bool,
     database: u8,
@@ -180,9 +182,4 @@ fn field(name: &str, bytes: &[u8]) -> String {
             format!(r#""{name}_hex":"{hex}""#)
         }
     }
-}
-
-/// The shortest text that parses as the same number.
-fn score_text(score: f64) -> String {
-    format!("{score:?}").trim_end_matches(".0").to_owned()
 }

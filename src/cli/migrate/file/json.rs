@@ -224,7 +224,7 @@ struct Score(f64);
 impl From<Score> for String {
     /// The shortest text that parses as the same number.
     fn from(score: Score) -> String {
-        format!("{:?}", score.0).trim_end_matches(".0").to_owned()
+        crate::cli::output::score_text(score.0)
     }
 }
 

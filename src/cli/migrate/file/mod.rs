@@ -37,8 +37,7 @@ pub enum Format {
 
 /// Loads and verifies a backup.
 pub fn read_state(backup: &Spool) -> Result<StateMachine, Failure> {
-    let reader = backup.reader().map_err(|it| failure(state_file::StateFileError::from(it)))?;
-    state_file::build(reader).map_err(failure)
+    state_file::build(backup.reader().map_err(failure)?).map_err(failure)
 }
 
 /// Writes the keys within the scope, then reads them back and compares them.
