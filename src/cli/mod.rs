@@ -196,7 +196,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Generate(command)) => generate::run(&command, Arguments::command),
         Some(Command::Certs(arguments)) => certs::run(&arguments),
         Some(Command::Backup(arguments)) => backup::run(&arguments),
-        Some(Command::Restore(arguments)) => restore::run(arguments),
+        Some(Command::Restore(arguments)) => restore::run(&arguments),
         Some(Command::Import(arguments)) => import::run(&arguments),
         Some(Command::Export(arguments)) => export::run(&arguments),
         Some(Command::ResetPassword(arguments)) => reset_password::run(arguments),

@@ -37,33 +37,8 @@ pub struct ServeArguments {
 /// A flag overrides the environment variable of the same name, which overrides the file.
 #[derive(Args, Clone)]
 pub struct ServerArguments {
-    /// The cluster's configuration file; - is standard input [env: RAFT_SERVER_CONFIG]
-    /// [default: cluster.toml]
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// This server's id in the file, as 2 or n2 [env: RAFT_SERVER_ID]
-    #[arg(long, value_parser = config::parse_server_id)]
-    id: Option<u32>,
-    /// Data directory [env: RAFT_SERVER_DATA] [default: from the file]
-    #[arg(long, value_name = "DIR")]
-    data: Option<PathBuf>,
-    /// Listen address for clients [env: RAFT_SERVER_CLIENT_LISTEN] [default: from the file]
-    #[arg(long, value_name = "HOST:PORT")]
-    client_listen: Option<String>,
-    /// Listen address for peers [env: RAFT_SERVER_PEER_LISTEN] [default: from the file]
-    #[arg(long, value_name = "HOST:PORT")]
-    peer_listen: Option<String>,
-    /// Listen address for probes and metrics [env: RAFT_SERVER_HTTP_LISTEN] [default: from the
-    /// file]
-    #[arg(long, value_name = "HOST:PORT")]
-    http_listen: Option<String>,
-    /// Listen address for Redis clients in Sentinel mode [env: RAFT_SERVER_SENTINEL_LISTEN]
-    /// [default: from the file]
-    #[arg(long, value_name = "HOST:PORT")]
-    sentinel_listen: Option<String>,
-    /// text or json [env: RAFT_SERVER_LOG_FORMAT] [default: from the file]
-    #[arg(long, value_name = "FORMAT")]
-    log_format: Option<LogFormat>,
+    #[command(flatten)]
+    flags: ConfigOverrides,
 }
 
 impl ServerArguments {
@@ -82,45 +57,26 @@ impl ServerArguments {
         if self.reads_stdin()? {
             output::require_reader();
         }
-        let ServerArguments {
-            config,
-            id,
-            data,
-            client_listen,
-            peer_listen,
-            http_listen,
-            sentinel_listen,
-            log_format,
-        } = self;
-        let flags = ConfigOverrides {
-            config,
-            id,
-            data,
-            client_listen,
-            peer_listen,
-            http_listen,
-            sentinel_listen,
-            log_format,
-        };
         let unlisted =
             |place, data: &Path| node::cached_addresses(place, data).or(addresses.clone());
-        Ok(ServerConfig::load(&flags, &environment()?, sample_allowed, &unlisted)?)
+        Ok(ServerConfig::load(&self.flags, &environment()?, sample_allowed, &unlisted)?)
     }
 
     /// Takes the place from the host's name, unless a flag or the environment gives it.
     pub fn on_this_host(mut self) -> Result<ServerArguments, Failure> {
-        if self.id.or(environment()?.id).is_none() {
+        if self.flags.id.or(environment()?.id).is_none() {
             if self.reads_stdin()? {
                 output::require_reader();
             }
-            self.id = Some(host::place(&ClusterConfig::load(&config_path(self.config.clone())?)?)?);
+            self.flags.id =
+                Some(host::place(&ClusterConfig::load(&config_path(self.flags.config.clone())?)?)?);
         }
         Ok(self)
     }
 
     /// Whether the configuration comes from standard input.
     pub fn reads_stdin(&self) -> Result<bool, Failure> {
-        let file = self.config.clone().or(environment()?.config);
+        let file = self.flags.config.clone().or(environment()?.config);
         Ok(file.is_some_and(|file| config::is_standard_stream(&file)))
     }
 }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use super::validate::within;
 use super::{ClusterConfig, ConfigError};
 use crate::config::limits::SLOW_ENTRIES_MAX;
 
@@ -124,17 +125,10 @@ impl ClusterConfig {
 
     pub(super) fn check_operations(&self) -> Result<(), String> {
         let archive_ms = self.backup.archive_interval_ms;
-        let bounds = [
-            ("[log] slow_entries", self.log.slow_entries as u64, 0, SLOW_ENTRIES_MAX as u64),
-            ("[backup] interval_s", self.backup.interval_s, 1, BACKUP_INTERVAL_S_MAX),
-            ("[backup] keep", self.backup.keep as u64, 1, BACKUPS_KEPT_MAX as u64),
-            ("[backup] archive_interval_ms", archive_ms, 0, ARCHIVE_INTERVAL_MS_MAX),
-        ];
-        for (key, value, min, max) in bounds {
-            if !(min..=max).contains(&value) {
-                return Err(format!("{key} is {value}; it must be between {min} and {max}"));
-            }
-        }
+        within("[log] slow_entries", self.log.slow_entries as u64, 0..=SLOW_ENTRIES_MAX as u64)?;
+        within("[backup] interval_s", self.backup.interval_s, 1..=BACKUP_INTERVAL_S_MAX)?;
+        within("[backup] keep", self.backup.keep as u64, 1..=BACKUPS_KEPT_MAX as u64)?;
+        within("[backup] archive_interval_ms", archive_ms, 0..=ARCHIVE_INTERVAL_MS_MAX)?;
         // Sentinel's events separate their fields with spaces.
         let name = &self.redis.sentinel_name;
         if !(1..=SENTINEL_NAME_BYTES_MAX).contains(&name.len())

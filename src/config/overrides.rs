@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use clap::Args;
+
 use super::suggest::nearest;
 use super::{ConfigError, LogFormat, parse_server_id};
 
@@ -9,24 +11,36 @@ use super::{ConfigError, LogFormat, parse_server_id};
 /// unless a container platform has set it.
 pub const ENVIRONMENT_PREFIX: &str = "RAFT_SERVER_";
 
-/// Settings that override the file. Each exists as a flag and as an environment variable.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Settings that override the file. Each exists as a flag and as an environment variable, and the
+/// flag takes precedence. The comments of the fields are the text of `--help`.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigOverrides {
-    /// `--config`, `RAFT_SERVER_CONFIG`: the file to read; default `cluster.toml`.
+    /// The cluster's configuration file; - is standard input [env: RAFT_SERVER_CONFIG]
+    /// [default: cluster.toml]
+    #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// `--id`, `RAFT_SERVER_ID`: which of the file's servers to run.
+    /// This server's id in the file, as 2 or n2 [env: RAFT_SERVER_ID]
+    #[arg(long, value_parser = parse_server_id)]
     pub id: Option<u32>,
-    /// `--data`, `RAFT_SERVER_DATA`: the data directory, relative to the current directory.
+    /// Data directory [env: RAFT_SERVER_DATA] [default: from the file]
+    #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// `--client-listen`, `RAFT_SERVER_CLIENT_LISTEN`: the listen address for clients.
+    /// Listen address for clients [env: RAFT_SERVER_CLIENT_LISTEN] [default: from the file]
+    #[arg(long, value_name = "HOST:PORT")]
     pub client_listen: Option<String>,
-    /// `--peer-listen`, `RAFT_SERVER_PEER_LISTEN`: the listen address for peers.
+    /// Listen address for peers [env: RAFT_SERVER_PEER_LISTEN] [default: from the file]
+    #[arg(long, value_name = "HOST:PORT")]
     pub peer_listen: Option<String>,
-    /// `--http-listen`, `RAFT_SERVER_HTTP_LISTEN`: the listen address for HTTP.
+    /// Listen address for probes and metrics [env: RAFT_SERVER_HTTP_LISTEN] [default: from the
+    /// file]
+    #[arg(long, value_name = "HOST:PORT")]
     pub http_listen: Option<String>,
-    /// `--sentinel-listen`, `RAFT_SERVER_SENTINEL_LISTEN`: the listen address for Sentinel clients.
+    /// Listen address for Redis clients in Sentinel mode [env: RAFT_SERVER_SENTINEL_LISTEN]
+    /// [default: from the file]
+    #[arg(long, value_name = "HOST:PORT")]
     pub sentinel_listen: Option<String>,
-    /// `--log-format`, `RAFT_SERVER_LOG_FORMAT`: the form of log lines.
+    /// text or json [env: RAFT_SERVER_LOG_FORMAT] [default: from the file]
+    #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
 }
 

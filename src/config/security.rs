@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::validate::within;
 use super::{ClusterConfig, ConfigError, is_standard_stream, paths};
 use crate::config::limits;
 use crate::config::naming::place;
@@ -107,11 +108,8 @@ impl ClusterConfig {
 
     pub(super) fn check_security(&self) -> Result<(), String> {
         let tls = self.tls.clone().unwrap_or_default();
-        let timeouts =
-            [("[tls] handshake_ms", tls.handshake_ms), ("[auth] timeout_ms", self.auth.timeout_ms)];
-        if let Some((key, ms)) = timeouts.iter().find(|(_, ms)| !(1..=600_000).contains(ms)) {
-            return Err(format!("{key} is {ms}; it must be between 1 and 600000"));
-        }
+        within("[tls] handshake_ms", tls.handshake_ms, 1..=600_000)?;
+        within("[auth] timeout_ms", self.auth.timeout_ms, 1..=600_000)?;
         if tls.client_certificates && tls.clients != TlsMode::Required {
             let text = "[tls] client_certificates needs clients = \"required\": a client that uses \
                         plain text presents no certificate";

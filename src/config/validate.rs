@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
+use std::ops::RangeInclusive;
 
 use super::dependent::REQUEST_BYTES_MIN;
 use super::text::with_lookalike;
@@ -118,18 +119,14 @@ impl ClusterConfig {
 
     fn check_entry_budget(&self) -> Result<(), String> {
         let (time_ms, bytes) = (self.limits.entry_time_ms, self.limits.entry_memory_bytes);
-        let allowed = limits::ENTRY_TIME_MS_MIN..=limits::ENTRY_TIME_MS_CEILING;
-        if !allowed.contains(&time_ms) {
-            return Err(format!("[limits] entry_time_ms is {time_ms}; it must be in {allowed:?}"));
+        let allowed = limits::ENTRY_TIME_MS_MIN.into()..=limits::ENTRY_TIME_MS_CEILING.into();
+        within("[limits] entry_time_ms", time_ms.into(), allowed)?;
+        if bytes == 0 {
+            return Ok(());
         }
         let allowed = limits::ENTRY_MEMORY_BYTES_MIN..=limits::ENTRY_MEMORY_BYTES_CEILING;
-        if bytes != 0 && !allowed.contains(&bytes) {
-            return Err(format!(
-                "[limits] entry_memory_bytes is {bytes}; it must be in {allowed:?}, or 0 for a \
-                 share of the memory"
-            ));
-        }
-        Ok(())
+        within("[limits] entry_memory_bytes", bytes, allowed)
+            .map_err(|problem| problem + ", or 0 for a share of the memory")
     }
 
     fn check_storage(&self) -> Result<(), String> {
@@ -176,9 +173,7 @@ impl ClusterConfig {
             ("transaction_bytes", set.transaction_bytes, 1024, limits::REQUEST_BYTES_CEILING),
         ];
         for (key, value, min, max) in bounds {
-            if value < min || value > max {
-                return Err(format!("[limits] {key} is {value}; it must be in {min}..={max}"));
-            }
+            within(&format!("[limits] {key}"), value as u64, min as u64..=max as u64)?;
         }
         Ok(())
     }
@@ -208,6 +203,13 @@ impl ClusterConfig {
             }
         }
         Ok(())
+    }
+}
+
+pub(super) fn within(key: &str, value: u64, allowed: RangeInclusive<u64>) -> Result<(), String> {
+    match allowed.contains(&value) {
+        true => Ok(()),
+        false => Err(format!("{key} is {value}; it must be in {allowed:?}")),
     }
 }
 

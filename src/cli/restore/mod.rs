@@ -61,36 +61,27 @@ pub struct RestoreArguments {
     server: ServerArguments,
 }
 
-pub fn run(arguments: RestoreArguments) -> Result<i32, Failure> {
-    let RestoreArguments {
-        source,
-        until,
-        assume_committed,
-        replace,
-        name,
-        alone,
-        new_members,
-        serve,
-        server,
-    } = arguments;
-    if is_standard_stream(&source) && server.reads_stdin()? {
+pub fn run(arguments: &RestoreArguments) -> Result<i32, Failure> {
+    let RestoreArguments { ref source, until, assume_committed, replace, .. } = *arguments;
+    let server = arguments.server.clone();
+    if is_standard_stream(source) && server.reads_stdin()? {
         return Err(Failure::usage("the backup and --config cannot both be standard input"));
     }
     let server = if replace { server.on_this_host()? } else { server };
     let config = server.effective(false)?;
     let request = Request {
-        path: &source,
+        path: source,
         until,
         assume_committed,
         cluster: &config.cluster,
         is_replacing: replace,
     };
     match replace {
-        true => replace::run(request, &config, name, alone, new_members)?,
+        true => replace::run(request, &config, arguments)?,
         false => into_empty_directory(request, &config)?,
     }
     files::print_warnings(&config.data);
-    if serve { serve::serve(&config) } else { Ok(OK) }
+    if arguments.serve { serve::serve(&config) } else { Ok(OK) }
 }
 
 fn into_empty_directory(request: Request, config: &ServerConfig) -> Result<(), Failure> {

@@ -15,8 +15,8 @@ use crate::storage::directory::{self, DirectoryError, ExpectedIdentity, Identity
 use crate::storage::snapshot::Header;
 
 use super::create::{confirm, create};
-use super::members;
 use super::source::{self, Request, Source};
+use super::{RestoreArguments, members};
 use crate::cli::exit::{CONFIG, Failure, failure};
 use crate::cli::{files, output};
 
@@ -39,10 +39,10 @@ pub fn name(text: &str) -> Result<String, String> {
 pub fn run(
     request: Request,
     config: &ServerConfig,
-    name: Option<String>,
-    is_alone: bool,
-    has_new_members: bool,
+    arguments: &RestoreArguments,
 ) -> Result<(), Failure> {
+    let RestoreArguments { ref name, alone: is_alone, new_members: has_new_members, .. } =
+        *arguments;
     let path = request.path;
     let begin = || Replacement::begin(&config.data, &operators_files(path, config));
     let is_own = path.canonicalize().is_ok_and(|it| config.data.canonicalize().ok() == Some(it));
@@ -67,7 +67,7 @@ pub fn run(
     let is_named = name.is_some();
     let next = &next_step(&source, name.as_deref(), is_alone, has_new_members);
     let mut expected = node::lifecycle::options::expected(config);
-    expected.cluster_id = new_id(config, name, is_alone, &source.header)?;
+    expected.cluster_id = new_id(config, name.clone(), is_alone, &source.header)?;
     if is_alone {
         expected.membership = vec![expected.server_id];
     }
