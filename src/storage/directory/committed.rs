@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{DirectoryError, io_error};
 use super::fs::open_disk;
 use super::layout::{COMMITTED, JOURNAL, ROLLBACK, ROLLBACK_NEW};
+use super::small_files;
 use crate::raft::types::{EntryId, Index};
 use crate::storage::disk::replace::replace;
 
@@ -104,11 +105,8 @@ pub(crate) fn check_log_end(
 /// The path and the text of `rollback.txt`, if it exists.
 pub(crate) fn read_rollback(directory: &Path) -> Result<Option<(PathBuf, String)>, DirectoryError> {
     let file = directory.join(ROLLBACK);
-    match fs::read(&file) {
-        Ok(bytes) => Ok(Some((file, String::from_utf8_lossy(&bytes).trim().to_owned()))),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(io_error("reading", &file)(error)),
-    }
+    let text = small_files::read(&file)?.map(|it| String::from_utf8_lossy(&it).trim().to_owned());
+    Ok(text.map(|text| (file, text)))
 }
 
 /// Writes `rollback.txt` durably, and returns its path.

@@ -4,12 +4,12 @@
 //! they are unreachable, and found a second cluster after all.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::path::{Path, PathBuf};
 
 use super::error::{DirectoryError, io_error};
 use super::fs::open_disk;
 use super::layout::{CONFLICTS, CONFLICTS_NEW};
+use super::small_files::read_json;
 use crate::raft::types::ServerId;
 use crate::storage::disk::replace::replace;
 use crate::storage::disk::{Disk, RealDisk};
@@ -25,13 +25,7 @@ impl Conflicts {
     /// Reads the file, if the data directory at `path` has one.
     pub(crate) fn open(path: &Path) -> Result<Conflicts, DirectoryError> {
         let disk = open_disk(path)?;
-        let file = disk.path(CONFLICTS);
-        let peers = match disk.read(CONFLICTS) {
-            Ok(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|error| DirectoryError::Damaged { file, source: error.into() })?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
-            Err(error) => return Err(io_error("reading", &file)(error)),
-        };
+        let peers = read_json(&disk.path(CONFLICTS))?.unwrap_or_default();
         Ok(Conflicts { disk, peers })
     }
 

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::create::{check_unused, fill};
-use super::error::{DirectoryError, PeerIdentityError};
+use super::error::{DirectoryError, known_peers_error};
 use super::fatal_entry::read_skipped;
 use super::fs::{create_directory, entries, open_disk};
 use super::identity::{ExpectedIdentity, has_later_format, random_id, read_identity};
@@ -127,10 +127,7 @@ fn is_servers(path: &Path) -> bool {
 pub(crate) fn check_metadata(path: &Path) -> Result<(), DirectoryError> {
     read_identity(path)?;
     read_skipped(path)?;
-    known_peers::verify(&open_disk(path)?).map_err(|error| match error {
-        PeerIdentityError::Damaged { file, source } => DirectoryError::Damaged { file, source },
-        other => other.into(),
-    })
+    known_peers::verify(&open_disk(path)?).map_err(known_peers_error)
 }
 
 #[cfg(test)]

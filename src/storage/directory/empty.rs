@@ -11,21 +11,19 @@
 //! - `founders.json` is durable before the identity. The other founders may depend on it.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::create::{check_initializable, fill, names};
-use super::error::{DirectoryError, io_error};
-use super::fs::{check_access, create_directory, open_disk, remove_durably, sync_with_ancestors};
+use super::error::DirectoryError;
+use super::fs::{check_access, create_directory, remove_durably, sync_with_ancestors};
 use super::identity::{ExpectedIdentity, Identity, random_id};
 use super::layout::{FOUNDERS, FOUNDERS_NEW, IDENTITY, LOCK, TOKEN, TOKEN_NEW};
 use super::lock::lock;
 use super::open::DataDirectory;
-use crate::storage::disk::replace::replace;
+use super::small_files::{read_json, write_json};
 
 /// The tokens of a cluster's initial members, by place.
 pub(crate) type Founders = BTreeMap<u32, u64>;
@@ -64,13 +62,13 @@ impl EmptyDirectory {
         if !is_empty(path)? {
             return Ok(None);
         }
-        let token = match read::<Token>(path, TOKEN)? {
+        let token = match read_json::<Token>(&path.join(TOKEN))? {
             Some(found) if found.cluster == cluster && found.place == place => found.token,
             _ => random_id()?,
         };
         // Written even if it was found: a killed process may not have synced it.
         let token = Token { cluster: cluster.to_owned(), place, token };
-        write(path, TOKEN_NEW, TOKEN, &token)?;
+        write_json(path, TOKEN_NEW, TOKEN, &token)?;
         sync_with_ancestors(path)?;
         Ok(Some(EmptyDirectory { path: path.to_path_buf(), token, lock }))
     }
@@ -82,7 +80,7 @@ impl EmptyDirectory {
     /// Replaces the token. To the cluster, this is then another directory.
     pub(crate) fn renew_token(&mut self) -> Result<(), DirectoryError> {
         self.token.token = random_id()?;
-        write(&self.path, TOKEN_NEW, TOKEN, &self.token)
+        write_json(&self.path, TOKEN_NEW, TOKEN, &self.token)
     }
 
     /// Initializes the directory and opens it, without releasing the lock. A server that joins a
@@ -94,7 +92,7 @@ impl EmptyDirectory {
     ) -> Result<DataDirectory, DirectoryError> {
         let EmptyDirectory { path, token, lock } = self;
         match founders {
-            Some(founders) => write(&path, FOUNDERS_NEW, FOUNDERS, founders)?,
+            Some(founders) => write_json(&path, FOUNDERS_NEW, FOUNDERS, founders)?,
             None => remove_durably(&path, FOUNDERS)?,
         }
         fill::<DirectoryError>(&path, expected, token.token, None, |_| Ok(()))?;
@@ -111,7 +109,7 @@ pub(super) fn read_founders(
         founders.get(&identity.server_id.0) == Some(&identity.journal_id)
             && founders.keys().eq(identity.membership.iter().map(|member| &member.0))
     };
-    Ok(read(path, FOUNDERS)?.filter(is_ours))
+    Ok(read_json(&path.join(FOUNDERS))?.filter(is_ours))
 }
 
 /// `false` if the directory is initialized. Without a token, even the remains of an interrupted
@@ -132,27 +130,6 @@ pub(super) fn is_empty(path: &Path) -> Result<bool, DirectoryError> {
     }
     let found = "has no identity.json, but is not empty";
     Err(DirectoryError::NotInitialized { directory: path.to_path_buf(), found })
-}
-
-fn read<T: DeserializeOwned>(path: &Path, name: &str) -> Result<Option<T>, DirectoryError> {
-    let file = path.join(name);
-    let bytes = match fs::read(&file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        read => read.map_err(io_error("reading", &file))?,
-    };
-    let parsed = serde_json::from_slice(&bytes).map_err(io::Error::from);
-    parsed.map(Some).map_err(|source| DirectoryError::Damaged { file, source })
-}
-
-fn write(
-    path: &Path,
-    temporary: &str,
-    name: &str,
-    value: &impl Serialize,
-) -> Result<(), DirectoryError> {
-    let bytes = serde_json::to_vec(value).expect("text and numbers serialize to JSON");
-    let replaced = replace(&open_disk(path)?, temporary, name, &bytes);
-    replaced.map_err(io_error("writing", &path.join(name)))
 }
 
 #[cfg(test)]

@@ -193,3 +193,11 @@ pub(super) fn io_error<'a>(
 ) -> impl FnOnce(io::Error) -> DirectoryError + 'a {
     move |source| DirectoryError::Io { doing, path: path.to_path_buf(), source }
 }
+
+/// A damaged file of known peers counts as damage to the directory.
+pub(super) fn known_peers_error(error: PeerIdentityError) -> DirectoryError {
+    match error {
+        PeerIdentityError::Damaged { file, source } => DirectoryError::Damaged { file, source },
+        other => DirectoryError::Peers(other),
+    }
+}

@@ -6,14 +6,14 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::error::{DirectoryError, io_error};
 use super::layout::{APPLYING, SKIPPED, SKIPPED_NEW};
+use super::small_files::{create_private, read_json, replace_for_owner};
 use crate::raft::types::EntryId;
 
 /// Every record is padded to this length, so that it overwrites the one before.
@@ -49,7 +49,7 @@ impl ApplyingFile {
         let mut record = [b' '; RECORD_BYTES];
         serde_json::to_writer(&mut record[..], &applying).expect("two numbers fit");
         if self.file.is_none() {
-            self.file = create(&self.path).ok();
+            self.file = create_private(&self.path).ok();
         }
         let _ignored = self.file.as_ref().map(|file| file.write_all_at(&record, 0));
     }
@@ -61,13 +61,7 @@ impl ApplyingFile {
 
 /// The entries that the server of this data directory skips.
 pub(crate) fn read_skipped(directory: &Path) -> Result<BTreeSet<EntryId>, DirectoryError> {
-    let file = directory.join(SKIPPED);
-    match fs::read(&file) {
-        Ok(bytes) => serde_json::from_slice(&bytes)
-            .map_err(|error| DirectoryError::Damaged { file, source: error.into() }),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
-        Err(error) => Err(io_error("reading", &file)(error)),
-    }
+    Ok(read_json(&directory.join(SKIPPED))?.unwrap_or_default())
 }
 
 /// Replaces that list durably.
@@ -75,23 +69,7 @@ pub(crate) fn write_skipped(
     directory: &Path,
     entries: &BTreeSet<EntryId>,
 ) -> Result<(), DirectoryError> {
-    let (new, path) = (directory.join(SKIPPED_NEW), directory.join(SKIPPED));
-    let write = || {
-        let mut file = create(&new)?;
-        // Root may do this for a server that runs as another user.
-        let owner = fs::metadata(directory)?.uid();
-        if file.metadata()?.uid() == 0 && owner != 0 {
-            fchown(&file, Some(owner), None)?;
-        }
-        file.write_all(&serde_json::to_vec(entries)?)?;
-        file.sync_all()?;
-        fs::rename(&new, &path)?;
-        File::open(directory)?.sync_all()
-    };
-    write().map_err(io_error("writing", &path))
-}
-
-fn create(path: &Path) -> io::Result<File> {
-    let _usually_absent = fs::remove_file(path);
-    File::options().write(true).create_new(true).mode(0o600).open(path)
+    let json = serde_json::to_vec(entries).expect("numbers serialize to JSON");
+    let replaced = replace_for_owner(directory, SKIPPED_NEW, SKIPPED, &json);
+    replaced.map_err(io_error("writing", &directory.join(SKIPPED)))
 }

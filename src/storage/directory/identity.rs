@@ -11,6 +11,7 @@ use super::layout::{
     DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_OF_VERSION_6, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS,
     IDENTITY,
 };
+use super::small_files;
 use crate::raft::types::{EntryId, ServerId, SnapshotId};
 use crate::storage::journal;
 
@@ -104,12 +105,7 @@ fn checksum(recorded: &serde_json::Value) -> u32 {
 /// The identity, and whether the file has a checksum.
 pub(super) fn read_identity_file(path: &Path) -> Result<(Identity, bool), DirectoryError> {
     let file = path.join(IDENTITY);
-    let bytes = match fs::read(&file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(not_initialized(path));
-        }
-        read => read.map_err(io_error("reading", &file))?,
-    };
+    let bytes = small_files::read(&file)?.ok_or_else(|| not_initialized(path))?;
     parse(&bytes).map_err(|source| DirectoryError::Damaged { file, source })
 }
 

@@ -42,6 +42,7 @@ mod layout;
 mod lock;
 mod open;
 mod replace;
+mod small_files;
 mod volume;
 
 pub(crate) use check::{Occupancy, check, check_writable};
@@ -67,5 +68,6 @@ pub use layout::{
 pub use lock::lock_holder;
 pub use open::{DataDirectory, check_layout};
 pub use replace::Replacement;
+pub(crate) use small_files::replace_for_owner;
 pub(crate) use volume::is_volume_entry;
 pub use volume::warnings;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::empty::{Founders, read_founders};
-use super::error::{DirectoryError, PeerIdentityError, io_error};
+use super::error::{DirectoryError, io_error, known_peers_error};
 use super::fs::{
     check_access, create_directory, entries, open_disk, own_paths, remove_durably, sync_files,
     sync_with_ancestors,
@@ -152,11 +152,7 @@ pub fn check_layout(path: &Path, identity: &Identity) -> Result<(), DirectoryErr
 }
 
 fn read_known_peers(path: &Path) -> Result<KnownPeers, DirectoryError> {
-    let disk = open_disk(path)?;
-    KnownPeers::open(disk).map_err(|error| match error {
-        PeerIdentityError::Damaged { file, source } => DirectoryError::Damaged { file, source },
-        other => DirectoryError::Peers(other),
-    })
+    KnownPeers::open(open_disk(path)?).map_err(known_peers_error)
 }
 
 /// Empties `tmp/`, and checks that it is writable (S47).

@@ -4,13 +4,13 @@
 //! submits it as the only password of `default`, with all rights, and removes the file.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use super::{Digest, Parameters};
 use crate::config::Password;
 use crate::kv::users::PasswordHash;
+use crate::storage::directory::replace_for_owner;
 
 const FILE: &str = "reset-password.json";
 const FILE_NEW: &str = "reset-password.json.new";
@@ -25,18 +25,7 @@ pub fn path(data: &Path) -> PathBuf {
 /// next SIGHUP or start, that server makes it the only password of `default`, with all rights.
 pub fn request_password_reset(data: &Path, password: &Password) -> io::Result<PathBuf> {
     let hash = Parameters::random().hash(&Digest::of(password.as_bytes()));
-    let new = data.join(FILE_NEW);
-    let _usually_absent = fs::remove_file(&new);
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&new)?;
-    // Root may do this for a server that runs as another user.
-    let owner = fs::metadata(data)?.uid();
-    if file.metadata()?.uid() == 0 && owner != 0 {
-        fchown(&file, Some(owner), None)?;
-    }
-    file.write_all(&serde_json::to_vec(&hash)?)?;
-    file.sync_all()?;
-    fs::rename(&new, path(data))?;
-    File::open(data)?.sync_all()?;
+    replace_for_owner(data, FILE_NEW, FILE, &serde_json::to_vec(&hash)?)?;
     Ok(path(data))
 }
 
