@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::raft::log::Log;
 use crate::raft::types::{Entry, EntryId, Index, Payload};
-use crate::raft::{PeerStatus, Raft, RoleName};
+use crate::raft::{PeerStatus, Raft};
 
 /// The last terms of a log that the picture shows. Earlier entries are drawn without their terms.
 const DASHBOARD_TERMS_MAX: usize = 32;
@@ -85,7 +85,7 @@ impl ServerState {
         let EntryId { index, term } = status.snapshot.last;
         ServerState {
             id: status.id.0,
-            role: role_name(status.role),
+            role: status.role.as_str(),
             term: status.term.0,
             voted_for: status.voted_for.map(|id| id.0),
             leader: status.leader.map(|id| id.0),
@@ -149,15 +149,6 @@ impl Follower {
             heard_ago_ticks: peer.heard_ago_ticks,
             sending: peer.snapshot.map(Transfer::of),
         }
-    }
-}
-
-fn role_name(role: RoleName) -> &'static str {
-    match role {
-        RoleName::Follower => "follower",
-        RoleName::PreCandidate => "pre-candidate",
-        RoleName::Candidate => "candidate",
-        RoleName::Leader => "leader",
     }
 }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crossbeam_channel::bounded;
 use raft_mini::raft::types::{Command, Index};
-use raft_mini::raft::{Raft, ReadId, Refused, RoleName};
+use raft_mini::raft::{Raft, ReadId, Refused};
 
 use crate::config::Config;
 use crate::line::{self, Reply, Word};
@@ -132,15 +132,9 @@ fn refusal(config: &Config, reason: &Refused) -> Reply {
 /// This server's own view, which may be out of date.
 fn status(raft: &Raft) -> Reply {
     let status = raft.status();
-    let role = match status.role {
-        RoleName::Follower => "follower",
-        RoleName::PreCandidate => "pre-candidate",
-        RoleName::Candidate => "candidate",
-        RoleName::Leader => "leader",
-    };
     Reply::Lines(vec![
         format!("server: {}", status.id.0),
-        format!("role: {role}"),
+        format!("role: {}", status.role.as_str()),
         format!("term: {}", status.term.0),
         format!("leader: {}", status.leader.map_or("-".to_owned(), |id| id.0.to_string())),
         format!("last_index: {}", status.last_index),

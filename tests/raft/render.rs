@@ -1,8 +1,8 @@
 //! How messages and states look in a script.
 
+use raft_server::raft::Raft;
 use raft_server::raft::message::{HeartbeatSeq, Message};
 use raft_server::raft::types::{Entry, Index, Payload};
-use raft_server::raft::{Raft, RoleName};
 
 /// One message, in one line.
 pub fn message(message: &Message) -> String {
@@ -72,12 +72,7 @@ pub fn entry(entry: &Entry) -> String {
 /// follows the last entry that the server knows to be committed.
 pub fn state(raft: &Raft) -> String {
     let status = raft.status();
-    let role = match status.role {
-        RoleName::Follower => "follower",
-        RoleName::PreCandidate => "pre-candidate",
-        RoleName::Candidate => "candidate",
-        RoleName::Leader => "leader",
-    };
+    let role = status.role.as_str();
     let vote = status.voted_for.map_or("-".to_string(), |candidate| candidate.to_string());
     let mut log = String::new();
     if status.first_index > Index(1) {

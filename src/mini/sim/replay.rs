@@ -1,8 +1,8 @@
 //! Puts a run into words, and into the JSON that the dashboard's replay page plays.
 
+use raft_mini::raft::Raft;
 use raft_mini::raft::message::Message;
 use raft_mini::raft::types::{EntryId, Index, Payload, ServerId};
-use raft_mini::raft::{Raft, RoleName};
 
 use crate::Report;
 use crate::cluster::{Action, Cluster, Packet, Step};
@@ -83,7 +83,7 @@ fn effects(before: &Raft, after: &Raft) -> Vec<String> {
     let effects = [
         (
             old.role != new.role || is_new_term,
-            format!("becomes {} in {}", role(new.role), new.term),
+            format!("becomes {} in {}", new.role.as_str(), new.term),
         ),
         (vote.is_some(), format!("votes for {}", vote.unwrap_or(new.id))),
         (!after.log().contains(old_last), format!("loses entry {old_last}")),
@@ -94,15 +94,6 @@ fn effects(before: &Raft, after: &Raft) -> Vec<String> {
         (members != before.membership(), format!("takes {members} as the voters")),
     ];
     effects.into_iter().filter_map(|(has_happened, text)| has_happened.then_some(text)).collect()
-}
-
-fn role(role: RoleName) -> &'static str {
-    match role {
-        RoleName::Follower => "follower",
-        RoleName::PreCandidate => "pre-candidate",
-        RoleName::Candidate => "candidate",
-        RoleName::Leader => "leader",
-    }
 }
 
 pub fn kind(message: &Message) -> &'static str {
@@ -253,7 +244,7 @@ fn server(raft: &Raft, marked: Option<EntryId>) -> String {
     let timer = object! { elapsed_ticks: elapsed_ticks, timeout_ticks: timeout_ticks };
     let position = object! { index: snapshot.index, term: snapshot.term.0 };
     let state = object! {
-        id: status.id.0, role: quote(role(status.role)), term: status.term.0,
+        id: status.id.0, role: quote(status.role.as_str()), term: status.term.0,
         voted_for: id(status.voted_for), leader: id(status.leader), learner: id(raft.learner()),
         voters: array(raft.membership().servers().map(|it| it.0)),
         timer: optional((!raft.is_leader()).then_some(timer)),

@@ -61,6 +61,18 @@ pub enum RoleName {
     Leader,
 }
 
+impl RoleName {
+    /// The role in lower case, such as `pre-candidate`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            RoleName::Follower => "follower",
+            RoleName::PreCandidate => "pre-candidate",
+            RoleName::Candidate => "candidate",
+            RoleName::Leader => "leader",
+        }
+    }
+}
+
 /// A leader's view of one follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
