@@ -17,13 +17,13 @@ pub struct Shared {
     pub workload: Workload,
     pub stats: Stats,
     pub protocol: Protocol,
-    /// Requests that each client keeps in flight, or in an open loop may have.
+    /// The most requests that a client has in flight. A closed loop always has that many.
     pub pipeline: usize,
     pub is_open_loop: bool,
+    /// For reads from any socket.
     pub buffer: Vec<u8>,
 }
 
-/// The state of a client's connection.
 pub enum State {
     /// Disconnected until this time.
     Backoff(Instant),
@@ -52,12 +52,11 @@ impl From<io::Error> for Closed {
     }
 }
 
-/// One connection of the load generator.
 pub struct Client {
     pub state: State,
-    /// Index of the server that it is connected or connecting to.
+    /// The position of the server that the client is connected or connecting to.
     pub server: usize,
-    /// Servers that have failed it since it last returned to its preferred server.
+    /// How many servers the client has given up on since it last used its preferred server.
     pub failures: usize,
     /// Send no more requests, and disconnect once all replies have arrived.
     pub draining: bool,
@@ -73,7 +72,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that connects at the driver's first sweep.
+    /// The client connects at the driver's first sweep.
     pub fn new(now: Instant) -> Client {
         Client {
             state: State::Backoff(now),
@@ -226,7 +225,6 @@ impl Client {
         self.in_flight.len()
     }
 
-    /// Whether the oldest request has timed out.
     pub fn has_timed_out(&self, now: Instant, timeout: Duration) -> bool {
         self.in_flight.front().is_some_and(|request| now - request.sent_at > timeout)
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use super::{BenchOptions, Commands, Progress, Protocol, RunError, To, Until};
 use crate::cli::bench;
 use crate::config::parse_duration;
+use clap::Args;
 use clap::builder::RangedU64ValueParser;
-use clap::{Args, ValueEnum};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
@@ -34,7 +34,7 @@ const TIMEOUT_MS: u64 = 10_000;
 /// Short, so that the clients of a frozen server soon try another one.
 const TIMEOUT_MS_OUTAGE: u64 = 500;
 
-/// Bounds the memory that values in flight take here, and possibly on the servers.
+/// Bounds the memory that the values in flight take in this process.
 const IN_FLIGHT_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Args)]
@@ -76,8 +76,8 @@ pub struct BenchArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     rate: Option<u64>,
     /// The commands for writes, and for reads
-    #[arg(long, value_enum, default_value_t = WorkloadArgument::Set)]
-    workload: WorkloadArgument,
+    #[arg(long, value_enum, default_value_t = Commands::Set)]
+    workload: Commands,
     /// Percentage of requests that are reads
     #[arg(long, value_name = "PERCENT", default_value_t = 0,
         value_parser = clap::value_parser!(u64).range(0..=100))]
@@ -105,10 +105,10 @@ pub struct BenchArguments {
     /// Send the load to the leader (following leader changes), or spread it over all servers
     /// [default: leader, with --outage spread]
     #[arg(long, value_enum)]
-    to: Option<ToArgument>,
+    to: Option<To>,
     /// RESP, as Redis clients use, or the line protocol
-    #[arg(long, value_enum, default_value_t = ProtocolArgument::Resp)]
-    protocol: ProtocolArgument,
+    #[arg(long, value_enum, default_value_t = Protocol::Resp)]
+    protocol: Protocol,
     /// Abandon a request and its connection after this time [default: 10000, with --outage 500]
     #[arg(long, value_name = "MS", value_parser = values::milliseconds(120_000))]
     timeout_ms: Option<u64>,
@@ -130,31 +130,6 @@ pub struct BenchArguments {
     connection: ConnectionArguments,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
-enum ToArgument {
-    Leader,
-    Spread,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum WorkloadArgument {
-    /// SET; GET
-    Set,
-    /// RPUSH and LPOP in turn, on --keys lists; LINDEX
-    Queue,
-    /// HSET; HGET. --keys counts fields, of which each hash has 100
-    Hash,
-    /// EVALSHA of a script that calls SET, or GET
-    Script,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum ProtocolArgument {
-    Resp,
-    Line,
-}
-
-/// A number from 1 to `max`.
 fn count(max: u64) -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(1..=max)
 }
@@ -190,10 +165,7 @@ pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
     output::print_lines(&[text])?;
     match report.nonsense() {
         0 => Ok(OK),
-        count => {
-            let message = format!("{count} replies were invalid");
-            Err(Failure::new(FAILED, message))
-        }
+        count => Err(Failure::new(FAILED, format!("{count} replies were invalid"))),
     }
 }
 
@@ -242,30 +214,17 @@ fn options(arguments: &BenchArguments, addresses: Vec<String>) -> Result<BenchOp
         until,
         warmup,
         fill: arguments.fill,
-        to: match arguments.to {
-            Some(ToArgument::Leader) => To::Leader,
-            Some(ToArgument::Spread) => To::Spread,
-            None if outage => To::Spread,
-            None => To::Leader,
-        },
-        protocol: match arguments.protocol {
-            ProtocolArgument::Resp => Protocol::Resp,
-            ProtocolArgument::Line => Protocol::Line,
-        },
+        to: arguments.to.unwrap_or(if outage { To::Spread } else { To::Leader }),
+        protocol: arguments.protocol,
         timeout: Duration::from_millis(arguments.timeout_ms.unwrap_or(default_timeout)),
         outage,
         gap: Duration::from_millis(arguments.gap_ms),
         rate: arguments.rate.and_then(NonZeroU64::new),
-        commands: match arguments.workload {
-            WorkloadArgument::Set => Commands::Set,
-            WorkloadArgument::Queue => Commands::Queue,
-            WorkloadArgument::Hash => Commands::Hash,
-            WorkloadArgument::Script => Commands::Script,
-        },
+        commands: arguments.workload,
     })
 }
 
-/// `    3 s     31743 requests/s, 64 connected`, followed by any failures.
+/// For example `    3 s     31743 requests/s, 64 connected`, followed by any failures.
 fn progress_line(progress: &Progress, options: &BenchOptions) -> String {
     let Progress { filling, measuring, elapsed, per_second, failed, connected, gap, silent } =
         progress;

@@ -10,7 +10,6 @@ pub const GAPS_KEPT: usize = 1000;
 pub struct Gap {
     /// Relative to the start of the measurement.
     pub start: Duration,
-    /// Its duration.
     pub length: Duration,
 }
 

@@ -6,15 +6,16 @@
 //! same machine often runs the servers, and a thread per client would compete with them for CPU.
 //! For more load, run two processes. Latency runs from creating a request to reading its reply.
 //!
-//! With a `rate` the loop is *open*: requests are due at fixed times, whatever the
-//! servers do. One that finds no free client waits, and its latency runs from when it was due. So a
-//! stall shows in the latency of every request that it has held up (no *coordinated omission*).
+//! With a `rate` the loop is *open*: requests are due at fixed times, whatever the servers do. A
+//! request waits if no client is free, and its latency counts from when it was due. So a stall
+//! shows in the latency of every request that it has held up (no *coordinated omission*).
 //!
 //! - **Failures are counted, not fatal.** A client that loses its connection tries the next server.
 //!   Every request is counted exactly once: done, refused, unknown, invalid or lost. With
 //!   `outage`, the report also lists the periods in which no write succeeded.
 //! - **Replies are validated.** Every value can be recomputed from its header, so a value that no
-//!   client wrote is detected. Staleness is not; the simulator and the tests check that.
+//!   client wrote is detected. A stale value is not detected; the simulator and the tests check
+//!   for those.
 //! - **It is an ordinary client.** It sends only its [`Commands`], AUTH and, to find the leader,
 //!   STATUS. With [`To::Spread`] it can load any server that speaks RESP.
 //! - **Connecting is not measured.** With TLS or a password, the clock starts when all clients are
@@ -63,7 +64,7 @@ pub(crate) fn measure(
 ) -> Result<Report, RunError> {
     raise_descriptor_limit(options.clients)?;
     let targets = Targets::resolve(&options.addresses, connector, options.to)?;
-    let mut run_phase = |phase: Phase| {
+    let mut run_phase = |options: &BenchOptions, phase: Phase| {
         let stats = Driver::new(options, phase, &targets, stop)?.run(on_progress)?;
         if stats.succeeded() == 0 {
             let trouble = stats.failures.to_string();
@@ -73,9 +74,9 @@ pub(crate) fn measure(
     };
     targets.with_leader_tracking(stop, || {
         if options.fill {
-            run_phase(Phase::fill(options))?;
+            run_phase(&options.for_fill(), Phase::Fill)?;
         }
-        let stats = run_phase(Phase::measure(options))?;
+        let stats = run_phase(options, Phase::Measure)?;
         Ok(Report::new(options, &stats, stop.load(Ordering::Relaxed)))
     })
 }

@@ -3,37 +3,31 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+use clap::ValueEnum;
 use serde::Serialize;
 
 use super::wire::Protocol;
 
-/// Minimum pipeline depth of each client during the fill phase.
+/// The fill phase is not measured, so it pipelines at least this many requests to finish sooner.
 pub const FILL_PIPELINE_MIN: usize = 16;
 
-/// The workload and the servers it is sent to.
+/// The `--help` of `raft-server bench` describes each option.
 #[derive(Clone, Debug)]
 pub struct BenchOptions {
     /// The servers' client addresses, each as host:port.
     pub addresses: Vec<String>,
-    /// Number of connections.
     pub clients: usize,
     /// Requests that each connection keeps in flight.
     pub pipeline: usize,
-    /// Percentage of requests that are reads.
     pub reads_percent: u64,
-    /// Number of distinct keys.
     pub keys: u64,
-    /// Length of each value.
     pub value_bytes: usize,
-    /// When the run ends.
     pub until: Until,
     /// Time under load before measurement starts.
     pub warmup: Duration,
     /// Write every key once before the run.
     pub fill: bool,
-    /// Which servers receive the load.
     pub to: To,
-    /// How requests are encoded.
     pub protocol: Protocol,
     /// A request without a reply after this long counts as lost, and its connection is closed.
     pub timeout: Duration,
@@ -43,27 +37,39 @@ pub struct BenchOptions {
     pub gap: Duration,
     /// Requests per second of an open loop. Without it, the loop is closed.
     pub rate: Option<NonZeroU64>,
-    /// The commands that are sent.
     pub commands: Commands,
 }
 
+impl BenchOptions {
+    /// The options of the fill phase, which writes every key once.
+    pub fn for_fill(&self) -> BenchOptions {
+        BenchOptions {
+            until: Until::Requests(self.keys),
+            warmup: Duration::ZERO,
+            pipeline: self.pipeline.max(FILL_PIPELINE_MIN),
+            reads_percent: 0,
+            rate: None,
+            ..self.clone()
+        }
+    }
+}
+
 /// The commands for writes and for reads.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Commands {
-    /// SET and GET.
+    /// SET; GET
     #[default]
     Set,
-    /// RPUSH and LPOP in turn, and LINDEX.
+    /// RPUSH and LPOP in turn, on --keys lists; LINDEX
     Queue,
-    /// HSET and HGET. Each key of the other workloads is a field, and a hash has a hundred.
+    /// HSET; HGET. --keys counts fields, of which each hash has 100
     Hash,
-    /// EVALSHA of a script that calls SET or GET.
+    /// EVALSHA of a script that calls SET, or GET
     Script,
 }
 
-/// The stop condition of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
     /// After measuring for this long.
@@ -73,7 +79,7 @@ pub enum Until {
 }
 
 /// Which servers receive the load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum To {
     /// The leader. Clients reconnect when it changes.

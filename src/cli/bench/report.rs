@@ -39,7 +39,7 @@ use serde::Serialize;
 
 use super::gaps::Gap;
 use super::options::{BenchOptions, Commands, To};
-use super::stats::Stats;
+use super::stats::{FailedConnections, FailedRequests, Stats};
 use super::wire::Protocol;
 
 /// The result of a run. `Display` prints the table.
@@ -64,10 +64,10 @@ pub struct Report {
     writes: Option<Latencies>,
     reads: Option<Latencies>,
     reads_absent: u64,
-    errors: Errors,
+    errors: FailedRequests,
     unfinished: u64,
     unsent: u64,
-    connections: Connections,
+    connections: FailedConnections,
     examples: BTreeMap<&'static str, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outage: Option<Outage>,
@@ -82,21 +82,6 @@ struct Latencies {
     p99: f64,
     p99_9: f64,
     max: f64,
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Errors {
-    refused: u64,
-    unknown: u64,
-    lost: u64,
-    wrong: u64,
-    nonsense: u64,
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Connections {
-    cut: u64,
-    not_made: u64,
 }
 
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -145,16 +130,10 @@ impl Report {
             writes: kind(&stats.writes),
             reads: kind(&stats.reads),
             reads_absent: stats.reads_absent,
-            errors: Errors {
-                refused: failures.refused,
-                unknown: failures.unknown,
-                lost: failures.lost,
-                wrong: failures.wrong,
-                nonsense: failures.nonsense,
-            },
+            errors: failures.requests,
             unfinished: stats.unfinished,
             unsent: stats.unsent,
-            connections: Connections { cut: failures.cut, not_made: failures.not_connected },
+            connections: failures.connections,
             examples: failures.examples.clone(),
             outage: options.outage.then(|| Outage::of(options, stats)),
         }
@@ -165,7 +144,6 @@ impl Report {
         self.errors.nonsense
     }
 
-    /// The report as one JSON object.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).expect("a report serializes to JSON")
     }
@@ -191,7 +169,7 @@ impl Outage {
     }
 }
 
-/// `312.4 ms from 03:12:44.120Z, second 3.402`: UTC, like the servers' logs.
+/// For example `312.4 ms from 03:12:44.120Z, second 3.402`. The time is UTC, as in a server's log.
 impl fmt::Display for GapReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let GapReport { start_s, start_unix_ms, length_ms } = self;
@@ -284,10 +262,8 @@ impl fmt::Display for Report {
             self.seconds,
             if self.interrupted { ", then stopped" } else { "" }
         )?;
-        let headings = ["latency ms", "count", "mean", "p50", "p90", "p99", "p99.9", "max"];
-        let [name, count, rest @ ..] = headings;
-        write!(f, "{name:10} {count:>10}")?;
-        for heading in rest {
+        write!(f, "latency ms {:>10}", "count")?;
+        for heading in ["mean", "p50", "p90", "p99", "p99.9", "max"] {
             write!(f, " {heading:>9}")?;
         }
         writeln!(f)?;
@@ -299,8 +275,8 @@ impl fmt::Display for Report {
         if self.reads_absent > 0 {
             writeln!(f, "           {} reads found no such key", self.reads_absent)?;
         }
-        let Errors { refused, unknown, lost, wrong, nonsense } = self.errors;
-        let Connections { cut, not_made } = self.connections;
+        let FailedRequests { refused, unknown, lost, wrong, nonsense } = self.errors;
+        let FailedConnections { cut, not_made } = self.connections;
         write!(
             f,
             "errors     refused {refused}, wrong {wrong}: not executed; unknown {unknown}, lost \

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 const NANOS_PER_SECOND: u128 = 1_000_000_000;
 
-/// It holds no requests, so falling behind costs no memory.
+/// Only counts the requests, so a backlog of overdue ones takes no memory.
 pub struct Schedule {
     rate: NonZeroU64,
     start: Instant,
@@ -17,7 +17,7 @@ impl Schedule {
         Schedule { rate, start, sent: 0 }
     }
 
-    /// When the next request is due, or was.
+    /// The time at which the next request is due. It may be in the past.
     pub fn next_due(&self) -> Instant {
         let nanos = u128::from(self.sent) * NANOS_PER_SECOND / u128::from(self.rate.get());
         self.start + Duration::from_nanos(nanos as u64)
@@ -27,7 +27,6 @@ impl Schedule {
         self.sent += 1;
     }
 
-    /// The number of requests that are overdue.
     pub fn overdue(&self, now: Instant) -> u64 {
         let due = (now - self.start).as_nanos() * u128::from(self.rate.get()) / NANOS_PER_SECOND;
         (due as u64).saturating_sub(self.sent)

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
 use hdrhistogram::Histogram;
+use serde::Serialize;
 
 use super::gaps::Gaps;
 use super::wire::ErrorClass;
@@ -38,25 +39,34 @@ pub struct Stats {
     pub elapsed: Duration,
 }
 
-/// Failure counts. The names are those of the report.
 #[derive(Clone, Debug, Default)]
 pub struct Failures {
+    pub requests: FailedRequests,
+    pub connections: FailedConnections,
+    /// The first message of each kind of failure.
+    pub examples: BTreeMap<&'static str, String>,
+}
+
+/// The names are those of the report.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct FailedRequests {
     /// Error replies: not executed, safe to retry.
     pub refused: u64,
     /// Error replies: possibly executed.
     pub unknown: u64,
+    /// The connection ended before the reply.
+    pub lost: u64,
     /// Error replies: the request was invalid.
     pub wrong: u64,
-    /// Invalid replies.
+    /// Replies that no correct store could have sent.
     pub nonsense: u64,
-    /// Requests whose connection ended before the reply.
-    pub lost: u64,
-    /// Connections that failed or timed out.
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct FailedConnections {
+    /// Established connections that failed or timed out.
     pub cut: u64,
-    /// Failed connection attempts.
-    pub not_connected: u64,
-    /// The first message of each kind of failure.
-    pub examples: BTreeMap<&'static str, String>,
+    pub not_made: u64,
 }
 
 impl Stats {
@@ -91,11 +101,11 @@ impl Stats {
                     self.gaps.record_success(now);
                 }
             }
-            Outcome::Failed(ErrorClass::Refused) => self.failures.refused += 1,
-            Outcome::Failed(ErrorClass::Unknown) => self.failures.unknown += 1,
-            Outcome::Failed(ErrorClass::InvalidRequest) => self.failures.wrong += 1,
-            Outcome::InvalidReply => self.failures.nonsense += 1,
-            Outcome::Lost => self.failures.lost += 1,
+            Outcome::Failed(ErrorClass::Refused) => self.failures.requests.refused += 1,
+            Outcome::Failed(ErrorClass::Unknown) => self.failures.requests.unknown += 1,
+            Outcome::Failed(ErrorClass::InvalidRequest) => self.failures.requests.wrong += 1,
+            Outcome::InvalidReply => self.failures.requests.nonsense += 1,
+            Outcome::Lost => self.failures.requests.lost += 1,
         }
     }
 
@@ -118,10 +128,10 @@ impl Stats {
 
 impl Failures {
     pub fn failed_requests(&self) -> u64 {
-        self.refused + self.unknown + self.wrong + self.nonsense + self.lost
+        let FailedRequests { refused, unknown, lost, wrong, nonsense } = self.requests;
+        refused + unknown + lost + wrong + nonsense
     }
 
-    /// Keeps the first message of each kind.
     pub fn keep_example(&mut self, kind: &'static str, text: impl FnOnce() -> String) {
         self.examples.entry(kind).or_insert_with(text);
     }
@@ -129,14 +139,14 @@ impl Failures {
 
 impl fmt::Display for Failures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Failures { refused, unknown, wrong, nonsense, lost, cut, not_connected, examples } =
-            self;
+        let FailedRequests { refused, unknown, lost, wrong, nonsense } = self.requests;
+        let FailedConnections { cut, not_made } = self.connections;
         write!(
             f,
             "refused {refused}, unknown {unknown}, lost {lost}, wrong {wrong}, nonsense \
-             {nonsense}; connections cut {cut}, not made {not_connected}"
+             {nonsense}; connections cut {cut}, not made {not_made}"
         )?;
-        for (kind, text) in examples {
+        for (kind, text) in &self.examples {
             write!(f, "; {kind}, first: {text}")?;
         }
         Ok(())
@@ -173,7 +183,7 @@ mod tests {
             assert_eq!(stats.completed(), number as u64 + 1);
         }
         assert_eq!((stats.writes.len(), stats.reads.len(), stats.reads_absent), (1, 2, 1));
-        let Failures { refused, unknown, wrong, nonsense, lost, .. } = stats.failures;
+        let FailedRequests { refused, unknown, wrong, nonsense, lost } = stats.failures.requests;
         assert_eq!([refused, unknown, wrong, nonsense, lost], [1, 1, 1, 1, 1]);
         assert_eq!(stats.succeeded(), 3);
     }

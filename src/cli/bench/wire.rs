@@ -1,11 +1,11 @@
 //! Encodes requests and parses their replies, in RESP or the line protocol.
 //!
-//! Unlike `connector::resp`, this neither blocks nor allocates: one thread drives every connection.
+//! Unlike `client::resp`, this neither blocks nor allocates: one thread drives every connection.
 
+use clap::ValueEnum;
 use serde::Serialize;
 
-/// How requests are encoded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
     /// Arrays of bulk strings, as Redis clients send them.
@@ -22,7 +22,7 @@ pub enum BorrowedReply<'a> {
     Integer(&'a [u8]),
     /// No such key.
     Nil,
-    /// `-CODE prose`, without the sign.
+    /// The error code and its message, without the leading `-`.
     Error(&'a [u8]),
 }
 
@@ -77,8 +77,8 @@ impl Protocol {
         self.begin_request(&[b"SET", key], Some(value_bytes), output);
     }
 
-    /// Writes a request up to its terminator, or up to its value if it has one. No word has `"` or
-    /// `\`.
+    /// Writes a request up to its terminator, or up to its value if it has one. Nothing is escaped,
+    /// so no word may contain `"` or `\`.
     pub(super) fn begin_request(
         self,
         words: &[&[u8]],
@@ -121,7 +121,6 @@ impl Protocol {
         output.extend_from_slice(if self == Protocol::Resp { b"\r\n" } else { b"\n" });
     }
 
-    /// Writes a GET.
     pub fn get(self, key: &[u8], output: &mut Vec<u8>) {
         self.begin_request(&[b"GET", key], None, output);
         self.end_set(output);

@@ -17,11 +17,10 @@ const FIELDS_PER_HASH: u64 = 100;
 const SCRIPT: &str = "if ARGV[1] then return redis.call('SET', KEYS[1], ARGV[1]) end \
     return redis.call('GET', KEYS[1])";
 
-/// A request in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     pub sent_at: Instant,
-    /// The start of its latency. In an open loop, it may have been sent later.
+    /// Latency counts from here. In an open loop, this may be earlier than `sent_at`.
     pub due_at: Instant,
     pub is_read: bool,
     pub is_pop: bool,
@@ -34,14 +33,12 @@ impl Request {
     }
 }
 
-/// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// A write succeeded, or a read found the key.
     Done,
     /// A read found no such key.
     Absent,
-    /// The reply was an error.
     Failed(ErrorClass),
     /// The connection ended before the reply. The request may have been executed (§8).
     Lost,
@@ -65,7 +62,7 @@ pub struct Workload {
     key_prefix: Vec<u8>,
     /// Scratch buffer for the current key.
     key: Vec<u8>,
-    /// The queue that the next write pops from, because the last one has pushed to it.
+    /// The queue that the last write has pushed to. The next write pops from it.
     pushed: Option<u64>,
     script_digest: String,
 }
@@ -103,7 +100,6 @@ impl Workload {
         self.budget
     }
 
-    /// Limits the number of requests.
     pub fn with_budget(self, budget: u64) -> Workload {
         Workload { budget, ..self }
     }
@@ -113,8 +109,8 @@ impl Workload {
         Workload { sequential: true, ..self }
     }
 
-    /// Appends the next request to `output`; `None` if there are no more. `is_first` on its
-    /// connection, a script is sent as text, which also stores it.
+    /// Appends the next request to `output`; `None` if there are no more. The first request on a
+    /// connection sends the script with EVAL, so that the later ones can use EVALSHA.
     pub fn next_request(
         &mut self,
         now: Instant,
@@ -173,7 +169,7 @@ impl Workload {
                 Outcome::Done
             }
             BorrowedReply::Nil if request.is_read => Outcome::Absent,
-            // It has overtaken its push, which was sent on another connection.
+            // The pop has overtaken its push, which was sent on another connection.
             BorrowedReply::Nil if request.is_pop => Outcome::Done,
             BorrowedReply::Text(b"OK") if !returns_value && !returns_count => Outcome::Done,
             BorrowedReply::Integer(_) if !returns_value && returns_count => Outcome::Done,

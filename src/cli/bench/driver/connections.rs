@@ -1,4 +1,4 @@
-//! The life of a client's connection: connect, TLS handshake and AUTH, requests, close, back off.
+//! The states of a client's connection: connect, TLS handshake and AUTH, requests, close, back off.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -14,12 +14,11 @@ use crate::cli::client::{AUTH_TIMEOUT, Rejection};
 /// delay would take CPU from the servers being measured.
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(5);
 
-/// Delay after a failed connection attempt.
 const CONNECT_FAILED_BACKOFF: Duration = Duration::from_millis(20);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Connections that are set up at once before a phase starts. Servers limit their handshakes.
+/// How many clients connect at once before a phase starts. A server limits its pending handshakes.
 const ESTABLISHING_MAX: usize = 32;
 
 impl Driver<'_> {
@@ -91,7 +90,7 @@ impl Driver<'_> {
     fn on_connect_failed(&mut self, index: usize, reason: &str) {
         let address = self.targets.all[self.clients[index].server].address;
         let failures = &mut self.shared.stats.failures;
-        failures.not_connected += 1;
+        failures.connections.not_made += 1;
         failures.keep_example("not connected", || format!("{address}: {reason}"));
         self.back_off(index, CONNECT_FAILED_BACKOFF);
     }
@@ -104,7 +103,7 @@ impl Driver<'_> {
         if let Closed::Failed(reason) = closed {
             let address = self.targets.all[self.clients[index].server].address;
             let failures = &mut self.shared.stats.failures;
-            failures.cut += 1;
+            failures.connections.cut += 1;
             failures.keep_example("cut", || format!("{address}: {reason}"));
         }
         self.back_off(index, RECONNECT_BACKOFF);
@@ -112,8 +111,8 @@ impl Driver<'_> {
 
     fn back_off(&mut self, index: usize, time: Duration) {
         let client = &mut self.clients[index];
-        // A client that left to follow the leader has not tried its new server yet, so it must not
-        // skip that one.
+        // Go on to the next server only if the chosen one has failed. A client that disconnects to
+        // follow a new leader has not tried that leader yet.
         if client.server == self.targets.choose(index, client.failures) {
             client.failures += 1;
         }

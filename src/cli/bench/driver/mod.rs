@@ -5,7 +5,6 @@ mod connections;
 mod open_loop;
 
 use std::io;
-use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -14,7 +13,7 @@ use mio::{Events, Poll};
 use super::client::{Client, Shared, State};
 use super::error::{BenchError, RunError, STALL_TIMEOUT};
 use super::gaps::Gap;
-use super::options::{BenchOptions, FILL_PIPELINE_MIN, Until};
+use super::options::{BenchOptions, Until};
 use super::schedule::Schedule;
 use super::stats::Stats;
 use super::targets::{Leadership, Targets};
@@ -27,54 +26,25 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(5);
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A phase starts without some clients if none has connected for this long. That leaves time to
-/// give up on one server and to reach the next.
+/// If no further client has connected for this long, the phase starts without the missing ones. It
+/// is long enough for a client to give up on one server and to reach the next.
 const PREPARE_TIMEOUT: Duration = AUTH_TIMEOUT.saturating_add(Duration::from_secs(2));
 
 const READ_BYTES_MAX: usize = 256 * 1024;
 
 const EVENTS_MAX: usize = 1024;
 
-/// A phase of a run: the optional fill, or the measurement with its warm-up.
-pub struct Phase {
-    until: Until,
-    warmup: Duration,
-    pipeline: usize,
-    reads_percent: u64,
-    is_fill: bool,
-    rate: Option<NonZeroU64>,
-}
-
-impl Phase {
-    /// Writes every key once.
-    pub fn fill(options: &BenchOptions) -> Phase {
-        Phase {
-            until: Until::Requests(options.keys),
-            warmup: Duration::ZERO,
-            pipeline: options.pipeline.max(FILL_PIPELINE_MIN),
-            reads_percent: 0,
-            is_fill: true,
-            rate: None,
-        }
-    }
-
-    /// Runs the workload that the options describe.
-    pub fn measure(options: &BenchOptions) -> Phase {
-        Phase {
-            until: options.until,
-            warmup: options.warmup,
-            pipeline: options.pipeline,
-            reads_percent: options.reads_percent,
-            is_fill: false,
-            rate: options.rate,
-        }
-    }
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    /// Writes every key once, in order.
+    Fill,
+    /// The warm-up, and then the measurement.
+    Measure,
 }
 
 /// A progress report, issued once a second.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Whether this is the fill phase.
     pub filling: bool,
     /// Whether the warm-up is over.
     pub measuring: bool,
@@ -84,7 +54,6 @@ pub struct Progress {
     pub per_second: f64,
     /// Requests that failed so far.
     pub failed: u64,
-    /// Clients that are connected.
     pub connected: usize,
     /// The longest write outage since the last report, if one reached `gap`.
     pub gap: Option<Gap>,
@@ -103,8 +72,8 @@ pub struct Driver<'a> {
     poll: Poll,
     /// Present in an open loop, once the clients are connected.
     schedule: Option<Schedule>,
-    /// The client that an open loop has tried last.
-    next_client: usize,
+    /// In an open loop, the clients take turns, and this one was tried last.
+    last_client: usize,
     /// The result of the leader search as of the last sweep.
     leadership: Leadership,
     start: Instant,
@@ -113,9 +82,9 @@ pub struct Driver<'a> {
     last_report: (Instant, u64),
     /// When the count of completed requests last grew, and that count.
     last_completion: (Instant, u64),
-    /// Whether the clients are still connecting, and send no requests.
+    /// The clients are still connecting, and send no requests yet.
     is_preparing: bool,
-    /// The message that ends the run.
+    /// Set when a server denies a client, which ends the run.
     denial: Option<String>,
 }
 
@@ -127,12 +96,12 @@ impl<'a> Driver<'a> {
         stop: &'a AtomicBool,
     ) -> Result<Driver<'a>, BenchError> {
         let BenchOptions { protocol, keys, value_bytes, clients, .. } = *options;
-        let mut workload = Workload::new(protocol, keys, value_bytes, phase.reads_percent)
+        let mut workload = Workload::new(protocol, keys, value_bytes, options.reads_percent)
             .with_commands(options.commands);
-        if let Until::Requests(requests) = phase.until {
+        if let Until::Requests(requests) = options.until {
             workload = workload.with_budget(requests);
         }
-        if phase.is_fill {
+        if phase == Phase::Fill {
             workload = workload.sequential();
         }
         let now = Instant::now();
@@ -140,12 +109,12 @@ impl<'a> Driver<'a> {
             workload,
             stats: Stats::new(now, options.gap),
             protocol,
-            pipeline: phase.pipeline,
-            is_open_loop: phase.rate.is_some(),
+            pipeline: options.pipeline,
+            is_open_loop: options.rate.is_some(),
             buffer: vec![0; READ_BYTES_MAX],
         };
         Ok(Driver {
-            measuring: phase.warmup.is_zero(),
+            measuring: options.warmup.is_zero(),
             is_preparing: !targets.connector.is_plain() || shared.is_open_loop,
             phase,
             targets,
@@ -159,7 +128,7 @@ impl<'a> Driver<'a> {
             last_report: (now, 0),
             last_completion: (now, 0),
             schedule: None,
-            next_client: 0,
+            last_client: 0,
             denial: None,
         })
     }
@@ -180,7 +149,7 @@ impl<'a> Driver<'a> {
                 swept_at = now;
                 self.sweep(now);
             }
-            if !self.measuring && now - self.start >= self.phase.warmup {
+            if !self.measuring && now - self.start >= self.options.warmup {
                 self.measuring = true;
                 self.reset_stats(now);
             }
@@ -197,7 +166,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Runs until all clients are connected, or until no more get a connection.
+    /// Runs until all clients are connected, or until [`PREPARE_TIMEOUT`] passes without progress.
     fn connect_all(&mut self, events: &mut Events) -> Result<(), RunError> {
         let (mut most, mut grew_at) = (0, self.start);
         while most < self.clients.len() && grew_at.elapsed() < PREPARE_TIMEOUT {
@@ -217,11 +186,11 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Starts the clock, and then the requests of the clients that are connected.
+    /// Starts the clock, and lets the connected clients send their first requests.
     fn begin(&mut self) {
         (self.is_preparing, self.start) = (false, Instant::now());
         self.reset_stats(self.start);
-        self.schedule = self.phase.rate.map(|rate| Schedule::new(rate, self.start));
+        self.schedule = self.options.rate.map(|rate| Schedule::new(rate, self.start));
         for index in 0..self.clients.len() {
             if matches!(self.clients[index].state, State::Connected(_)) {
                 self.on_ready(index);
@@ -247,10 +216,10 @@ impl<'a> Driver<'a> {
 
     fn is_over(&mut self, now: Instant) -> Result<bool, BenchError> {
         if self.stop.load(Ordering::Relaxed) {
-            let nothing_yet = !self.measuring || self.phase.is_fill;
+            let nothing_yet = !self.measuring || self.phase == Phase::Fill;
             return if nothing_yet { Err(BenchError::Stopped) } else { Ok(true) };
         }
-        match self.phase.until {
+        match self.options.until {
             Until::Elapsed(time) => {
                 Ok(self.measuring && now - self.shared.stats.started_at >= time)
             }
@@ -260,12 +229,8 @@ impl<'a> Driver<'a> {
                     self.last_completion = (now, completed);
                 }
                 if now - self.last_completion.0 > STALL_TIMEOUT {
-                    let summary = self.shared.stats.failures.to_string();
-                    return Err(BenchError::Silence {
-                        ended: completed,
-                        requests,
-                        trouble: summary,
-                    });
+                    let trouble = self.shared.stats.failures.to_string();
+                    return Err(BenchError::Silence { ended: completed, requests, trouble });
                 }
                 Ok(completed >= requests)
             }
@@ -276,7 +241,7 @@ impl<'a> Driver<'a> {
         let done = self.shared.stats.succeeded();
         let (before, done_before) = std::mem::replace(&mut self.last_report, (now, done));
         Progress {
-            filling: self.phase.is_fill,
+            filling: self.phase == Phase::Fill,
             measuring: self.measuring,
             elapsed: now - self.shared.stats.started_at,
             per_second: (done - done_before) as f64 / (now - before).as_secs_f64(),

@@ -16,8 +16,8 @@ impl Driver<'_> {
             && schedule.next_due() <= now
             && full_clients < self.clients.len()
         {
-            self.next_client = (self.next_client + 1) % self.clients.len();
-            let client = &mut self.clients[self.next_client];
+            self.last_client = (self.last_client + 1) % self.clients.len();
+            let client = &mut self.clients[self.last_client];
             if !client.can_take_request(&self.shared) {
                 full_clients += 1;
                 continue;
@@ -28,12 +28,13 @@ impl Driver<'_> {
             schedule.advance();
             full_clients = 0;
             if let Err(closed) = client.send() {
-                self.on_closed(self.next_client, &closed);
+                self.on_closed(self.last_client, &closed);
             }
         }
         let next_due = self.schedule.as_ref().map(|schedule| schedule.next_due());
         let Some(next_due) = next_due.filter(|due| *due > now) else { return POLL_TIMEOUT };
-        // The timeout of `mio` is in whole milliseconds, which would be added to each latency.
+        // `mio` rounds its timeout up to a millisecond, and that delay would count as latency. So
+        // this waits on its descriptor with a finer timeout.
         let wait = next_due.saturating_duration_since(Instant::now()).min(POLL_TIMEOUT);
         let wait = Timespec { tv_sec: 0, tv_nsec: wait.subsec_nanos().into() };
         let _maybe_interrupted =
