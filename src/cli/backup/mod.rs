@@ -8,7 +8,6 @@ mod download;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use crate::cli::client::Connector;
 use crate::config::is_standard_stream;
 use crate::storage::snapshot::Header;
 use clap::Args;

@@ -134,6 +134,8 @@ pub(super) fn is_empty(path: &Path) -> Result<bool, DirectoryError> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use tempfile::TempDir;
 
     use super::super::layout::JOURNAL;
