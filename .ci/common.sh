@@ -3,16 +3,22 @@
 
 section() { printf '\n==== %s (at %d s) ====\n' "$*" "$SECONDS"; }
 
-# Installs those of the given Debian packages that are missing.
-install_packages() {
-    local package missing='' sudo=''
+as_root() { if [[ $(id -u) == 0 ]]; then "$@"; else sudo "$@"; fi; }
+
+# Prints those of the given Debian packages that are not installed.
+missing_packages() {
+    local package
     for package in "$@"; do
         dpkg-query --show --showformat '${Status}' "$package" 2>/dev/null |
-            grep -q 'ok installed' || missing+=" $package"
+            grep -q 'ok installed' || echo "$package"
     done
+}
+
+install_packages() {
+    local missing
+    missing=$(missing_packages "$@")
     [[ -n $missing ]] || return 0
-    [[ $(id -u) == 0 ]] || sudo=sudo
-    $sudo apt-get update
+    as_root apt-get update
     # shellcheck disable=SC2086 # one word per package
-    $sudo apt-get install --yes --no-install-recommends $missing
+    as_root apt-get install --yes --no-install-recommends $missing
 }

@@ -136,12 +136,15 @@ def main():
     parser.add_argument("names", nargs="*", help=", ".join(WORKLOADS))
     parser.add_argument("--jobs", type=int, help="default: 30, or 10000 with --kills")
     parser.add_argument("--kills", action="store_true", help="kill a server every few seconds")
+    parser.add_argument("--install", action="store_true", help="only install the libraries")
     arguments = parser.parse_args()
     available = WITH_SENTINEL if arguments.kills else list(WORKLOADS)
     if not set(arguments.names) <= set(available):
         parser.error(f"choose among {', '.join(available)}")
     names = arguments.names or available
     install()
+    if arguments.install:
+        return 0
     if arguments.kills:
         return not all([run_with_kills(name, arguments.jobs or 10_000) for name in names])
     return not run_together(names, arguments.jobs or 30)
