@@ -90,10 +90,8 @@ fn a_cluster_becomes_secure_with_its_data_and_stays_secure_until_it_is_cleaned()
     let mode = fs::metadata(data.join("password")).expect("a file").permissions().mode();
     assert!(mode & 0o777 == 0o600 && password.len() > 32);
     let output = &running.output;
-    assert!(
-        output.contains("redis-cli --tls --cacert")
-            && output.contains("my checkout/data/3/tls/ca.pem'")
-    );
+    let command = format!("redis-cli --tls --cacert '{}'", data.join("tls/ca.pem").display());
+    assert!(output.contains(&command), "{output}");
     assert!(!output.contains(password.trim()) && !output.contains("WARNING"), "{output}");
     assert!(running.call(&plain, "GET color").contains("TLS"));
     assert!(running.call(&with_tls(&data), "GET color").starts_with("-NOAUTH"));

@@ -10,7 +10,7 @@ pub const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A run with a fixed number of requests fails if none completes for this long.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a run produced no report. This is separate from [`BenchError`], which is released and cannot grow.
+/// Why a run produced no report. It wraps [`BenchError`], which is released and cannot grow.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RunError {
