@@ -3,7 +3,6 @@
 use serde::Serialize;
 
 use crate::raft::message::{AppendEntries, AppendEntriesReply, Message, RequestVote};
-use crate::server::gateway::message::PeerMessage;
 
 /// A message between servers, without the contents of its entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -46,30 +45,6 @@ impl MessageSummary {
             Message::Settled(it) => Self::new("FullyReplicated", format!("index={}", it.index)),
         };
         MessageSummary { term: Some(message.term().0), ..summary }
-    }
-
-    /// Summarizes a forwarded write or a ReadIndex message. The gateways' others are not shown.
-    pub(crate) fn of_gateway(message: &PeerMessage) -> Option<MessageSummary> {
-        let refusal =
-            |kind| MessageSummary { is_refusal: true, ..Self::new(kind, "refused".into()) };
-        Some(match message {
-            PeerMessage::Forward { commands, .. } => {
-                let text = format!("writes={}", commands.len());
-                MessageSummary { entries: commands.len(), ..Self::new("Forward", text) }
-            }
-            PeerMessage::ForwardRefused { .. } => refusal("ForwardReply"),
-            PeerMessage::ReadQuestion { .. } => Self::new("ReadIndex", String::new()),
-            PeerMessage::ReadAnswer { read_index, .. } => {
-                Self::new("ReadIndexReply", format!("index={read_index}"))
-            }
-            PeerMessage::ReadRefused { .. } => refusal("ReadIndexReply"),
-            PeerMessage::StateHash { .. }
-            | PeerMessage::Space(_)
-            | PeerMessage::Budget(_)
-            | PeerMessage::TermStart(_)
-            | PeerMessage::LogTime { .. }
-            | PeerMessage::TimeCorrection { .. } => return None,
-        })
     }
 
     /// A message without a term.

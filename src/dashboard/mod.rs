@@ -6,7 +6,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `state.rs` | what is shown of a server |
-//! | `message.rs` | what is shown of a message |
+//! | `message.rs`, `gateway_message.rs` | what is shown of a message |
 //! | `narration.rs` | a sentence for each event, with its rule and its section of the paper |
 //! | `recording.rs` | a run as a list of steps |
 //! | `page.rs` | a recording as one self-contained page |
@@ -14,6 +14,7 @@
 //! | `web/` | the pages. `web/shared/types.js` describes the JSON |
 
 pub mod assets;
+mod gateway_message;
 mod message;
 mod narration;
 mod page;

@@ -1,4 +1,5 @@
-//! The small server is a package of its own. This makes `cargo test` run its tests too.
+//! The small server and `tests/core` are packages of their own. This makes `cargo test` run their
+//! tests too.
 
 use std::fs;
 use std::path::Path;
@@ -7,10 +8,11 @@ use std::process::Command;
 const LINES_MAX: usize = 1500;
 
 #[test]
-fn the_tests_of_the_small_server_pass() {
+fn the_tests_of_the_packages_that_include_the_core_pass() {
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("the target directory");
     let output = Command::new(env!("CARGO"))
-        .args(["test", "--package", "raft-mini", "--profile", "mini", "--target-dir"])
+        .args(["test", "--package", "raft-mini", "--package", "core-tests"])
+        .args(["--profile", "mini", "--target-dir"])
         .arg(target)
         .output()
         .expect("run cargo");

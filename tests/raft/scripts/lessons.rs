@@ -45,7 +45,7 @@ const CAPTION_CHARACTERS_MAX: usize = 400;
 
 #[test]
 fn the_lessons_are_what_the_core_does_with_their_scripts() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(crate::ROOT);
     let scripts = root.join("tests/raft/scripts/lessons");
     assert_eq!(scripts_below(&scripts).len(), LESSONS.len(), "each script is in LESSONS");
     let (mut files, mut index) = (Vec::new(), Vec::new());
@@ -69,7 +69,7 @@ fn the_lessons_are_what_the_core_does_with_their_scripts() {
             None => stale.push(file),
         }
     }
-    let update = "UPDATE_GOLDEN=1 cargo test --test raft scripts";
+    let update = "UPDATE_GOLDEN=1 cargo test -p core-tests scripts";
     assert!(stale.is_empty(), "{stale:?} are out of date. Run {update}, and check the captions");
 }
 

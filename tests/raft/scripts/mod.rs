@@ -7,7 +7,7 @@
 //!
 //! The scripts in `lessons/` are also the dashboard's lessons: see `lessons.rs`.
 //!
-//! To record the output again: `UPDATE_GOLDEN=1 cargo test --test raft scripts`.
+//! To record the output again: `UPDATE_GOLDEN=1 cargo test -p core-tests scripts`.
 
 mod cluster;
 mod commands;
@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 
 #[test]
 fn every_script_matches_its_recorded_output() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/raft/scripts");
+    let folder = Path::new(crate::ROOT).join("tests/raft/scripts");
     let update = env::var_os("UPDATE_GOLDEN").is_some();
     let scripts = scripts_below(&folder);
     assert!(scripts.len() >= 10, "the scripts are in {}", folder.display());
@@ -44,7 +44,7 @@ fn every_script_matches_its_recorded_output() {
     }
     assert!(
         failures.is_empty(),
-        "{failures}\nIf that is right: UPDATE_GOLDEN=1 cargo test --test raft scripts"
+        "{failures}\nIf that is right: UPDATE_GOLDEN=1 cargo test -p core-tests scripts"
     );
 }
 
