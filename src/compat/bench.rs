@@ -1,5 +1,4 @@
 //! The released way to run the load generator.
-#![allow(missing_docs)]
 
 use std::num::NonZeroU64;
 use std::sync::atomic::AtomicBool;
@@ -8,8 +7,7 @@ use std::time::Duration;
 pub use crate::cli::bench::*;
 use crate::cli::client::Connector;
 
-#[deprecated(note = "use `ADDRESSES_MAX`")]
-pub const PLACES_MAX: usize = ADDRESSES_MAX;
+deprecated!(pub const PLACES_MAX: usize => ADDRESSES_MAX);
 
 #[derive(Clone, Debug)]
 pub struct Options {

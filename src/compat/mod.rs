@@ -7,7 +7,10 @@
 //!
 //! Each module here is named after the module whose released items it holds. That module re-exports
 //! them in one hidden line, such as `pub use crate::compat::kv::*`. The modules that releases had
-//! at the top of the crate are in [`root`].
+//! at the top of the crate are in `root`.
+
+#[macro_use]
+mod macros;
 
 pub(crate) mod config;
 pub(crate) mod kv;

@@ -1,7 +1,5 @@
 //! Names from release 0.1.0 that programs may still import.
 
-#![allow(missing_docs)]
-
 pub use self::ShutdownReason as Ending;
 use crate::config::Effective;
 use crate::node::error::Diverged;

@@ -1,6 +1,7 @@
-//! Names from earlier releases. Nothing else in the crate uses them.
+//! Former names in the core.
 //!
-//! Each inner module is re-exported, hidden, by the module that used to define its items.
+//! The small server compiles the core without them, so `mini/lib.rs` has an empty module for each
+//! of the inner modules here.
 
 use std::hash::Hasher;
 
@@ -10,15 +11,15 @@ use crate::raft::progress::{Progress, SnapshotTransfer};
 use crate::raft::quorum::Membership;
 use crate::raft::timer::Rng;
 use crate::raft::types::{Index, ServerId, Timestamp};
-use crate::raft::{ElectionTimer, Options, Raft, ReadOutcome, Refused, Snapshots};
+use crate::raft::{
+    DISK_STALL_TIMEOUTS, ElectionTimer, Options, Raft, ReadOutcome, Refused, Snapshots,
+};
 
 pub use crate::raft::{
     PendingReplies as Owed, PendingSnapshotReply as OwedInstall, ReadOutcome as DoneRead,
 };
 
-#[deprecated(note = "use `DISK_STALL_TIMEOUTS`")]
-#[doc(hidden)]
-pub const DISK_PATIENCE: u32 = crate::raft::DISK_STALL_TIMEOUTS;
+deprecated!(pub const DISK_PATIENCE: u32 => DISK_STALL_TIMEOUTS);
 
 pub(crate) mod membership {
     pub use crate::raft::membership::Learner as Joining;
@@ -35,7 +36,6 @@ pub(crate) mod read_index {
 pub(crate) mod types {
     pub use crate::raft::types::Timestamp as Stamp;
 
-    #[doc(hidden)]
     pub mod sharing {
         #[deprecated(note = "commands are always copied; call `read` directly")]
         pub fn sharing<T>(_memory: &byteview::ByteView, read: impl FnOnce() -> T) -> T {
@@ -44,140 +44,56 @@ pub(crate) mod types {
     }
 }
 
-#[doc(hidden)]
 impl Raft {
-    #[deprecated(note = "use `set_free_space`")]
-    pub fn set_room(&mut self, bytes: u64) {
-        self.set_free_space(bytes);
-    }
-
-    #[deprecated(note = "use `free_bytes`")]
-    pub fn room_bytes(&self) -> u64 {
-        self.free_bytes()
-    }
-
-    #[deprecated(note = "use `wants_more_space`")]
-    pub fn asks_for_room(&self) -> bool {
-        self.wants_more_space()
-    }
-
-    #[deprecated(note = "use `is_blocked_on_space`")]
-    pub fn waits_for_room(&self) -> bool {
-        self.is_blocked_on_space()
-    }
-
-    #[deprecated(note = "use `follower_out_of_space`")]
-    pub fn ran_out_of_room(&mut self, follower: ServerId, store_bytes: u64) {
-        self.follower_out_of_space(follower, store_bytes);
-    }
-
-    #[deprecated(note = "use `request_step_down`")]
-    pub fn resign(&mut self) -> Result<(), Refused> {
-        self.request_step_down()
-    }
-
-    #[deprecated(note = "use `is_transferring_leadership`")]
-    pub fn is_handing_over(&self) -> bool {
-        self.is_transferring_leadership()
-    }
-
-    #[deprecated(note = "use `learner`")]
-    pub fn joining(&self) -> Option<ServerId> {
-        self.learner()
-    }
-
-    #[deprecated(note = "use `last_timestamp`")]
-    pub fn last_stamp(&self) -> Timestamp {
-        self.last_timestamp()
-    }
-
-    #[deprecated(note = "use `hash_protocol_state`")]
-    pub fn hash_essence(&self, hasher: &mut impl Hasher) {
-        self.hash_protocol_state(hasher);
-    }
-
-    #[deprecated(note = "use `take_remote_read`")]
-    pub fn next_read_of_others(&mut self) -> Option<ReadOutcome> {
-        self.take_remote_read()
-    }
-
-    #[deprecated(note = "use `awaited_heartbeat_seq`")]
-    pub fn round_awaited(&self) -> Option<HeartbeatSeq> {
-        self.awaited_heartbeat_seq()
-    }
-
-    #[deprecated(note = "use `has_snapshot_chunk`")]
-    pub fn has_snapshot_part(&self, to: ServerId) -> bool {
-        self.has_snapshot_chunk(to)
-    }
+    deprecated!(fn set_room(&mut self, bytes: u64) => set_free_space);
+    deprecated!(fn room_bytes(&self) -> u64 => free_bytes);
+    deprecated!(fn asks_for_room(&self) -> bool => wants_more_space);
+    deprecated!(fn waits_for_room(&self) -> bool => is_blocked_on_space);
+    deprecated!(
+        fn ran_out_of_room(&mut self, follower: ServerId, store_bytes: u64) => follower_out_of_space
+    );
+    deprecated!(fn resign(&mut self) -> Result<(), Refused> => request_step_down);
+    deprecated!(fn is_handing_over(&self) -> bool => is_transferring_leadership);
+    deprecated!(fn joining(&self) -> Option<ServerId> => learner);
+    deprecated!(fn last_stamp(&self) -> Timestamp => last_timestamp);
+    deprecated!(fn hash_essence(&self, hasher: &mut impl Hasher) => hash_protocol_state);
+    deprecated!(fn next_read_of_others(&mut self) -> Option<ReadOutcome> => take_remote_read);
+    deprecated!(fn round_awaited(&self) -> Option<HeartbeatSeq> => awaited_heartbeat_seq);
+    deprecated!(fn has_snapshot_part(&self, to: ServerId) -> bool => has_snapshot_chunk);
 }
 
-#[doc(hidden)]
 impl Options {
-    #[deprecated(note = "use `idle_heartbeat_ticks`")]
-    pub fn heartbeat_at_rest_ticks(&self) -> u32 {
-        self.idle_heartbeat_ticks()
-    }
+    deprecated!(fn heartbeat_at_rest_ticks(&self) -> u32 => idle_heartbeat_ticks);
 }
 
-#[doc(hidden)]
 impl Log {
-    #[deprecated(note = "use `last_timestamp`")]
-    pub fn last_stamp(&self) -> Timestamp {
-        self.last_timestamp()
-    }
+    deprecated!(fn last_stamp(&self) -> Timestamp => last_timestamp);
 }
 
-#[doc(hidden)]
 impl Snapshots {
-    #[deprecated(note = "use `membership_being_written`")]
-    pub fn members_frozen(&self) -> &Membership {
-        self.membership_being_written()
-    }
+    deprecated!(fn members_frozen(&self) -> &Membership => membership_being_written);
 }
 
-#[doc(hidden)]
 impl Progress {
-    #[deprecated(note = "use `window_bytes_left`")]
-    pub fn room_bytes(&self, entry_bytes: usize, window_bytes_max: usize) -> Option<usize> {
-        self.window_bytes_left(entry_bytes, window_bytes_max)
-    }
-
-    #[deprecated(note = "use `message_sent`")]
-    pub fn told(&mut self, commit_index: Index, round: HeartbeatSeq) {
-        self.message_sent(commit_index, round);
-    }
+    deprecated!(
+        fn room_bytes(&self, entry_bytes: usize, window_bytes_max: usize)
+            -> Option<usize> => window_bytes_left
+    );
+    deprecated!(fn told(&mut self, commit_index: Index, round: HeartbeatSeq) => message_sent);
 }
 
-#[doc(hidden)]
 impl SnapshotTransfer {
-    #[deprecated(note = "use `next_chunk`")]
-    pub fn next_part(&self, chunk_bytes: u64, window_bytes_max: u64) -> Option<(u64, u64)> {
-        self.next_chunk(chunk_bytes, window_bytes_max)
-    }
-
-    #[deprecated(note = "use `rewind`")]
-    pub fn begin_again(&mut self) {
-        self.rewind();
-    }
+    deprecated!(
+        fn next_part(&self, chunk_bytes: u64, window_bytes_max: u64)
+            -> Option<(u64, u64)> => next_chunk
+    );
+    deprecated!(fn begin_again(&mut self) => rewind);
 }
 
-#[doc(hidden)]
 impl ElectionTimer {
-    #[deprecated(note = "use `fast_retry`")]
-    pub fn hurry(&mut self, rng: &mut Rng) {
-        self.fast_retry(rng);
-    }
-
-    #[deprecated(note = "use `has_fast_retries`")]
-    pub fn may_hurry(&self) -> bool {
-        self.has_fast_retries()
-    }
-
-    #[deprecated(note = "use `fast_retry_is_sooner`")]
-    pub fn is_far(&self) -> bool {
-        self.fast_retry_is_sooner()
-    }
+    deprecated!(fn hurry(&mut self, rng: &mut Rng) => fast_retry);
+    deprecated!(fn may_hurry(&self) -> bool => has_fast_retries);
+    deprecated!(fn is_far(&self) -> bool => fast_retry_is_sooner);
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! Paths and names of earlier releases.
 
-#![allow(missing_docs)]
-
 use std::time::Duration;
 
 use crate::raft::types::ServerId;
@@ -103,84 +101,37 @@ impl Throttle {
         self.run(step)
     }
 
-    #[deprecated(note = "use `sync_interval_bytes`")]
-    pub fn piece_bytes(&self) -> u64 {
-        self.sync_interval_bytes()
-    }
-
-    #[deprecated(note = "use `is_urgent`")]
-    pub fn is_hurried(&self) -> bool {
-        self.is_urgent()
-    }
+    deprecated!(fn piece_bytes(&self) -> u64 => sync_interval_bytes);
+    deprecated!(fn is_hurried(&self) -> bool => is_urgent);
 }
 
-#[doc(hidden)]
 impl<D: Disk> Journal<D> {
-    #[deprecated(note = "use `take_task`")]
-    pub fn take_chore(&mut self) -> Option<SegmentTask> {
-        self.take_task()
-    }
-
-    #[deprecated(note = "use `finish_task`")]
-    pub fn finish_chore(
-        &mut self,
-        result: Result<Option<Spare<D::File>>, JournalError>,
-    ) -> Result<(), JournalError> {
-        self.finish_task(result)
-    }
-
-    #[deprecated(note = "use `run_next_task`")]
-    pub fn do_chore(&mut self) -> Result<bool, JournalError> {
-        self.run_next_task()
-    }
-
-    #[deprecated(note = "use `available_bytes`")]
-    pub fn room_bytes(&self) -> u64 {
-        self.available_bytes()
-    }
-
-    #[deprecated(note = "use `enable_reservation`")]
-    pub fn keep_reserved(&mut self, options: Reservation) {
-        self.enable_reservation(options);
-    }
+    deprecated!(fn take_chore(&mut self) -> Option<SegmentTask> => take_task);
+    deprecated!(
+        fn finish_chore(&mut self, result: Result<Option<Spare<D::File>>, JournalError>)
+            -> Result<(), JournalError> => finish_task
+    );
+    deprecated!(fn do_chore(&mut self) -> Result<bool, JournalError> => run_next_task);
+    deprecated!(fn room_bytes(&self) -> u64 => available_bytes);
+    deprecated!(fn keep_reserved(&mut self, options: Reservation) => enable_reservation);
 }
 
-#[doc(hidden)]
 impl Identity {
-    #[deprecated(note = "use `peer_cluster_name`")]
-    pub fn name_among_peers(&self) -> String {
-        self.peer_cluster_name()
-    }
+    deprecated!(fn name_among_peers(&self) -> String => peer_cluster_name);
 }
 
-#[doc(hidden)]
 impl DataDirectory {
-    #[deprecated(note = "use `known_peers`")]
-    pub fn peers_met(&self) -> Result<KnownPeers, DirectoryError> {
-        self.known_peers()
-    }
-
-    #[deprecated(note = "use `measure_sync_latency`")]
-    pub fn time_a_sync(&self) -> Result<Duration, DirectoryError> {
-        self.measure_sync_latency()
-    }
+    deprecated!(fn peers_met(&self) -> Result<KnownPeers, DirectoryError> => known_peers);
+    deprecated!(fn time_a_sync(&self) -> Result<Duration, DirectoryError> => measure_sync_latency);
 }
 
 #[doc(hidden)]
 impl<D: Disk> KnownPeers<D> {
-    #[deprecated(note = "use `last_seen`")]
-    pub fn last_met(&self, peer: ServerId) -> Option<&PeerIncarnation> {
-        self.last_seen(peer)
-    }
-
-    #[deprecated(note = "use `check_and_record`")]
-    pub fn check_and_remember(
-        &mut self,
-        peer: ServerId,
-        current: PeerIncarnation,
-    ) -> Result<(), PeerIdentityError> {
-        self.check_and_record(peer, current)
-    }
+    deprecated!(fn last_met(&self, peer: ServerId) -> Option<&PeerIncarnation> => last_seen);
+    deprecated!(
+        fn check_and_remember(&mut self, peer: ServerId, current: PeerIncarnation)
+            -> Result<(), PeerIdentityError> => check_and_record
+    );
 
     #[deprecated(note = "use `check_own_history`")]
     pub fn recognise_ourselves(

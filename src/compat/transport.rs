@@ -1,7 +1,5 @@
 //! Paths and names of earlier releases.
 
-#![allow(missing_docs)]
-
 use std::io::Read;
 use std::time::Duration;
 
@@ -48,12 +46,8 @@ pub(crate) mod listener {
     pub use crate::transport::listener::accept_peer as accept_hello;
 }
 
-#[doc(hidden)]
 impl crate::transport::dial::Backoff {
-    #[deprecated(note = "use `next_delay`")]
-    pub fn next_pause(&mut self) -> Duration {
-        self.next_delay()
-    }
+    deprecated!(fn next_pause(&mut self) -> Duration => next_delay);
 }
 
 impl Frame {

@@ -10,7 +10,6 @@ use crate::config::{
 
 /// A [`ClusterFile`] with a fixed set of sections. Newer sections appear only in `present`.
 #[deprecated(note = "use `ClusterFile`")]
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(from = "ClusterFile")]
 pub struct Config {

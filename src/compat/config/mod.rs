@@ -1,6 +1,6 @@
 //! The released types of the configuration. Programs construct and destructure them by naming their
 //! fields, so they get no new ones. Each converts to and from the type that the server uses.
-#![allow(deprecated, missing_docs)]
+#![allow(deprecated)]
 
 mod effective;
 mod file;

@@ -13,7 +13,6 @@ pub use crate::server::gateway::message::{
 
 /// A message between gateways, as it is encoded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub enum GatewayMessage {
     Forward { incarnation: u64, attempt: u64, part: u64, commands: Vec<Command> },
     ForwardRefused { incarnation: u64, attempt: u64 },

@@ -1,5 +1,4 @@
 //! Released types and methods, as adapters over the current ones.
-#![allow(missing_docs)]
 
 pub mod message;
 
@@ -14,7 +13,6 @@ pub use crate::server::gateway::{ClientId, Gateway, Level, Options, Refusal, Slo
 
 /// The result of a request. See the [module documentation](super) for what each kind guarantees.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Answer {
     /// The state machine executed the request. The outcome may be an error.
     Done(Outcome),
@@ -27,7 +25,6 @@ pub enum Answer {
 
 /// An answer and the request it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Answered {
     /// The client to reply to.
     pub client: ClientId,
@@ -157,48 +154,18 @@ impl Gateway {
         self.start_throttled_writes();
     }
 
-    #[deprecated(note = "use `next_read_request`")]
-    pub fn next_question(&mut self) -> Option<u64> {
-        self.next_read_request()
-    }
-
-    #[deprecated(note = "use `register_peer_read`")]
-    pub fn adopt_question(&mut self, from: ServerId, question: ReadRequestId) -> u64 {
-        self.register_peer_read(from, question)
-    }
-
-    #[deprecated(note = "use `all_have_space`")]
-    pub fn all_have_room(&self) -> bool {
-        self.all_have_space()
-    }
-
-    #[deprecated(note = "use `full_server`")]
-    pub fn refuses_for(&self) -> Option<ServerId> {
-        self.full_server()
-    }
-
-    #[deprecated(note = "use `set_full_server`")]
-    pub fn refuse_for_space(&mut self, whose: Option<ServerId>) {
-        self.set_full_server(whose)
-    }
-
-    #[deprecated(note = "use `take_piggybacked_reads`")]
-    pub fn take_reads_behind(&mut self, entry: &Entry) -> Vec<PendingRead> {
-        self.take_piggybacked_reads(entry)
-    }
-
-    #[deprecated(note = "use `is_idle`")]
-    pub fn is_at_rest(&self) -> bool {
-        self.is_idle()
-    }
-
-    #[deprecated(note = "use `is_pending`")]
-    pub fn waits_for(&self, request: RequestId) -> bool {
-        self.is_pending(request)
-    }
-
-    #[deprecated(note = "use `is_leader`")]
-    pub fn leads(&self) -> bool {
-        self.is_leader()
-    }
+    deprecated!(fn next_question(&mut self) -> Option<u64> => next_read_request);
+    deprecated!(
+        fn adopt_question(&mut self, from: ServerId, question: ReadRequestId)
+            -> u64 => register_peer_read
+    );
+    deprecated!(fn all_have_room(&self) -> bool => all_have_space);
+    deprecated!(fn refuses_for(&self) -> Option<ServerId> => full_server);
+    deprecated!(fn refuse_for_space(&mut self, whose: Option<ServerId>) => set_full_server);
+    deprecated!(
+        fn take_reads_behind(&mut self, entry: &Entry) -> Vec<PendingRead> => take_piggybacked_reads
+    );
+    deprecated!(fn is_at_rest(&self) -> bool => is_idle);
+    deprecated!(fn waits_for(&self, request: RequestId) -> bool => is_pending);
+    deprecated!(fn leads(&self) -> bool => is_leader);
 }

@@ -1,5 +1,4 @@
 //! The released request types and their methods, as adapters over `kv::request`.
-#![allow(missing_docs)]
 
 use std::fmt;
 
@@ -204,35 +203,12 @@ display_as!(Write Proposal, Proposal Proposal, Statement Statement);
 display_as!(Command Command, Query Statement);
 
 impl Write {
-    #[deprecated(note = "use `needs_space`")]
-    #[doc(hidden)]
-    pub fn needs_room(&self) -> bool {
-        self.needs_space()
-    }
-
-    #[deprecated(note = "use `allocation_bytes`")]
-    #[doc(hidden)]
-    pub fn made_bytes(&self) -> usize {
-        self.allocation_bytes()
-    }
-
-    #[deprecated(note = "use `coalesce`")]
-    #[doc(hidden)]
-    pub fn join(&mut self, next: &Write) -> bool {
-        self.coalesce(next)
-    }
+    deprecated!(fn needs_room(&self) -> bool => needs_space);
+    deprecated!(fn made_bytes(&self) -> usize => allocation_bytes);
+    deprecated!(fn join(&mut self, next: &Write) -> bool => coalesce);
 }
 
 impl Query {
-    #[deprecated(note = "use `reply_bytes_max`")]
-    #[doc(hidden)]
-    pub fn answer_bytes_max(&self) -> usize {
-        self.reply_bytes_max()
-    }
-
-    #[deprecated(note = "use `coalesce`")]
-    #[doc(hidden)]
-    pub fn join(&mut self, next: &Query) -> bool {
-        self.coalesce(next)
-    }
+    deprecated!(fn answer_bytes_max(&self) -> usize => reply_bytes_max);
+    deprecated!(fn join(&mut self, next: &Query) -> bool => coalesce);
 }

@@ -70,25 +70,21 @@ pub fn touches_only_named_keys(command: &[u8]) -> bool {
 }
 
 #[deprecated(note = "use `low_water_mark`")]
-#[doc(hidden)]
 pub fn floor(command: &[u8]) -> u64 {
     low_water_mark(command)
 }
 
 #[deprecated(note = "use `raise_low_water_mark`")]
-#[doc(hidden)]
 pub fn raise_floor(command: &mut ByteView, floor: u64) {
     raise_low_water_mark(command, floor)
 }
 
 #[deprecated(note = "use `needs_space`")]
-#[doc(hidden)]
 pub fn needs_room(bytes: &[u8]) -> bool {
     needs_space(bytes)
 }
 
 #[deprecated(note = "use `touches_only_named_keys`")]
-#[doc(hidden)]
 pub fn is_narrow(command: &[u8]) -> bool {
     touches_only_named_keys(command)
 }

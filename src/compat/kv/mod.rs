@@ -21,25 +21,21 @@ pub mod types {
     pub use crate::kv::commands::*;
 }
 
-#[doc(hidden)]
 pub mod outcome {
     pub use super::command::Outcome;
     pub use crate::kv::store::Change;
 }
 
-#[doc(hidden)]
 pub mod query {
     pub use super::command::Query;
     pub use crate::kv::request::DeadlineFormat;
 }
 
-#[doc(hidden)]
 pub mod run {
     #[deprecated(note = "use `command::coalesce::COALESCED_KEYS_MAX`")]
     pub const KEYS_MAX: usize = super::command::coalesce::COALESCED_KEYS_MAX;
 }
 
-#[doc(hidden)]
 pub mod session {
     pub use crate::kv::dedup::Sessions;
 }
@@ -122,11 +118,10 @@ impl StateMachine {
         self.read_as_is(&query.clone().into(), now_ms, reply_bytes_max).into()
     }
 
-    #[deprecated(note = "use `apply_noop`")]
-    #[doc(hidden)]
-    pub fn apply_nothing(&mut self, index: u64, stamp_ms: u64, changes: &mut Vec<Change>) {
-        self.apply_noop(index, stamp_ms, changes)
-    }
+    deprecated!(
+        fn apply_nothing(&mut self, index: u64, stamp_ms: u64, changes: &mut Vec<Change>)
+            => apply_noop
+    );
 
     #[deprecated(note = "use `prefetch_gets`")]
     #[doc(hidden)]
@@ -140,11 +135,7 @@ impl StateMachine {
         self.prefetch_sets(commands)
     }
 
-    #[deprecated(note = "use `reset_for_new_cluster`")]
-    #[doc(hidden)]
-    pub fn begin_cluster(&mut self) {
-        self.reset_for_new_cluster()
-    }
+    deprecated!(fn begin_cluster(&mut self) => reset_for_new_cluster);
 }
 
 fn as_changes<T>(changes: &mut Vec<Change>, apply: impl FnOnce(&mut Vec<Event>) -> T) -> T {
@@ -163,17 +154,9 @@ impl Bytes {
 }
 
 impl Store {
-    #[deprecated(note = "use `len_with_expired`")]
-    #[doc(hidden)]
-    pub fn held(&self) -> usize {
-        self.len_with_expired()
-    }
+    deprecated!(fn held(&self) -> usize => len_with_expired);
 }
 
 impl DeferredQuery {
-    #[deprecated(note = "use `run`")]
-    #[doc(hidden)]
-    pub fn answer(&self) -> Outcome {
-        self.run()
-    }
+    deprecated!(fn answer(&self) -> Outcome => run);
 }

@@ -15,7 +15,6 @@ const SCRIPT_TEXT_GONE: &str = "-TRYAGAIN the script was flushed or evicted whil
 
 /// The result of a command or a query.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Outcome {
     /// Success without a value.
     Done,
@@ -83,7 +82,6 @@ pub enum Outcome {
 
 /// A query whose outcome cannot be sent to the client yet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub struct DeferredQuery(ReadResult);
 
 impl DeferredQuery {

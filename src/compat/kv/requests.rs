@@ -1,13 +1,12 @@
 //! The released request types, and their conversion to and from those of `kv::request`.
-#![allow(missing_docs)]
 
 use serde::{Deserialize, Serialize};
 
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::request::{
-    self, Call, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, RangeLimit,
-    ScriptAction, SetReply, Watch, encoding::legacy,
+    self, Call, Command as NewCommand, Condition, Deadline, DeadlineFormat, ExpireCondition,
+    Expiry, Query as NewQuery, RangeLimit, ScriptAction, SetReply, Watch, encoding::legacy,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -86,95 +85,58 @@ pub enum Proposal {
     Once { client: Bytes, sequence: u64, statement: Statement },
 }
 
-/// Converts the variants that two enums share, and the others by the given arms.
-macro_rules! convert {
-    ($value:expr, $from:ident => $to:ident;
-     $($name:ident { $($field:ident),* })*; $($arms:tt)*) => {
-        match $value {
-            $($from::$name { $($field),* } => $to::$name { $($field),* },)*
-            $($arms)*
+convert! {
+    shared {
+        Set { key, value, condition, expiry, answer },
+        Delete { keys },
+        DeleteIfEqual { key, old },
+        GetAndDelete { key },
+        GetAndExpire { key, expiry },
+        Append { key, value, value_bytes_max },
+        CompareAndSet { key, old, new },
+        Increment { key, delta },
+        SetMany { pairs, if_absent },
+        Expire { key, deadline, condition },
+        Persist { key },
+        Flush {},
+        SetRange { key, offset, value, value_bytes_max },
+        Rename { key, new_key, if_absent },
+        Copy { key, new_key, replace },
+    }
+    from Command {}
+    from NewCommand {}
+}
+
+convert! {
+    shared {
+        Get { key },
+        GetVersioned { key },
+        GetRange { key, start, end },
+        Exists { keys },
+        Type { key },
+        Length { key },
+        GetMany { keys },
+        Scan { cursor, pattern, count },
+        Keys { pattern },
+        Count {},
+        TimeToLive { key, format },
+        Watch { keys },
+        AppliedIndex {},
+        Echo { message },
+        Acknowledge {},
+        GetEach { keys },
+    }
+    from Query {
+        Query::Range { from, to, pairs_max } => {
+            let limit = RangeLimit::of(pairs_max);
+            legacy::query::recognize(NewQuery::Range { from, to, limit })
         }
-    };
-}
-
-macro_rules! convert_command {
-    ($value:expr, $from:ident => $to:ident) => {
-        convert!($value, $from => $to;
-        Set { key, value, condition, expiry, answer }
-        Delete { keys }
-        DeleteIfEqual { key, old }
-        GetAndDelete { key }
-        GetAndExpire { key, expiry }
-        Append { key, value, value_bytes_max }
-        CompareAndSet { key, old, new }
-        Increment { key, delta }
-        SetMany { pairs, if_absent }
-        Expire { key, deadline, condition }
-        Persist { key }
-        Flush {  }
-        SetRange { key, offset, value, value_bytes_max }
-        Rename { key, new_key, if_absent }
-        Copy { key, new_key, replace }
-        ;)
-    };
-}
-
-macro_rules! convert_query {
-    ($value:expr, $from:ident => $to:ident; $($arms:tt)*) => {
-        convert!($value, $from => $to;
-        Get { key }
-        GetVersioned { key }
-        GetRange { key, start, end }
-        Exists { keys }
-        Type { key }
-        Length { key }
-        GetMany { keys }
-        Scan { cursor, pattern, count }
-        Keys { pattern }
-        Count {  }
-        TimeToLive { key, format }
-        Watch { keys }
-        AppliedIndex {  }
-        Echo { message }
-        Acknowledge {  }
-        GetEach { keys }
-        ; $($arms)*)
-    };
-}
-
-use request::{Command as NewCommand, Query as NewQuery};
-
-impl From<Command> for NewCommand {
-    fn from(command: Command) -> NewCommand {
-        convert_command!(command, Command => NewCommand)
     }
-}
-
-impl From<NewCommand> for Command {
-    fn from(command: NewCommand) -> Command {
-        convert_command!(command, NewCommand => Command)
-    }
-}
-
-impl From<Query> for NewQuery {
-    fn from(query: Query) -> NewQuery {
-        convert_query!(query, Query => NewQuery;
-            Query::Range { from, to, pairs_max } => {
-                let limit = RangeLimit::of(pairs_max);
-                legacy::query::recognize(NewQuery::Range { from, to, limit })
-            }
-        )
-    }
-}
-
-impl From<NewQuery> for Query {
-    fn from(query: NewQuery) -> Query {
-        convert_query!(query, NewQuery => Query;
-            NewQuery::Range { from, to, limit } => {
-                Query::Range { from, to, pairs_max: limit.pairs_max() }
-            }
-            NewQuery::Time => legacy::query::time().into(),
-        )
+    from NewQuery {
+        NewQuery::Range { from, to, limit } => {
+            Query::Range { from, to, pairs_max: limit.pairs_max() }
+        }
+        NewQuery::Time => legacy::query::time().into(),
     }
 }
 

@@ -1,5 +1,5 @@
 //! Names from earlier releases.
-#![allow(deprecated, missing_docs)]
+#![allow(deprecated)]
 
 use super::{InvalidRequest, Local, Reply, Request, without_users};
 use crate::kv::arity::Arity;

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
+use crate::compat::kv::command::Outcome;
 use crate::kv::arity::Arity;
 pub use crate::kv::commands::excerpt as shown;
-use crate::kv::reply as new;
 pub use crate::kv::reply::TransactionError;
+use crate::kv::reply::{self as new, InvalidRequest as NewInvalidRequest, Refused as NewRefused};
 pub use InvalidRequest as Wrong;
 
 /// An error reply.
@@ -212,121 +213,77 @@ fn from_coded(text: &[u8]) -> InvalidRequest {
     }
 }
 
-impl From<new::InvalidRequest> for InvalidRequest {
-    fn from(invalid: new::InvalidRequest) -> InvalidRequest {
-        use new::InvalidRequest as New;
-        match invalid {
-            New::Syntax(text) => Self::Syntax(text),
-            New::TooBig(text) => Self::TooBig(text),
-            New::UnknownCommand { word, arguments, nearest } => {
-                Self::UnknownCommand { word, arguments, nearest }
-            }
-            New::UnknownSubcommand { command, word } => Self::UnknownSubcommand { command, word },
-            New::Arity { command, arity, got } => Self::Arity { command, arity, got },
-            New::Pairs { command, got } => Self::Pairs { command, got },
-            New::ExpireTime { command } => Self::ExpireTime { command },
-            New::DatabaseIndex => Self::DatabaseIndex,
-            New::Cursor => Self::Cursor,
-            New::NotInteger => Self::NotInteger,
-            New::Overflow => Self::Overflow,
-            New::ProtocolVersion => Self::ProtocolVersion,
-            New::Transaction(error) => Self::Transaction(error),
-            New::NotPermitted => Self::NotPermitted,
-            New::UnknownScript { command } => Self::UnknownScript { command },
-            New::Password => Self::Password,
-            New::NoScript => Self::NoScript,
-            New::Discarded => Self::Discarded,
-            New::WatchFailed => Self::WatchFailed,
-            New::Coded(text) => from_coded(&text),
-            other => from_coded(other.resp_message().as_bytes()),
-        }
+convert! {
+    shared {
+        Syntax(text),
+        TooBig(text),
+        UnknownCommand { word, arguments, nearest },
+        UnknownSubcommand { command, word },
+        Arity { command, arity, got },
+        Pairs { command, got },
+        ExpireTime { command },
+        DatabaseIndex {},
+        Cursor {},
+        NotInteger {},
+        Overflow {},
+        ProtocolVersion {},
+        Transaction(error),
+        NotPermitted {},
+        UnknownScript { command },
+        Password {},
+        NoScript {},
+        Discarded {},
+        WatchFailed {},
+    }
+    from InvalidRequest {
+        InvalidRequest::Other(text) => match text.strip_prefix(VERBATIM) {
+            Some(coded) => Self::Coded(coded.into()),
+            None if has_code(&text) => Self::Coded(text.into()),
+            None => Self::Other(text),
+        },
+    }
+    from NewInvalidRequest {
+        NewInvalidRequest::Coded(text) => from_coded(&text),
+        other => from_coded(other.resp_message().as_bytes()),
     }
 }
 
-impl From<InvalidRequest> for new::InvalidRequest {
-    fn from(invalid: InvalidRequest) -> new::InvalidRequest {
-        use InvalidRequest as Old;
-        match invalid {
-            Old::Syntax(text) => Self::Syntax(text),
-            Old::TooBig(text) => Self::TooBig(text),
-            Old::UnknownCommand { word, arguments, nearest } => {
-                Self::UnknownCommand { word, arguments, nearest }
-            }
-            Old::UnknownSubcommand { command, word } => Self::UnknownSubcommand { command, word },
-            Old::Arity { command, arity, got } => Self::Arity { command, arity, got },
-            Old::Pairs { command, got } => Self::Pairs { command, got },
-            Old::ExpireTime { command } => Self::ExpireTime { command },
-            Old::DatabaseIndex => Self::DatabaseIndex,
-            Old::Cursor => Self::Cursor,
-            Old::NotInteger => Self::NotInteger,
-            Old::Overflow => Self::Overflow,
-            Old::ProtocolVersion => Self::ProtocolVersion,
-            Old::Transaction(error) => Self::Transaction(error),
-            Old::NotPermitted => Self::NotPermitted,
-            Old::UnknownScript { command } => Self::UnknownScript { command },
-            Old::Password => Self::Password,
-            Old::NoScript => Self::NoScript,
-            Old::Discarded => Self::Discarded,
-            Old::WatchFailed => Self::WatchFailed,
-            Old::Other(text) => match text.strip_prefix(VERBATIM) {
-                Some(coded) => Self::Coded(coded.into()),
-                None if has_code(&text) => Self::Coded(text.into()),
-                None => Self::Other(text),
-            },
+convert! {
+    shared {
+        NoLeader(text),
+        NotLeader { server, address },
+        TryAgain { limit, max },
+        Busy(text),
+        NoSpace { server, used_bytes, limit_bytes },
+        StoreFull { used_bytes, limit_bytes },
+        Loading { doing, seconds },
+        Shutdown {},
+    }
+    from Refused {}
+    from NewRefused {
+        refused @ (NewRefused::RightsChanged | NewRefused::ScriptTextGone) => {
+            let outcome = Outcome::from(new::Reply::from(refused));
+            Refused::Busy(outcome.as_error().map_or("", |(_, message)| message))
         }
     }
 }
 
 impl From<new::Error> for Error {
     fn from(error: new::Error) -> Error {
-        use new::Refused as New;
-        let refused = match error {
-            new::Error::Invalid(invalid) => return Error::Wrong(invalid.into()),
-            new::Error::Unknown(_) => return Error::Unknown(Unknown(error.to_string())),
-            new::Error::Refused(refused) => refused,
-        };
-        Error::Refused(match refused {
-            New::NoLeader(text) => Refused::NoLeader(text),
-            New::NotLeader { server, address } => Refused::NotLeader { server, address },
-            New::TryAgain { limit, max } => Refused::TryAgain { limit, max },
-            New::Busy(text) => Refused::Busy(text),
-            New::NoSpace { server, used_bytes, limit_bytes } => {
-                Refused::NoSpace { server, used_bytes, limit_bytes }
-            }
-            New::StoreFull { used_bytes, limit_bytes } => {
-                Refused::StoreFull { used_bytes, limit_bytes }
-            }
-            New::Loading { doing, seconds } => Refused::Loading { doing, seconds },
-            New::Shutdown => Refused::Shutdown,
-            New::RightsChanged | New::ScriptTextGone => {
-                let outcome = crate::compat::kv::command::Outcome::from(new::Reply::from(refused));
-                Refused::Busy(outcome.as_error().map_or("", |(_, message)| message))
-            }
-        })
+        match error {
+            new::Error::Invalid(invalid) => Error::Wrong(invalid.into()),
+            new::Error::Refused(refused) => Error::Refused(refused.into()),
+            new::Error::Unknown(_) => Error::Unknown(Unknown(error.to_string())),
+        }
     }
 }
 
 impl From<Error> for new::Error {
     fn from(error: Error) -> new::Error {
-        use new::Refused as New;
-        let refused = match error {
-            Error::Wrong(invalid) => return new::Error::Invalid(invalid.into()),
-            Error::Unknown(Unknown(text)) => return new::Error::Unknown(new::Unknown::Other(text)),
-            Error::Refused(refused) => refused,
-        };
-        new::Error::Refused(match refused {
-            Refused::NoLeader(text) => New::NoLeader(text),
-            Refused::NotLeader { server, address } => New::NotLeader { server, address },
-            Refused::TryAgain { limit, max } => New::TryAgain { limit, max },
-            Refused::Busy(text) => New::Busy(text),
-            Refused::NoSpace { server, used_bytes, limit_bytes } => {
-                New::NoSpace { server, used_bytes, limit_bytes }
-            }
-            Refused::StoreFull { used_bytes, limit_bytes } => {
-                New::StoreFull { used_bytes, limit_bytes }
-            }
-            Refused::Loading { doing, seconds } => New::Loading { doing, seconds },
-            Refused::Shutdown => New::Shutdown,
-        })
+        match error {
+            Error::Wrong(invalid) => new::Error::Invalid(invalid.into()),
+            Error::Refused(refused) => new::Error::Refused(refused.into()),
+            Error::Unknown(Unknown(text)) => new::Error::Unknown(new::Unknown::Other(text)),
+        }
     }
 }

@@ -4,7 +4,7 @@
 //! `Way`, so these never gain a variant. Each is converted from its current counterpart, and only
 //! when a program uses it. When `Session` learns a request that has no equivalent here, convert it
 //! to an `Input::Reply` with an error.
-#![allow(deprecated, missing_docs)]
+#![allow(deprecated)]
 
 use std::sync::Arc;
 
@@ -369,37 +369,15 @@ impl CloseReason {
 }
 
 impl Error {
-    #[doc(hidden)]
-    #[deprecated(note = "use `resp_message`")]
-    pub fn for_programs(&self) -> String {
-        self.resp_message()
-    }
+    deprecated!(fn for_programs(&self) -> String => resp_message);
 }
 
 impl Fault {
-    #[doc(hidden)]
-    #[deprecated(note = "use `is_cluster_wide`")]
-    pub fn concerns_all(&self) -> bool {
-        self.is_cluster_wide()
-    }
+    deprecated!(fn concerns_all(&self) -> bool => is_cluster_wide);
 }
 
 impl Parser {
-    #[doc(hidden)]
-    #[deprecated(note = "use `lend_buffer`")]
-    pub fn lend(&mut self, received: &mut Vec<u8>) {
-        self.lend_buffer(received);
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `reclaim_buffer`")]
-    pub fn give_back(&mut self, lent: &mut Vec<u8>) {
-        self.reclaim_buffer(lent);
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `has_partial_request`")]
-    pub fn is_within_request(&self) -> bool {
-        self.has_partial_request()
-    }
+    deprecated!(fn lend(&mut self, received: &mut Vec<u8>) => lend_buffer);
+    deprecated!(fn give_back(&mut self, lent: &mut Vec<u8>) => reclaim_buffer);
+    deprecated!(fn is_within_request(&self) -> bool => has_partial_request);
 }

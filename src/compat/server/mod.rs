@@ -50,52 +50,26 @@ impl Server {
         Messages { raft, gateway: gateway.into_iter().filter_map(GatewayMessage::of).collect() }
     }
 
-    #[deprecated(note = "use `init_log_time`")]
-    pub fn begin_log_time(&mut self, unix_ms: u64) {
-        self.init_log_time(unix_ms)
-    }
-
-    #[deprecated(note = "use `request_step_down`")]
-    pub fn resign(&mut self) -> Result<(), Refused> {
-        self.request_step_down()
-    }
-
-    #[deprecated(note = "use `set_free_space`")]
-    pub fn set_room(&mut self, bytes: u64) {
-        self.set_free_space(bytes)
-    }
+    deprecated!(fn begin_log_time(&mut self, unix_ms: u64) => init_log_time);
+    deprecated!(fn resign(&mut self) -> Result<(), Refused> => request_step_down);
+    deprecated!(fn set_room(&mut self, bytes: u64) => set_free_space);
 }
 
-#[doc(hidden)]
 impl Shelf {
-    #[deprecated(note = "use `discard_unused`")]
-    pub fn take_back(&mut self, snapshot: SnapshotId) {
-        self.discard_unused(snapshot)
-    }
+    deprecated!(fn take_back(&mut self, snapshot: SnapshotId) => discard_unused);
 }
 
-#[doc(hidden)]
 impl LogClock {
-    #[deprecated(note = "use `observe_discard`")]
-    pub fn forget(&mut self, last_timestamp: Timestamp) {
-        self.observe_discard(last_timestamp)
-    }
-
-    #[deprecated(note = "use `idle_ms`")]
-    pub fn quiet_ms(&self) -> u64 {
-        self.idle_ms()
-    }
+    deprecated!(fn forget(&mut self, last_timestamp: Timestamp) => observe_discard);
+    deprecated!(fn quiet_ms(&self) -> u64 => idle_ms);
 }
 
-#[doc(hidden)]
 impl Divergence {
-    #[deprecated(note = "use `record_own`")]
-    pub fn ours(&mut self, id: ServerId, state: StateHash, membership: &Membership) {
-        self.record_own(id, state, membership)
-    }
-
-    #[deprecated(note = "use `record_peer`")]
-    pub fn theirs(&mut self, id: ServerId, from: ServerId, state: StateHash, all: &Membership) {
-        self.record_peer(id, from, state, all)
-    }
+    deprecated!(
+        fn ours(&mut self, id: ServerId, state: StateHash, membership: &Membership) => record_own
+    );
+    deprecated!(
+        fn theirs(&mut self, id: ServerId, from: ServerId, state: StateHash, all: &Membership)
+            => record_peer
+    );
 }

@@ -1,5 +1,4 @@
 //! The released `Task`, and the functions that take or return released requests.
-#![allow(missing_docs)]
 
 use crate::compat::gateway::{ClientId, PendingRead, Request, Slot};
 use crate::compat::kv::command::Query;

@@ -1,5 +1,4 @@
 //! The released clients, as a wrapper that copies the history into the released types.
-#![allow(missing_docs)]
 
 use std::fmt;
 
@@ -150,32 +149,16 @@ impl Clients {
 }
 
 impl Clients {
-    #[deprecated(note = "use `host_of`")]
-    #[doc(hidden)]
-    pub fn place_of(&self, who: u16, now: Micros, habits: &ClientProfile) -> Option<HostId> {
-        self.host_of(who, now, habits)
-    }
-
-    #[deprecated(note = "use `on_reply`")]
-    #[doc(hidden)]
-    pub fn answered(
-        &mut self,
-        when: (Micros, u64),
-        place: HostId,
-        answered: Answered,
-    ) -> CheckResult {
-        self.on_reply(when, place, answered)
-    }
-
-    #[deprecated(note = "use `remaining_requests_max`")]
-    #[doc(hidden)]
-    pub fn requests_to_come(&self, habits: &ClientProfile) -> u64 {
-        self.remaining_requests_max(habits)
-    }
-
-    #[deprecated(note = "use `is_idle`")]
-    #[doc(hidden)]
-    pub fn nobody_waits(&self) -> bool {
-        self.is_idle()
-    }
+    deprecated!(
+        fn place_of(&self, who: u16, now: Micros, habits: &ClientProfile)
+            -> Option<HostId> => host_of
+    );
+    deprecated!(
+        fn answered(&mut self, when: (Micros, u64), place: HostId, answered: Answered)
+            -> CheckResult => on_reply
+    );
+    deprecated!(
+        fn requests_to_come(&self, habits: &ClientProfile) -> u64 => remaining_requests_max
+    );
+    deprecated!(fn nobody_waits(&self) -> bool => is_idle);
 }

@@ -16,44 +16,36 @@ use crate::sim::world::{Directory, Disk, Network, World};
 use crate::sim::{Options, Report};
 use crate::storage::journal::JournalError;
 
-#[doc(hidden)]
 pub mod absence {
     pub use crate::sim::nemesis::Outage as Absence;
 }
 
-#[doc(hidden)]
 pub mod checks {
     pub use crate::sim::base::{CheckResult as Checked, Violation, ensure};
     pub use crate::sim::check::SafetyChecker as Checks;
 }
 
-#[doc(hidden)]
 pub mod chronicle {
     pub use crate::sim::check::ReferenceModel as Chronicle;
 }
 
-#[doc(hidden)]
 pub mod clients;
 
-#[doc(hidden)]
 pub mod disk {
     pub use crate::sim::check::DurableState as Image;
     pub use crate::sim::nemesis::CrashKind as Ending;
     pub use crate::sim::world::{Disk, Startup as Start, WriteOutcome as Outcome};
 }
 
-#[doc(hidden)]
 pub mod faults {
     pub use crate::sim::base::TICK;
     pub use crate::sim::nemesis::{Fault, FaultKind, Kinds, LeaderFault, Trigger as Moment};
 }
 
-#[doc(hidden)]
 pub mod files {
     pub use crate::sim::world::{Directory, OpenFile, OpenFile as ReadFile};
 }
 
-#[doc(hidden)]
 pub mod network {
     pub use crate::sim::world::{Network, Packet, Sent};
 }
@@ -64,24 +56,20 @@ pub(crate) mod plan {
     };
 }
 
-#[doc(hidden)]
 pub mod queue {
     pub use crate::sim::base::{HostId as Place, Micros};
     pub use crate::sim::world::{Event, Queue, Worker};
 }
 
-#[doc(hidden)]
 pub mod random {
     pub use crate::sim::base::{PerTenThousand, Random};
 }
 
-#[doc(hidden)]
 pub mod report {
     pub use crate::sim::base::{Stats, Trace};
 }
 
 #[deprecated(note = "use `run_with_progress`")]
-#[doc(hidden)]
 pub fn run_telling(options: &Options, progress: impl FnMut(&Report)) -> Report {
     crate::sim::run_with_progress(options, progress)
 }
@@ -101,31 +89,13 @@ impl Trace {
         Self::printed(step)
     }
 
-    #[deprecated(note = "use `record`")]
-    #[doc(hidden)]
-    pub fn tell(&mut self, now: Micros, step: u64, line: String) {
-        self.record(now, step, line);
-    }
+    deprecated!(fn tell(&mut self, now: Micros, step: u64, line: String) => record);
 }
 
 impl Plan {
-    #[deprecated(note = "use `stabilize`")]
-    #[doc(hidden)]
-    pub fn make_peace(&mut self) {
-        self.stabilize();
-    }
-
-    #[deprecated(note = "use `entry_latency_max`")]
-    #[doc(hidden)]
-    pub fn entry_takes_max(&self) -> Micros {
-        self.entry_latency_max()
-    }
-
-    #[deprecated(note = "use `chunk_latency_max`")]
-    #[doc(hidden)]
-    pub fn chunk_takes_max(&self) -> Micros {
-        self.chunk_latency_max()
-    }
+    deprecated!(fn make_peace(&mut self) => stabilize);
+    deprecated!(fn entry_takes_max(&self) -> Micros => entry_latency_max);
+    deprecated!(fn chunk_takes_max(&self) -> Micros => chunk_latency_max);
 }
 
 impl DurableState {
@@ -135,54 +105,25 @@ impl DurableState {
         Self::recovered_from(recovered)
     }
 
-    #[deprecated(note = "use `contains`")]
-    #[doc(hidden)]
-    pub fn holds(&self, id: EntryId) -> bool {
-        self.contains(id)
-    }
+    deprecated!(fn holds(&self, id: EntryId) -> bool => contains);
 }
 
 impl SafetyChecker {
-    #[deprecated(note = "use `after_recovery`")]
-    #[doc(hidden)]
-    pub fn recovered(
-        &mut self,
-        place: HostId,
-        image: &DurableState,
-        found: &Recovered,
-    ) -> CheckResult {
-        self.after_recovery(place, image, found)
-    }
-
-    #[deprecated(note = "use `before_send`")]
-    #[doc(hidden)]
-    pub fn promise(
-        &self,
-        raft: &Raft,
-        to: HostId,
-        message: &Message,
-        image: &DurableState,
-    ) -> CheckResult {
-        self.before_send(raft, to, message, image)
-    }
-
-    #[deprecated(note = "use `after_apply`")]
-    #[doc(hidden)]
-    pub fn applied(
-        &mut self,
-        place: HostId,
-        index: u64,
-        request: RequestId,
-        new: bool,
-    ) -> CheckResult {
-        self.after_apply(place, index, request, new)
-    }
-
-    #[deprecated(note = "use `check_state`")]
-    #[doc(hidden)]
-    pub fn state(&mut self, place: HostId, machine: &StateMachine) -> CheckResult {
-        self.check_state(place, machine)
-    }
+    deprecated!(
+        fn recovered(&mut self, place: HostId, image: &DurableState, found: &Recovered)
+            -> CheckResult => after_recovery
+    );
+    deprecated!(
+        fn promise(&self, raft: &Raft, to: HostId, message: &Message, image: &DurableState)
+            -> CheckResult => before_send
+    );
+    deprecated!(
+        fn applied(&mut self, place: HostId, index: u64, request: RequestId, new: bool)
+            -> CheckResult => after_apply
+    );
+    deprecated!(
+        fn state(&mut self, place: HostId, machine: &StateMachine) -> CheckResult => check_state
+    );
 }
 
 impl Action {
@@ -215,107 +156,36 @@ impl ReferenceModel {
         self.answer_like(&query.clone().into(), index, &Reply::Nothing).into()
     }
 
-    #[deprecated(note = "use `append`")]
-    #[doc(hidden)]
-    pub fn entry(&mut self, stamp_ms: u64) {
-        self.append(stamp_ms);
-    }
+    deprecated!(fn entry(&mut self, stamp_ms: u64) => append);
 }
 
 impl World {
-    #[deprecated(note = "use `check_history`")]
-    #[doc(hidden)]
-    pub fn judge(&mut self) -> CheckResult {
-        self.check_history()
-    }
+    deprecated!(fn judge(&mut self) -> CheckResult => check_history);
 }
 
 impl Directory {
-    #[deprecated(note = "use `set_full`")]
-    #[doc(hidden)]
-    pub fn fill(&self, full: bool) {
-        self.set_full(full);
-    }
-
-    #[deprecated(note = "use `flip_bit`")]
-    #[doc(hidden)]
-    pub fn rot(&self, random: &mut Random) {
-        self.flip_bit(random);
-    }
+    deprecated!(fn fill(&self, full: bool) => set_full);
+    deprecated!(fn rot(&self, random: &mut Random) => flip_bit);
 }
 
 impl Disk {
-    #[deprecated(note = "use `durable`")]
-    #[doc(hidden)]
-    pub fn image(&self) -> &DurableState {
-        self.durable()
-    }
-
-    #[deprecated(note = "use `preallocate`")]
-    #[doc(hidden)]
-    pub fn tend(&mut self, wanted_bytes: u64) -> Result<u64, JournalError> {
-        self.preallocate(wanted_bytes)
-    }
-
-    #[deprecated(note = "use `available_bytes`")]
-    #[doc(hidden)]
-    pub fn room_bytes(&self) -> u64 {
-        self.available_bytes()
-    }
-
-    #[deprecated(note = "use `set_full`")]
-    #[doc(hidden)]
-    pub fn fill(&mut self, full: bool) {
-        self.set_full(full);
-    }
-
-    #[deprecated(note = "use `check_corruption_is_detected`")]
-    #[doc(hidden)]
-    pub fn audit(&mut self, journal_id: u64) -> CheckResult {
-        self.check_corruption_is_detected(journal_id)
-    }
-
-    #[deprecated(note = "use `reset_durable`")]
-    #[doc(hidden)]
-    pub fn found(&mut self, recovered: &Recovered) {
-        self.reset_durable(recovered);
-    }
+    deprecated!(fn image(&self) -> &DurableState => durable);
+    deprecated!(fn tend(&mut self, wanted_bytes: u64) -> Result<u64, JournalError> => preallocate);
+    deprecated!(fn room_bytes(&self) -> u64 => available_bytes);
+    deprecated!(fn fill(&mut self, full: bool) => set_full);
+    deprecated!(
+        fn audit(&mut self, journal_id: u64) -> CheckResult => check_corruption_is_detected
+    );
+    deprecated!(fn found(&mut self, recovered: &Recovered) => reset_durable);
 }
 
 impl Network {
-    #[deprecated(note = "use `set_pending_dial`")]
-    #[doc(hidden)]
-    pub fn dials(&mut self, from: HostId, to: HostId) -> bool {
-        self.set_pending_dial(from, to)
-    }
-
-    #[deprecated(note = "use `clear_pending_dial`")]
-    #[doc(hidden)]
-    pub fn dialled(&mut self, from: HostId, to: HostId) {
-        self.clear_pending_dial(from, to);
-    }
-
-    #[deprecated(note = "use `partition`")]
-    #[doc(hidden)]
-    pub fn part(&mut self, name: u16, blocked: [u8; 8]) {
-        self.partition(name, blocked);
-    }
-
-    #[deprecated(note = "use `on_crash`")]
-    #[doc(hidden)]
-    pub fn life_ends(&mut self, place: HostId) {
-        self.on_crash(place);
-    }
-
-    #[deprecated(note = "use `release_duplicates`")]
-    #[doc(hidden)]
-    pub fn stragglers_arrive(&mut self, to: HostId, arrives: impl FnMut(u32)) {
-        self.release_duplicates(to, arrives);
-    }
-
-    #[deprecated(note = "use `has_timeout_now_for`")]
-    #[doc(hidden)]
-    pub fn hands_over_to(&self, place: HostId) -> bool {
-        self.has_timeout_now_for(place)
-    }
+    deprecated!(fn dials(&mut self, from: HostId, to: HostId) -> bool => set_pending_dial);
+    deprecated!(fn dialled(&mut self, from: HostId, to: HostId) => clear_pending_dial);
+    deprecated!(fn part(&mut self, name: u16, blocked: [u8; 8]) => partition);
+    deprecated!(fn life_ends(&mut self, place: HostId) => on_crash);
+    deprecated!(
+        fn stragglers_arrive(&mut self, to: HostId, arrives: impl FnMut(u32)) => release_duplicates
+    );
+    deprecated!(fn hands_over_to(&self, place: HostId) -> bool => has_timeout_now_for);
 }

@@ -1,0 +1,51 @@
+//! The two patterns that most adapters follow: an old name, and an enum that has been copied.
+
+/// Declares a method or a constant under its former name: `old => new`.
+macro_rules! deprecated {
+    (fn $old:ident(&self $(, $name:ident: $type:ty)*) $(-> $result:ty)? => $new:ident) => {
+        #[deprecated = concat!("use `", stringify!($new), "`")]
+        #[doc(hidden)]
+        pub fn $old(&self $(, $name: $type)*) $(-> $result)? {
+            self.$new($($name),*)
+        }
+    };
+    (fn $old:ident(&mut self $(, $name:ident: $type:ty)*) $(-> $result:ty)? => $new:ident) => {
+        #[deprecated = concat!("use `", stringify!($new), "`")]
+        #[doc(hidden)]
+        pub fn $old(&mut self $(, $name: $type)*) $(-> $result)? {
+            self.$new($($name),*)
+        }
+    };
+    (pub const $old:ident: $type:ty => $new:ident) => {
+        #[deprecated = concat!("use `", stringify!($new), "`")]
+        pub const $old: $type = $new;
+    };
+}
+
+/// Implements `From` in both directions between a released enum and the current one. The variants
+/// that they share come first, and then the match arms for the other variants of each.
+macro_rules! convert {
+    (
+        shared { $($variant:ident $fields:tt,)* }
+        from $old:ident { $($old_arms:tt)* }
+        from $new:ident { $($new_arms:tt)* }
+    ) => {
+        impl From<$old> for $new {
+            fn from(value: $old) -> $new {
+                match value {
+                    $($old::$variant $fields => $new::$variant $fields,)*
+                    $($old_arms)*
+                }
+            }
+        }
+
+        impl From<$new> for $old {
+            fn from(value: $new) -> $old {
+                match value {
+                    $($new::$variant $fields => $old::$variant $fields,)*
+                    $($new_arms)*
+                }
+            }
+        }
+    };
+}
