@@ -1,7 +1,7 @@
 //! Deadlines: every request is answered within `Options::deadline_ticks`, even without a leader.
 //! A [large](super::ext::large) request gets more time.
 
-use super::connection::Stage;
+use super::client::Stage;
 use super::{Answer, ClientId, Gateway, Refusal, Slot};
 
 impl Gateway {
@@ -10,8 +10,8 @@ impl Gateway {
         // No request that arrives from now on times out earlier than this.
         self.next_deadline = self.now + self.options.deadline_ticks;
         let mut expired: Vec<(ClientId, Slot, u64)> = Vec::new();
-        for (&client, connection) in &self.connections {
-            for (slot, request) in connection.pending.iter() {
+        for (&client, state) in &self.clients {
+            for (slot, request) in state.pending.iter() {
                 let deadline =
                     request.accepted_at + self.options.deadline_ticks + request.extension_ticks;
                 if deadline > self.now {
@@ -31,7 +31,7 @@ impl Gateway {
     /// Decides the answer to an expired request. A write that has been sent to a leader may still
     /// be executed, so it must not be reported as refused.
     fn time_out(&mut self, client: ClientId, slot: Slot, accepted_at: u64) -> Answer {
-        let request = self.connections.get(&client).and_then(|it| it.pending.get(slot));
+        let request = self.clients.get(&client).and_then(|it| it.pending.get(slot));
         let stage = request.map(|request| request.stage);
         let no_leader = self.leader.is_none();
         if no_leader && self.leaderless_since <= accepted_at {
@@ -51,10 +51,10 @@ impl Gateway {
     /// Removes the reads that have timed out or whose client has hung up.
     pub(super) fn drop_abandoned_reads(&mut self) {
         self.has_abandoned_reads = false;
-        let connections = &self.connections;
+        let clients = &self.clients;
         self.reads.retain(|read| {
-            let connection = connections.get(&read.client);
-            connection.is_some_and(|connection| connection.pending.get(read.slot).is_some())
+            let state = clients.get(&read.client);
+            state.is_some_and(|state| state.pending.get(read.slot).is_some())
         });
     }
 }

@@ -14,7 +14,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `request`, `answer`, `options` | what goes in and comes out |
-//! | `connection` | the order of one connection's requests |
+//! | `client` | the order of one connection's requests |
 //! | `writes` | request IDs, and sending writes to the leader |
 //! | `inbox` | the leader's side of forwarding |
 //! | `reads` | ReadIndex requests, and when a read may execute |
@@ -50,7 +50,7 @@
 //! every write that completed before the read arrived.
 
 pub(crate) mod answer;
-mod connection;
+mod client;
 mod deadline;
 mod ext;
 mod inbox;
@@ -65,7 +65,7 @@ use std::collections::BTreeMap;
 
 pub use self::answer::Refusal;
 pub(crate) use self::answer::{Answer, Answered};
-use self::connection::Connection;
+use self::client::ClientState;
 use self::ext::backpressure::Backpressure;
 use self::ext::space::ClusterSpace;
 pub use self::ext::space::{Level, Space};
@@ -104,7 +104,7 @@ pub struct Gateway {
     stopping: bool,
     /// A connection stays here between requests, because most send another one soon. It is removed
     /// once its client has hung up and it has no pending request.
-    connections: BTreeMap<ClientId, Connection>,
+    clients: BTreeMap<ClientId, ClientState>,
     /// No request times out before this tick, so earlier ticks need not scan the connections.
     next_deadline: u64,
     pending_requests: usize,
@@ -144,7 +144,7 @@ impl Gateway {
             commit_index: Index::ZERO,
             behind_since: None,
             stopping: false,
-            connections: BTreeMap::new(),
+            clients: BTreeMap::new(),
             next_deadline: 0,
             pending_requests: 0,
             pending_bytes: 0,
@@ -171,8 +171,8 @@ impl Gateway {
     ///   the total size of its unanswered requests.
     pub(crate) fn submit_request(&mut self, client: ClientId, slot: Slot, request: Request) {
         let (footprint, request) = (request.footprint(), request.kind);
-        let connection = self.connections.entry(client).or_default();
-        if let Some(refusal) = connection.refusal {
+        let state = self.clients.entry(client).or_default();
+        if let Some(refusal) = state.refusal {
             self.refuse_on_arrival(client, slot, refusal); // ext::pipeline
         } else if self.may_refuse(footprint)
             && let Some(refusal) = self.refusal_on_arrival(&request, footprint)

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::connection::Connection;
+use super::client::ClientState;
 use super::message::{PeerMessage, ReadRequestId};
 use super::{Answer, PendingRead};
 use super::{ClientId, Gateway, Slot};
@@ -167,15 +167,15 @@ impl Reads {
     }
 
     /// Releases the connection's reads that no earlier write or read holds back.
-    pub(super) fn release(&mut self, client: ClientId, connection: &mut Connection) {
-        if connection.writes_started > 0 {
+    pub(super) fn release(&mut self, client: ClientId, state: &mut ClientState) {
+        if state.writes_started > 0 {
             return;
         }
         while let Some((slot, Some(statement))) =
-            connection.unreleased_reads.pop_front_if(|(_, statement)| statement.is_some())
+            state.unreleased_reads.pop_front_if(|(_, statement)| statement.is_some())
         {
-            if connection.reads_executing() > 1 {
-                connection.released_reads.push_back((slot, statement.clone()));
+            if state.reads_executing() > 1 {
+                state.released_reads.push_back((slot, statement.clone()));
             }
             self.ready.push(PendingRead { client, slot, statement });
         }
@@ -327,12 +327,12 @@ impl Gateway {
     /// A read executes only after the earlier requests of its connection.
     pub(super) fn release_or_block(&mut self, read: PendingRead) {
         let client = read.client;
-        let Some(connection) = self.connections.get_mut(&client) else { return };
-        let reads = &mut connection.unreleased_reads;
+        let Some(state) = self.clients.get_mut(&client) else { return };
+        let reads = &mut state.unreleased_reads;
         let Ok(position) = reads.binary_search_by_key(&read.slot, |(slot, _)| *slot) else {
             return; // it has been refused
         };
         reads[position].1 = Some(read.statement);
-        self.reads.release(client, connection);
+        self.reads.release(client, state);
     }
 }

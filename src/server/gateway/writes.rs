@@ -288,9 +288,9 @@ impl Gateway {
             return Vec::new();
         };
         let reads = self.writes.take_reads(request.serial).into_iter();
-        let connection = self.connections.get(&client);
+        let state = self.clients.get(&client);
         reads
-            .filter(|(slot, _)| connection.is_some_and(|it| it.pending.get(*slot).is_some()))
+            .filter(|(slot, _)| state.is_some_and(|it| it.pending.get(*slot).is_some()))
             .map(|(slot, statement)| PendingRead { client, slot, statement })
             .collect()
     }

@@ -26,7 +26,7 @@ impl Gateway {
         slot: Slot,
         refusal: Refusal,
     ) {
-        self.connections.entry(client).or_default().refusal =
+        self.clients.entry(client).or_default().refusal =
             refusal.invites_retry().then_some(refusal);
         self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
     }

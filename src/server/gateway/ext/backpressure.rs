@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use crate::kv::request::Growth;
-use crate::server::gateway::connection::Stage;
+use crate::server::gateway::client::Stage;
 use crate::server::gateway::request::Footprint;
 use crate::server::gateway::{Answer, ClientId, Gateway, Refusal, RequestKind, Slot};
 
@@ -56,7 +56,7 @@ impl Gateway {
             || self.fits_beside_large(client, footprint.bytes)
             || self.backpressure.waits_for_growth
                 && footprint.growth == Growth::NONE
-                && self.connections[&client].waiting.is_empty()
+                && self.clients[&client].waiting.is_empty()
     }
 
     /// The refusal of a request that has waited too long.
@@ -86,10 +86,10 @@ impl Gateway {
         footprint: Footprint,
     ) {
         self.pending_requests += 1;
-        let connection = self.connections.entry(client).or_default();
-        connection.add_pending(slot, self.now, footprint, Stage::Waiting);
-        connection.waiting.push_back((slot, request));
-        if !std::mem::replace(&mut connection.has_turn, true) {
+        let state = self.clients.entry(client).or_default();
+        state.add_pending(slot, self.now, footprint, Stage::Waiting);
+        state.waiting.push_back((slot, request));
+        if !std::mem::replace(&mut state.has_turn, true) {
             self.backpressure.turns.push_back(client);
         }
     }
@@ -97,18 +97,18 @@ impl Gateway {
     /// Admits waiting requests for as long as the next one fits.
     pub(in crate::server::gateway) fn admit_waiting(&mut self) {
         while let Some(&client) = self.backpressure.turns.front() {
-            let needs = self.connections.get(&client).and_then(|connection| {
-                let (slot, _) = connection.waiting.front()?;
-                Some(connection.pending.get(*slot)?.footprint)
+            let needs = self.clients.get(&client).and_then(|state| {
+                let (slot, _) = state.waiting.front()?;
+                Some(state.pending.get(*slot)?.footprint)
             });
             if needs.is_some_and(|it| !self.can_admit(it.bytes, it.growth)) {
                 return;
             }
             self.backpressure.turns.pop_front();
-            let Some(connection) = self.connections.get_mut(&client) else { continue };
-            let next = connection.waiting.pop_front();
-            connection.has_turn = !connection.waiting.is_empty();
-            if connection.has_turn {
+            let Some(state) = self.clients.get_mut(&client) else { continue };
+            let next = state.waiting.pop_front();
+            state.has_turn = !state.waiting.is_empty();
+            if state.has_turn {
                 self.backpressure.turns.push_back(client);
             }
             if let Some((slot, request)) = next {
@@ -119,7 +119,7 @@ impl Gateway {
 
     /// Ends a request's wait. The reasons to refuse it may have changed since it arrived.
     fn admit(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
-        let pending = self.connections[&client].pending.get(slot);
+        let pending = self.clients[&client].pending.get(slot);
         let pending = pending.expect("a waiting request is pending");
         let (footprint, refusal) = (pending.footprint, self.refusal(&request, pending.footprint));
         let wait_ticks_max = self.wait_ticks_max() + pending.extension_ticks / 2;
@@ -128,8 +128,8 @@ impl Gateway {
             let refusal = refusal.unwrap_or(self.wait_refusal());
             return self.answer(client, slot, Answer::Refused(refusal));
         }
-        let connection = self.connections.get_mut(&client).expect("it has a waiting request");
-        let pending = connection.pending.get_mut(slot).expect("a waiting request is pending");
+        let state = self.clients.get_mut(&client).expect("it has a waiting request");
+        let pending = state.pending.get_mut(slot).expect("a waiting request is pending");
         (pending.admitted_at, pending.stage) = (self.now, Stage::Queued);
         self.charge(footprint);
         self.start_or_queue(client, slot, request);

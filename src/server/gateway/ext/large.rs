@@ -50,7 +50,7 @@ impl Gateway {
         self.pending_large_bytes > 0
             && !is_large(bytes)
             && small_bytes <= self.options.pending_bytes_max / 4
-            && self.connections[&client].waiting.is_empty()
+            && self.clients[&client].waiting.is_empty()
     }
 
     /// Extends the deadline of a long write of this gateway that is about to be applied. No request
@@ -58,8 +58,8 @@ impl Gateway {
     pub(in crate::server::gateway) fn extend_deadline_of(&mut self, command: &Command) {
         if let Ok(request) = encoding::request_id(&command.0)
             && let Some((client, slot)) = self.origin_of(request)
-            && let Some(connection) = self.connections.get_mut(&client)
-            && let Some(pending) = connection.pending.get_mut(slot)
+            && let Some(state) = self.clients.get_mut(&client)
+            && let Some(pending) = state.pending.get_mut(slot)
         {
             pending.extension_ticks += APPLY_EXTENSION_MS / TICK_MS;
         }

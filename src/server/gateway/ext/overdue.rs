@@ -11,7 +11,7 @@
 use crate::kv::reply::{ReadResult, TooOld};
 use crate::raft::types::Index;
 use crate::server::coverage::{self, Branch};
-use crate::server::gateway::connection::Stage;
+use crate::server::gateway::client::Stage;
 use crate::server::gateway::{Answer, PendingRead};
 use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
 
@@ -30,7 +30,7 @@ impl Gateway {
         result: ReadResult,
     ) -> Option<Answer> {
         if let Some(read) = self.reads.superseded.remove(&(client, slot)) {
-            let request = self.connections.get_mut(&client)?.pending.get_mut(slot)?;
+            let request = self.clients.get_mut(&client)?.pending.get_mut(slot)?;
             request.first_clock.get_or_insert_with(|| Box::new(self.reads.clock));
             self.release_or_block(read);
             return None;
@@ -47,7 +47,7 @@ impl Gateway {
         slot: Slot,
         too_old: TooOld,
     ) -> Option<Answer> {
-        let request = self.connections.get_mut(&client)?.pending.get_mut(slot)?;
+        let request = self.clients.get_mut(&client)?.pending.get_mut(slot)?;
         // A piggybacked read follows an entry that was stamped after the read arrived.
         if request.stage != Stage::Read || request.is_stale {
             return Some(too_old.result.into());
@@ -77,17 +77,15 @@ impl Gateway {
 
     /// Marks the read in `slot` and the later ones of its connection as not released.
     fn hold_back_from(&mut self, client: ClientId, slot: Slot) {
-        let connection = self.connections.get_mut(&client).expect("the read is pending");
-        while let Some((later, statement)) =
-            connection.released_reads.pop_back_if(|it| it.0 >= slot)
-        {
+        let state = self.clients.get_mut(&client).expect("the read is pending");
+        while let Some((later, statement)) = state.released_reads.pop_back_if(|it| it.0 >= slot) {
             if later != slot {
                 coverage::reached(Branch::ReadSuperseded);
-                connection.unreleased_reads.push_front((later, None));
+                state.unreleased_reads.push_front((later, None));
                 let read = PendingRead { client, slot: later, statement };
                 self.reads.superseded.insert((client, later), read);
             }
         }
-        connection.unreleased_reads.push_front((slot, None));
+        state.unreleased_reads.push_front((slot, None));
     }
 }

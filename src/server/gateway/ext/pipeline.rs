@@ -8,7 +8,7 @@
 //! Invariant: no request is refused for a retry once a later write of its connection has been sent.
 
 use crate::server::coverage::{self, Branch};
-use crate::server::gateway::connection::Stage;
+use crate::server::gateway::client::Stage;
 use crate::server::gateway::{Answer, Answered, ClientId, Gateway, Refusal, Slot};
 
 impl Refusal {
@@ -23,8 +23,8 @@ impl Gateway {
     /// The client's further requests were sent in the knowledge of all its answers so far, so an
     /// earlier refusal does not extend to them.
     pub fn end_pipeline(&mut self, client: ClientId) {
-        if let Some(connection) = self.connections.get_mut(&client) {
-            connection.refusal = None;
+        if let Some(state) = self.clients.get_mut(&client) {
+            state.refusal = None;
         }
     }
 
@@ -41,13 +41,13 @@ impl Gateway {
             coverage::reached(Branch::PipelineUnknown);
             return self.answer_alone(client, first, Answer::Unknown);
         }
-        let connection = self.connections.get_mut(&client).expect("the request is pending");
-        connection.refusal = Some(refusal);
-        connection.discard_from(first);
-        let slots = connection.pending.iter().map(|(slot, _)| slot);
+        let state = self.clients.get_mut(&client).expect("the request is pending");
+        state.refusal = Some(refusal);
+        state.discard_from(first);
+        let slots = state.pending.iter().map(|(slot, _)| slot);
         let rest: Vec<Slot> = slots.filter(|slot| *slot >= first).collect();
         for slot in rest {
-            if self.complete(client, slot).client_is_connected {
+            if self.remove_pending(client, slot).client_is_connected {
                 self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
             }
         }
@@ -56,7 +56,7 @@ impl Gateway {
     }
 
     fn is_followed_by_sent_write(&self, client: ClientId, first: Slot) -> bool {
-        let mut later = self.connections[&client].pending.iter().filter(|(slot, _)| *slot > first);
+        let mut later = self.clients[&client].pending.iter().filter(|(slot, _)| *slot > first);
         later.any(|(_, it)| matches!(it.stage, Stage::Write(write) if self.writes.was_sent(write)))
     }
 }

@@ -190,11 +190,11 @@ impl Gateway {
     ) {
         let Some(&(kind, _)) = self.throttle.started.get(&(client, slot)) else { return };
         self.throttle.observe(kind, elapsed_us, self.now);
-        let connection = self.connections.get_mut(&client).expect("it has a pending write");
-        connection.window.observe(elapsed_us, self.now);
+        let state = self.clients.get_mut(&client).expect("it has a pending write");
+        state.window.observe(elapsed_us, self.now);
         // A pipeline that makes progress is not refused merely for being long.
-        if elapsed_us >= NOTICEABLE_US && connection.is_throttled && !connection.closed {
-            for later in connection.pending.values_mut() {
+        if elapsed_us >= NOTICEABLE_US && state.is_throttled && !state.closed {
+            for later in state.pending.values_mut() {
                 later.extension_ticks = later.extension_ticks.max(self.now - later.accepted_at);
             }
         }
@@ -209,7 +209,7 @@ impl Gateway {
             let RequestKind::Write(command) = request else { return false };
             decode_untagged(&command.0).is_none_or(|it| !it.statements().iter().any(may_block))
         };
-        let last = self.connections[&client].queue.iter().take_while(continues).last();
+        let last = self.clients[&client].queue.iter().take_while(continues).last();
         last.map_or(Slot(0), |(slot, _)| Slot(slot.0 + 1))
     }
 
@@ -217,8 +217,8 @@ impl Gateway {
     pub(crate) fn start_throttled_writes(&mut self) {
         let mut served = Vec::new();
         for client in std::mem::take(&mut self.throttle.turns) {
-            let Some(connection) = self.connections.get_mut(&client) else { continue };
-            connection.is_throttled = false;
+            let Some(state) = self.clients.get_mut(&client) else { continue };
+            state.is_throttled = false;
             let started = self.throttle.started.len();
             self.refuse_if_too_late(client);
             self.start_queued(client);
@@ -231,9 +231,9 @@ impl Gateway {
 
     /// A write that is sent too late ends as unknown, which is worse for its client than a refusal.
     fn refuse_if_too_late(&mut self, client: ClientId) {
-        let connection = &self.connections[&client];
-        let Some(&(slot, _)) = connection.queue.front() else { return };
-        let request = connection.pending.get(slot).expect("a queued request is pending");
+        let state = &self.clients[&client];
+        let Some(&(slot, _)) = state.queue.front() else { return };
+        let request = state.pending.get(slot).expect("a queued request is pending");
         let (_, estimate_us) = self.throttle.lane_of(request.footprint.kind);
         let deadline_ticks = self.options.deadline_ticks;
         let needed_ticks = (ticks(estimate_us) * 3 / 2).min(deadline_ticks / 2);

@@ -13,7 +13,7 @@ use crate::kv::request::{Statement, WorkKind};
 use crate::server::coverage::{self, Branch};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Connection {
+pub(super) struct ClientState {
     /// Requests that wait for capacity, in order. They follow those in `queue`.
     pub(super) waiting: VecDeque<(Slot, RequestKind)>,
     /// The connection is in line for capacity.
@@ -80,7 +80,7 @@ pub(super) enum Stage {
 
 /// What remains to be done after a request has completed.
 #[derive(Default)]
-pub(super) struct Completion {
+pub(super) struct FollowUp {
     pub(super) client_is_connected: bool,
     /// The connection has no other pending request.
     was_last: bool,
@@ -91,7 +91,7 @@ pub(super) struct Completion {
     orphaned_reads: Vec<(Slot, Statement)>,
 }
 
-impl Connection {
+impl ClientState {
     /// Records a request that has been accepted at tick `now`.
     pub(super) fn add_pending(&mut self, slot: Slot, now: u64, footprint: Footprint, stage: Stage) {
         let inherited = if self.pending.is_empty() { now } else { self.extended_until.max(now) };
@@ -156,8 +156,8 @@ impl Gateway {
     ) {
         self.pending_requests += 1;
         self.charge(footprint);
-        let connection = self.connections.entry(client).or_default();
-        connection.add_pending(slot, self.now, footprint, Stage::Queued);
+        let state = self.clients.entry(client).or_default();
+        state.add_pending(slot, self.now, footprint, Stage::Queued);
         self.start_or_queue(client, slot, request);
     }
 
@@ -179,11 +179,11 @@ impl Gateway {
     }
 
     pub(super) fn start_or_queue(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
-        let connection = self.connections.get_mut(&client).expect("the request is pending");
-        if connection.queue.is_empty() && connection.may_start(&request) {
+        let state = self.clients.get_mut(&client).expect("the request is pending");
+        if state.queue.is_empty() && state.may_start(&request) {
             self.start(client, slot, request);
         } else {
-            connection.queue.push_back((slot, request));
+            state.queue.push_back((slot, request));
         }
     }
 
@@ -191,16 +191,16 @@ impl Gateway {
     /// discarded. Its other requests are dropped at once, so that short-lived clients cannot use up
     /// `Options::pending_bytes_max`.
     pub fn hang_up(&mut self, client: ClientId) {
-        let first_dropped = match self.connections.get(&client) {
+        let first_dropped = match self.clients.get(&client) {
             None => return,
             Some(it) if it.is_throttled => self.first_dropped_slot(client), // ext::throttle
             Some(_) => Slot(0),
         };
-        let connection = self.connections.get_mut(&client).expect("it was just found");
-        connection.closed = true;
-        connection.discard_from(first_dropped);
+        let state = self.clients.get_mut(&client).expect("it was just found");
+        state.closed = true;
+        state.discard_from(first_dropped);
         let mut dropped = Vec::new();
-        for (slot, request) in connection.pending.iter() {
+        for (slot, request) in state.pending.iter() {
             match request.stage {
                 Stage::Write(sequence) => drop(self.writes.take_reads(sequence)),
                 Stage::Queued if slot < first_dropped => {}
@@ -208,7 +208,7 @@ impl Gateway {
             }
         }
         for (slot, stage) in dropped {
-            self.complete(client, slot);
+            self.remove_pending(client, slot);
             // Thousands of clients can hang up at once, so the next tick removes all their reads
             // in one pass.
             self.has_abandoned_reads |= matches!(stage, Stage::Read | Stage::Wait);
@@ -218,38 +218,38 @@ impl Gateway {
 
     /// Starts as many of the connection's queued requests as its order allows.
     pub(super) fn start_queued(&mut self, client: ClientId) {
-        while let Some(connection) = self.connections.get_mut(&client)
-            && let Some((_, request)) = connection.queue.front()
-            && connection.may_start(request)
-            && let Some((slot, request)) = connection.queue.pop_front()
+        while let Some(state) = self.clients.get_mut(&client)
+            && let Some((_, request)) = state.queue.front()
+            && state.may_start(request)
+            && let Some((slot, request)) = state.queue.pop_front()
         {
             self.start(client, slot, request);
         }
     }
 
     fn start(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
-        let connection = self.connections.get_mut(&client).expect("submit adds the connection");
-        let pending = connection.pending.get_mut(slot).expect("only accepted requests start");
+        let state = self.clients.get_mut(&client).expect("submit adds the connection");
+        let pending = state.pending.get_mut(slot).expect("only accepted requests start");
         let kind = pending.footprint.kind;
         // ext::throttle
         if kind != WorkKind::NONE
-            && !self.throttle.try_start((client, slot), kind, &mut connection.window, self.now)
+            && !self.throttle.try_start((client, slot), kind, &mut state.window, self.now)
         {
             coverage::reached(Branch::WriteThrottled);
-            connection.is_throttled = true;
-            connection.queue.push_front((slot, request));
+            state.is_throttled = true;
+            state.queue.push_front((slot, request));
             return self.throttle.turns.push_back(client);
         }
         pending.stage = match request {
             RequestKind::Write(command) => {
                 let origin = (self.id, self.incarnation);
-                connection.last_write = self.writes.start(origin, client, slot, command);
-                Stage::Write(connection.last_write)
+                state.last_write = self.writes.start(origin, client, slot, command);
+                Stage::Write(state.last_write)
             }
             RequestKind::Read(statement) => {
                 // Piggybacking must not let this read overtake an earlier one.
-                let piggybacked = match (connection.writes_started, connection.reads_started) {
-                    (1.., 0) => self.writes.piggyback(connection.last_write, slot, statement),
+                let piggybacked = match (state.writes_started, state.reads_started) {
+                    (1.., 0) => self.writes.piggyback(state.last_write, slot, statement),
                     _ => Err(statement),
                 };
                 match piggybacked {
@@ -270,15 +270,15 @@ impl Gateway {
                 let latest = pending.accepted_at + self.options.deadline_ticks / 2;
                 let until = self.now.saturating_add(ticks).min(latest).max(self.now);
                 self.reads.start_wait(client, slot, index, until);
-                connection.waits_started += 1;
+                state.waits_started += 1;
                 Stage::Wait
             }
         };
         match pending.stage {
-            Stage::Write(_) => connection.writes_started += 1,
+            Stage::Write(_) => state.writes_started += 1,
             Stage::Read | Stage::Wait => {
-                connection.reads_started += 1;
-                connection.unreleased_reads.push_back((slot, None));
+                state.reads_started += 1;
+                state.unreleased_reads.push_back((slot, None));
             }
             Stage::PiggybackedRead | Stage::Queued | Stage::Waiting => {}
         }
@@ -287,11 +287,10 @@ impl Gateway {
     /// Answers a request, if it is still pending. A refusal may extend to the later requests of its
     /// pipeline.
     pub(super) fn answer(&mut self, client: ClientId, slot: Slot, answer: Answer) {
-        let is_pending = |it: &Connection| it.pending.get(slot).is_some();
+        let is_pending = |it: &ClientState| it.pending.get(slot).is_some();
         match answer {
             Answer::Refused(refusal)
-                if refusal.invites_retry()
-                    && self.connections.get(&client).is_some_and(is_pending) =>
+                if refusal.invites_retry() && self.clients.get(&client).is_some_and(is_pending) =>
             {
                 self.refuse_pipeline(client, slot, refusal); // ext::pipeline
             }
@@ -305,68 +304,68 @@ impl Gateway {
             Answer::Refused(refusal) => *refusal,
             _ => Refusal::NotInTime,
         };
-        let completion = self.complete(client, slot);
-        if completion.client_is_connected {
+        let follow_up = self.remove_pending(client, slot);
+        if follow_up.client_is_connected {
             self.answers.push(Answered { client, slot, answer });
         }
-        for (slot, _) in completion.orphaned_reads {
+        for (slot, _) in follow_up.orphaned_reads {
             self.answer(client, slot, Answer::Refused(refusal));
         }
-        if completion.was_last {
+        if follow_up.was_last {
             self.release_if_idle(client);
-        } else if completion.has_queue {
+        } else if follow_up.has_queue {
             self.start_queued(client);
         }
     }
 
     /// Removes a request that is answered or abandoned. Does nothing if it is no longer pending.
-    pub(super) fn complete(&mut self, client: ClientId, slot: Slot) -> Completion {
-        let mut completion = Completion::default();
-        let Some(connection) = self.connections.get_mut(&client) else { return completion };
-        let Some(request) = connection.pending.remove(slot) else { return completion };
+    pub(super) fn remove_pending(&mut self, client: ClientId, slot: Slot) -> FollowUp {
+        let mut follow_up = FollowUp::default();
+        let Some(state) = self.clients.get_mut(&client) else { return follow_up };
+        let Some(request) = state.pending.remove(slot) else { return follow_up };
         self.pending_requests -= 1;
         match request.stage {
-            Stage::Waiting => remove_slot(&mut connection.waiting, slot),
-            Stage::Queued => remove_slot(&mut connection.queue, slot),
+            Stage::Waiting => remove_slot(&mut state.waiting, slot),
+            Stage::Queued => remove_slot(&mut state.queue, slot),
             Stage::PiggybackedRead => {}
             Stage::Write(sequence) => {
-                completion.orphaned_reads = self.writes.finish(sequence);
-                connection.writes_started -= 1;
+                follow_up.orphaned_reads = self.writes.finish(sequence);
+                state.writes_started -= 1;
                 self.backpressure.write_ticks = self.now - request.admitted_at;
                 if request.footprint.kind != WorkKind::NONE {
-                    self.throttle.finish((client, slot), &mut connection.window); // ext::throttle
+                    self.throttle.finish((client, slot), &mut state.window); // ext::throttle
                 }
             }
             Stage::Read | Stage::Wait => {
-                connection.waits_started -= usize::from(request.stage == Stage::Wait);
-                connection.reads_started -= 1;
-                remove_slot(&mut connection.unreleased_reads, slot);
-                remove_slot(&mut connection.released_reads, slot);
+                state.waits_started -= usize::from(request.stage == Stage::Wait);
+                state.reads_started -= 1;
+                remove_slot(&mut state.unreleased_reads, slot);
+                remove_slot(&mut state.released_reads, slot);
             }
         }
-        if !connection.unreleased_reads.is_empty() {
-            self.reads.release(client, connection);
+        if !state.unreleased_reads.is_empty() {
+            self.reads.release(client, state);
         }
-        completion.client_is_connected = !connection.closed;
-        completion.was_last = connection.pending.is_empty();
-        completion.has_queue = !connection.queue.is_empty();
+        follow_up.client_is_connected = !state.closed;
+        follow_up.was_last = state.pending.is_empty();
+        follow_up.has_queue = !state.queue.is_empty();
         if request.stage != Stage::Waiting {
             self.release(request.footprint);
         }
-        completion
+        follow_up
     }
 
     /// Shrinks a connection without pending requests, or removes it if its client has hung up.
     pub(super) fn release_if_idle(&mut self, client: ClientId) {
-        if let Some(connection) = self.connections.get_mut(&client)
-            && connection.pending.is_empty()
+        if let Some(state) = self.clients.get_mut(&client)
+            && state.pending.is_empty()
         {
-            connection.queue.shrink_to(IDLE_CAPACITY);
-            connection.waiting.shrink_to_fit();
-            connection.unreleased_reads.shrink_to(IDLE_CAPACITY);
-            connection.released_reads.shrink_to(IDLE_CAPACITY);
-            if connection.closed {
-                self.connections.remove(&client);
+            state.queue.shrink_to(IDLE_CAPACITY);
+            state.waiting.shrink_to_fit();
+            state.unreleased_reads.shrink_to(IDLE_CAPACITY);
+            state.released_reads.shrink_to(IDLE_CAPACITY);
+            if state.closed {
+                self.clients.remove(&client);
             }
         }
     }
