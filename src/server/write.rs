@@ -23,19 +23,24 @@ pub(super) struct Forward {
 /// The first write of several that could not be appended.
 pub(super) struct Blocked {
     pub(super) bytes: usize,
-    /// `None` if the write needs a higher cluster version.
-    pub(super) refusal: Option<Refused>,
+    pub(super) cause: Cause,
+}
+
+pub(super) enum Cause {
+    /// The write needs a higher cluster version than the log has.
+    VersionTooLow,
+    Core(Refused),
 }
 
 impl Server {
     /// Has the core append a write to the log. That fails if the backlog or the disk is full.
     fn propose_write(&mut self, command: Command) -> Result<(), Blocked> {
         let bytes = command.len();
-        let blocked = |refusal| Blocked { bytes, refusal: Some(refusal) };
+        let blocked = |refusal| Blocked { bytes, cause: Cause::Core(refusal) };
         // ext::upgrade: an old member could not decode the entry.
         if self.cluster.version() < ClusterVersion::LATEST && !self.log_allows(&command) {
             coverage::reached(Branch::WriteAheadOfVersion);
-            return Err(Blocked { bytes, refusal: None });
+            return Err(Blocked { bytes, cause: Cause::VersionTooLow });
         }
         // ext::time, ext::budget: entries that were put off go first, as the write depends on them.
         if self.is_upkeep_due {

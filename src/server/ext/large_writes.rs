@@ -24,7 +24,7 @@ use crate::raft::{Raft, Refused};
 use crate::server::Server;
 use crate::server::clock::LogClock;
 use crate::server::gateway::is_large;
-use crate::server::write::{Blocked, Forward};
+use crate::server::write::{Blocked, Cause, Forward};
 
 /// Maximum number of messages with one peer's writes that a leader keeps until it can append them.
 const QUEUED_FORWARDS_MAX: usize = 1024;
@@ -168,9 +168,10 @@ impl Server {
 
     /// Whether the core will accept the write if no other is appended meanwhile.
     fn will_pass(&self, blocked: &Blocked) -> bool {
-        match blocked.refusal {
-            Some(Refused::TooMuchUncommitted { .. } | Refused::TooMuchUnapplied { .. }) => true,
-            Some(Refused::NoRoom { .. }) => {
+        let Cause::Core(refusal) = &blocked.cause else { return false };
+        match refusal {
+            Refused::TooMuchUncommitted { .. } | Refused::TooMuchUnapplied { .. } => true,
+            Refused::NoRoom { .. } => {
                 let overhead_bytes = Entry::OVERHEAD_BYTES + WRITE_OVERHEAD_BYTES as usize;
                 self.gateway.fits_on_disk(blocked.bytes + overhead_bytes)
             }

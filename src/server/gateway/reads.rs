@@ -33,6 +33,8 @@ pub(super) struct Reads {
     in_flight: BTreeMap<u64, Vec<PendingRead>>,
     /// Waiting for the state machine to apply this index.
     confirmed: BTreeMap<Index, Vec<PendingRead>>,
+    /// Waiting for no index: stale reads, and reads whose wait for an index has timed out.
+    unconditional: Vec<PendingRead>,
     /// The WAITINDEX requests and retries in `confirmed`, by the tick at which they stop waiting.
     waits: BTreeSet<(u64, Index, ClientId, Slot)>,
     /// The lowest read index that has been confirmed since this server started.
@@ -65,24 +67,17 @@ impl Reads {
         self.unsent.push(read);
     }
 
-    /// A stale read needs no read index. It still goes through `confirmed`, so that it waits for
-    /// the earlier requests of its connection.
+    /// A stale read needs no read index. It is not `ready` yet, because it must wait for the
+    /// earlier requests of its connection.
     pub(super) fn start_stale(&mut self, client: ClientId, slot: Slot, statement: Statement) {
         let read = PendingRead { client, slot, statement };
-        self.confirmed.entry(Index::ZERO).or_default().push(read);
+        self.unconditional.push(read);
     }
 
     /// Starts a WAITINDEX: a read of the applied index that waits for `index` until tick `until`.
     pub(super) fn start_wait(&mut self, client: ClientId, slot: Slot, index: Index, until: u64) {
-        self.wait_for(
-            index,
-            PendingRead {
-                client,
-                slot,
-                statement: Statement::in_first(Action::Query(Query::AppliedIndex)),
-            },
-            until,
-        );
+        let statement = Statement::in_first(Action::Query(Query::AppliedIndex));
+        self.wait_for(index, PendingRead { client, slot, statement }, until);
     }
 
     /// Executes a read once `index` is applied, or at tick `until`.
@@ -111,7 +106,7 @@ impl Reads {
             }
             if !expired.is_empty() {
                 coverage::reached(Branch::WaitExpired);
-                self.confirmed.entry(Index::ZERO).or_default().extend(expired);
+                self.unconditional.extend(expired);
             }
         }
     }
@@ -157,6 +152,7 @@ impl Reads {
 
     pub(super) fn retain(&mut self, keep: impl Fn(&PendingRead) -> bool) {
         self.unsent.retain(&keep);
+        self.unconditional.retain(&keep);
         self.ready.retain(&keep);
         self.superseded.retain(|_, read| keep(read));
         for reads in self.in_flight.values_mut().chain(self.confirmed.values_mut()) {
@@ -265,13 +261,18 @@ impl Gateway {
     /// Whether `take_ready_reads(applied)` has reads to release.
     pub fn has_queries(&self, applied: Index) -> bool {
         let confirmed = self.reads.confirmed.first_key_value();
-        !self.reads.ready.is_empty() || confirmed.is_some_and(|(&index, _)| index <= applied)
+        !self.reads.ready.is_empty()
+            || !self.reads.unconditional.is_empty()
+            || confirmed.is_some_and(|(&index, _)| index <= applied)
     }
 
     /// Takes the reads that may execute on a state machine that has applied index `applied`.
     pub(crate) fn take_ready_reads(&mut self, applied: Index) -> Vec<PendingRead> {
         if applied > self.reads.applied {
             (self.reads.applied, self.reads.applied_at) = (applied, self.now);
+        }
+        for read in std::mem::take(&mut self.reads.unconditional) {
+            self.release_or_block(read);
         }
         while let Some(entry) = self.reads.confirmed.first_entry()
             && *entry.key() <= applied
