@@ -215,7 +215,9 @@ impl Server {
     pub(crate) fn report_executed(&mut self, executed: Executed) {
         let Executed { finished, applied, cluster, hash, restored_at: _ } = executed;
         if let Some((index, store)) = applied {
-            (self.places.applied_index, self.store) = (index, store);
+            assert!(index >= self.executed_index(), "the applier reports its results in order");
+            self.observe_applied(index);
+            self.store = store;
             self.gateway.set_store_bytes(self.store_memory_bytes());
         }
         if let Some(cluster) = &cluster {

@@ -23,6 +23,7 @@
 //! | `inputs`, `outputs` | the methods above, and `relay`, which joins the core and the gateway |
 //! | `write`, `read` | how a write and a read get from the gateway to the core |
 //! | `apply`, `executed` | how tasks run on the state machine, and their results |
+//! | `invariants` | what must hold between the core, the gateway and the extensions |
 //! | `clock` | the timestamps of entries |
 //! | `blocking`, `redelivery` | pops that wait, and pops whose reply may be lost |
 //! | `ext` | everything else. A call into it is marked `// ext::name`, and a reader can skip it |
@@ -71,6 +72,7 @@ mod ext;
 pub mod gateway;
 mod handoff;
 mod inputs;
+mod invariants;
 mod outputs;
 mod read;
 pub(crate) mod redelivery;

@@ -237,6 +237,14 @@ impl Waiters {
         orders
     }
 
+    /// Panics unless the indexes and the queues agree with the waiters. It visits every waiter.
+    pub(crate) fn check_invariants(&self) {
+        assert_eq!(self.tickets.len(), self.waiters.len(), "every waiter has one ticket");
+        let mut tickets = self.runnable.iter().chain(self.deadlines.iter().map(|(_, it)| it));
+        assert!(tickets.all(|it| self.waiters.contains_key(it)), "a waiter leaves nothing behind");
+        self.queues.check_invariants(self.waiters.values().flat_map(Waiter::claims));
+    }
+
     /// Returns `false` if the wait has been interrupted before.
     fn interrupt(&mut self, ticket: Ticket, interruption: Interruption) -> bool {
         let waiter = self.waiters.get_mut(&ticket).expect("a ticket belongs to a waiter");

@@ -89,6 +89,7 @@ impl Queues {
         queue.members -= 1;
         queue.line.remove(&ticket);
         if queue.members == 0 {
+            assert_eq!(queue.claimed, 0, "a waiter gives back its claim before it leaves");
             self.queues.remove(source);
             self.outdated.remove(source);
         }
@@ -166,6 +167,17 @@ impl Queues {
                 Supply::Elements(_) | Supply::WrongType => woken.extend(queue.next_to_wake()),
             }
         }
+    }
+
+    /// `claims` has an item for each `enter` that has not been undone.
+    pub(super) fn check_invariants<'a>(&self, claims: impl Iterator<Item = (&'a Source, usize)>) {
+        let mut expected: BTreeMap<&Source, (usize, usize)> = BTreeMap::new();
+        for (source, elements) in claims {
+            let (members, claimed) = expected.entry(source).or_default();
+            (*members, *claimed) = (*members + 1, *claimed + elements);
+        }
+        let counted = self.queues.iter().map(|(source, it)| (source, (it.members, it.claimed)));
+        assert!(counted.eq(expected), "a queue counts its members and their claims");
     }
 
     fn queue_mut(&mut self, source: &Source) -> &mut Queue {

@@ -95,6 +95,7 @@ impl Harness {
     }
 
     fn take_orders(&mut self) {
+        self.waiters.check_invariants();
         for (client, order) in self.waiters.take_orders() {
             let result = match order {
                 Order::Submit(request) => {

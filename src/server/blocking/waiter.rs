@@ -92,6 +92,12 @@ impl Waiter {
         self.is_blocked
     }
 
+    /// Each queue that the waiter has entered, and how many of its elements it has claimed.
+    pub(super) fn claims(&self) -> impl Iterator<Item = (&Source, usize)> {
+        let claimed = |at| self.claim.filter(|claim| claim.0 == at).map_or(0, |claim| claim.1);
+        self.sources.iter().enumerate().map(move |(at, source)| (source, claimed(at)))
+    }
+
     /// Enters the queues, unless a `$` must be resolved first. Returns the request to submit.
     pub(super) fn start(&mut self, queues: &mut Queues) -> WaiterRequest {
         if let Some(read) = self.call.unresolved() {

@@ -96,6 +96,13 @@ impl LargeWrites {
         })
     }
 
+    pub(in crate::server) fn check_invariants(&self, raft: &Raft) {
+        let is_current = raft.is_leader() && self.term == raft.current_term();
+        assert!(self.queue.is_empty() || is_current, "writes wait only for the current leader");
+        let own_turns = self.queue.iter().filter(|turn| **turn == Turn::Own).count();
+        assert!(own_turns <= 1, "the leader's own writes have one turn");
+    }
+
     pub(in crate::server) fn drop_forwards_of(&mut self, peer: ServerId) {
         self.queue.retain(|turn| !matches!(turn, Turn::Forwarded(it) if it.from == peer));
     }

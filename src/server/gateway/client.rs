@@ -9,7 +9,7 @@ use super::request::Footprint;
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
 use super::{Answer, Answered, ClientId, Gateway, Refusal, RequestKind, Slot, is_large};
 use crate::kv::read_context::ReadClock;
-use crate::kv::request::{Statement, WorkKind};
+use crate::kv::request::{Growth, Statement, WorkKind};
 use crate::server::coverage::{self, Branch};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,9 +29,9 @@ pub(super) struct ClientState {
     /// The number of pending writes that have started.
     pub(super) writes_started: usize,
     /// The number of pending reads that have started, not counting piggybacked ones.
-    reads_started: usize,
+    pub(super) reads_started: usize,
     /// How many of `reads_started` are WAITINDEX.
-    waits_started: usize,
+    pub(super) waits_started: usize,
     /// The sequence number of the last write started, or 0.
     last_write: u64,
     /// Those of `reads_started` that have not been released for execution, in order. A read's
@@ -114,7 +114,7 @@ impl ClientState {
     /// A write waits until the earlier reads are answered. Requests after a WAITINDEX wait for it,
     /// because they must see the entry that it waits for. A read can start despite earlier writes:
     /// it waits for them, and for earlier reads, just before it executes.
-    fn may_start(&self, request: &RequestKind) -> bool {
+    pub(super) fn may_start(&self, request: &RequestKind) -> bool {
         match request {
             RequestKind::Wait { .. } => true,
             _ if self.waits_started > 0 || self.is_throttled => false,
@@ -168,6 +168,8 @@ impl Gateway {
             false => self.pending_bytes += bytes,
             true => self.charge_large(bytes), // ext::large
         }
+        let bytes_max = self.options.pending_bytes_max;
+        assert!(self.pending_bytes <= bytes_max, "admitted requests stay within the limit");
     }
 
     fn release(&mut self, Footprint { bytes, growth, .. }: Footprint) {
@@ -228,7 +230,7 @@ impl Gateway {
     }
 
     fn start(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
-        let state = self.clients.get_mut(&client).expect("submit adds the connection");
+        let state = self.clients.get_mut(&client).expect("the request is pending");
         let pending = state.pending.get_mut(slot).expect("only accepted requests start");
         let kind = pending.footprint.kind;
         // ext::throttle
@@ -330,6 +332,7 @@ impl Gateway {
             Stage::PiggybackedRead => {}
             Stage::Write(sequence) => {
                 follow_up.orphaned_reads = self.writes.finish(sequence);
+                assert!(state.writes_started > 0, "a client's started writes are counted");
                 state.writes_started -= 1;
                 self.backpressure.write_ticks = self.now - request.admitted_at;
                 if request.footprint.kind != WorkKind::NONE {
@@ -337,6 +340,7 @@ impl Gateway {
                 }
             }
             Stage::Read | Stage::Wait => {
+                assert!(state.reads_started > 0, "a client's started reads are counted");
                 state.waits_started -= usize::from(request.stage == Stage::Wait);
                 state.reads_started -= 1;
                 remove_slot(&mut state.unreleased_reads, slot);
@@ -351,6 +355,10 @@ impl Gateway {
         follow_up.has_queue = !state.queue.is_empty();
         if request.stage != Stage::Waiting {
             self.release(request.footprint);
+        }
+        if self.pending_requests == 0 {
+            let is_clear = self.pending_bytes == 0 && self.pending_growth == Growth::NONE;
+            assert!(is_clear, "a request gives back all that it was charged");
         }
         follow_up
     }

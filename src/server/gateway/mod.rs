@@ -20,6 +20,7 @@
 //! | `reads` | ReadIndex requests, and when a read may execute |
 //! | `deadline` | answering requests that have timed out |
 //! | `message` | messages between gateways |
+//! | `invariants` | what must hold between the counters and the queues |
 //! | `sequence_map` | a map for increasing keys |
 //!
 //! `ext` deals with overload, full disks and other exceptions. Each call into it is marked
@@ -54,6 +55,7 @@ mod client;
 mod deadline;
 mod ext;
 mod inbox;
+mod invariants;
 pub(crate) mod message;
 mod options;
 mod reads;
@@ -336,6 +338,10 @@ impl Gateway {
         if self.leader.is_some_and(|(leader, _)| leader == peer) {
             self.resend_all();
         }
+    }
+
+    pub(crate) fn leader(&self) -> Option<(ServerId, Term)> {
+        self.leader
     }
 
     /// Whether this server is the leader.

@@ -162,6 +162,12 @@ impl Reads {
         self.confirmed.retain(|_, reads| !reads.is_empty());
     }
 
+    /// The reads that wait for an index, or for an earlier read to execute again.
+    pub(super) fn unreleased(&self) -> impl Iterator<Item = &PendingRead> {
+        let by_number = self.in_flight.values().chain(self.confirmed.values()).flatten();
+        by_number.chain(&self.unsent).chain(&self.unconditional).chain(self.superseded.values())
+    }
+
     /// Releases the connection's reads that no earlier write or read holds back.
     pub(super) fn release(&mut self, client: ClientId, state: &mut ClientState) {
         if state.writes_started > 0 {

@@ -27,7 +27,7 @@ const SLOW_COMMAND_BYTES_MIN: usize = 256 * 1024;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Writes {
     last_sequence: u64,
-    started: SequenceMap<u64, PendingWrite>,
+    pub(super) started: SequenceMap<u64, PendingWrite>,
     /// Sequence numbers below this have been sent in the current attempt.
     cursor: u64,
     attempt: u64,
@@ -40,22 +40,22 @@ pub(super) struct Writes {
     /// The highest sequence number of an abandoned write.
     last_abandoned: u64,
     /// The number of writes that have piggybacked reads.
-    with_reads: usize,
+    pub(super) with_reads: usize,
     /// The total size of the large writes in `started`.
-    large_bytes: usize,
+    pub(super) large_bytes: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct PendingWrite {
-    client: ClientId,
-    slot: Slot,
-    command: Command,
+pub(super) struct PendingWrite {
+    pub(super) client: ClientId,
+    pub(super) slot: Slot,
+    pub(super) command: Command,
     /// It has been forwarded or proposed at least once, so it can no longer be refused.
-    sent: bool,
+    pub(super) sent: bool,
     /// It has timed out after it was sent. See [`Writes::abandon`].
-    abandoned: bool,
+    pub(super) abandoned: bool,
     /// The reads that piggyback on it.
-    reads: Vec<(Slot, Statement)>,
+    pub(super) reads: Vec<(Slot, Statement)>,
 }
 
 impl Writes {
@@ -213,7 +213,7 @@ impl Writes {
     }
 }
 
-fn large_bytes(command: &Command) -> usize {
+pub(super) fn large_bytes(command: &Command) -> usize {
     if is_large(command.len()) { command.len() } else { 0 }
 }
 

@@ -31,6 +31,8 @@ impl World {
         let before = process.checker.before_tick(&process.server, &self.plan.raft)?;
         process.server.tick(now_ms);
         process.checker.after_tick(before, &process.server, &self.plan.raft)?;
+        process.server.check_invariants();
+        process.waiters.check_invariants();
         let committed = process.server.last_durable_commit().index;
         self.host_mut(host).committed = self.host(host).committed.max(committed);
         self.send_removal_notices(host)?;

@@ -78,8 +78,7 @@ impl Server {
         self.cluster.roster()
     }
 
-    /// Reports the state machine's applied index, along with each
-    /// [`observe_cluster`](Self::observe_cluster). Without it, a leader never changes the roster.
+    /// Reports the state machine's applied index. `report_executed` does that after each batch.
     pub fn observe_applied(&mut self, index: Index) {
         self.places.applied_index = index;
     }

@@ -75,7 +75,7 @@ struct Lane {
 /// Limits the writes in flight to twice as many as have proved fast together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::server::gateway) struct Window {
-    in_flight: u64,
+    pub(in crate::server::gateway) in_flight: u64,
     proven: u64,
     proven_at: u64,
 }
@@ -159,6 +159,16 @@ impl Throttle {
         if let Some((_, id)) = self.started.remove(&request) {
             window.in_flight -= 1;
             self.lane(id).window.in_flight -= 1;
+        }
+    }
+
+    /// A lane that counted a write too many would stay closed.
+    pub(in crate::server::gateway) fn check_invariants(&self) {
+        let own = self.kinds.iter().map(|(kind, lane)| (LaneId::Own(*kind), lane));
+        for (id, lane) in own.chain([(LaneId::Slow, &self.slow), (LaneId::Untried, &self.untried)])
+        {
+            let writes = self.started.values().filter(|(_, it)| *it == id).count() as u64;
+            assert_eq!(lane.window.in_flight, writes, "a lane counts its writes in flight");
         }
     }
 

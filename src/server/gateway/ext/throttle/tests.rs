@@ -51,6 +51,7 @@ impl Leader {
             self.log.push_back((client.0, request));
             self.gateway.proposed(sequence);
         }
+        self.gateway.check_invariants();
     }
 
     fn wait(&mut self, time_us: u64) {

@@ -1,0 +1,28 @@
+//! The invariants that join a server's core, its gateway and its extensions.
+//!
+//! They hold whenever an input has returned. The simulator checks them at every tick, and the tests
+//! after every step. The core checks its own (`raft/inspect/invariants.rs`).
+
+use super::Server;
+
+impl Server {
+    /// Panics if this server's state violates an invariant. It visits every pending request.
+    pub(crate) fn check_invariants(&self) {
+        let (leader, term) = (self.raft.leader(), self.raft.current_term());
+        assert_eq!(
+            self.gateway.leader(),
+            leader.map(|leader| (leader, term)),
+            "the gateway sends requests to the leader that the core knows"
+        );
+        assert!(
+            self.executed_index() <= self.raft.last_applied(),
+            "the applier executes only entries that the core has given it"
+        );
+        assert!(
+            self.cluster.version() <= self.required_version(),
+            "peers must support the cluster version that is in force"
+        );
+        self.gateway.check_invariants();
+        self.large_writes.check_invariants(&self.raft);
+    }
+}
