@@ -78,6 +78,8 @@ pub mod users;
 mod validate;
 
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
 
 #[doc(hidden)]

@@ -319,7 +319,7 @@ impl Finished {
 mod tests {
     use super::*;
     use crate::raft::types::{EntryId, Term, Timestamp};
-    use crate::server::{LocalHandoff, Task, execute};
+    use crate::server::LocalHandoff;
 
     /// The indexes do not depend on how entries are batched, so servers can compare their hashes.
     #[test]
@@ -327,10 +327,12 @@ mod tests {
         let mut machine = StateMachine::default();
         let mut hashed_after = |index, stamp| {
             let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(stamp));
-            let tasks = vec![Task::Apply(Entry { id, stamp, payload: Payload::Noop })];
-            execute(&mut machine, tasks, stamp, &mut LocalHandoff::default())
-                .hash
-                .map(|it| it.index)
+            let tasks =
+                &mut [Task::Apply(Entry { id, stamp, payload: Payload::Noop }.into())].into();
+            let (clock, limits, handoff) =
+                (Default::default(), Default::default(), &mut LocalHandoff::default());
+            let (executed, _) = run_tasks(&mut machine, tasks, clock, limits, handoff, ());
+            executed.hash.map(|it| it.index)
         };
         let begin = 7 * STATE_HASH_EVERY_MS;
         assert_eq!(hashed_after(1, begin + 1), Some(Index(1)));

@@ -101,9 +101,7 @@ impl StoreStats {
 mod tests {
     use super::*;
     use crate::kv::bytes::Bytes;
-    use crate::kv::command::Command;
-    use crate::kv::encoding;
-    use crate::kv::request::{Condition, Deadline, Expiry, RequestId, SetReply};
+    use crate::kv::request::{Command, Condition, Deadline, Expiry, RequestId, SetReply, encoding};
 
     /// Otherwise clients could refill a store whose keys have just expired, and double its memory.
     #[test]
@@ -117,16 +115,16 @@ mod tests {
                 expiry: Expiry::Set(Deadline::In(10)),
                 answer: SetReply::Done,
             };
-            let mut command = encoding::encode(&set.into());
+            let mut command = encoding::encode(&set.into(), 0);
             let request = RequestId { server: 1, incarnation: 1, serial };
             encoding::tag(&mut command, request, 1);
             command
         };
         for index in 1..=1000 {
-            machine.apply(index, 1, &set(index), &mut Vec::new());
+            machine.apply_encoded(index, 1, &set(index), &mut Vec::new());
         }
         let full = StoreStats::of(&machine).memory_bytes();
-        machine.apply(1001, 100, &set(1001), &mut Vec::new());
+        machine.apply_encoded(1001, 100, &set(1001), &mut Vec::new());
         let stats = StoreStats::of(&machine);
         assert_eq!(stats.keys, 1);
         assert!(stats.held > 500 && stats.memory_bytes() > full / 2, "{stats:?}");

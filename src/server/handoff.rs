@@ -53,7 +53,7 @@ impl SnapshotHandoff for LocalHandoff {
 mod tests {
     use super::*;
     use crate::raft::types::{EntryId, Index, Term, Timestamp};
-    use crate::server::{Task, execute};
+    use crate::server::apply::{Task, run_tasks};
 
     /// S82: a snapshot that arrives twice is installed once, and the applier finds its state.
     #[test]
@@ -65,8 +65,8 @@ mod tests {
         handoff.discard_unused(snapshot);
         assert_eq!(handoff.restored.len(), 1);
         let mut machine = StateMachine::default();
-        let now = Timestamp::default();
-        let executed = execute(&mut machine, vec![Task::Restore(snapshot)], now, &mut handoff);
+        let (tasks, (clock, limits)) = (&mut [Task::Restore(snapshot)].into(), Default::default());
+        let (executed, _) = run_tasks(&mut machine, tasks, clock, limits, &mut handoff, ());
         assert!(executed.restored_at.is_some());
         // This time the applier has already taken the first copy.
         handoff.restored.push((snapshot, StateMachine::default()));

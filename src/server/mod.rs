@@ -76,6 +76,8 @@ mod invariants;
 mod outputs;
 mod read;
 pub(crate) mod redelivery;
+#[cfg(test)]
+mod tests;
 mod write;
 
 pub use self::apply::ApplyLimits;

@@ -43,7 +43,7 @@ impl Harness {
     fn blocked_in(lines: &[&str]) -> Harness {
         let mut machine = StateMachine::default();
         let raise = Control::RaiseVersion(ClusterVersion::LATEST);
-        machine.apply_control(1, 0, &raise, &mut Vec::new());
+        machine.apply_next_control(0, &raise);
         let (waiters, submitted, events, ended) = Default::default();
         let mut harness = Harness { waiters, machine, submitted, events, ended, attempts: 0 };
         (1..).zip(lines).for_each(|(client, line)| harness.join(client, line));

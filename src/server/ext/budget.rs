@@ -146,6 +146,3 @@ impl Server {
             || self.raft.log().membership_index() > self.raft.commit_index()
     }
 }
-
-#[cfg(test)]
-mod tests;

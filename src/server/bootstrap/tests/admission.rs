@@ -5,7 +5,8 @@ use crate::config::limits::TICK_MS;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::Recovered;
-use crate::server::{LocalHandoff, Server, execute};
+use crate::server::tests::support::execute;
+use crate::server::{LocalHandoff, Server};
 
 /// Long enough for an election, and for an admitted server to count as silent.
 const TICKS_MAX: u32 = 2_000;
@@ -35,11 +36,7 @@ impl Leader {
         if let Some(write) = server.take_write(usize::MAX) {
             server.persisted(write.ticket);
         }
-        let (tasks, now) = (server.take_tasks(usize::MAX), server.log_time());
-        let done = execute(&mut self.machine, tasks, now, &mut LocalHandoff::default());
-        server.observe_cluster(self.machine.cluster());
-        server.observe_applied(Index(self.machine.applied_index()));
-        server.finished(done.finished, done.store, done.hash);
+        execute(server, &mut self.machine, &mut LocalHandoff::default());
     }
 
     /// Lets an empty server with this token join place 2. Returns its id and its first request.

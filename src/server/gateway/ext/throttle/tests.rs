@@ -163,7 +163,7 @@ fn the_writes_of_a_client_that_has_hung_up_continue_until_a_blocking_one() {
     leader.cheap(1);
     leader.gateway.hang_up(ClientId(1));
     assert_eq!(leader.finish(FAST).concat().len(), 11);
-    assert!(leader.answers().is_empty() && leader.gateway.connections.is_empty());
+    assert!(leader.answers().is_empty() && leader.gateway.clients.is_empty());
 }
 
 #[test]

@@ -1,15 +1,15 @@
 //! A server with an empty disk takes the place of a lost one.
 
-use raft_server::gateway::Level;
-use raft_server::kv::roster::State;
-use raft_server::raft::types::ServerId;
-use raft_server::server::{AdmissionError, AdmissionStep};
+use crate::kv::roster::State;
+use crate::raft::types::ServerId;
+use crate::server::gateway::Level;
+use crate::server::{AdmissionError, AdmissionStep};
 
-use super::cluster::{Cluster, SILENCE_TICKS, add, join, replace};
+use super::{Cluster, SILENCE_TICKS, add, cluster_of, join, replace};
 
 /// A cluster whose lost servers have been silent for long enough to be replaced.
 fn without(size: u32, lost: &[u32]) -> Cluster {
-    let mut cluster = Cluster::new(size);
+    let mut cluster = cluster_of(size);
     lost.iter().for_each(|&id| cluster.destroy(id));
     cluster.run(SILENCE_TICKS);
     cluster
@@ -25,7 +25,7 @@ fn a_replacement_completes_whenever_the_leader_changes() {
             if admitted.is_none()
                 && let Ok(AdmissionStep::Admitted(id)) = cluster.leader().admit(join(5, 50))
             {
-                cluster.start(id.0, 50);
+                cluster.start_empty(id.0, 50);
                 admitted = Some(id.0);
             }
             if tick == interrupted_at {
@@ -43,7 +43,7 @@ fn a_replacement_completes_whenever_the_leader_changes() {
 
 #[test]
 fn a_server_is_replaced_only_after_the_leader_has_missed_it_for_a_while() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = cluster_of(3);
     for id in [1, 3] {
         assert_eq!(cluster.admit(&join(id, 30)), Err(AdmissionError::Responding(ServerId(id))));
     }
@@ -77,7 +77,7 @@ fn two_directories_never_get_the_same_id() {
         });
         let [winner] = winners[..] else { panic!("both have the id") };
         let loser = if winner == 31 { 32 } else { 31 };
-        cluster.start(1003, winner);
+        cluster.start_empty(1003, winner);
         assert_eq!(cluster.admit(&join(3, loser)), Err(AdmissionError::Responding(ServerId(1003))));
         cluster.await_member(1003);
     }
@@ -88,7 +88,7 @@ fn two_directories_never_get_the_same_id() {
 fn a_leader_decides_only_after_it_has_applied_what_it_has_inherited() {
     let mut cluster = without(3, &[3]);
     assert_eq!(cluster.admit(&replace(3)), Ok(1003));
-    cluster.start(1003, 31);
+    cluster.start_empty(1003, 31);
     cluster.run_until("it is the learner", |cluster| cluster.leader().raft().learner().is_some());
     cluster.stalled.insert(2);
     cluster.leader().remove_server(ServerId(1003)).expect("it is the learner");
@@ -104,7 +104,7 @@ fn a_directory_that_has_lost_the_claim_to_its_id_gets_no_entries() {
     let mut cluster = without(3, &[3]);
     assert_eq!(cluster.admit(&replace(3)), Ok(1003));
     // It was made with `init --join`, and connects while another directory claims the id.
-    cluster.start(1003, 32);
+    cluster.start_empty(1003, 32);
     assert_eq!(cluster.admit(&join(3, 31)), Ok(1003));
     cluster.run(SILENCE_TICKS);
     assert_eq!(cluster.server(1003).raft().log().last_index().0, 0);
@@ -114,7 +114,7 @@ fn a_directory_that_has_lost_the_claim_to_its_id_gets_no_entries() {
 fn a_server_that_is_catching_up_cannot_lose_its_id_to_another_directory() {
     let mut cluster = without(3, &[3]);
     assert_eq!(cluster.admit(&replace(3)), Ok(1003));
-    cluster.start(1003, 32);
+    cluster.start_empty(1003, 32);
     cluster.run_until("it is the learner", |cluster| cluster.leader().raft().learner().is_some());
     assert!(cluster.leader().is_other_directory(ServerId(1003), 31), "its claim is committed");
 }
@@ -128,7 +128,7 @@ fn two_places_are_replaced_at_once() {
             let directory = u64::from(10 * place);
             let step = cluster.leader().admit(join(place, directory)).expect("no refusal");
             let AdmissionStep::Admitted(id) = step else { return true };
-            cluster.start(id.0, directory);
+            cluster.start_empty(id.0, directory);
             false
         });
         cluster.is_member(1004) && cluster.is_member(1005)
@@ -140,14 +140,14 @@ fn two_places_are_replaced_at_once() {
 fn a_joiner_that_dies_at_any_step_is_replaced_in_turn() {
     let mut start = without(3, &[3]);
     assert_eq!(start.admit(&join(3, 31)), Ok(1003));
-    start.start(1003, 31);
+    start.start_empty(1003, 31);
     for lifetime_ticks in 0.. {
         let mut cluster = start.clone();
         cluster.run(lifetime_ticks);
         let was_member = cluster.is_member(1003);
         cluster.destroy(1003);
         assert_eq!(cluster.admit(&join(3, 32)), Ok(2003));
-        cluster.start(2003, 32);
+        cluster.start_empty(2003, 32);
         cluster.await_member(2003);
         assert_eq!(cluster.voters(), [1, 2, 2003]);
         if was_member {
@@ -176,18 +176,18 @@ fn a_delayed_request_does_not_remove_a_later_server() {
 #[test]
 fn a_learner_that_is_frozen_or_full_yields_to_the_next_and_is_retried() {
     for is_frozen in [true, false] {
-        let mut cluster = Cluster::new(3);
+        let mut cluster = cluster_of(3);
         for id in [4, 5] {
             assert_eq!(cluster.admit(&join(id, u64::from(id))), Ok(id));
         }
-        cluster.start(4, 4);
+        cluster.start_empty(4, 4);
         cluster.run_until("it is the learner", |it| it.leader().raft().learner().is_some());
         if is_frozen {
             cluster.frozen.insert(4);
         } else {
             cluster.set_disk(4, Level::None);
         }
-        cluster.start(5, 5);
+        cluster.start_empty(5, 5);
         cluster.await_member(5);
         assert_eq!(cluster.state(4), (4, State::Admitted));
         assert_eq!(cluster.leader().removal_notice(ServerId(4)), None);
@@ -212,7 +212,7 @@ fn nothing_is_removed_while_a_needed_disk_is_full() {
 
 #[test]
 fn a_former_server_that_comes_back_stays_out() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = cluster_of(3);
     cluster.stop(3);
     cluster.stalled.insert(1);
     cluster.run(SILENCE_TICKS);
@@ -238,11 +238,11 @@ fn a_former_server_that_comes_back_stays_out() {
 
 #[test]
 fn a_place_is_replaced_repeatedly_and_its_latest_server_can_lead() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = cluster_of(3);
     for id in [3, 1003, 2003] {
         cluster.destroy(id);
         assert_eq!(cluster.admit(&join(3, u64::from(id + 1))), Ok(id + 1000));
-        cluster.start(id + 1000, u64::from(id + 1));
+        cluster.start_empty(id + 1000, u64::from(id + 1));
         cluster.await_member(id + 1000);
     }
     cluster.transfer(3003);

@@ -1,31 +1,30 @@
 //! Changes to the users in a `Server`: the version that they need, full stores, and restarts.
 
-use byteview::ByteView;
-use raft_server::gateway::message::GatewayMessage;
-use raft_server::gateway::{Answer, Level, Request, Slot};
-use raft_server::kv::cluster::{ClusterVersion, Control};
-use raft_server::kv::command::{Command, Query, RequestId};
-use raft_server::kv::users::UserChange;
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message};
-use raft_server::raft::types::{self, Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
-use raft_server::raft::{ConnectionId, Recovered};
-use raft_server::server::{Messages, Server};
+use crate::kv::StateMachine;
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::request::encoding;
+use crate::kv::request::{Command, Query, RequestId};
+use crate::kv::users::UserChange;
+use crate::raft::message::{AppendEntries, HeartbeatSeq, Message};
+use crate::raft::types::{self, Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
+use crate::raft::{ConnectionId, Recovered};
+use crate::server::Server;
+use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::message::PeerMessage;
+use crate::server::gateway::{Answer, Level, Request, Slot};
 
-use crate::cluster::{Cluster, exchange};
-use crate::support::*;
+use super::cluster::{Cluster, Host, Setup};
+use super::support::*;
+use byteview::ByteView;
 
 const V6: ClusterVersion = ClusterVersion::V6;
 
-fn create(name: &str) -> ByteView {
-    encoding::encode_user_change(&UserChange::Set { name: name.into(), rules: Vec::new() }, 0)
+fn create(name: &str) -> Request {
+    Request::user_change(&UserChange::Set { name: name.into(), rules: Vec::new() }, 0)
 }
 
-fn request(command: ByteView) -> Request {
-    Request::Write(types::Command(command))
-}
-
-fn tagged(mut command: ByteView, serial: u64) -> types::Command {
+fn tagged(request: Request, serial: u64) -> types::Command {
+    let mut command = ByteView::new(&command_of(request).0);
     encoding::tag(&mut command, RequestId { server: LEADER.0, incarnation: 1, serial }, 1);
     types::Command(command)
 }
@@ -40,16 +39,16 @@ fn report_versions(server: &mut Server, version: ClusterVersion) {
 
 #[test]
 fn a_leader_appends_nothing_of_version_6_before_it_has_raised_the_version() {
-    let with_revision = encoding::encode_as(&Command::Flush.into(), 5);
-    for command in [create("ana"), with_revision] {
+    let with_revision = Request::write(&Command::Flush.into(), 5);
+    for request in [create("ana"), with_revision] {
         let mut leader = leader_of_three();
         leader.support_version(V6);
         report_versions(&mut leader, ClusterVersion::V1);
         let at_version_1 = leader.raft().log().last_index();
-        let commands = vec![tagged(ByteView::new(&command), 1)];
-        let forward = GatewayMessage::Forward { incarnation: 1, attempt: 1, part: 0, commands };
-        leader.step(LEADER, Messages { raft: Vec::new(), gateway: vec![forward] });
-        leader.submit([(ALICE, Slot(0), request(command))]);
+        let commands = vec![tagged(request.clone(), 1)];
+        let forward = PeerMessage::Forward { incarnation: 1, attempt: 1, part: 0, commands };
+        leader.receive(LEADER, MessageBatch { raft: Vec::new(), gateway: vec![forward] });
+        leader.submit_requests([(ALICE, Slot(0), request)]);
         assert_eq!(leader.raft().log().last_index(), at_version_1);
 
         report_versions(&mut leader, V6);
@@ -65,11 +64,11 @@ fn a_leader_appends_nothing_of_version_6_before_it_has_raised_the_version() {
 fn users_can_be_changed_while_the_store_is_full_or_the_disk_is_low() {
     let mut gateway = follower();
     gateway.set_store_bytes(options().store_bytes_max + 1);
-    submit(&mut gateway, ALICE, 0, vec![increment(), request(create("ana"))]);
+    submit(&mut gateway, ALICE, 0, vec![increment(), create("ana")]);
     let mut server = follower_of_three();
     report_space(LEADER, Level::Low, &mut server);
-    server.submit([(ALICE, Slot(0), increment()), (ALICE, Slot(1), request(create("ana")))]);
-    for answers in [gateway.take_answers(), server.take_answers()] {
+    server.submit_requests([(ALICE, Slot(0), increment()), (ALICE, Slot(1), create("ana"))]);
+    for answers in [gateway.drain_answers(), server.drain_answers()] {
         let answers: Vec<_> = answers.into_iter().map(|it| (it.slot, it.answer)).collect();
         assert!(matches!(answers[..], [(Slot(0), Answer::Refused(_))]), "{answers:?}");
     }
@@ -77,22 +76,11 @@ fn users_can_be_changed_while_the_store_is_full_or_the_disk_is_low() {
 
 #[test]
 fn a_server_learns_when_its_peers_have_applied_a_change() {
-    let mut cluster = Cluster::losing(usize::MAX);
-    for (server, _) in &mut cluster.servers {
-        server.support_version(V6);
-        report_versions(server, V6);
-    }
-    cluster.tick();
-    let leader = cluster.servers.iter().position(|it| it.0.raft().is_leader()).expect("a leader");
-    let slow = (leader + 1) % 3;
-    cluster.servers[leader].0.submit([(ALICE, Slot(0), request(create("ana")))]);
+    let (mut cluster, slow) = (Cluster::new(Setup { version: V6, ..Setup::default() }), 2);
+    cluster.leader().submit_requests([(ALICE, Slot(0), create("ana"))]);
     let mut run = |is_slow_cut_off: bool| {
-        for _ in 0..5 {
-            let is_lost = |_, to| is_slow_cut_off && to == slow;
-            cluster.servers.iter_mut().for_each(|(server, _)| server.tick(10 * cluster.ticks));
-            while exchange(&mut cluster, &is_lost) {}
-        }
-        let (server, machine) = &cluster.servers[leader];
+        cluster.run_losing(5, |_, to| is_slow_cut_off && to == slow);
+        let Host { server, machine, .. } = cluster.host(1);
         let index = Index(machine.users().get(b"ana").expect("a majority has applied it").id());
         assert_eq!(server.last_hashed_index(), index);
         server.reachable_peers_have_applied(index)
@@ -129,18 +117,20 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
         round: HeartbeatSeq(0),
         entries: Vec::new(),
     };
-    reader
-        .step(LEADER, Messages { raft: vec![Message::AppendEntries(heartbeat)], gateway: vec![] });
-    reader.submit([(ALICE, Slot(0), Request::Read(Query::AppliedIndex))]);
+    reader.receive(
+        LEADER,
+        MessageBatch { raft: vec![Message::AppendEntries(heartbeat)], gateway: vec![] },
+    );
+    reader.submit_requests([(ALICE, Slot(0), read(Query::AppliedIndex))]);
     let answer = |message| match message {
-        GatewayMessage::ReadQuestion { question } => {
-            Some(GatewayMessage::ReadAnswer { question, read_index: Index(2) })
+        PeerMessage::ReadQuestion { question } => {
+            Some(PeerMessage::ReadAnswer { question, read_index: Index(2) })
         }
         _ => None,
     };
-    let gateway = reader.take_messages(LEADER).gateway.into_iter().filter_map(answer).collect();
+    let gateway = reader.take_outgoing(LEADER).gateway.into_iter().filter_map(answer).collect();
     assert!(!recovered.is_superseded(&reader, Index(2)));
-    reader.step(LEADER, Messages { raft: Vec::new(), gateway });
+    reader.receive(LEADER, MessageBatch { raft: Vec::new(), gateway });
     assert!(!recovered.is_superseded(&reader, Index(1)));
     assert!(recovered.is_superseded(&reader, Index(2)));
 
@@ -151,7 +141,10 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
         round: HeartbeatSeq(0),
         entries: vec![entry(2, 3, Payload::Noop)],
     };
-    server.step(LEADER, Messages { raft: vec![Message::AppendEntries(append)], gateway: vec![] });
+    server.receive(
+        LEADER,
+        MessageBatch { raft: vec![Message::AppendEntries(append)], gateway: vec![] },
+    );
     assert!(!recovered.is_superseded(&server, Index(2)));
     assert!(recovered.is_superseded(&server, Index(3)));
 }

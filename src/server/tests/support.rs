@@ -1,16 +1,24 @@
 //! Helpers that drive one gateway or one server.
 
-use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
-use raft_server::gateway::{
+use std::collections::VecDeque;
+
+use crate::kv::StateMachine;
+use crate::kv::bytes::Bytes;
+use crate::kv::reply::Reply;
+use crate::kv::request::encoding;
+use crate::kv::request::{Command, Proposal, Query, RequestId};
+use crate::raft::message::{Message, PreVoteReply, RequestVoteReply};
+use crate::raft::quorum::Membership;
+use crate::raft::types::{self, Index, ServerId, Term};
+use crate::raft::{self, ConnectionId, Recovered, SnapshotOptions};
+use crate::server::apply::run_tasks;
+use crate::server::gateway::RequestKind;
+use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::message::{PeerMessage, ReadRequestId};
+use crate::server::gateway::{
     Answer, Answered, ClientId, Gateway, Level, Options, Request, Slot, Space,
 };
-use raft_server::kv::command::{Bytes, Command, Outcome, Query, RequestId};
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::message::{Message, PreVoteReply, RequestVoteReply};
-use raft_server::raft::quorum::Membership;
-use raft_server::raft::types::{self, Index, ServerId, Term};
-use raft_server::raft::{self, ConnectionId, Recovered, SnapshotOptions};
-use raft_server::server::{self, LocalHandoff, Server};
+use crate::server::{ApplyLimits, LocalHandoff, Server};
 
 pub const US: ServerId = ServerId(1);
 pub const LEADER: ServerId = ServerId(2);
@@ -41,23 +49,50 @@ pub fn follower() -> Gateway {
     gateway
 }
 
+pub fn write(proposal: impl Into<Proposal>) -> Request {
+    Request::write(&proposal.into(), 0)
+}
+
+pub fn read(query: Query) -> Request {
+    Request::read(query.into())
+}
+
+pub fn stale_read(query: Query) -> Request {
+    Request::stale_read(query.into())
+}
+
+/// The encoded command of a write.
+pub fn command_of(request: Request) -> types::Command {
+    let RequestKind::Write(command) = request.kind else { panic!("not a write: {request:?}") };
+    command
+}
+
 pub fn increment() -> Request {
-    let command = Command::Increment { key: Bytes::from(b"n".to_vec()), delta: 1 };
-    Request::Write(types::Command(encoding::encode(&command.into())))
+    write(Command::Increment { key: Bytes::from(b"n".to_vec()), delta: 1 })
 }
 
 pub fn count() -> Request {
-    Request::Read(Query::Count)
+    read(Query::Count)
 }
 
+/// Submits a new pipeline, as a client does that has read all its answers so far.
 pub fn submit(gateway: &mut Gateway, client: ClientId, first: u64, requests: Vec<Request>) {
-    for (slot, request) in (first..).map(Slot).zip(requests) {
-        gateway.submit(client, slot, request);
+    gateway.end_pipeline(client);
+    continue_pipeline(gateway, client, first, requests);
+}
+
+pub fn continue_pipeline(gateway: &mut Gateway, client: ClientId, first: u64, more: Vec<Request>) {
+    for (slot, request) in (first..).map(Slot).zip(more) {
+        gateway.submit_request(client, slot, request);
+        gateway.check_invariants();
     }
 }
 
 pub fn ticks(gateway: &mut Gateway, count: u64) {
-    (0..count).for_each(|_| gateway.tick());
+    for _ in 0..count {
+        gateway.tick();
+        gateway.check_invariants();
+    }
 }
 
 pub fn sequences(commands: &[types::Command]) -> Vec<u64> {
@@ -67,8 +102,8 @@ pub fn sequences(commands: &[types::Command]) -> Vec<u64> {
 
 /// The attempt, part and sequence numbers of the writes that are sent to `to` now.
 pub fn forwarded(gateway: &mut Gateway, to: ServerId) -> Option<(u64, u64, Vec<u64>)> {
-    gateway.take_messages(to).into_iter().find_map(|message| match message {
-        GatewayMessage::Forward { attempt, part, commands, .. } => {
+    gateway.take_outgoing(to).into_iter().find_map(|message| match message {
+        PeerMessage::Forward { attempt, part, commands, .. } => {
             Some((attempt, part, sequences(&commands)))
         }
         _ => None,
@@ -81,9 +116,9 @@ pub fn forwarded_sequences(gateway: &mut Gateway, to: ServerId) -> Vec<u64> {
 
 /// The ReadIndex request that is sent to the leader now.
 pub fn read_request(gateway: &mut Gateway) -> ReadRequestId {
-    let messages = gateway.take_messages(LEADER);
+    let messages = gateway.take_outgoing(LEADER);
     let submitted = messages.into_iter().find_map(|message| match message {
-        GatewayMessage::ReadQuestion { question } => Some(question),
+        PeerMessage::ReadQuestion { question } => Some(question),
         _ => None,
     });
     submitted.expect("a ReadIndex request is sent")
@@ -94,24 +129,26 @@ pub fn ours(serial: u64) -> RequestId {
 }
 
 pub fn answers(gateway: &mut Gateway) -> Vec<(u64, Answer)> {
-    let answers = gateway.take_answers().into_iter();
+    gateway.check_invariants();
+    let answers = gateway.drain_answers().into_iter();
     answers.map(|Answered { slot, answer, .. }| (slot.0, answer)).collect()
 }
 
 pub fn done(number: i64) -> Answer {
-    Answer::Done(Outcome::Integer(number))
+    Answer::Done(Reply::Integer(number))
 }
 
 pub fn applied(gateway: &mut Gateway, serial: u64) {
-    gateway.applied(ours(serial), Some(Outcome::Integer(serial as i64)));
+    gateway.write_applied(ours(serial), Some(Reply::Integer(serial as i64)), 0);
+    gateway.check_invariants();
 }
 
 pub fn new_server(id: ServerId, servers: u32) -> Server {
     server_with(id, servers, Recovered::default())
 }
 
-pub fn server_with(id: ServerId, servers: u32, recovered: Recovered) -> Server {
-    let raft_options = raft::Options {
+pub fn raft_options() -> raft::Options {
+    raft::Options {
         heartbeat_ticks: 2,
         election_min_ticks: 10,
         election_max_ticks: 20,
@@ -120,25 +157,35 @@ pub fn server_with(id: ServerId, servers: u32, recovered: Recovered) -> Server {
         quick_commits: u32::MAX,
         backlog_bytes_max: 700,
         snapshots: SnapshotOptions::NEVER,
-    };
+    }
+}
+
+pub fn server_with(id: ServerId, servers: u32, recovered: Recovered) -> Server {
     let membership = Membership::new((1..=servers).map(ServerId));
-    Server::new(id, membership, raft_options, options(), recovered, INCARNATION, u64::from(id.0))
+    Server::new(id, membership, raft_options(), options(), recovered, INCARNATION, u64::from(id.0))
+}
+
+/// Does the applier's work: runs the tasks that are ready, and reports their results.
+pub fn execute(server: &mut Server, machine: &mut StateMachine, handoff: &mut LocalHandoff) {
+    let mut tasks = VecDeque::from(server.take_apply_tasks(usize::MAX));
+    while !tasks.is_empty() {
+        let (clock, limits) = (server.read_clock(), ApplyLimits::default());
+        let (executed, _) = run_tasks(machine, &mut tasks, clock, limits, handoff, ());
+        server.report_executed(executed);
+    }
 }
 
 /// Syncs and applies everything that is ready.
 pub fn drain(server: &mut Server, machine: &mut StateMachine) {
     loop {
-        let write = server.take_write(usize::MAX);
-        let tasks = server.take_tasks(usize::MAX);
-        if write.is_none() && tasks.is_empty() {
+        server.check_invariants();
+        if let Some(write) = server.take_write(usize::MAX) {
+            server.persisted(write.ticket);
+        } else if server.has_tasks() {
+            execute(server, machine, &mut LocalHandoff::default());
+        } else {
             return;
         }
-        if let Some(write) = write {
-            server.persisted(write.ticket);
-        }
-        let executed =
-            server::execute(machine, tasks, server.log_time(), &mut LocalHandoff::default());
-        server.finished(executed.finished, executed.store, executed.hash);
     }
 }
 
@@ -152,8 +199,8 @@ pub fn single_leader() -> (Server, StateMachine) {
 }
 
 pub fn report_space(from: ServerId, level: Level, to: &mut Server) {
-    let space = GatewayMessage::Space(Space { level, used_bytes: 9, limit_bytes: 10 });
-    to.step(from, server::Messages { raft: Vec::new(), gateway: vec![space] });
+    let space = PeerMessage::Space(Space { level, used_bytes: 9, limit_bytes: 10 });
+    to.receive(from, MessageBatch { raft: Vec::new(), gateway: vec![space] });
 }
 
 /// A follower in a cluster of three that knows its leader and is connected to both peers.
@@ -169,7 +216,7 @@ pub fn follower_of_three() -> Server {
         entries: Vec::new(),
     };
     let raft = vec![raft::message::Message::AppendEntries(heartbeat)];
-    server.step(LEADER, server::Messages { raft, gateway: Vec::new() });
+    server.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });
     server
 }
 
@@ -182,7 +229,7 @@ pub fn leader_of_three() -> Server {
             leader.persisted(write.ticket);
         }
         let term = leader.raft().current_term();
-        for message in leader.take_messages(LEADER).raft {
+        for message in leader.take_outgoing(LEADER).raft {
             let granted = match message {
                 Message::PreVote(request) => Message::PreVoteReply(PreVoteReply {
                     term: request.term,
@@ -191,7 +238,7 @@ pub fn leader_of_three() -> Server {
                 }),
                 _ => Message::RequestVoteReply(RequestVoteReply { term, granted: true }),
             };
-            leader.step(LEADER, server::Messages { raft: vec![granted], gateway: Vec::new() });
+            leader.receive(LEADER, MessageBatch { raft: vec![granted], gateway: Vec::new() });
         }
     }
     leader

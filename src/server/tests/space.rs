@@ -1,26 +1,27 @@
 //! Running out of disk space or memory.
 
-use raft_server::gateway::message::GatewayMessage;
-use raft_server::gateway::{Answer, Level, Refusal, Request, Slot, Space};
-use raft_server::kv::command::{Bytes, Command};
-use raft_server::kv::encoding;
-use raft_server::raft::message::{AppendEntriesReply, Message};
-use raft_server::raft::types::{self, Index, ServerId, Term, Timestamp};
-use raft_server::raft::{self, ConnectionId};
-use raft_server::server::{self, LocalHandoff, Server, Task};
+use crate::kv::bytes::Bytes;
+use crate::kv::request::Command;
+use crate::raft::message::{AppendEntriesReply, Message};
+use crate::raft::types::{self, Index, ServerId, Term, Timestamp};
+use crate::raft::{self, ConnectionId};
+use crate::server::apply::Task;
+use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::message::PeerMessage;
+use crate::server::gateway::{Answer, Level, Refusal, Request, Slot, Space};
+use crate::server::{LocalHandoff, Server};
 
-use crate::cluster::*;
-use crate::support::*;
+use super::cluster::{Cluster, Host, Setup};
+use super::support::*;
 
 fn delete() -> Request {
-    let command = Command::Delete { keys: vec![Bytes::from(b"n".to_vec())] };
-    Request::Write(types::Command(encoding::encode(&command.into())))
+    write(Command::Delete { keys: vec![Bytes::from(b"n".to_vec())] })
 }
 
 /// Submits requests. Returns each slot that is refused for lack of space, with the full server.
 fn refused(server: &mut Server, first: u64, requests: Vec<Request>) -> Vec<(u64, ServerId)> {
-    server.submit((first..).zip(requests).map(|(at, request)| (ALICE, Slot(at), request)));
-    let answers = server.take_answers().into_iter();
+    server.submit_requests((first..).zip(requests).map(|(at, request)| (ALICE, Slot(at), request)));
+    let answers = server.drain_answers().into_iter();
     let refused = answers.filter_map(|it| match it.answer {
         Answer::Refused(Refusal::NoSpace { server, .. }) => Some((it.slot.0, server)),
         _ => None,
@@ -35,10 +36,10 @@ fn writes_for_a_full_leader_are_refused_before_they_are_sent() {
     report_space(LEADER, Level::Low, &mut server);
     let requests = || vec![increment(), delete(), count()];
     assert_eq!(refused(&mut server, 0, requests()), [(0, LEADER)]);
-    let forwarded = server.take_messages(LEADER).gateway;
-    let writes = |messages: &[GatewayMessage]| {
-        let of = |message: &GatewayMessage| match message {
-            GatewayMessage::Forward { commands, .. } => commands.len(),
+    let forwarded = server.take_outgoing(LEADER).gateway;
+    let writes = |messages: &[PeerMessage]| {
+        let of = |message: &PeerMessage| match message {
+            PeerMessage::Forward { commands, .. } => commands.len(),
             _ => 0,
         };
         messages.iter().map(of).sum::<usize>()
@@ -56,7 +57,7 @@ fn a_full_store_refuses_only_writes_that_could_grow_it() {
     let mut refused = |store_bytes, first| {
         gateway.set_store_bytes(store_bytes);
         submit(&mut gateway, ALICE, first, vec![increment(), delete(), count()]);
-        let answers = gateway.take_answers();
+        let answers = gateway.drain_answers();
         answers.into_iter().map(|it| (it.slot.0, it.answer)).collect::<Vec<_>>()
     };
     let full = Refusal::StoreFull { used_bytes: 1000, limit_bytes: options().store_bytes_max };
@@ -73,8 +74,8 @@ fn writes_are_refused_when_no_majority_has_space() {
     assert_eq!(refused(&mut server, 0, vec![increment()]), []);
     server.set_space(Space { level: Level::Low, used_bytes: 1, limit_bytes: 2 });
     assert_eq!(refused(&mut server, 1, vec![increment(), delete()]), [(1, US)]);
-    let count = server.take_messages(NEXT_LEADER).gateway;
-    assert!(matches!(count[..], [GatewayMessage::Space(Space { level: Level::Low, .. })]));
+    let count = server.take_outgoing(NEXT_LEADER).gateway;
+    assert!(matches!(count[..], [PeerMessage::Space(Space { level: Level::Low, .. })]));
 }
 
 /// Of three servers one is down and one is low on space. New writes could commit only with the
@@ -100,7 +101,7 @@ fn a_full_leader_transfers_to_a_connected_server() {
         mismatch: None,
     };
     let agreed = vec![Message::AppendEntriesReply(agreed)];
-    leader.step(LEADER, server::Messages { raft: agreed, gateway: Vec::new() });
+    leader.receive(LEADER, MessageBatch { raft: agreed, gateway: Vec::new() });
     leader.disconnected(LEADER, ConnectionId(1));
     leader.disconnected(NEXT_LEADER, ConnectionId(2));
     leader.tick(10);
@@ -124,8 +125,8 @@ fn a_space_report_is_repeated_and_expires() {
     let mut count = 0;
     for now in 0..50 {
         server.tick(500 + 10 * now);
-        let messages = server.take_messages(LEADER).gateway;
-        count += messages.iter().filter(|it| matches!(it, GatewayMessage::Space(_))).count();
+        let messages = server.take_outgoing(LEADER).gateway;
+        count += messages.iter().filter(|it| matches!(it, PeerMessage::Space(_))).count();
     }
     assert!((4..=6).contains(&count), "reported {count} times in 50 ticks");
 }
@@ -136,7 +137,7 @@ fn a_leader_appends_and_writes_only_what_fits() {
     let (mut leader, mut machine) = single_leader();
     let last = leader.raft().log().last_index();
     leader.set_free_space(0);
-    leader.submit([0, 1].map(|at| (ALICE, Slot(at), increment())));
+    leader.submit_requests([0, 1].map(|at| (ALICE, Slot(at), increment())));
     assert_eq!(leader.raft().log().last_index(), last, "nothing is appended without space");
     let wanted = leader.raft().wanted_bytes();
     assert!(wanted > 0, "it reports how much space it needs");
@@ -149,7 +150,7 @@ fn a_leader_appends_and_writes_only_what_fits() {
     assert_eq!(leader.raft().log().last_index(), last.next(), "the second does not fit");
     leader.set_free_space(2 * wanted);
     drain(&mut leader, &mut machine);
-    assert_eq!(leader.take_answers().len(), 2);
+    assert_eq!(leader.drain_answers().len(), 2);
 }
 
 /// It holds new entries in memory without acknowledging them, and still persists terms and votes.
@@ -160,8 +161,7 @@ fn a_full_follower_acknowledges_nothing_and_still_votes() {
     server.persisted(write.ticket);
     server.set_free_space(0);
     let id = |term, index| types::EntryId::new(Term(term), Index(index));
-    let Request::Write(command) = increment() else { panic!("it writes") };
-    let payload = types::Payload::Command(command);
+    let payload = types::Payload::Command(command_of(increment()));
     let entry = types::Entry { id: id(1, 1), stamp: Timestamp(1), payload };
     let append = raft::message::AppendEntries {
         term: Term(1),
@@ -171,22 +171,33 @@ fn a_full_follower_acknowledges_nothing_and_still_votes() {
         entries: vec![entry],
     };
     let raft = vec![raft::message::Message::AppendEntries(append)];
-    server.step(LEADER, server::Messages { raft, gateway: Vec::new() });
+    server.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });
     assert_eq!(server.take_write(usize::MAX), None);
     assert!(server.raft().is_blocked_on_space());
     assert_eq!(server.raft().durable().index(), Index::ZERO);
     while server.raft().current_term() == Term(1) {
         server.tick(0);
         for peer in [LEADER, NEXT_LEADER] {
-            server.take_messages(peer);
+            server.take_outgoing(peer);
             let granted =
                 raft::message::PreVoteReply { term: Term(2), granted: true, leader_heard: false };
             let raft = vec![raft::message::Message::PreVoteReply(granted)];
-            server.step(peer, server::Messages { raft, gateway: Vec::new() });
+            server.receive(peer, MessageBatch { raft, gateway: Vec::new() });
         }
     }
     let write = server.take_write(usize::MAX).expect("a term and a vote");
     assert!(write.hard_state.is_some() && write.entries.is_empty());
+}
+
+/// Sends writes to the leader, one in each tick.
+fn increments(cluster: &mut Cluster, count: usize) {
+    for _ in 0..count {
+        let slot = Slot(cluster.next_number());
+        cluster.leader().submit_requests([(ALICE, slot, increment())]);
+        cluster.run(1);
+        let answers = cluster.leader().drain_answers();
+        assert!(matches!(&answers[..], [it] if it.answer.is_done()), "{answers:?}");
+    }
 }
 
 /// It ignores a snapshot of entries that it already has in memory, so the leader must offer a newer
@@ -194,43 +205,31 @@ fn a_full_follower_acknowledges_nothing_and_still_votes() {
 #[test]
 fn a_full_follower_is_offered_a_snapshot_beyond_its_commit_index() {
     for renewed in [false, true] {
-        let mut cluster = Cluster::losing(usize::MAX);
-        let leader =
-            cluster.servers.iter().position(|(it, _)| it.raft().is_leader()).expect("a leader");
-        let full = (leader + 1) % 3;
-        let full_id = ServerId(full as u32 + 1);
-        cluster.servers[full].0.set_free_space(0);
-        for peer in (0..3).filter(|peer| *peer != leader) {
-            let peer = ServerId(peer as u32 + 1);
-            cluster.servers[leader].0.connected(peer, ConnectionId(1));
-        }
-        let mut slots = 1000..;
-        let mut write =
-            |cluster: &mut Cluster, count| increments(cluster, leader, &mut slots, count);
+        let (mut cluster, full) = (Cluster::new(Setup::default()), 2);
+        let full_id = ServerId(full);
+        cluster.server(full).set_free_space(0);
         let snapshot = |cluster: &mut Cluster| {
-            let (server, machine) = &mut cluster.servers[leader];
+            let Host { server, machine, .. } = cluster.host(1);
             server.request_snapshot();
             let mut handoff = LocalHandoff::default();
-            let tasks = server.take_tasks(usize::MAX);
-            let executed = server::execute(machine, tasks, server.log_time(), &mut handoff);
-            server.finished(executed.finished, executed.store, executed.hash);
+            execute(server, machine, &mut handoff);
             let (id, _) = handoff.frozen.take().expect("a snapshot was requested");
             server.snapshot_saved(id, 10);
         };
-        write(&mut cluster, 5);
+        increments(&mut cluster, 5);
         snapshot(&mut cluster);
         if renewed {
-            cluster.servers[leader].0.link_renewed(full_id);
+            cluster.leader().link_renewed(full_id);
         }
-        report_space(full_id, Level::None, &mut cluster.servers[leader].0);
+        report_space(full_id, Level::None, cluster.leader());
         for _ in 0..5 {
-            write(&mut cluster, 3);
+            increments(&mut cluster, 3);
             snapshot(&mut cluster);
-            report_space(full_id, Level::None, &mut cluster.servers[leader].0);
+            report_space(full_id, Level::None, cluster.leader());
         }
-        let status = cluster.servers[leader].0.raft().status();
+        let status = cluster.leader().raft().status();
         let peer = status.peers.iter().find(|it| it.id == full_id).expect("the follower is a peer");
-        let commit = cluster.servers[full].0.raft().commit_index();
+        let commit = cluster.server(full).raft().commit_index();
         assert!(peer.snapshot.is_some(), "no snapshot is sent: {peer:?}");
         assert!(peer.next_index > commit.next(), "the snapshot is too old: {peer:?}");
     }
@@ -240,20 +239,17 @@ fn a_full_follower_is_offered_a_snapshot_beyond_its_commit_index() {
 #[test]
 fn a_stalled_follower_with_little_space_triggers_a_snapshot() {
     for level in [Level::None, Level::Low, Level::Ample] {
-        let mut cluster = Cluster::losing(usize::MAX);
-        let leader =
-            cluster.servers.iter().position(|(it, _)| it.raft().is_leader()).expect("a leader");
-        let full = (leader + 1) % 3;
-        cluster.servers[full].0.set_free_space(0);
-        increments(&mut cluster, leader, &mut (1000..), 50);
-        let server = &mut cluster.servers[leader].0;
-        report_space(ServerId(full as u32 + 1), level, server);
+        let (mut cluster, full) = (Cluster::new(Setup::default()), 2);
+        cluster.server(full).set_free_space(0);
+        increments(&mut cluster, 50);
+        let server = cluster.leader();
+        report_space(ServerId(full), level, server);
         let at_first_report =
-            server.take_tasks(usize::MAX).iter().any(|it| matches!(it, Task::Freeze(_)));
+            server.take_apply_tasks(usize::MAX).iter().any(|it| matches!(it, Task::Freeze(_)));
         assert_eq!(at_first_report, level == Level::None, "{level:?}");
-        report_space(ServerId(full as u32 + 1), level, server);
+        report_space(ServerId(full), level, server);
         let at_second_report =
-            server.take_tasks(usize::MAX).iter().any(|it| matches!(it, Task::Freeze(_)));
+            server.take_apply_tasks(usize::MAX).iter().any(|it| matches!(it, Task::Freeze(_)));
         assert_eq!(at_second_report, level == Level::Low, "{level:?}");
     }
 }

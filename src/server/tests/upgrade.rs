@@ -1,15 +1,17 @@
 //! The cluster version: when a leader raises it, and whom it then leaves out.
 
-use raft_server::kv::cluster::{ClusterVersion, Control};
-use raft_server::kv::{StateMachine, encoding, snapshot};
-use raft_server::raft::message::{AppendEntries, AppendEntriesReply, HeartbeatSeq, Message};
-use raft_server::raft::types::{
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::request::encoding;
+use crate::kv::{StateMachine, snapshot};
+use crate::raft::message::{AppendEntries, AppendEntriesReply, HeartbeatSeq, Message};
+use crate::raft::types::{
     Command, Entry, EntryId, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::raft::{ConnectionId, Recovered, SnapshotTransferId};
-use raft_server::server::{Messages, Server};
+use crate::raft::{ConnectionId, Recovered, SnapshotTransferId};
+use crate::server::Server;
+use crate::server::gateway::message::MessageBatch;
 
-use crate::support::{
+use super::support::{
     LEADER, NEXT_LEADER, US, drain, follower_of_three, leader_of_three, server_with, single_leader,
 };
 
@@ -66,7 +68,7 @@ fn a_member_with_an_unreleased_version_keeps_the_cluster_at_version_1() {
 #[should_panic(expected = "does not support cluster version 5")]
 fn no_entry_is_executed_at_an_unreleased_version() {
     let raise = Control::RaiseVersion(ClusterVersion(5));
-    StateMachine::default().apply_control(1, 1, &raise, &mut Vec::new());
+    StateMachine::default().apply_next_control(1, &raise);
 }
 
 /// It may have been stopped to be rolled back.
@@ -95,7 +97,7 @@ fn an_uncommitted_removal_does_not_raise_the_version() {
             mismatch: None,
         };
         let raft = vec![Message::AppendEntriesReply(reply)];
-        leader.step(LEADER, Messages { raft, gateway: Vec::new() });
+        leader.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });
     };
     connect(&mut leader, LEADER, 10, V6);
     connect(&mut leader, NEXT_LEADER, 11, V1);
@@ -116,9 +118,9 @@ fn an_old_server_that_is_connected_already_is_sent_nothing() {
     assert_eq!(machine.cluster().version(), V6, "a server that is not a member does not count");
     leader.add_server(LEADER).expect("no other change is under way");
     (0..5).for_each(|_| leader.tick(0));
-    assert!(!leader.has_messages(LEADER) && leader.take_messages(LEADER).is_empty());
+    assert!(!leader.has_messages(LEADER) && leader.take_outgoing(LEADER).is_empty());
     connect(&mut leader, LEADER, 2, V6);
-    assert!(!leader.take_messages(LEADER).is_empty());
+    assert!(!leader.take_outgoing(LEADER).is_empty());
 }
 
 #[test]
@@ -154,7 +156,7 @@ fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
         let (term, leader_commit, round) = (id.term, Index::ZERO, HeartbeatSeq(0));
         let request = AppendEntries { term, prev, leader_commit, round, entries };
         let raft = vec![Message::AppendEntries(request)];
-        follower.step(LEADER, Messages { raft, gateway: Vec::new() });
+        follower.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });
         assert!(follower.log_has_version(V6), "in term {term}");
     }
 }
@@ -167,12 +169,12 @@ fn a_raise_that_a_snapshot_has_replaced_is_not_in_the_log() {
     let append = |term, entries| {
         let (prev, leader_commit, round) = (EntryId::ZERO, Index::ZERO, HeartbeatSeq(0));
         let request = AppendEntries { term: Term(term), prev, leader_commit, round, entries };
-        Messages { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
+        MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
     };
     let payload = Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V6))));
     let raise = Entry { id: EntryId::new(Term(1), Index(1)), stamp: Timestamp(1), payload };
-    follower.step(LEADER, append(1, vec![raise]));
-    follower.step(NEXT_LEADER, append(2, Vec::new()));
+    follower.receive(LEADER, append(1, vec![raise]));
+    follower.receive(NEXT_LEADER, append(2, Vec::new()));
     assert!(follower.log_has_version(V6));
 
     let snapshot = SnapshotId { last: EntryId::new(Term(2), Index(5)), stamp: Timestamp(5) };
@@ -185,7 +187,7 @@ fn a_raise_that_a_snapshot_has_replaced_is_not_in_the_log() {
 fn a_snapshot_keeps_the_version_and_names_it_as_its_encoding() {
     for version in [V1, V6] {
         let mut machine = StateMachine::default();
-        machine.apply_control(1, 1, &Control::RaiseVersion(version), &mut Vec::new());
+        machine.apply_next_control(1, &Control::RaiseVersion(version));
         let mut restore = snapshot::Restore::default();
         let mut first = None;
         snapshot::write(&machine, &mut |item: &[u8]| {

@@ -1,14 +1,14 @@
 //! Replacing a server that keeps the cluster at version 1.
 
-use raft_server::kv::cluster::ClusterVersion;
-use raft_server::raft::types::ServerId;
-use raft_server::server::AdmissionError;
+use crate::kv::cluster::ClusterVersion;
+use crate::raft::types::ServerId;
+use crate::server::AdmissionError;
 
-use super::cluster::{Cluster, SILENCE_TICKS, add, join, replace};
+use super::{Cluster, SILENCE_TICKS, add, cluster_at, join, replace};
 
 /// A cluster that has lost these servers, and whose others were upgraded afterwards.
 fn upgraded(size: u32, lost: &[u32]) -> Cluster {
-    let mut cluster = Cluster::at_version(size, ClusterVersion::V1);
+    let mut cluster = cluster_at(size, ClusterVersion::V1);
     lost.iter().for_each(|&id| cluster.destroy(id));
     for id in (1..=size).filter(|id| !lost.contains(id)) {
         cluster.upgrade(id, ClusterVersion::V6);
@@ -24,14 +24,14 @@ fn a_dead_member_is_replaced_under_a_new_id_at_version_1() {
     let mut cluster = upgraded(3, &[3]);
     assert_eq!(cluster.admit(&add(4, "host4")), Err(AdmissionError::Down(ServerId(3))));
     assert_eq!(cluster.admit(&join(3, 30)), Ok(1003));
-    cluster.start(1003, 30);
+    cluster.start_empty(1003, 30);
     cluster.await_member(1003);
     assert_eq!(cluster.leader().cluster().version(), ClusterVersion::V6);
 }
 
 #[test]
 fn nothing_is_removed_while_another_member_is_too_old() {
-    let mut cluster = Cluster::at_version(3, ClusterVersion::V1);
+    let mut cluster = cluster_at(3, ClusterVersion::V1);
     cluster.destroy(3);
     cluster.run(SILENCE_TICKS);
     for id in [1, 2] {

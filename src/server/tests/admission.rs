@@ -1,11 +1,13 @@
 //! Deadlines, refusals, and clients that hang up.
 
-use raft_server::gateway::{Answer, ClientId, Gateway, Options, Refusal, Request, Slot};
-use raft_server::kv::command::{Bytes, Outcome, Query};
-use raft_server::raft::types::{Index, Term};
+use crate::kv::bytes::Bytes;
+use crate::kv::reply::{ReadResult, Reply};
+use crate::kv::request::Query;
+use crate::raft::types::{Index, Term};
+use crate::server::gateway::{Answer, ClientId, Gateway, Options, Refusal, Request, Slot};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::support::*;
+use super::support::*;
 
 /// S70: a write that has left this server may still be executed at any time.
 #[test]
@@ -50,7 +52,9 @@ fn a_follower_that_is_stuck_behind_refuses_requests() {
     assert_eq!(answers(&mut gateway), [], "the entry may still arrive");
     ticks(&mut gateway, 1);
     gateway.observe_commit(Index(5), Index(7));
-    submit(&mut gateway, ALICE, 1, vec![increment(), count(), Request::StaleRead(Query::Count)]);
+    for (slot, request) in (1..).zip([increment(), count(), stale_read(Query::Count)]) {
+        submit(&mut gateway, ALICE, slot, vec![request]);
+    }
     let behind = Answer::Refused(Refusal::Behind);
     assert_eq!(
         answers(&mut gateway),
@@ -108,7 +112,7 @@ fn failing_fast_needs_a_full_deadline_without_a_leader() {
 #[test]
 fn requests_beyond_the_pending_limit_wait_for_capacity() {
     let mut gateway = follower();
-    submit(&mut gateway, ALICE, 0, vec![increment(); 100]);
+    submit(&mut gateway, ALICE, 0, (0..100).map(|_| increment()).collect());
     assert!(gateway.pending_bytes() <= options().pending_bytes_max);
     let admitted = forwarded_sequences(&mut gateway, LEADER);
     assert!(admitted.len() < 100 && admitted.iter().copied().eq(1..=admitted.len() as u64));
@@ -128,21 +132,29 @@ fn completing_many_requests_is_not_quadratic() {
     let since = clock_gettime(ClockId::ThreadCPUTime);
     for slot in 0..MANY / 100 {
         for client in (0..100).rev() {
-            gateway.submit(ClientId(client), Slot(slot), increment());
+            gateway.submit_request(ClientId(client), Slot(slot), increment());
         }
     }
-    ticks(&mut gateway, 51);
-    assert_eq!(gateway.take_answers().len() as u64, MANY, "all have timed out");
+    (0..51).for_each(|_| gateway.tick());
+    assert_eq!(gateway.drain_answers().len() as u64, MANY, "all have timed out");
 
-    gateway.submit(ALICE, Slot(MANY), increment());
+    gateway.submit_request(ALICE, Slot(MANY), increment());
     for slot in MANY + 1..2 * MANY {
-        gateway.submit(ALICE, Slot(slot), Request::StaleRead(Query::Count));
+        gateway.submit_request(ALICE, Slot(slot), stale_read(Query::Count));
     }
-    assert_eq!(gateway.take_queries(Index(1)), [], "they wait for the write");
+    assert_eq!(gateway.take_ready_reads(Index(1)), [], "they wait for the write");
     gateway.hang_up(ALICE);
     assert_eq!(gateway.pending_requests(), 1, "the write continues");
     let took = clock_gettime(ClockId::ThreadCPUTime) - since;
     assert!(took.tv_sec < 1, "{took:?}");
+}
+
+#[test]
+fn a_request_that_could_never_fit_is_refused_on_arrival() {
+    let (mut gateway, limit_bytes) = (follower(), options().pending_bytes_max);
+    submit(&mut gateway, ALICE, 0, vec![read(Query::Get { key: vec![0; limit_bytes].into() })]);
+    let too_much = Refusal::TooMuchPending { limit_bytes };
+    assert_eq!(answers(&mut gateway), [(0, Answer::Refused(too_much))]);
 }
 
 #[test]
@@ -162,12 +174,12 @@ fn a_stopping_server_refuses_only_new_requests() {
 #[test]
 fn an_idle_connection_is_removed_when_its_client_hangs_up() {
     let mut gateway = follower();
-    assert_eq!(gateway.take_queries(Index(1)), []); // the gateway remembers the applied index
+    assert_eq!(gateway.take_ready_reads(Index(1)), []); // the gateway remembers the applied index
     let before = gateway.clone();
-    gateway.submit(ALICE, Slot(0), Request::StaleRead(Query::Count));
-    let [read] = &gateway.take_queries(Index(1))[..] else { panic!("one read") };
-    gateway.answered(read.client, read.slot, Outcome::Integer(0));
-    assert_eq!(gateway.take_answers().len(), 1);
+    gateway.submit_request(ALICE, Slot(0), stale_read(Query::Count));
+    let [read] = &gateway.take_ready_reads(Index(1))[..] else { panic!("one read") };
+    gateway.read_executed(read.client, read.slot, ReadResult::Reply(Reply::Integer(0)));
+    assert_eq!(gateway.drain_answers().len(), 1);
     assert!(gateway.is_idle());
     assert_ne!(gateway, before);
     gateway.hang_up(ALICE);
@@ -198,7 +210,7 @@ fn hanging_up_drops_queued_requests_and_discards_answers() {
 #[test]
 fn hanging_up_frees_pending_reads_at_once() {
     let mut gateway = follower();
-    let waits = vec![Request::Wait { index: Index(99), ticks: 20 }, count(), increment()];
+    let waits = vec![Request::wait(Index(99), 20), count(), increment()];
     submit(&mut gateway, ALICE, 0, waits);
     assert!(gateway.pending_bytes() > 0);
     gateway.hang_up(ALICE);
@@ -218,7 +230,7 @@ fn hanging_up_drops_piggybacked_reads() {
     for client in 0..1000 {
         let key = Bytes::from(vec![b'x'; 1000]);
         let client = ClientId(client);
-        submit(&mut gateway, client, 0, vec![increment(), Request::Read(Query::Get { key })]);
+        submit(&mut gateway, client, 0, vec![increment(), read(Query::Get { key })]);
         gateway.hang_up(client);
         if gateway.pending_bytes() > 900 {
             break;

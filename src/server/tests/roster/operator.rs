@@ -1,12 +1,12 @@
 //! An operator adds and removes servers, and changes their addresses.
 
-use raft_server::gateway::Level;
-use raft_server::kv::roster::State;
-use raft_server::raft::Refused;
-use raft_server::raft::types::ServerId;
-use raft_server::server::{Admission, AdmissionError, AdmissionStep};
+use crate::kv::roster::State;
+use crate::raft::Refused;
+use crate::raft::types::ServerId;
+use crate::server::gateway::Level;
+use crate::server::{Admission, AdmissionError, AdmissionStep};
 
-use super::cluster::{Cluster, SILENCE_TICKS, add, addresses, join, replace};
+use super::{Cluster, SILENCE_TICKS, add, addresses, cluster_of, join, replace};
 
 fn remove(cluster: &mut Cluster, id: u32) {
     cluster.run_until("it is removed", |it| it.leader().remove_server(ServerId(id)).is_ok());
@@ -17,7 +17,7 @@ fn remove(cluster: &mut Cluster, id: u32) {
 
 #[test]
 fn a_single_server_grows_by_one_that_waits_for_its_admission() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = cluster_of(1);
     let mut claim = join(9, 90);
     claim.is_claim_only = true;
     assert_eq!(cluster.leader().admit(claim.clone()), Ok(AdmissionStep::NotAdmitted));
@@ -26,7 +26,7 @@ fn a_single_server_grows_by_one_that_waits_for_its_admission() {
     }
     claim.addresses = Some(addresses("outdated"));
     assert_eq!(cluster.admit(&claim), Ok(9));
-    cluster.start(9, 90);
+    cluster.start_empty(9, 90);
     cluster.await_member(9);
     let record = cluster.record(9);
     assert_eq!((record.addresses, record.is_pinned), (addresses("nine"), true));
@@ -34,7 +34,7 @@ fn a_single_server_grows_by_one_that_waits_for_its_admission() {
 
 #[test]
 fn a_bad_request_is_refused_before_anything_is_removed() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = cluster_of(3);
     cluster.stop(3);
     cluster.run(SILENCE_TICKS);
     let mut moved = replace(3);
@@ -64,7 +64,7 @@ fn a_bad_request_is_refused_before_anything_is_removed() {
 fn a_removal_is_refused_if_a_needed_voter_has_just_failed() {
     let fail: [fn(&mut Cluster); 2] = [|it| it.stop(3), |it| it.set_disk(3, Level::None)];
     for fail in fail {
-        let mut cluster = Cluster::new(3);
+        let mut cluster = cluster_of(3);
         fail(&mut cluster);
         cluster.run(2);
         let before = cluster.leader().clone();
@@ -79,9 +79,9 @@ fn a_removal_is_refused_if_a_needed_voter_has_just_failed() {
 
 #[test]
 fn a_server_that_is_removed_at_any_step_of_joining_is_not_added_again() {
-    let mut start = Cluster::new(3);
+    let mut start = cluster_of(3);
     assert_eq!(start.admit(&add(4, "host4")), Ok(4));
-    start.start(4, 40);
+    start.start_empty(4, 40);
     for ticks in 0.. {
         let mut cluster = start.clone();
         cluster.run(ticks);
@@ -104,7 +104,7 @@ fn a_server_that_is_removed_at_any_step_of_joining_is_not_added_again() {
 
 #[test]
 fn a_removed_place_returns_with_its_directory_or_under_a_new_id() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = cluster_of(3);
     remove(&mut cluster, 3);
     cluster.leader().add_server(ServerId(3)).expect("it has its original directory");
     cluster.await_member(3);
@@ -116,14 +116,14 @@ fn a_removed_place_returns_with_its_directory_or_under_a_new_id() {
     remove(&mut cluster, 3);
     cluster.destroy(3);
     assert_eq!(cluster.admit(&Admission::new(3)), Ok(1003));
-    cluster.start(1003, 30);
+    cluster.start_empty(1003, 30);
     cluster.await_member(1003);
 }
 
 #[test]
 fn a_server_that_was_added_without_an_admission_is_recorded_and_can_be_replaced() {
-    let mut cluster = Cluster::new(3);
-    cluster.start(4, 40);
+    let mut cluster = cluster_of(3);
+    cluster.start_empty(4, 40);
     cluster.leader().add_server(ServerId(4)).expect("no change is in progress");
     cluster.await_member(4);
     cluster.run(5);
@@ -136,7 +136,7 @@ fn a_server_that_was_added_without_an_admission_is_recorded_and_can_be_replaced(
 
 #[test]
 fn the_leaders_file_updates_only_unpinned_addresses_of_servers_that_respond() {
-    let mut cluster = Cluster::new(5);
+    let mut cluster = cluster_of(5);
     let pin = |it: &mut Cluster| it.leader().set_addresses(2, addresses("pinned")) == Ok(true);
     cluster.run_until("the addresses are committed", pin);
     cluster.stop(4);
@@ -153,7 +153,7 @@ fn the_leaders_file_updates_only_unpinned_addresses_of_servers_that_respond() {
 
 #[test]
 fn a_voter_that_the_majority_needs_keeps_its_peer_address() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = cluster_of(3);
     cluster.stop(3);
     let refused = cluster.leader().set_addresses(2, addresses("moved"));
     assert!(matches!(refused, Err(AdmissionError::NoMajority { .. })), "{refused:?}");

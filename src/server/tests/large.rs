@@ -1,21 +1,24 @@
 //! Requests above 4 MiB: their deadlines, retries and admission, and their turn at the leader.
 
-use raft_server::gateway::message::GatewayMessage;
-use raft_server::gateway::{Answer, ClientId, Gateway, Options, Request, Slot};
-use raft_server::kv::command::{Bytes, Command, Query, RequestId};
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::message::{AppendEntriesReply, HeartbeatSeq, Message};
-use raft_server::raft::types::{self, Index, ServerId, Term};
-use raft_server::server::{Messages, Server};
+use crate::kv::StateMachine;
+use crate::kv::bytes::Bytes;
+use crate::kv::request::encoding;
+use crate::kv::request::{Command, Query, RequestId};
+use crate::raft::message::{AppendEntriesReply, HeartbeatSeq, Message};
+use crate::raft::types::{Index, ServerId, Term};
+use crate::server::Server;
+use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::message::PeerMessage;
+use crate::server::gateway::{Answer, ClientId, Gateway, Options, Request, Slot};
 
-use crate::support::*;
+use super::support::*;
 
 /// The deadline of a request of 6 MiB is longer by a second.
 const EXTENSION_TICKS: u64 = 100;
 
 fn large() -> Request {
     let keys = vec![Bytes::from(vec![b'k'; 6 << 20])];
-    Request::Write(types::Command(encoding::encode(&Command::Delete { keys }.into())))
+    write(Command::Delete { keys })
 }
 
 fn follower_with(options: Options) -> Gateway {
@@ -45,26 +48,29 @@ fn a_large_write_and_those_behind_it_get_more_time_and_are_not_resent_early() {
 #[test]
 fn large_requests_take_turns_while_small_ones_pass() {
     let mut gateway = follower_with(Options { store_bytes_max: u64::MAX, ..options() });
-    gateway.submit_pipelined(ALICE, Slot(0), large());
-    gateway.submit_pipelined(BOB, Slot(0), large());
-    gateway.submit_pipelined(BOB, Slot(1), Request::StaleRead(Query::Count));
-    gateway.submit_pipelined(ClientId(3), Slot(0), increment());
+    gateway.submit_request(ALICE, Slot(0), large());
+    gateway.submit_request(BOB, Slot(0), large());
+    gateway.submit_request(BOB, Slot(1), stale_read(Query::Count));
+    gateway.submit_request(ClientId(3), Slot(0), increment());
     let mut sent = || forwarded_sequences(&mut gateway, LEADER);
     assert_eq!([sent(), sent(), sent()], [vec![1], vec![2], vec![]]);
     assert!(gateway.pending_bytes() <= options().pending_bytes_max);
-    assert!(gateway.take_queries(Index::ZERO).is_empty(), "it stays behind its connection's write");
+    assert!(
+        gateway.take_ready_reads(Index::ZERO).is_empty(),
+        "it stays behind its connection's write"
+    );
     applied(&mut gateway, 1);
     assert_eq!(forwarded_sequences(&mut gateway, LEADER), [3]);
 }
 
 /// Has the follower `LEADER` forward its write number `part + 1`.
 fn forward(leader: &mut Server, part: u64, request: Request) {
-    let Request::Write(mut command) = request else { panic!("not a write") };
+    let mut command = command_of(request);
     let id = RequestId { server: LEADER.0, incarnation: 1, serial: part + 1 };
     encoding::tag(&mut command.0, id, 1);
     let commands = vec![command];
-    let gateway = vec![GatewayMessage::Forward { incarnation: 1, attempt: 1, part, commands }];
-    leader.step(LEADER, Messages { raft: Vec::new(), gateway });
+    let gateway = vec![PeerMessage::Forward { incarnation: 1, attempt: 1, part, commands }];
+    leader.receive(LEADER, MessageBatch { raft: Vec::new(), gateway });
 }
 
 /// Commits and applies the log as it is now, and returns the sizes of the entries that follow.
@@ -81,14 +87,14 @@ fn acknowledge(leader: &mut Server, follower: ServerId) {
     let (term, match_index) = (leader.raft().current_term(), leader.raft().log().last_index());
     let reply = AppendEntriesReply { term, round: HeartbeatSeq(0), match_index, mismatch: None };
     let raft = vec![Message::AppendEntriesReply(reply)];
-    leader.step(follower, Messages { raft, gateway: Vec::new() });
+    leader.receive(follower, MessageBatch { raft, gateway: Vec::new() });
 }
 
 #[test]
 fn a_leader_gets_more_time_to_write_a_large_entry_but_not_forever() {
     let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
     commit(&mut leader, &mut machine);
-    leader.submit([(ALICE, Slot(0), large())]);
+    leader.submit_requests([(ALICE, Slot(0), large())]);
     let ticks = (1..200).take_while(|tick| {
         [LEADER, NEXT_LEADER].into_iter().for_each(|it| acknowledge(&mut leader, it));
         leader.tick(10 * tick);
@@ -101,31 +107,31 @@ fn a_leader_gets_more_time_to_write_a_large_entry_but_not_forever() {
 #[test]
 fn a_long_write_does_not_time_out_while_it_is_applied() {
     let (mut leader, _) = single_leader();
-    leader.submit([(ALICE, Slot(0), large())]);
+    leader.submit_requests([(ALICE, Slot(0), large())]);
     let write = leader.take_write(usize::MAX).expect("the entry");
     leader.persisted(write.ticket);
-    assert_eq!(leader.take_tasks(usize::MAX).len(), 1);
+    assert_eq!(leader.take_apply_tasks(usize::MAX).len(), 1);
     (0..2 * (options().deadline_ticks + EXTENSION_TICKS)).for_each(|_| leader.tick(0));
-    assert_eq!(leader.take_answers(), []);
+    assert_eq!(leader.drain_answers(), []);
 }
 
 #[test]
 fn a_large_write_waits_at_the_leader_and_small_ones_do_not_keep_it_out() {
     let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
     commit(&mut leader, &mut machine);
-    leader.submit([(ALICE, Slot(0), increment())]);
+    leader.submit_requests([(ALICE, Slot(0), increment())]);
     forward(&mut leader, 0, large());
-    leader.submit([(ALICE, Slot(1), increment())]);
+    leader.submit_requests([(ALICE, Slot(1), increment())]);
     forward(&mut leader, 1, increment());
     assert_eq!(commit(&mut leader, &mut machine), [6]);
     assert_eq!(commit(&mut leader, &mut machine), [0, 0]);
 
-    leader.submit([(BOB, Slot(0), large())]);
+    leader.submit_requests([(BOB, Slot(0), large())]);
     forward(&mut leader, 2, increment());
     assert_eq!(commit(&mut leader, &mut machine), [6]);
     assert_eq!(commit(&mut leader, &mut machine), [0]);
-    let sent = leader.take_messages(LEADER).gateway;
-    assert!(!sent.iter().any(|it| matches!(it, GatewayMessage::ForwardRefused { .. })));
+    let sent = leader.take_outgoing(LEADER).gateway;
+    assert!(!sent.iter().any(|it| matches!(it, PeerMessage::ForwardRefused { .. })));
 }
 
 #[test]
@@ -133,7 +139,6 @@ fn a_leader_below_version_6_appends_no_entry_that_old_members_cannot_receive() {
     let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
     commit(&mut leader, &mut machine);
     let (last_index, keys) = (leader.raft().log().last_index(), vec![vec![0; 16 << 20].into()]);
-    let command = types::Command(encoding::encode(&Command::Delete { keys }.into()));
-    forward(&mut leader, 0, Request::Write(command));
+    forward(&mut leader, 0, write(Command::Delete { keys }));
     assert_eq!(leader.raft().log().last_index(), last_index);
 }

@@ -1,13 +1,15 @@
 //! Forwarding writes to the leader: request IDs, retries and order.
 
-use raft_server::gateway::message::{GatewayMessage, MalformedGatewayMessage};
-use raft_server::gateway::{Answer, Gateway, Slot};
-use raft_server::kv::command::{Outcome, RequestId};
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::types::{self, Index, Term};
-use raft_server::server::{self};
+use crate::kv::StateMachine;
+use crate::kv::reply::{ReadResult, Reply};
+use crate::kv::request::RequestId;
+use crate::kv::request::encoding;
+use crate::raft::types::{self, Index, Term};
+use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::message::{MalformedGatewayMessage, PeerMessage};
+use crate::server::gateway::{Answer, Gateway, Slot};
 
-use crate::support::*;
+use super::support::*;
 
 /// S73: an outcome is matched by request ID, not by log index.
 #[test]
@@ -20,7 +22,7 @@ fn a_write_is_answered_by_its_own_entry_only() {
         RequestId { incarnation: INCARNATION - 1, ..ours(1) },
         ours(2),
     ] {
-        gateway.applied(not_ours, Some(Outcome::Integer(7)));
+        gateway.write_applied(not_ours, Some(Reply::Integer(7)), 0);
     }
     assert_eq!(answers(&mut gateway), []);
     applied(&mut gateway, 1);
@@ -33,7 +35,7 @@ fn a_write_is_answered_by_its_own_entry_only() {
 fn an_ignored_duplicate_answers_no_client() {
     let mut gateway = follower();
     submit(&mut gateway, ALICE, 0, vec![increment()]);
-    gateway.applied(ours(1), None);
+    gateway.write_applied(ours(1), None, 0);
     assert_eq!(answers(&mut gateway), []);
 }
 
@@ -87,8 +89,8 @@ fn reads_and_writes_are_retried_independently() {
         submit(&mut gateway, BOB, slot, vec![count()]);
         let question = read_request(&mut gateway);
         gateway.handle_read_answer(question, Index(1));
-        for read in gateway.take_queries(Index(1)) {
-            gateway.answered(read.client, read.slot, Outcome::Integer(0));
+        for read in gateway.take_ready_reads(Index(1)) {
+            gateway.read_executed(read.client, read.slot, ReadResult::Reply(Reply::Integer(0)));
         }
         gateway.tick();
     }
@@ -166,13 +168,13 @@ fn a_write_that_is_forwarded_twice_is_executed_once() {
     let mut no_leader = new_server(LEADER, 3);
     let mut gateway = follower();
     submit(&mut gateway, ALICE, 0, vec![increment()]);
-    let first = gateway.take_messages(LEADER);
+    let first = gateway.take_outgoing(LEADER);
     gateway.link_renewed(LEADER);
-    let second = gateway.take_messages(LEADER);
+    let second = gateway.take_outgoing(LEADER);
     assert_ne!(first, second);
-    let entries = |messages: Vec<GatewayMessage>| {
+    let entries = |messages: Vec<PeerMessage>| {
         messages.into_iter().find_map(|message| match message {
-            GatewayMessage::Forward { commands, .. } => Some(commands),
+            PeerMessage::Forward { commands, .. } => Some(commands),
             _ => None,
         })
     };
@@ -180,16 +182,16 @@ fn a_write_that_is_forwarded_twice_is_executed_once() {
     let mut outcomes = Vec::new();
     for (index, messages) in (1..).zip([first, second]) {
         let commands = entries(messages).expect("it is forwarded");
-        outcomes.push(machine.apply(index, 0, &commands[0].0, &mut Vec::new()).outcome);
+        outcomes.push(machine.apply_encoded(index, 0, &commands[0].0, &mut Vec::new()).reply);
     }
-    assert_eq!(outcomes, [Some(Outcome::Integer(1)), None]);
+    assert_eq!(outcomes, [Some(Reply::Integer(1)), None]);
 
     // S77: a server that does not lead refuses a forward, and never forwards it again.
     gateway.link_renewed(LEADER);
-    let forward = gateway.take_messages(LEADER);
-    no_leader.step(US, server::Messages { raft: Vec::new(), gateway: forward });
-    let reply = no_leader.take_messages(US).gateway;
-    assert!(matches!(reply.as_slice(), [GatewayMessage::ForwardRefused { .. }]), "{reply:?}");
+    let forward = gateway.take_outgoing(LEADER);
+    no_leader.receive(US, MessageBatch { raft: Vec::new(), gateway: forward });
+    let reply = no_leader.take_outgoing(US).gateway;
+    assert!(matches!(reply.as_slice(), [PeerMessage::ForwardRefused { .. }]), "{reply:?}");
     assert!(!no_leader.has_messages(NEXT_LEADER));
 }
 
@@ -198,19 +200,19 @@ fn a_write_that_is_forwarded_twice_is_executed_once() {
 fn malformed_gateway_messages_are_rejected() {
     let mut gateway = follower();
     submit(&mut gateway, ALICE, 0, vec![increment()]);
-    let forward = gateway.take_messages(LEADER).remove(0);
+    let forward = gateway.take_outgoing(LEADER).remove(0);
     assert_eq!(forward.check_shape(US), Ok(()));
     let forged = forward.check_shape(NEXT_LEADER);
     assert!(matches!(forged, Err(MalformedGatewayMessage::NotItsOwn { .. })), "{forged:?}");
-    let GatewayMessage::Forward { incarnation, attempt, part, .. } = forward else {
+    let PeerMessage::Forward { incarnation, attempt, part, .. } = forward else {
         panic!("a forward, not {forward:?}")
     };
     let commands = vec![types::Command(b"garbage".to_vec().into())];
-    let garbage = GatewayMessage::Forward { incarnation, attempt, part, commands };
+    let garbage = PeerMessage::Forward { incarnation, attempt, part, commands };
     let garbage = garbage.check_shape(US);
     assert!(matches!(garbage, Err(MalformedGatewayMessage::Command(_))), "{garbage:?}");
     let index = Index(types::NUMBER_MAX + 1);
-    let too_far = GatewayMessage::StateHash { index, hash: 0 }.check_shape(US);
+    let too_far = PeerMessage::StateHash { index, hash: 0 }.check_shape(US);
     assert_eq!(too_far, Err(MalformedGatewayMessage::IndexTooLarge(index)));
 }
 
@@ -218,11 +220,11 @@ fn malformed_gateway_messages_are_rejected() {
 #[test]
 fn a_full_backlog_delays_writes_and_keeps_their_order() {
     let (mut leader, mut machine) = single_leader();
-    leader.submit((0..12).map(|at| (ALICE, Slot(at), increment())));
+    leader.submit_requests((0..12).map(|at| (ALICE, Slot(at), increment())));
     let proposed = leader.raft().log().last_index().0 - 1;
     assert!(proposed < 12, "the backlog is full after {proposed} writes");
     drain(&mut leader, &mut machine);
-    let answered = leader.take_answers();
+    let answered = leader.drain_answers();
     let got: Vec<(u64, Answer)> =
         answered.into_iter().map(|answered| (answered.slot.0, answered.answer)).collect();
     let expected: Vec<(u64, Answer)> = (0..12).map(|at| (at, done(at as i64 + 1))).collect();
@@ -241,12 +243,11 @@ fn an_abandoned_write_cannot_execute_after_a_later_one() {
     ticks(&mut gateway, options().deadline_ticks - 1);
     assert_eq!(answers(&mut gateway), [(0, Answer::Unknown)]);
     gateway.observe_leader(Some(NEXT_LEADER), Term(2));
-    let messages = gateway.take_messages(NEXT_LEADER);
-    let [GatewayMessage::Forward { commands, .. }] = messages.as_slice() else {
+    let messages = gateway.take_outgoing(NEXT_LEADER);
+    let [PeerMessage::Forward { commands, .. }] = messages.as_slice() else {
         panic!("a forward, not {messages:?}")
     };
-    let (request, low_water_mark, _) = encoding::decode(&commands[0].0).expect("it was tagged");
-    assert_eq!((commands.len(), request.serial, low_water_mark), (1, 2, 2));
+    assert_eq!((sequences(commands), encoding::low_water_mark(&commands[0].0)), (vec![2], 2));
 }
 
 /// Bob's older write keeps the low-water mark from rising.
@@ -259,12 +260,12 @@ fn an_abandoned_write_keeps_its_order_while_an_older_one_is_pending() {
     submit(&mut gateway, BOB, 0, vec![increment()]);
     submit(&mut gateway, ALICE, 2, vec![increment()]);
     gateway.handle_read_answer(question, Index(0));
-    assert_eq!(gateway.take_queries(Index(0)).len(), 1);
-    gateway.answered(ALICE, Slot(0), Outcome::Integer(0));
+    assert_eq!(gateway.take_ready_reads(Index(0)).len(), 1);
+    gateway.read_executed(ALICE, Slot(0), ReadResult::Reply(Reply::Integer(0)));
     let taken = |gateway: &mut Gateway, to| {
-        let messages = gateway.take_messages(to);
+        let messages = gateway.take_outgoing(to);
         let found = messages.into_iter().find_map(|it| match it {
-            GatewayMessage::Forward { commands, .. } => Some(commands),
+            PeerMessage::Forward { commands, .. } => Some(commands),
             _ => None,
         });
         found.expect("a forward")
@@ -280,7 +281,7 @@ fn an_abandoned_write_keeps_its_order_while_an_older_one_is_pending() {
     let mut index = 0;
     let mut apply = |command: &types::Command| {
         index += 1;
-        machine.apply(index, 1, &command.0, &mut Vec::new()).outcome
+        machine.apply_encoded(index, 1, &command.0, &mut Vec::new()).reply
     };
     assert!(again.iter().all(|command| apply(command).is_some()));
     let outcomes: Vec<_> = late.iter().map(&mut apply).collect();

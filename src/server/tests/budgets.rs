@@ -1,8 +1,6 @@
 //! The budget of an entry follows the smallest member.
 
-mod cluster;
-
-use self::cluster::Cluster;
+use super::cluster::{Cluster, Setup};
 use crate::kv::budget::EntryBudget;
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
@@ -11,9 +9,13 @@ fn budget(time_ms: u32, memory_mib: u64) -> EntryBudget {
     EntryBudget::new(time_ms, memory_mib << 20)
 }
 
+fn cluster_at(version: ClusterVersion) -> Cluster {
+    Cluster::new(Setup { version, has_latency: true, ..Setup::default() })
+}
+
 /// A cluster at version 6 whose servers have all been upgraded just now. Server 1 leads.
 fn upgrading() -> Cluster {
-    let mut cluster = Cluster::at_version(3, ClusterVersion::V6);
+    let mut cluster = cluster_at(ClusterVersion::V6);
     for (id, own) in (1..).zip([budget(1000, 256), budget(500, 128), budget(2000, 64)]) {
         cluster.upgrade(id, ClusterVersion::V7);
         cluster.server(id).set_own_budget(own);
@@ -78,7 +80,9 @@ fn a_restart_changes_the_budget_in_either_direction_and_a_removal_raises_it() {
     let mut cluster = settled();
     for (own, expected) in [(budget(900, 32), budget(500, 32)), (budget(90, 300), budget(90, 128))]
     {
-        cluster.restart(3, own);
+        cluster.stop(3);
+        cluster.restart(3);
+        cluster.server(3).set_own_budget(own);
         cluster.run_until("the budget changes", |it| in_force(it) == expected);
         assert_stays(&mut cluster, expected, 30);
     }
@@ -89,8 +93,7 @@ fn a_restart_changes_the_budget_in_either_direction_and_a_removal_raises_it() {
 #[test]
 fn a_smaller_server_lowers_the_budget_before_it_votes() {
     let mut cluster = settled();
-    cluster.start(4, Default::default(), Default::default());
-    cluster.upgrade(4, ClusterVersion::V7);
+    cluster.join(4, 4, ClusterVersion::V7);
     cluster.server(4).set_own_budget(budget(1000, 20));
     cluster.leader().add_server(ServerId(4)).expect("no change is under way");
     cluster.run_until("it votes", |it| it.leader().raft().membership().contains(ServerId(4)));
@@ -102,7 +105,7 @@ fn a_smaller_server_lowers_the_budget_before_it_votes() {
 /// As after a restore, or when a leader has appended the new version and nothing more.
 #[test]
 fn a_voter_that_has_never_reported_counts_as_the_smallest_possible_server() {
-    let mut cluster = Cluster::at_version(3, ClusterVersion::V7);
+    let mut cluster = cluster_at(ClusterVersion::V7);
     cluster.stop(3);
     (1..=3).for_each(|id| cluster.server(id).set_own_budget(budget(1000, 256)));
     cluster.run(30);

@@ -1,12 +1,13 @@
 //! Writes in flight cannot take the store far beyond its limit.
 
-use raft_server::gateway::{Answer, ClientId, Gateway, Options, Refusal, Request, Slot};
-use raft_server::kv::command::{Bytes, Command, Condition, Operation, Query, Write};
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::types::{self, Term};
-use raft_server::server::StoreStats;
+use crate::kv::StateMachine;
+use crate::kv::bytes::Bytes;
+use crate::kv::request::{Command, Condition, Proposal, Query};
+use crate::raft::types::Term;
+use crate::server::StoreStats;
+use crate::server::gateway::{Answer, ClientId, Gateway, Options, Refusal, Slot};
 
-use crate::support::{ALICE, BOB, INCARNATION, US};
+use super::support::{ALICE, BOB, INCARNATION, US, stale_read, write};
 
 const MIB: u64 = 1024 * 1024;
 const LIMIT_BYTES: u64 = 8 * MIB;
@@ -22,10 +23,6 @@ fn key(number: u64) -> Bytes {
     Bytes::from(number.to_string())
 }
 
-fn request(write: impl Into<Write>) -> Request {
-    Request::Write(types::Command(encoding::encode(&write.into())))
-}
-
 fn extend(number: u64) -> Command {
     let value = Bytes::from("x");
     Command::SetRange { key: key(number), offset: MIB / 2, value, value_bytes_max: MIB }
@@ -36,23 +33,26 @@ fn apply_all(gateway: &mut Gateway, machine: &mut StateMachine) {
     let mut batch = Vec::new();
     while let Some((sequence, command)) = gateway.next_proposal() {
         gateway.proposed(sequence);
-        batch.push(machine.apply(machine.applied_index() + 1, 0, &command.0, &mut Vec::new()));
+        batch.push(machine.apply_encoded(
+            machine.applied_index() + 1,
+            0,
+            &command.0,
+            &mut Vec::new(),
+        ));
     }
+    gateway.check_invariants();
     assert!(!batch.is_empty(), "requests are pending, but none is in flight");
     gateway.set_store_bytes(StoreStats::of(machine).memory_bytes());
-    batch.into_iter().for_each(|applied| gateway.applied(applied.request, applied.outcome));
+    batch.into_iter().for_each(|applied| gateway.write_applied(applied.request, applied.reply, 0));
 }
 
 #[test]
 fn short_writes_that_arrive_together_stop_near_the_limit() {
-    let kinds: [fn(u64) -> Write; 5] = [
+    let kinds: [fn(u64) -> Proposal; 5] = [
         |number| extend(number).into(),
         |number| Command::Copy { key: key(0), new_key: key(number), replace: false }.into(),
-        |number| Write::once(key(number), 1, extend(number)),
-        |number| {
-            let operations = vec![Operation::Command(extend(number))];
-            Write::Transaction { watches: Vec::new(), operations }
-        },
+        |number| Proposal::once(key(number), 1, extend(number)),
+        |number| Proposal::transaction(Vec::new(), vec![extend(number).into()]),
         |number| {
             let pairs = (0..1500).map(|it| (key(1500 * number + it), Bytes::default())).collect();
             Command::SetMany { pairs, if_absent: false }.into()
@@ -60,18 +60,18 @@ fn short_writes_that_arrive_together_stop_near_the_limit() {
     ];
     for kind in kinds {
         let (mut gateway, mut machine) = (leader(), StateMachine::default());
-        gateway.submit_pipelined(ClientId(0), Slot(0), request(extend(0)));
+        gateway.submit_request(ClientId(0), Slot(0), write(extend(0)));
         for number in 1..100 {
-            gateway.submit_pipelined(ClientId(number % 4), Slot(number), request(kind(number)));
+            gateway.submit_request(ClientId(number % 4), Slot(number), write(kind(number)));
         }
         let delete = Command::Delete { keys: vec![Bytes::from("absent")] };
-        gateway.submit_pipelined(ClientId(0), Slot(100), request(delete));
+        gateway.submit_request(ClientId(0), Slot(100), write(delete));
         while gateway.pending_requests() > 0 {
             apply_all(&mut gateway, &mut machine);
         }
         let bytes = StoreStats::of(&machine).memory_bytes();
         assert!((LIMIT_BYTES..LIMIT_BYTES + MIB).contains(&bytes), "{bytes} bytes");
-        for answered in gateway.take_answers() {
+        for answered in gateway.drain_answers() {
             match answered.answer {
                 Answer::Done(_) => {}
                 Answer::Refused(Refusal::StoreFull { .. }) => assert_ne!(answered.slot, Slot(100)),
@@ -84,12 +84,13 @@ fn short_writes_that_arrive_together_stop_near_the_limit() {
 #[test]
 fn reads_and_deletions_of_other_clients_pass_a_write_that_waits_for_the_window() {
     let mut gateway = leader();
-    (0..4).for_each(|slot| gateway.submit_pipelined(ALICE, Slot(slot), request(extend(slot))));
-    gateway.submit_pipelined(BOB, Slot(0), request(Command::Delete { keys: vec![key(0)] }));
-    gateway.submit_pipelined(BOB, Slot(1), Request::StaleRead(Query::Count));
-    gateway.submit_pipelined(ALICE, Slot(4), request(Command::Delete { keys: vec![key(3)] }));
+    (0..4).for_each(|slot| gateway.submit_request(ALICE, Slot(slot), write(extend(slot))));
+    gateway.submit_request(BOB, Slot(0), write(Command::Delete { keys: vec![key(0)] }));
+    gateway.submit_request(BOB, Slot(1), stale_read(Query::Count));
+    gateway.submit_request(ALICE, Slot(4), write(Command::Delete { keys: vec![key(3)] }));
     apply_all(&mut gateway, &mut StateMachine::default());
-    let answered: Vec<_> = gateway.take_answers().iter().map(|it| (it.client, it.slot.0)).collect();
+    let answered: Vec<_> =
+        gateway.drain_answers().iter().map(|it| (it.client, it.slot.0)).collect();
     assert_eq!(answered, [(ALICE, 0), (BOB, 0)]);
 }
 
@@ -99,7 +100,7 @@ fn ordinary_writes_do_not_wait_even_in_a_nearly_full_store() {
     gateway.set_store_bytes(LIMIT_BYTES - 1);
     for slot in 0..200 {
         let set = Command::set(key(slot), Bytes::from(&[0; 100]), Condition::Always);
-        gateway.submit_pipelined(ALICE, Slot(slot), request(set));
+        gateway.submit_request(ALICE, Slot(slot), write(set));
     }
     apply_all(&mut gateway, &mut StateMachine::default());
     assert_eq!(gateway.pending_requests(), 0);

@@ -1,13 +1,20 @@
 //! Log time: timestamps, and entries that carry only a timestamp.
 
-use raft_server::gateway::{Level, Slot};
-use raft_server::kv::StateMachine;
-use raft_server::raft::types::{self, Index, ServerId, SnapshotId, Term, Timestamp};
-use raft_server::raft::{self, ConnectionId, Recovered};
-use raft_server::server::{self, StoreStats};
+use crate::kv::StateMachine;
+use crate::raft::types::{self, Index, ServerId, SnapshotId, Term, Timestamp};
+use crate::raft::{self, ConnectionId, Recovered};
+use crate::server::executed::Executed;
+use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::{Level, Slot};
+use crate::server::{Server, StoreStats};
 
-use crate::cluster::*;
-use crate::support::*;
+use super::cluster::{Cluster, Setup};
+use super::support::*;
+
+fn report(server: &mut Server, store: StoreStats) {
+    let applied = Some((server.executed_index(), store));
+    server.report_executed(Executed { applied, ..Executed::default() });
+}
 
 /// S63: timestamps in the log decide expiry. An idle leader appends one when a key is due, at most
 /// every 100 ms.
@@ -18,13 +25,13 @@ fn a_leader_appends_a_timestamp_when_a_key_is_due() {
     let start = leader.raft().log().last_index();
     leader.tick(1000);
     let next_deadline = Some(Timestamp(1_150));
-    leader.finished(Vec::new(), StoreStats { next_deadline, ..StoreStats::default() }, None);
+    report(&mut leader, StoreStats { next_deadline, ..StoreStats::default() });
     leader.tick(1140);
     assert_eq!(leader.raft().log().last_index(), start, "nothing is due");
     leader.tick(1150);
     assert_eq!(leader.raft().log().last_index(), start.next());
     assert_eq!(leader.raft().last_timestamp(), Timestamp(1150));
-    let tasks = leader.take_tasks(usize::MAX);
+    let tasks = leader.take_apply_tasks(usize::MAX);
     assert_eq!(tasks, [], "it is not durable yet");
     leader.tick(1240);
     assert_eq!(leader.raft().log().last_index(), start.next(), "the last one is 90 ms old");
@@ -32,7 +39,7 @@ fn a_leader_appends_a_timestamp_when_a_key_is_due() {
     assert_eq!(leader.raft().log().last_index(), Index(start.0 + 2));
     drain(&mut leader, &mut machine);
     assert_eq!(machine.clock_ms(), 1250);
-    leader.finished(Vec::new(), StoreStats::default(), None);
+    report(&mut leader, StoreStats::default());
     leader.tick(9000);
     assert_eq!(leader.raft().log().last_index(), Index(start.0 + 2), "no key is due");
     assert_eq!(leader.log_time(), Timestamp(9000));
@@ -74,7 +81,7 @@ fn a_timestamp_is_not_older_than_its_request() {
     let (mut leader, _) = single_leader();
     leader.tick(1000);
     leader.set_time(9000); // the process was paused
-    leader.submit([(ALICE, Slot(0), increment())]);
+    leader.submit_requests([(ALICE, Slot(0), increment())]);
     assert_eq!(leader.raft().last_timestamp(), Timestamp(9000));
 }
 
@@ -140,7 +147,7 @@ fn log_time_continues_when_the_last_entry_is_discarded() {
             entries: vec![types::Entry { id, stamp, payload: types::Payload::Noop }],
         };
         let raft = vec![raft::message::Message::AppendEntries(append)];
-        server.step(LEADER, server::Messages { raft, gateway: Vec::new() });
+        server.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });
         while let Some(write) = server.take_write(usize::MAX) {
             server.set_free_space(0);
             server.persisted(write.ticket);
@@ -161,25 +168,17 @@ fn log_time_continues_when_the_last_entry_is_discarded() {
 #[test]
 fn an_unreachable_or_rejected_peer_causes_no_timestamp_entries() {
     for is_refused in [false, true] {
-        let mut cluster = Cluster::losing(usize::MAX);
-        let leader =
-            cluster.servers.iter().position(|(it, _)| it.raft().is_leader()).expect("a leader");
-        let alone = (leader + 1) % 3;
-        let alone_id = ServerId(alone as u32 + 1);
+        let (mut cluster, alone) = (Cluster::new(Setup::default()), 2);
         let mut lengths = Vec::new();
         for _ in 0..5 {
-            for _ in 0..1000 {
-                cluster.ticks += 1;
-                for (server, _) in &mut cluster.servers {
-                    server.tick(10 * cluster.ticks);
+            for _ in 0..20 {
+                cluster.run_losing(50, |from, to| to == alone || (is_refused && from == alone));
+                if is_refused {
+                    let connection = ConnectionId(cluster.next_number());
+                    cluster.leader().connected(ServerId(alone), connection);
                 }
-                if is_refused && cluster.ticks.is_multiple_of(50) {
-                    cluster.servers[leader].0.connected(alone_id, ConnectionId(cluster.ticks));
-                }
-                let is_lost = |from, to| to == alone || (is_refused && from == alone);
-                while exchange(&mut cluster, &is_lost) {}
             }
-            lengths.push(cluster.servers[leader].0.raft().log().last_index().0);
+            lengths.push(cluster.leader().raft().log().last_index().0);
         }
         assert!(lengths[4] - lengths[1] <= 3, "{is_refused}: {lengths:?}");
     }

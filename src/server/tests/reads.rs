@@ -1,13 +1,16 @@
 //! ReadIndex requests, stale reads and WAITINDEX.
 
-use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
-use raft_server::gateway::{ClientId, PendingRead, Request, Slot};
-use raft_server::kv::command::{Bytes, Command, Outcome, Query};
-use raft_server::kv::encoding;
-use raft_server::raft::types::{self, Index, Term, Timestamp};
-use raft_server::server::{self, ApplyLimits, LocalHandoff};
+use crate::kv::ReadClock;
+use crate::kv::bytes::Bytes;
+use crate::kv::reply::{ReadResult, Reply};
+use crate::kv::request::{Command, Query};
+use crate::raft::types::{Index, Term};
+use crate::server::apply::run_tasks;
+use crate::server::gateway::message::{PeerMessage, ReadRequestId};
+use crate::server::gateway::{ClientId, PendingRead, Request, Slot};
+use crate::server::{ApplyLimits, LocalHandoff};
 
-use crate::support::*;
+use super::support::*;
 
 /// S23: the reply to that request may be older than the read.
 #[test]
@@ -17,13 +20,13 @@ fn a_read_never_joins_a_read_index_request_in_flight() {
     let first = read_request(&mut gateway);
     submit(&mut gateway, BOB, 0, vec![count()]);
     gateway.handle_read_answer(first, Index(5));
-    assert_eq!(gateway.take_queries(Index(4)), [], "not applied yet");
-    let ready = gateway.take_queries(Index(5));
+    assert_eq!(gateway.take_ready_reads(Index(4)), [], "not applied yet");
+    let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.client).collect::<Vec<_>>(), [ALICE]);
     let second = read_request(&mut gateway);
     assert!(second > first);
     gateway.handle_read_answer(second, Index(5));
-    let ready = gateway.take_queries(Index(5));
+    let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.client).collect::<Vec<_>>(), [BOB]);
 }
 
@@ -54,7 +57,7 @@ fn a_reply_confirms_earlier_requests_but_not_later_ones() {
         })
         .collect();
     gateway.handle_read_answer(requests[1], Index(5));
-    let ready = gateway.take_queries(Index(5));
+    let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.slot.0).collect::<Vec<_>>(), [0, 1]);
     gateway.handle_read_answer(requests[2], Index(6));
     assert!(gateway.has_queries(Index(6)));
@@ -71,7 +74,7 @@ fn a_reply_that_is_slower_than_the_retry_still_counts() {
     assert!(second > first);
     submit(&mut gateway, BOB, 0, vec![count()]);
     gateway.handle_read_answer(first, Index(5));
-    let ready = gateway.take_queries(Index(5));
+    let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.client).collect::<Vec<_>>(), [ALICE]);
     gateway.handle_read_answer(second, Index(5));
     assert!(!gateway.has_queries(Index(5)), "it was sent before Bob's read arrived");
@@ -88,8 +91,8 @@ fn a_peers_request_does_not_confirm_the_leaders_own_reads() {
     let question = ReadRequestId { incarnation: 1, serial: 1 };
     let registered = leader.register_peer_read(NEXT_LEADER, question);
     leader.read_confirmed(registered, Index(5));
-    let answer = GatewayMessage::ReadAnswer { question, read_index: Index(5) };
-    assert_eq!(leader.take_messages(NEXT_LEADER), [answer]);
+    let answer = PeerMessage::ReadAnswer { question, read_index: Index(5) };
+    assert_eq!(leader.take_outgoing(NEXT_LEADER), [answer]);
     assert!(!leader.has_queries(Index(9)));
     leader.read_confirmed(own, Index(5));
     assert!(leader.has_queries(Index(9)));
@@ -130,25 +133,25 @@ fn a_stale_read_needs_no_leader() {
     submit(&mut gateway, BOB, 0, vec![count()]);
     ticks(&mut gateway, 50);
     assert_eq!(answers(&mut gateway).len(), 1, "without a leader, Bob's read has timed out");
-    submit(&mut gateway, ALICE, 0, vec![Request::StaleRead(Query::Count)]);
+    submit(&mut gateway, ALICE, 0, vec![stale_read(Query::Count)]);
     assert!(gateway.has_queries(Index(0)));
-    assert_eq!(gateway.take_queries(Index(0)).len(), 1);
-    gateway.answered(ALICE, Slot(0), Outcome::Integer(0));
+    assert_eq!(gateway.take_ready_reads(Index(0)).len(), 1);
+    gateway.read_executed(ALICE, Slot(0), ReadResult::Reply(Reply::Integer(0)));
     assert_eq!(answers(&mut gateway), [(0, done(0))]);
 
     let mut gateway = follower();
-    submit(&mut gateway, ALICE, 0, vec![increment(), Request::StaleRead(Query::Count)]);
+    submit(&mut gateway, ALICE, 0, vec![increment(), stale_read(Query::Count)]);
     assert_eq!(forwarded_sequences(&mut gateway, LEADER), [1]);
-    assert_eq!(gateway.take_queries(Index(9)), [], "the write before it is not applied");
+    assert_eq!(gateway.take_ready_reads(Index(9)), [], "the write before it is not applied");
     applied(&mut gateway, 1);
-    assert_eq!(gateway.take_queries(Index(9)).len(), 1);
+    assert_eq!(gateway.take_ready_reads(Index(9)).len(), 1);
 }
 
 /// The timeout is capped below the gateway's deadline, at which the request would be refused.
 #[test]
 fn a_wait_ends_at_its_index_or_its_timeout() {
     let mut gateway = follower();
-    let wait = |index, ticks| Request::Wait { index: Index(index), ticks };
+    let wait = |index, ticks| Request::wait(Index(index), ticks);
     for (number, wait) in (0..).zip([wait(7, 20), wait(7, 5), wait(8, 1000)]) {
         submit(&mut gateway, ClientId(number), number, vec![wait]);
     }
@@ -156,15 +159,15 @@ fn a_wait_ends_at_its_index_or_its_timeout() {
         |reads: Vec<PendingRead>| -> Vec<u64> { reads.iter().map(|read| read.slot.0).collect() };
     assert!(!gateway.has_queries(Index(6)));
     ticks(&mut gateway, 4);
-    assert!(slots(gateway.take_queries(Index(6))).is_empty());
+    assert!(slots(gateway.take_ready_reads(Index(6))).is_empty());
     ticks(&mut gateway, 1);
-    assert_eq!(slots(gateway.take_queries(Index(6))), [1], "its five ticks have passed");
-    assert_eq!(slots(gateway.take_queries(Index(7))), [0]);
+    assert_eq!(slots(gateway.take_ready_reads(Index(6))), [1], "its five ticks have passed");
+    assert_eq!(slots(gateway.take_ready_reads(Index(7))), [0]);
     ticks(&mut gateway, 19);
     assert!(!gateway.has_queries(Index(7)));
     ticks(&mut gateway, 1);
     assert_eq!(
-        slots(gateway.take_queries(Index(7))),
+        slots(gateway.take_ready_reads(Index(7))),
         [2],
         "the wait is capped at half the deadline"
     );
@@ -181,22 +184,20 @@ fn large_results_are_built_in_bounded_batches() {
         pairs: vec![(key.clone(), Bytes::from(vec![b'x'; 200]))],
         if_absent: false,
     };
-    let set = types::Command(encoding::encode(&set.into()));
-    leader.submit([(ALICE, Slot(0), Request::Write(set))]);
+    leader.submit_requests([(ALICE, Slot(0), write(set))]);
     drain(&mut leader, &mut machine);
-    let get = || Request::Read(Query::Get { key: key.clone() });
+    let get = || read(Query::Get { key: key.clone() });
     let of = |client, slots: std::ops::Range<u64>| {
         slots.map(move |slot| (client, Slot(slot))).collect::<Vec<_>>()
     };
     let submitted = [of(BOB, 0..6), of(ALICE, 1..4), of(BOB, 6..7)].concat();
-    leader.submit(submitted.into_iter().map(|(client, slot)| (client, slot, get())));
-    let mut tasks = leader.take_tasks(usize::MAX).into();
+    leader.submit_requests(submitted.into_iter().map(|(client, slot)| (client, slot, get())));
+    let mut tasks = leader.take_apply_tasks(usize::MAX).into();
     let handoff = &mut LocalHandoff::default();
     let mut some = |outcomes_max, readers_max, outcome_bytes_max| {
         let reply_bytes_max = usize::MAX;
         let bounds = ApplyLimits { reply_bytes_max, outcomes_max, readers_max, outcome_bytes_max };
-        let now = Timestamp::default();
-        server::execute_bounded(&mut machine, &mut tasks, now, bounds, handoff).finished
+        run_tasks(&mut machine, &mut tasks, ReadClock::default(), bounds, handoff, ()).0.finished
     };
     assert_eq!(some(usize::MAX, 9, 500).len(), 3);
     assert_eq!(some(1, 9, usize::MAX).len(), 1);

@@ -1,15 +1,18 @@
 //! The order of reads and writes within one connection.
 
-use raft_server::gateway::message::GatewayMessage;
-use raft_server::gateway::{Answer, PendingRead, Refusal, Request, Slot};
-use raft_server::kv::StateMachine;
-use raft_server::kv::command::{Bytes, Outcome, Query};
-use raft_server::raft::message::Message;
-use raft_server::raft::types::{self, Index, SnapshotId, Term, Timestamp};
-use raft_server::raft::{self};
-use raft_server::server::{self, LocalHandoff};
+use crate::kv::StateMachine;
+use crate::kv::bytes::Bytes;
+use crate::kv::reply::{ReadResult, Reply};
+use crate::kv::request::Query;
+use crate::raft::message::Message;
+use crate::raft::types::{self, Index, SnapshotId, Term, Timestamp};
+use crate::raft::{self};
+use crate::server::LocalHandoff;
+use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::message::PeerMessage;
+use crate::server::gateway::{Answer, PendingRead, Refusal, Request, Slot};
 
-use crate::support::*;
+use super::support::*;
 
 fn get_n() -> Query {
     Query::Get { key: Bytes::from(b"n".to_vec()) }
@@ -24,11 +27,11 @@ fn a_connections_requests_take_effect_in_order() {
     submit(&mut gateway, ALICE, 1, vec![count(), increment()]);
     let question = read_request(&mut gateway);
     gateway.handle_read_answer(question, Index(0));
-    assert_eq!(gateway.take_queries(Index(0)), [], "the read waits for the first write");
+    assert_eq!(gateway.take_ready_reads(Index(0)), [], "the read waits for the first write");
     applied(&mut gateway, 1);
-    assert_eq!(gateway.take_queries(Index(1)).len(), 1);
+    assert_eq!(gateway.take_ready_reads(Index(1)).len(), 1);
     assert!(!gateway.has_messages(LEADER), "the read is not answered yet");
-    gateway.answered(ALICE, Slot(1), Outcome::Integer(1));
+    gateway.read_executed(ALICE, Slot(1), ReadResult::Reply(Reply::Integer(1)));
     assert_eq!(forwarded_sequences(&mut gateway, LEADER), [2]);
     assert_eq!(answers(&mut gateway), [(0, done(1)), (1, done(1))]);
 }
@@ -38,8 +41,8 @@ fn a_connections_requests_take_effect_in_order() {
 fn a_read_piggybacks_on_an_unsent_write() {
     let mut gateway = follower();
     submit(&mut gateway, ALICE, 0, vec![increment(), count(), increment(), count()]);
-    let messages = gateway.take_messages(LEADER);
-    let [GatewayMessage::Forward { commands, .. }] = messages.as_slice() else {
+    let messages = gateway.take_outgoing(LEADER);
+    let [PeerMessage::Forward { commands, .. }] = messages.as_slice() else {
         panic!("a forward alone, not {messages:?}")
     };
     assert_eq!(sequences(commands), [1, 2]);
@@ -49,13 +52,9 @@ fn a_read_piggybacks_on_an_unsent_write() {
         payload: types::Payload::Command(commands[index as usize - 1].clone()),
     };
     let slots = |reads: Vec<PendingRead>| reads.iter().map(|it| it.slot.0).collect::<Vec<_>>();
-    assert_eq!(slots(gateway.take_piggybacked_reads(&entry(1))), [1]);
-    assert_eq!(
-        slots(gateway.take_piggybacked_reads(&entry(1))),
-        [0; 0],
-        "a duplicate entry has none"
-    );
-    assert_eq!(slots(gateway.take_piggybacked_reads(&entry(2))), [3]);
+    assert_eq!(slots(gateway.take_reads_after(&entry(1))), [1]);
+    assert_eq!(slots(gateway.take_reads_after(&entry(1))), [0; 0], "a duplicate entry has none");
+    assert_eq!(slots(gateway.take_reads_after(&entry(2))), [3]);
 }
 
 /// The write was never applied here, so the read has no position in the log.
@@ -74,12 +73,12 @@ fn a_read_that_piggybacks_on_an_unknown_write_is_refused() {
 #[test]
 fn a_stale_read_after_a_wait_sees_the_awaited_index() {
     let mut gateway = follower();
-    let wait = Request::Wait { index: Index(7), ticks: 20 };
-    submit(&mut gateway, ALICE, 0, vec![wait, Request::StaleRead(Query::Count)]);
-    assert_eq!(gateway.take_queries(Index(6)), []);
-    assert_eq!(gateway.take_queries(Index(7)).len(), 1);
-    gateway.answered(ALICE, Slot(0), Outcome::Integer(7));
-    assert_eq!(gateway.take_queries(Index(7)).len(), 1);
+    let wait = Request::wait(Index(7), 20);
+    submit(&mut gateway, ALICE, 0, vec![wait, stale_read(Query::Count)]);
+    assert_eq!(gateway.take_ready_reads(Index(6)), []);
+    assert_eq!(gateway.take_ready_reads(Index(7)).len(), 1);
+    gateway.read_executed(ALICE, Slot(0), ReadResult::Reply(Reply::Integer(7)));
+    assert_eq!(gateway.take_ready_reads(Index(7)).len(), 1);
 }
 
 /// One client sends `INCR n`, `GET n STALE` and `GET n` while another increments. The stale read
@@ -87,14 +86,14 @@ fn a_stale_read_after_a_wait_sees_the_awaited_index() {
 #[test]
 fn a_later_read_never_sees_an_older_state() {
     let (mut leader, mut machine) = single_leader();
-    leader.submit([
+    leader.submit_requests([
         (ALICE, Slot(0), increment()),
-        (ALICE, Slot(1), Request::StaleRead(get_n())),
-        (ALICE, Slot(2), Request::Read(get_n())),
+        (ALICE, Slot(1), stale_read(get_n())),
+        (ALICE, Slot(2), read(get_n())),
         (BOB, Slot(0), increment()),
     ]);
     drain(&mut leader, &mut machine);
-    let mut got = leader.take_answers();
+    let mut got = leader.drain_answers();
     got.sort_by_key(|it| (it.client, it.slot));
     assert_eq!(got[1].answer, got[2].answer, "the later GET saw an older state");
 }
@@ -103,14 +102,14 @@ fn a_later_read_never_sees_an_older_state() {
 fn a_read_after_a_wait_sees_the_awaited_index() {
     let (mut leader, mut machine) = single_leader();
     let at = leader.raft().log().last_index().0;
-    leader.submit([
+    leader.submit_requests([
         (ALICE, Slot(0), increment()),
-        (ALICE, Slot(1), Request::Wait { index: Index(at + 2), ticks: 20 }),
-        (ALICE, Slot(2), Request::Read(Query::AppliedIndex)),
+        (ALICE, Slot(1), Request::wait(Index(at + 2), 20)),
+        (ALICE, Slot(2), read(Query::AppliedIndex)),
         (BOB, Slot(0), increment()),
     ]);
     drain(&mut leader, &mut machine);
-    let mut got = leader.take_answers();
+    let mut got = leader.drain_answers();
     got.sort_by_key(|it| (it.client, it.slot));
     assert_eq!(got[1].answer, got[2].answer);
 }
@@ -123,14 +122,14 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
     while let Some(write) = server.take_write(usize::MAX) {
         server.persisted(write.ticket);
     }
-    server.submit([
+    server.submit_requests([
         (ALICE, Slot(0), increment()),
-        (ALICE, Slot(1), Request::Read(get_n())),
+        (ALICE, Slot(1), read(get_n())),
         (ALICE, Slot(2), increment()),
     ]);
-    let forward = server.take_messages(LEADER).gateway;
+    let forward = server.take_outgoing(LEADER).gateway;
     let commands = forward.into_iter().find_map(|it| match it {
-        GatewayMessage::Forward { commands, .. } => Some(commands),
+        PeerMessage::Forward { commands, .. } => Some(commands),
         _ => None,
     });
     let commands = commands.expect("a forward");
@@ -143,11 +142,9 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
     let command = |at: usize| types::Payload::Command(commands[at].clone());
     // LEADER and NEXT_LEADER have committed both at 1 and 2, and we have received neither.
     let mut theirs = StateMachine::default();
-    let tasks = vec![
-        server::Task::Apply(entry(1, 1, command(0))),
-        server::Task::Apply(entry(1, 2, command(1))),
-    ];
-    server::execute(&mut theirs, tasks, Timestamp(5), &mut LocalHandoff::default());
+    for (index, command) in (1..).zip(&commands) {
+        theirs.apply_encoded(index, 5, &command.0, &mut Vec::new());
+    }
     let last = types::EntryId::new(Term(1), Index(2));
     let snapshot = SnapshotId { last, stamp: Timestamp(5) };
     // NEXT_LEADER takes over and appends both writes again. Its snapshot arrives first.
@@ -159,23 +156,20 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
             round: raft::message::HeartbeatSeq(0),
             entries,
         };
-        server::Messages { raft: vec![Message::AppendEntries(append)], gateway: Vec::new() }
+        MessageBatch { raft: vec![Message::AppendEntries(append)], gateway: Vec::new() }
     };
-    server.step(NEXT_LEADER, append(types::EntryId::ZERO, Vec::new(), 0));
+    server.receive(NEXT_LEADER, append(types::EntryId::ZERO, Vec::new(), 0));
     assert!(server.has_messages(NEXT_LEADER), "both writes are resent");
-    server.take_messages(NEXT_LEADER);
+    server.take_outgoing(NEXT_LEADER);
     let mut handoff = LocalHandoff::default();
     handoff.restored.push((snapshot, theirs));
     let members = server.raft().membership().clone();
     assert!(server.snapshot_installed(raft::SnapshotTransferId(0), snapshot, members, 100));
     let copies =
         vec![entry(2, 3, types::Payload::Noop), entry(2, 4, command(0)), entry(2, 5, command(1))];
-    server.step(NEXT_LEADER, append(last, copies, 5));
-    let mut machine = StateMachine::default();
-    let tasks = server.take_tasks(usize::MAX);
-    let executed = server::execute(&mut machine, tasks, server.log_time(), &mut handoff);
-    server.finished(executed.finished, executed.store, executed.hash);
-    let got = server.take_answers();
+    server.receive(NEXT_LEADER, append(last, copies, 5));
+    execute(&mut server, &mut StateMachine::default(), &mut handoff);
+    let got = server.drain_answers();
     let read = got.iter().find(|it| it.slot == Slot(1)).expect("it is answered");
-    assert!(matches!(read.answer, Answer::Refused(_)), "it saw the later write: {read:?}");
+    assert_eq!(read.answer, Answer::Unknown, "it has no result, and the later write was sent");
 }

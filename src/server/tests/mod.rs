@@ -2,6 +2,7 @@
 //! break, messages are lost and disks fill up. They use no threads or sockets.
 
 mod admission;
+mod budgets;
 mod cluster;
 mod growth;
 mod identity;
@@ -14,7 +15,7 @@ mod pipelines;
 mod reads;
 mod roster;
 mod space;
-mod support;
+pub(super) mod support;
 mod upgrade;
 mod users;
 mod wall_clocks;
