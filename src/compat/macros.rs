@@ -1,6 +1,6 @@
 //! The two patterns that most adapters follow: an old name, and an enum that has been copied.
 
-/// Declares a method or a constant under its former name: `old => new`.
+/// Declares a method, a function or a constant under its former name: `old => new`.
 macro_rules! deprecated {
     (fn $old:ident(&self $(, $name:ident: $type:ty)*) $(-> $result:ty)? => $new:ident) => {
         #[deprecated = concat!("use `", stringify!($new), "`")]
@@ -16,6 +16,13 @@ macro_rules! deprecated {
             self.$new($($name),*)
         }
     };
+    (pub fn $old:ident($($name:ident: $type:ty),*) -> $result:ty => $new:path) => {
+        #[deprecated = concat!("use `", stringify!($new), "`")]
+        #[doc(hidden)]
+        pub fn $old($($name: $type),*) -> $result {
+            $new($($name),*)
+        }
+    };
     (pub const $old:ident: $type:ty => $new:ident) => {
         #[deprecated = concat!("use `", stringify!($new), "`")]
         pub const $old: $type = $new;
@@ -23,17 +30,19 @@ macro_rules! deprecated {
 }
 
 /// Implements `From` in both directions between a released enum and the current one. The variants
-/// that they share come first, and then the match arms for the other variants of each.
+/// that they share come first, and their fields are converted with `into`. Then come the match arms
+/// for the other variants of each enum.
 macro_rules! convert {
     (
-        shared { $($variant:ident $fields:tt,)* }
+        shared { $($variant:ident $(($item:ident))? $({ $($field:ident),* })?,)* }
         from $old:ident { $($old_arms:tt)* }
         from $new:ident { $($new_arms:tt)* }
     ) => {
         impl From<$old> for $new {
             fn from(value: $old) -> $new {
                 match value {
-                    $($old::$variant $fields => $new::$variant $fields,)*
+                    $($old::$variant $(($item))? $({ $($field),* })? =>
+                        $new::$variant $(($item.into()))? $({ $($field: $field.into()),* })?,)*
                     $($old_arms)*
                 }
             }
@@ -42,7 +51,8 @@ macro_rules! convert {
         impl From<$new> for $old {
             fn from(value: $new) -> $old {
                 match value {
-                    $($new::$variant $fields => $old::$variant $fields,)*
+                    $($new::$variant $(($item))? $({ $($field),* })? =>
+                        $old::$variant $(($item.into()))? $({ $($field: $field.into()),* })?,)*
                     $($new_arms)*
                 }
             }

@@ -49,3 +49,7 @@ pub(crate) mod root {
         pub use crate::transport::tls::*;
     }
 }
+
+fn convert_all<T, U: From<T>>(items: Vec<T>) -> Vec<U> {
+    items.into_iter().map(U::from).collect()
+}

@@ -68,11 +68,11 @@ pub struct ServerConfig {
     /// `[backup]`, with this server's path.
     pub backup: Backup,
     /// The same three sections as they are in the file.
-    pub(crate) as_written: (Option<Tls>, Auth, Backup),
+    pub(super) as_written: (Option<Tls>, Auth, Backup),
     /// What the file has in the places that [`ServerConfig::set_server`] has changed.
-    pub(crate) original_blocks: BTreeMap<u32, Option<Addresses>>,
+    pub(super) original_blocks: BTreeMap<u32, Option<Addresses>>,
     /// The origin of each value, keyed by its name in [`ServerConfig::to_lines`].
-    pub(crate) origins: Vec<(String, Origin)>,
+    pub(super) origins: Vec<(String, Origin)>,
 }
 
 /// Where a value comes from.

@@ -102,65 +102,12 @@ pub struct Effective {
     loaded: ServerConfig,
 }
 
+mirror!(Effective of ServerConfig {
+    file, cluster, id, members, client_listen, peer_listen, http_listen, http_addresses, data,
+    tuning, log, redis, dashboard, tls, auth, backup,
+});
+
 impl Effective {
-    pub(crate) fn of(loaded: ServerConfig) -> Effective {
-        Effective {
-            file: loaded.file.clone(),
-            cluster: loaded.cluster.clone(),
-            id: loaded.id,
-            members: loaded.members.clone(),
-            client_listen: loaded.client_listen.clone(),
-            peer_listen: loaded.peer_listen.clone(),
-            http_listen: loaded.http_listen.clone(),
-            http_addresses: loaded.http_addresses.clone(),
-            data: loaded.data.clone(),
-            tuning: loaded.tuning.clone(),
-            log: loaded.log.clone(),
-            redis: loaded.redis.clone(),
-            dashboard: loaded.dashboard.clone(),
-            tls: loaded.tls.clone(),
-            auth: loaded.auth.clone(),
-            backup: loaded.backup.clone(),
-            raft: Timings::of(&loaded.raft),
-            extra_raft: ExtraRaft::of(&loaded.raft),
-            limits: Limits::of(&loaded.limits),
-            extra_limits: ExtraLimits::of(&loaded.limits),
-            storage: Storage::of(&loaded.storage),
-            teaching: Teaching::of(&loaded.teaching),
-            loaded,
-        }
-    }
-
-    /// With the changes that the program has made to the fields.
-    pub(crate) fn current(&self) -> ServerConfig {
-        let mut config = ServerConfig {
-            file: self.file.clone(),
-            cluster: self.cluster.clone(),
-            id: self.id,
-            members: self.members.clone(),
-            client_listen: self.client_listen.clone(),
-            peer_listen: self.peer_listen.clone(),
-            http_listen: self.http_listen.clone(),
-            http_addresses: self.http_addresses.clone(),
-            data: self.data.clone(),
-            tuning: self.tuning.clone(),
-            log: self.log.clone(),
-            redis: self.redis.clone(),
-            dashboard: self.dashboard.clone(),
-            tls: self.tls.clone(),
-            auth: self.auth.clone(),
-            backup: self.backup.clone(),
-            ..self.loaded.clone()
-        };
-        self.raft.write_to(&mut config.raft);
-        self.extra_raft.write_to(&mut config.raft);
-        self.limits.write_to(&mut config.limits);
-        self.extra_limits.write_to(&mut config.limits);
-        self.storage.write_to(&mut config.storage);
-        self.teaching.write_to(&mut config.teaching);
-        config
-    }
-
     pub fn apply(&mut self, extra: &ExtraOverrides, origin: Origin) -> Result<(), ConfigError> {
         let ExtraOverrides { http_listen, log_format } = extra.clone();
         let mut config = self.current();

@@ -35,56 +35,21 @@ pub struct ClusterFile {
     loaded: ClusterConfig,
 }
 
+mirror!(ClusterFile of ClusterConfig {
+    cluster, tuning, tls, auth, log, redis, dashboard, backup, path, ..servers, extra_servers
+});
+
 impl ClusterFile {
-    pub(crate) fn of(loaded: ClusterConfig) -> ClusterFile {
-        ClusterFile {
-            cluster: loaded.cluster.clone(),
-            tuning: loaded.tuning.clone(),
-            tls: loaded.tls.clone(),
-            auth: loaded.auth.clone(),
-            log: loaded.log.clone(),
-            redis: loaded.redis.clone(),
-            dashboard: loaded.dashboard.clone(),
-            backup: loaded.backup.clone(),
-            path: loaded.path.clone(),
-            raft: Timings::of(&loaded.raft),
-            extra_raft: ExtraRaft::of(&loaded.raft),
-            limits: Limits::of(&loaded.limits),
-            extra_limits: ExtraLimits::of(&loaded.limits),
-            storage: Storage::of(&loaded.storage),
-            teaching: Teaching::of(&loaded.teaching),
-            servers: loaded.servers.iter().map(Server::of).collect(),
-            extra_servers: loaded.servers.iter().map(|it| (it.id, ExtraServer::of(it))).collect(),
-            loaded,
-        }
+    fn with_servers(loaded: ClusterConfig) -> ClusterFile {
+        let servers = loaded.servers.iter().map(Server::of).collect();
+        let extra_servers = loaded.servers.iter().map(|it| (it.id, ExtraServer::of(it))).collect();
+        ClusterFile { servers, extra_servers, ..ClusterFile::of(loaded) }
     }
 
-    /// With the changes that the program has made to the fields.
-    pub(crate) fn current(&self) -> ClusterConfig {
-        let mut config = ClusterConfig {
-            cluster: self.cluster.clone(),
-            tuning: self.tuning.clone(),
-            tls: self.tls.clone(),
-            auth: self.auth.clone(),
-            log: self.log.clone(),
-            redis: self.redis.clone(),
-            dashboard: self.dashboard.clone(),
-            backup: self.backup.clone(),
-            path: self.path.clone(),
-            servers: self
-                .servers
-                .iter()
-                .map(|it| section(it, self.extra_servers.get(&it.id), &self.loaded))
-                .collect(),
-            ..self.loaded.clone()
-        };
-        self.raft.write_to(&mut config.raft);
-        self.extra_raft.write_to(&mut config.raft);
-        self.limits.write_to(&mut config.limits);
-        self.extra_limits.write_to(&mut config.limits);
-        self.storage.write_to(&mut config.storage);
-        self.teaching.write_to(&mut config.teaching);
-        config
+    /// Like `current`, and also with the changes to the servers.
+    pub(super) fn with_changes(&self) -> ClusterConfig {
+        let section = |it: &Server| section(it, self.extra_servers.get(&it.id), &self.loaded);
+        ClusterConfig { servers: self.servers.iter().map(section).collect(), ..self.current() }
     }
 
     pub(super) fn raw(&self) -> toml::Table {
@@ -92,11 +57,11 @@ impl ClusterFile {
     }
 
     pub fn load(path: &Path) -> Result<ClusterFile, ConfigError> {
-        ClusterConfig::load(path).map(ClusterFile::of)
+        ClusterConfig::load(path).map(ClusterFile::with_servers)
     }
 
     pub fn parse(text: &str, path: &Path) -> Result<ClusterFile, ConfigError> {
-        ClusterConfig::parse(text, path).map(ClusterFile::of)
+        ClusterConfig::parse(text, path).map(ClusterFile::with_servers)
     }
 
     pub fn members(&self) -> Vec<Member> {
@@ -104,7 +69,7 @@ impl ClusterFile {
     }
 
     pub fn blocks(&self) -> BTreeMap<u32, Addresses> {
-        self.current().blocks()
+        self.with_changes().blocks()
     }
 
     pub fn http_of(&self, id: u32) -> Option<&str> {
@@ -112,25 +77,25 @@ impl ClusterFile {
     }
 
     pub fn backup_of(&self, id: u32) -> Result<Backup, ConfigError> {
-        self.current().backup_of(id)
+        self.with_changes().backup_of(id)
     }
 
     pub fn tls_of(&self, id: u32) -> Result<Tls, ConfigError> {
-        self.current().tls_of(id)
+        self.with_changes().tls_of(id)
     }
 
     pub fn auth_of(&self, id: u32) -> Result<Auth, ConfigError> {
-        self.current().auth_of(id)
+        self.with_changes().auth_of(id)
     }
 
     pub fn check_not_placeholder(&self) -> Result<(), ConfigError> {
-        self.current().check_not_placeholder()
+        self.with_changes().check_not_placeholder()
     }
 }
 
 impl<'de> Deserialize<'de> for ClusterFile {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ClusterFile, D::Error> {
-        ClusterConfig::deserialize(deserializer).map(ClusterFile::of)
+        ClusterConfig::deserialize(deserializer).map(ClusterFile::with_servers)
     }
 }
 

@@ -7,8 +7,7 @@ use crate::compat::kv::command::{Outcome, Query};
 use crate::kv::reply::ReadResult;
 use crate::kv::request::{Cost, RequestId, encoding};
 use crate::raft::types::{Command, Entry, Index, ServerId};
-use crate::server::gateway::answer;
-use crate::server::gateway::request::{self, RequestKind};
+use crate::server::gateway::{self as new, Answer as NewAnswer, RequestKind};
 pub use crate::server::gateway::{ClientId, Gateway, Level, Options, Refusal, Slot, Space};
 
 /// The result of a request. See the [module documentation](super) for what each kind guarantees.
@@ -34,29 +33,17 @@ pub struct Answered {
     pub answer: Answer,
 }
 
-impl From<answer::Answer> for Answer {
-    fn from(answer: answer::Answer) -> Answer {
-        match answer {
-            answer::Answer::Done(reply) => Answer::Done(reply.into()),
-            answer::Answer::Deferred(query) => Answer::Done(ReadResult::Slow(query).into()),
-            answer::Answer::Refused(refusal) => Answer::Refused(refusal),
-            answer::Answer::Unknown => Answer::Unknown,
-        }
+convert! {
+    shared { Refused(refusal), Unknown, }
+    from Answer { Answer::Done(outcome) => ReadResult::from(outcome).into(), }
+    from NewAnswer {
+        NewAnswer::Done(reply) => Answer::Done(reply.into()),
+        NewAnswer::Deferred(query) => Answer::Done(ReadResult::Slow(query).into()),
     }
 }
 
-impl From<Answer> for answer::Answer {
-    fn from(answer: Answer) -> answer::Answer {
-        match answer {
-            Answer::Done(outcome) => ReadResult::from(outcome).into(),
-            Answer::Refused(refusal) => answer::Answer::Refused(refusal),
-            Answer::Unknown => answer::Answer::Unknown,
-        }
-    }
-}
-
-impl From<answer::Answered> for Answered {
-    fn from(answer::Answered { client, slot, answer }: answer::Answered) -> Answered {
+impl From<new::Answered> for Answered {
+    fn from(new::Answered { client, slot, answer }: new::Answered) -> Answered {
         Answered { client, slot, answer: answer.into() }
     }
 }
@@ -76,23 +63,23 @@ pub struct PendingRead {
     pub query: Query,
 }
 
-impl From<Request> for request::Request {
-    fn from(request: Request) -> request::Request {
+impl From<Request> for new::Request {
+    fn from(request: Request) -> new::Request {
         match request {
             Request::Write(command) => {
                 let proposal = encoding::decode_untagged(&command.0);
                 let cost = proposal.as_ref().map(Cost::of).unwrap_or_default();
-                request::Request { kind: RequestKind::Write(command), cost }
+                new::Request { kind: RequestKind::Write(command), cost }
             }
-            Request::Read(query) => request::Request::read(query.into()),
-            Request::StaleRead(query) => request::Request::stale_read(query.into()),
-            Request::Wait { index, ticks } => request::Request::wait(index, ticks),
+            Request::Read(query) => new::Request::read(query.into()),
+            Request::StaleRead(query) => new::Request::stale_read(query.into()),
+            Request::Wait { index, ticks } => new::Request::wait(index, ticks),
         }
     }
 }
 
-impl From<request::Request> for Request {
-    fn from(request: request::Request) -> Request {
+impl From<new::Request> for Request {
+    fn from(request: new::Request) -> Request {
         match request.kind {
             RequestKind::Write(command) => Request::Write(command),
             RequestKind::Read(statement) => Request::Read(statement.into()),
@@ -102,14 +89,14 @@ impl From<request::Request> for Request {
     }
 }
 
-impl From<PendingRead> for request::PendingRead {
-    fn from(PendingRead { client, slot, query }: PendingRead) -> request::PendingRead {
-        request::PendingRead { client, slot, statement: query.into() }
+impl From<PendingRead> for new::PendingRead {
+    fn from(PendingRead { client, slot, query }: PendingRead) -> new::PendingRead {
+        new::PendingRead { client, slot, statement: query.into() }
     }
 }
 
-impl From<request::PendingRead> for PendingRead {
-    fn from(read: request::PendingRead) -> PendingRead {
+impl From<new::PendingRead> for PendingRead {
+    fn from(read: new::PendingRead) -> PendingRead {
         PendingRead { client: read.client, slot: read.slot, query: read.statement.into() }
     }
 }

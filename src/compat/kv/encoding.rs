@@ -69,22 +69,12 @@ pub fn touches_only_named_keys(command: &[u8]) -> bool {
     }
 }
 
-#[deprecated(note = "use `low_water_mark`")]
-pub fn floor(command: &[u8]) -> u64 {
-    low_water_mark(command)
-}
+deprecated!(pub fn floor(command: &[u8]) -> u64 => low_water_mark);
 
 #[deprecated(note = "use `raise_low_water_mark`")]
 pub fn raise_floor(command: &mut ByteView, floor: u64) {
     raise_low_water_mark(command, floor)
 }
 
-#[deprecated(note = "use `needs_space`")]
-pub fn needs_room(bytes: &[u8]) -> bool {
-    needs_space(bytes)
-}
-
-#[deprecated(note = "use `touches_only_named_keys`")]
-pub fn is_narrow(command: &[u8]) -> bool {
-    touches_only_named_keys(command)
-}
+deprecated!(pub fn needs_room(bytes: &[u8]) -> bool => needs_space);
+deprecated!(pub fn is_narrow(command: &[u8]) -> bool => touches_only_named_keys);

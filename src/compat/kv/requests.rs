@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::compat::convert_all;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::request::{
-    self, Call, Command as NewCommand, Condition, Deadline, DeadlineFormat, ExpireCondition,
-    Expiry, Query as NewQuery, RangeLimit, ScriptAction, SetReply, Watch, encoding::legacy,
+    self, Action as NewAction, Call, Command as NewCommand, Condition, Deadline, DeadlineFormat,
+    ExpireCondition, Expiry, Proposal as NewProposal, Query as NewQuery, RangeLimit, ScriptAction,
+    SetReply, Watch, encoding::legacy,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -98,7 +100,7 @@ convert! {
         SetMany { pairs, if_absent },
         Expire { key, deadline, condition },
         Persist { key },
-        Flush {},
+        Flush,
         SetRange { key, offset, value, value_bytes_max },
         Rename { key, new_key, if_absent },
         Copy { key, new_key, replace },
@@ -118,12 +120,12 @@ convert! {
         GetMany { keys },
         Scan { cursor, pattern, count },
         Keys { pattern },
-        Count {},
+        Count,
         TimeToLive { key, format },
         Watch { keys },
-        AppliedIndex {},
+        AppliedIndex,
         Echo { message },
-        Acknowledge {},
+        Acknowledge,
         GetEach { keys },
     }
     from Query {
@@ -140,13 +142,22 @@ convert! {
     }
 }
 
-impl From<Action> for request::Action {
-    fn from(action: Action) -> request::Action {
-        match action {
-            Action::Command(command) => request::Action::Command(command.into()),
-            Action::Query(query) => request::Action::Query(query.into()),
-            Action::Call(call) => request::Action::Call(call),
-            Action::Script(script) => request::Action::Script(script),
+convert! {
+    shared { Command(command), Query(query), Call(call), Script(script), }
+    from Action {}
+    from NewAction {}
+}
+
+convert! {
+    shared { Single(statement), Once { client, sequence, statement }, }
+    from Proposal {
+        Proposal::Transaction { watches, statements } => {
+            Self::Transaction { watches, statements: convert_all(statements) }
+        }
+    }
+    from NewProposal {
+        NewProposal::Transaction { watches, statements } => {
+            Self::Transaction { watches, statements: convert_all(statements) }
         }
     }
 }
@@ -157,50 +168,9 @@ impl From<Statement> for request::Statement {
     }
 }
 
-impl From<Proposal> for request::Proposal {
-    fn from(proposal: Proposal) -> request::Proposal {
-        match proposal {
-            Proposal::Single(statement) => request::Proposal::Single(statement.into()),
-            Proposal::Transaction { watches, statements } => {
-                let statements = statements.into_iter().map(Into::into).collect();
-                request::Proposal::Transaction { watches, statements }
-            }
-            Proposal::Once { client, sequence, statement } => {
-                request::Proposal::Once { client, sequence, statement: statement.into() }
-            }
-        }
-    }
-}
-
-impl From<request::Action> for Action {
-    fn from(action: request::Action) -> Action {
-        match action {
-            request::Action::Command(command) => Action::Command(command.into()),
-            request::Action::Query(query) => Action::Query(query.into()),
-            request::Action::Call(call) => Action::Call(call),
-            request::Action::Script(script) => Action::Script(script),
-        }
-    }
-}
-
 impl From<request::Statement> for Statement {
     fn from(statement: request::Statement) -> Statement {
         Statement { database: statement.database, action: statement.action.into() }
-    }
-}
-
-impl From<request::Proposal> for Proposal {
-    fn from(proposal: request::Proposal) -> Proposal {
-        match proposal {
-            request::Proposal::Single(statement) => Proposal::Single(statement.into()),
-            request::Proposal::Transaction { watches, statements } => {
-                let statements = statements.into_iter().map(Into::into).collect();
-                Proposal::Transaction { watches, statements }
-            }
-            request::Proposal::Once { client, sequence, statement } => {
-                Proposal::Once { client, sequence, statement: statement.into() }
-            }
-        }
     }
 }
 

@@ -222,18 +222,18 @@ convert! {
         Arity { command, arity, got },
         Pairs { command, got },
         ExpireTime { command },
-        DatabaseIndex {},
-        Cursor {},
-        NotInteger {},
-        Overflow {},
-        ProtocolVersion {},
+        DatabaseIndex,
+        Cursor,
+        NotInteger,
+        Overflow,
+        ProtocolVersion,
         Transaction(error),
-        NotPermitted {},
+        NotPermitted,
         UnknownScript { command },
-        Password {},
-        NoScript {},
-        Discarded {},
-        WatchFailed {},
+        Password,
+        NoScript,
+        Discarded,
+        WatchFailed,
     }
     from InvalidRequest {
         InvalidRequest::Other(text) => match text.strip_prefix(VERBATIM) {
@@ -257,7 +257,7 @@ convert! {
         NoSpace { server, used_bytes, limit_bytes },
         StoreFull { used_bytes, limit_bytes },
         Loading { doing, seconds },
-        Shutdown {},
+        Shutdown,
     }
     from Refused {}
     from NewRefused {

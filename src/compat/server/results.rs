@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::Task;
+use crate::compat::convert_all;
 use crate::compat::gateway::{Answered, ClientId, Slot};
 use crate::compat::kv::command::Outcome;
 use crate::kv::dedup::Sessions;
@@ -13,7 +14,8 @@ use crate::kv::{ReadClock, StateMachine};
 use crate::raft::types::Timestamp;
 use crate::server::apply::run_tasks;
 use crate::server::divergence::StateHash;
-use crate::server::{ApplyLimits, Server, SnapshotHandoff, StoreStats, executed};
+use crate::server::executed::{self, Finished as NewFinished};
+use crate::server::{ApplyLimits, Server, SnapshotHandoff, StoreStats};
 
 /// The results of executing tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -128,36 +130,26 @@ pub fn execute_with_events(
     events.iter_mut().for_each(Event::join_string);
     tasks.drain(..tasks.len() - current.len());
     let executed::Executed { finished, restored_at, hash, .. } = executed;
-    let (finished, store) =
-        (finished.into_iter().map(Finished::from).collect(), StoreStats::of(machine));
+    let (finished, store) = (convert_all(finished), StoreStats::of(machine));
     (Executed { finished, restored_at, changes: Vec::new(), store, hash }, events)
 }
 
-impl From<executed::Finished> for Finished {
-    fn from(finished: executed::Finished) -> Finished {
-        match finished {
-            executed::Finished::Restored { sessions } => Finished::Restored { sessions },
-            executed::Finished::Applied { request, reply, .. } => {
-                Finished::Applied { request, outcome: reply.map(Outcome::from) }
-            }
-            executed::Finished::Answered { client, slot, result } => {
-                Finished::Answered { client, slot, outcome: result.into() }
-            }
+convert! {
+    shared { Restored { sessions }, }
+    from Finished {
+        Finished::Applied { request, outcome } => {
+            Self::Applied { request, reply: outcome.map(Reply::from), elapsed_us: 0 }
+        }
+        Finished::Answered { client, slot, outcome } => {
+            Self::Answered { client, slot, result: outcome.into() }
         }
     }
-}
-
-impl From<Finished> for executed::Finished {
-    fn from(finished: Finished) -> executed::Finished {
-        match finished {
-            Finished::Restored { sessions } => executed::Finished::Restored { sessions },
-            Finished::Applied { request, outcome } => {
-                let (reply, elapsed_us) = (outcome.map(Reply::from), 0);
-                executed::Finished::Applied { request, reply, elapsed_us }
-            }
-            Finished::Answered { client, slot, outcome } => {
-                executed::Finished::Answered { client, slot, result: outcome.into() }
-            }
+    from NewFinished {
+        NewFinished::Applied { request, reply, .. } => {
+            Self::Applied { request, outcome: reply.map(Outcome::from) }
+        }
+        NewFinished::Answered { client, slot, result } => {
+            Self::Answered { client, slot, outcome: result.into() }
         }
     }
 }

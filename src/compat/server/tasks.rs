@@ -4,7 +4,8 @@ use crate::compat::gateway::{ClientId, PendingRead, Request, Slot};
 use crate::compat::kv::command::Query;
 use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Payload, SnapshotId};
-use crate::server::{Server, apply};
+use crate::server::Server;
+use crate::server::apply::{SHORT_ENTRY_BYTES_MAX, Task as NewTask};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -25,33 +26,17 @@ impl Task {
     pub fn is_short(&self) -> bool {
         // The command need not be tagged, or even valid.
         let Task::Apply(Entry { payload: Payload::Command(command), .. }) = self else {
-            return apply::Task::from(self.clone()).is_short();
+            return NewTask::from(self.clone()).is_short();
         };
-        command.len() <= apply::SHORT_ENTRY_BYTES_MAX
+        command.len() <= SHORT_ENTRY_BYTES_MAX
             && encoding::decode_untagged(&command.0).is_some_and(|proposal| proposal.is_short())
     }
 }
 
-impl From<Task> for apply::Task {
-    fn from(task: Task) -> apply::Task {
-        match task {
-            Task::Restore(snapshot) => apply::Task::Restore(snapshot),
-            Task::Freeze(snapshot) => apply::Task::Freeze(snapshot),
-            Task::Apply(entry) => apply::Task::Apply(entry.into()),
-            Task::Query(read) => apply::Task::Query(read.into()),
-        }
-    }
-}
-
-impl From<apply::Task> for Task {
-    fn from(task: apply::Task) -> Task {
-        match task {
-            apply::Task::Restore(snapshot) => Task::Restore(snapshot),
-            apply::Task::Freeze(snapshot) => Task::Freeze(snapshot),
-            apply::Task::Apply(committed) => Task::Apply(committed.entry),
-            apply::Task::Query(read) => Task::Query(read.into()),
-        }
-    }
+convert! {
+    shared { Restore(snapshot), Freeze(snapshot), Query(read), }
+    from Task { Task::Apply(entry) => NewTask::Apply(entry.into()), }
+    from NewTask { NewTask::Apply(committed) => Task::Apply(committed.entry), }
 }
 
 #[doc(hidden)]

@@ -109,8 +109,7 @@ impl Clients {
 
     pub fn on_reply(&mut self, when: (Micros, u64), host: HostId, reply: Answered) -> CheckResult {
         let Answered { client, slot, answer } = reply;
-        let reply =
-            crate::server::gateway::answer::Answered { client, slot, answer: answer.into() };
+        let reply = crate::server::gateway::Answered { client, slot, answer: answer.into() };
         let op_id = self.inner.op_id_of(host, reply.client, reply.slot);
         let result = self.inner.on_reply(when, host, reply);
         if let Some(op_id) = op_id

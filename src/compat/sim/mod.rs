@@ -75,20 +75,11 @@ pub fn run_telling(options: &Options, progress: impl FnMut(&Report)) -> Report {
 }
 
 impl Random {
-    #[deprecated(note = "use `stream`")]
-    #[doc(hidden)]
-    pub fn part(seed: u64, part: u64) -> Random {
-        Self::stream(seed, part)
-    }
+    deprecated!(pub fn part(seed: u64, part: u64) -> Random => Self::stream);
 }
 
 impl Trace {
-    #[deprecated(note = "use `printed`")]
-    #[doc(hidden)]
-    pub fn aloud(step: u64) -> Trace {
-        Self::printed(step)
-    }
-
+    deprecated!(pub fn aloud(step: u64) -> Trace => Self::printed);
     deprecated!(fn tell(&mut self, now: Micros, step: u64, line: String) => record);
 }
 
@@ -99,12 +90,7 @@ impl Plan {
 }
 
 impl DurableState {
-    #[deprecated(note = "use `recovered_from`")]
-    #[doc(hidden)]
-    pub fn of(recovered: &Recovered) -> DurableState {
-        Self::recovered_from(recovered)
-    }
-
+    deprecated!(pub fn of(recovered: &Recovered) -> DurableState => Self::recovered_from);
     deprecated!(fn holds(&self, id: EntryId) -> bool => contains);
 }
 
