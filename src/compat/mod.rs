@@ -7,7 +7,7 @@
 //!
 //! Each module here is named after the module whose released items it holds. That module re-exports
 //! them in one hidden line, such as `pub use crate::compat::kv::*`. The modules that releases had
-//! at the top of the crate are in `root`.
+//! at the top of the crate are in `root`. `tests/tidy/public_paths.txt` lists every public path.
 
 #[macro_use]
 mod macros;

@@ -13,9 +13,11 @@ use crate::storage::journal::{Journal, JournalError};
 
 pub use crate::storage::journal::{batch, reserve, scan};
 
+#[deprecated(note = "use `journal::maintenance`")]
 pub mod chores {
-    pub use crate::storage::journal::is_spare;
     pub use crate::storage::journal::maintenance::{SegmentTask as Chore, perform};
+
+    pub use crate::storage::journal::is_spare;
 }
 
 pub mod dump {
@@ -45,6 +47,7 @@ pub mod memory_disk {
     pub use crate::storage::disk::{MemoryDisk, MemoryFile};
 }
 
+#[deprecated(note = "use `disk`")]
 pub mod pace {
     pub use crate::storage::disk::{Throttle as Pace, Urgency as Hurry};
 }

@@ -1,7 +1,9 @@
 //! Names from earlier releases.
 #![allow(deprecated)]
 
-use super::{InvalidRequest, Local, Reply, Request, without_users};
+pub use super::compat::help::Group;
+use super::compat::{Local, Request, unsupported, without_users};
+use super::{InvalidRequest, Reply};
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
@@ -107,46 +109,6 @@ pub enum Category {
     Stream,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Group {
-    Data,
-    Transactions,
-    Expiry,
-    Scan,
-    Insight,
-    Connection,
-}
-
-impl Group {
-    pub const ALL: [Group; 6] = [
-        Group::Data,
-        Group::Transactions,
-        Group::Expiry,
-        Group::Scan,
-        Group::Insight,
-        Group::Connection,
-    ];
-}
-
-impl Group {
-    const fn of(category: Category) -> Group {
-        match category {
-            Category::Data
-            | Category::Hash
-            | Category::List
-            | Category::Set
-            | Category::SortedSet
-            | Category::Stream
-            | Category::Bitmap => Group::Data,
-            Category::Transactions => Group::Transactions,
-            Category::Expiry => Group::Expiry,
-            Category::Scan => Group::Scan,
-            Category::Server => Group::Insight,
-            Category::Connection => Group::Connection,
-        }
-    }
-}
-
 #[deprecated(note = "use `protocol::Session`")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -215,7 +177,7 @@ fn session_action(
         | SessionCommand::GetRedirect
         | SessionCommand::SetNoEvict(_)
         | SessionCommand::SetNoTouch(_) => {
-            return Err(super::unsupported());
+            return Err(unsupported());
         }
         SessionCommand::LoadScript { name, kind } => {
             scripts.remember(name.clone(), kind);

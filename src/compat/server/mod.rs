@@ -13,14 +13,16 @@ use crate::raft::Refused;
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId, Timestamp};
+use crate::server::LocalHandoff;
 use crate::server::Server;
 use crate::server::clock::LogClock;
 use crate::server::divergence::{Divergence, StateHash};
 use crate::server::gateway::message::MessageBatch;
-pub use crate::server::{
-    ApplyLimits as AnswerBounds, LocalHandoff as Shelf, SnapshotHandoff as SnapshotShelf,
-    StoreStats as StoreFacts,
-};
+pub use crate::server::{ApplyLimits as AnswerBounds, StoreStats as StoreFacts};
+
+#[deprecated(note = "use `LocalHandoff`")]
+pub type Shelf = LocalHandoff;
+pub use crate::server::SnapshotHandoff as SnapshotShelf;
 
 /// The messages that one server sends another in one frame.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,7 +57,7 @@ impl Server {
     deprecated!(fn set_room(&mut self, bytes: u64) => set_free_space);
 }
 
-impl Shelf {
+impl LocalHandoff {
     deprecated!(fn take_back(&mut self, snapshot: SnapshotId) => discard_unused);
 }
 

@@ -25,6 +25,7 @@ pub mod checks {
     pub use crate::sim::check::SafetyChecker as Checks;
 }
 
+#[deprecated(note = "only the simulator needs its reference model")]
 pub mod chronicle {
     pub use crate::sim::check::ReferenceModel as Chronicle;
 }
