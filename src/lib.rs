@@ -31,27 +31,25 @@
 //! | Module | Role | Uses |
 //! |---|---|---|
 //! | [`raft`] | the consensus core (pure) | |
-//! | `numeral` | reads floating-point numbers alike on every host (pure) | |
-//! | `lua` | a deterministic sandbox for scripts | `numeral` |
-//! | `rdb` | Redis' format for files and for `DUMP` (pure) | |
-//! | [`kv`] | the state machine (pure) | `lua`, `numeral`, `rdb` |
-//! | [`gateway`] | clients' pending requests (pure) | types of `raft`, `kv` |
-//! | [`server`] | one server without I/O (pure) | `raft`, `gateway`, `kv` |
-//! | [`protocol`] | the line protocol and RESP (pure) | types of `kv` |
-//! | [`storage`] | the journal (write-ahead log) and snapshot files | types of `raft` |
-//! | `archive` | the archived log, for restoring a point in time | `kv`, `storage` |
-//! | [`tls`] | certificates, and encrypted connections | |
-//! | [`transport`] | connections between servers | `tls`; messages of `raft`, `gateway` |
-//! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
-//! | [`naming`] | the ids of replaced servers and restored clusters (pure) | |
-//! | `small_file` | reads a password or certificate file, or says why it cannot | |
-//! | `coverage` | the rare branches that the simulator must reach | |
+//! | [`kv`] | the state machine: commands, store, scripts (pure) | |
+//! | [`server`] | one server without I/O, with its [`gateway`] (pure) | `raft`, `kv` |
+//! | `protocol` | the line protocol and RESP (pure) | types of `kv` |
+//! | [`storage`] | the journal (write-ahead log), snapshots, archives | types of `raft`; `kv` |
+//! | `transport` | connections between servers, and TLS | messages of `raft`, `server` |
+//! | `config` | `cluster.toml`; in `limits`, every bound with its reason | |
 //! | `dashboard` | the picture of a cluster, and its pages | `raft` |
 //! | [`node`] | the threads of the real server | all of the above |
 //! | [`sim`], [`lab`] | the deterministic simulator; its mutants, exercises | `server`, `storage` |
+//! | `cli` | the commands of the `raft-server` program | all of the above |
+//! | `compat` | the API of earlier releases, as adapters | all of the above |
 //!
 //! A *pure* module's outputs depend only on its inputs. `tests/tidy` enforces that, and the
 //! dependencies.
+//!
+//! These pages show what a program needs to embed the core or to run the simulator. Everything else
+//! that a release has made public still works, but is hidden. To study the server, read its source.
+//!
+//! [`gateway`]: server::gateway
 //!
 //! # Example: three servers in memory
 //!
@@ -115,24 +113,27 @@ pub use raft::types::ServerId;
 pub use raft::{Raft, Recovered};
 pub use server::Server;
 
+pub mod docs;
+pub mod lab;
+pub mod node;
+pub mod sim;
+
+// Public for the binary, the tests and released programs.
+#[doc(hidden)]
+pub mod cli;
+#[doc(hidden)]
+pub mod config;
+#[doc(hidden)]
+pub mod dashboard;
+#[doc(hidden)]
+pub mod protocol;
+#[doc(hidden)]
+pub mod transport;
+
 #[doc(hidden)]
 mod compat;
 #[doc(hidden)]
 pub use compat::root::*;
-
-pub mod config;
-pub mod docs;
-pub mod lab;
-pub mod node;
-pub mod protocol;
-pub mod sim;
-pub mod transport;
-
-// Public for the binary and the tests.
-#[doc(hidden)]
-pub mod cli;
-#[doc(hidden)]
-pub mod dashboard;
 
 // The `lab` feature replaces these modules with copies that contain the mutants.
 #[cfg(not(feature = "lab"))]

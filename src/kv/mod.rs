@@ -12,7 +12,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`snapshot`] | the whole state as bytes, and back (§7) |
+//! | `snapshot` | the whole state as bytes, and back (§7) |
 //! | `search` | whether an entry has a command or names a key, for `log dump` |
 //! | `preview` | the first few keys and values, for the dashboard |
 //! | `records` | every key as plain data, for an export |
@@ -24,17 +24,17 @@
 //! | `scripting` | EVAL and SCRIPT, and the commands of a running script |
 //! | `execution` | the budget of an entry |
 //! | `user_entries` | applies the entries that change users |
-//! | [`dedup`] | detection of retried requests (§8) |
+//! | `dedup` | detection of retried requests (§8) |
 //! | `rights` | whether a user may run a command |
 //! | `overdue` | detects the reads that the state is too old for |
 //! | `commands` | the commands of each data type: syntax and execution |
-//! | [`glob`] | the patterns of KEYS, SCAN and users' rights |
+//! | `glob` | the patterns of KEYS, SCAN and users' rights |
 //! | `reply` | what a request gets back |
 //! | `request` | statements and proposals, their cost, and their encoding in the log |
-//! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
-//! | [`roster`] | the server in each place, and its addresses |
-//! | [`users`] | users, their rights, and the entries that change them |
-//! | [`store`] | the databases: keys, values, deadlines and their indexes |
+//! | `cluster` | the cluster version, and entries that the leader appends by itself |
+//! | `roster` | the server in each place, and its addresses |
+//! | `users` | users, their rights, and the entries that change them |
+//! | `store` | the databases: keys, values, deadlines and their indexes |
 //! | `collections` | the data structures of hashes, lists, sets and sorted sets |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
 //! | `read_keys` | the keys that a request reads, for CLIENT TRACKING |
@@ -44,14 +44,17 @@ pub(crate) mod access;
 pub(crate) mod arity;
 pub(crate) mod budget;
 pub(crate) mod bytes;
+#[doc(hidden)]
 pub mod cluster;
 mod collections;
 pub(crate) mod commands;
 mod compound;
 pub(crate) mod database;
+#[doc(hidden)]
 pub mod dedup;
 mod digest;
 mod execution;
+#[doc(hidden)]
 pub mod glob;
 pub(crate) mod machine;
 pub(crate) mod numeral;
@@ -66,14 +69,18 @@ pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod restore_index;
 pub(crate) mod rights;
+#[doc(hidden)]
 pub mod roster;
 mod scripting;
 pub(crate) mod search;
+#[doc(hidden)]
 pub mod snapshot;
 mod state_hash;
+#[doc(hidden)]
 pub mod store;
 mod transaction;
 mod user_entries;
+#[doc(hidden)]
 pub mod users;
 mod validate;
 
@@ -85,7 +92,9 @@ mod tests;
 #[doc(hidden)]
 pub use crate::compat::kv::*;
 pub use machine::StateMachine;
-pub use read_context::ReadClock;
-pub use request::encoding::{DecodeError, check};
-pub use restore_index::restore_index;
 pub(crate) use scripting::StopReason;
+#[doc(hidden)]
+pub use {
+    read_context::ReadClock, request::encoding::DecodeError, request::encoding::check,
+    restore_index::restore_index,
+};

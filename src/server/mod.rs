@@ -80,18 +80,21 @@ pub(crate) mod redelivery;
 mod tests;
 mod write;
 
-pub use self::apply::ApplyLimits;
 use self::clock::LogClock;
-pub use self::executed::StoreStats;
-pub use self::ext::divergence;
-pub use self::ext::exclusion::{Exclusion, RemovalNotice};
-pub use self::ext::health::Unhealthy;
-pub use self::ext::roster::{Admission, AdmissionError, AdmissionStep, Contact};
 pub(crate) use self::ext::time::{CLOCK_OFFSET_EXCESS_MS_MAX, may_set_deadline};
-pub use self::ext::users::RecoveredUsers;
 use self::gateway::Gateway;
-pub use self::handoff::{LocalHandoff, SnapshotHandoff};
-pub use self::outputs::Work;
+#[doc(hidden)]
+pub use self::{
+    apply::ApplyLimits,
+    executed::StoreStats,
+    ext::divergence,
+    ext::exclusion::{Exclusion, RemovalNotice},
+    ext::health::Unhealthy,
+    ext::roster::{Admission, AdmissionError, AdmissionStep, Contact},
+    ext::users::RecoveredUsers,
+    handoff::{LocalHandoff, SnapshotHandoff},
+    outputs::Work,
+};
 #[doc(hidden)]
 pub use crate::compat::server::*;
 use crate::kv::cluster::ClusterState;

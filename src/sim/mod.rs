@@ -62,9 +62,11 @@ pub(crate) mod check;
 pub mod lab;
 pub mod linearizability;
 pub(crate) mod nemesis;
+#[doc(hidden)]
 pub mod plan;
 mod run;
 pub(crate) mod workload;
+#[doc(hidden)]
 pub mod world;
 
 #[doc(hidden)]

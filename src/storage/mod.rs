@@ -15,9 +15,11 @@
 //! The manual's `storage` page describes the file formats.
 
 pub(crate) mod archive;
+#[doc(hidden)]
 pub mod directory;
 pub mod disk;
 pub mod journal;
+#[doc(hidden)]
 pub mod snapshot;
 pub(crate) mod state_file;
 
