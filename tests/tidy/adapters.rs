@@ -1,40 +1,39 @@
-//! The adapters in `compat` exist for released programs. The server itself uses none of them.
+//! The adapters in `compat` exist for released programs. Neither the server nor its unit tests use
+//! them.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::source::{assert_none, module, paths_after, shipped_code};
+use crate::names::Names;
+use crate::source::{assert_none, code, crate_paths, files, is_within, module, paths_after};
 
-/// The histories that this public checker takes have the released type `Outcome` in their fields.
-const CHECKER: &str = "src/sim/linearizability";
+const EXCEPTIONS: [&str; 6] = [
+    "src/kv/tests",
+    "src/kv/tests.rs",
+    "src/compat",
+    // A package of its own, in which `crate::` means something else.
+    "src/mini",
+    // The histories that this public checker takes have the released `Outcome` in their fields.
+    "src/sim/linearizability",
+    // The serialization of the released types defines the format that it tests.
+    "src/kv/request/encoding/tests.rs",
+];
 
-fn is_adapter(file: &Path) -> bool {
-    file.with_extension("").iter().any(|it| it == "compat") || file.starts_with("src/kv/command")
-}
-
-/// The paths at which the adapters are exported, such as `gateway::Answer`.
-fn exported_paths(files: &[(PathBuf, String)]) -> BTreeSet<String> {
-    let mut paths = BTreeSet::from(["kv::command".to_owned()]);
-    for (file, code) in files.iter().filter(|(file, _)| is_adapter(file)) {
-        for kind in ["\npub struct ", "\npub enum ", "\npub type ", "\npub fn "] {
-            for declaration in code.split(kind).skip(1) {
-                let name = declaration.split(|it: char| !it.is_alphanumeric() && it != '_').next();
-                paths.insert(format!("{}::{}", module(file), name.unwrap_or_default()));
-            }
-        }
-    }
-    paths.remove("protocol::Session"); // the adapter of that name is `protocol::commands::Session`
-    paths
-}
-
-fn uses_of_adapters(files: &[(PathBuf, String)]) -> Vec<String> {
-    let exported = exported_paths(files);
+fn uses_of_adapters(names: &Names, files: &[(PathBuf, String)]) -> Vec<String> {
+    let is_adapter = |path: &str| {
+        let declaration = names.resolve("", path);
+        declaration.is_some_and(|declaration| is_within(&declaration, "compat"))
+    };
     let mut uses = Vec::new();
-    for (file, code) in files.iter().filter(|(it, _)| !is_adapter(it) && !it.starts_with(CHECKER)) {
-        let lines: Vec<&str> = code.lines().filter(|it| !it.starts_with("pub use ")).collect();
-        for path in paths_after("crate::", &lines.join("\n")) {
-            let start = path.split("::").take(2).collect::<Vec<_>>().join("::");
-            if exported.contains(&start) || path.split("::").any(|it| it == "compat") {
+    for (file, text) in files {
+        if EXCEPTIONS.iter().any(|it| file.starts_with(it)) || module(file) == "lib" {
+            continue;
+        }
+        let text = text.replace("pub use crate::compat::", "");
+        let (_, tests) = text.split_once("\n#[cfg(test)]\nmod tests {").unwrap_or_default();
+        for path in [crate_paths(file, &code(&text)), paths_after("crate::", &code(tests))].concat()
+        {
+            let mut prefixes = path.match_indices("::").map(|(end, _)| &path[..end]);
+            if prefixes.any(is_adapter) || is_adapter(&path) {
                 uses.push(format!("{} uses the adapter {path}", file.display()));
             }
         }
@@ -44,21 +43,31 @@ fn uses_of_adapters(files: &[(PathBuf, String)]) -> Vec<String> {
 
 #[test]
 fn only_adapters_use_adapters() {
-    let mut code = shipped_code("src");
-    // The small server is a package of its own, in which `crate::` means something else.
-    code.retain(|(file, _)| module(file) != "mini");
-    assert_none(&uses_of_adapters(&code));
+    assert_none(&uses_of_adapters(&Names::of_library(), &files("src", ".rs")));
 }
 
 #[test]
 fn a_planted_use_of_an_adapter_is_found() {
     let uses_with = |import: &str| {
-        let files = [("src/m/compat.rs", "\npub enum Old {}"), ("src/n/file.rs", import)];
-        uses_of_adapters(&files.map(|(file, code)| (PathBuf::from(file), code.to_owned()))).len()
+        let files = [
+            ("src/lib.rs", "mod compat;\npub mod m;"),
+            ("src/compat/m.rs", "pub enum Old {}\npub mod old {\n    pub use crate::m::New;\n}"),
+            ("src/compat/mod.rs", "pub(crate) mod m;"),
+            ("src/m/mod.rs", "pub use crate::compat::m::*;\npub struct New;\nmod new;"),
+            ("src/m/new.rs", "pub enum Old {}"),
+            ("src/m/file.rs", import),
+        ];
+        let files = files.map(|(file, code)| (PathBuf::from(file), code.to_owned()));
+        uses_of_adapters(&Names::of(&files), &files).len()
     };
     assert_eq!(uses_with("use crate::m::{New, new::Old};"), 0);
-    for import in ["use crate::m::{New, Old};", "crate::m::compat::f()", "use crate::kv::command;"]
-    {
+    for import in [
+        "use crate::m::{New, Old};",
+        "let x = super::Old::Variant;",
+        "use crate::m::old::New;",
+        "crate::compat::f()",
+        "\n#[cfg(test)]\nmod tests {\n    use crate::m::Old;\n}",
+    ] {
         assert_eq!(uses_with(import), 1, "{import}");
     }
 }

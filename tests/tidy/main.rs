@@ -7,6 +7,8 @@ mod figure_2;
 mod layers;
 mod layout;
 mod manual;
+mod names;
+mod public_paths;
 mod purity;
 mod scenarios;
 mod source;
