@@ -19,9 +19,23 @@ mod users;
 
 use byteview::ByteView;
 
-use super::command::*;
-use super::{Applied, StateMachine};
+use self::prelude::*;
+use super::StateMachine;
+use super::machine::Applied;
 use crate::config::limits::V1_REPLY_BYTES_MAX;
+
+/// The requests and replies that nearly every test names.
+pub(super) mod prelude {
+    pub(crate) use crate::kv::bytes::{Bytes, parse_integer};
+    pub(crate) use crate::kv::database::Database;
+    pub(crate) use crate::kv::reply::{InvalidRequest, ReadResult, Reply, Unknown};
+    pub(crate) use crate::kv::request::{
+        Action, Call, Command, Condition, Cost, Deadline, DeadlineFormat, ExpireCondition, Expiry,
+        Proposal, Query, RangeLimit, RequestId, ScriptAction, ScriptCall, SetReply, Statement,
+        Watch, encoding,
+    };
+    pub(crate) use crate::kv::store::{Change, Effect, Event};
+}
 
 /// Drives a state machine, with writes 1 ms apart.
 #[derive(Clone, Default)]
@@ -36,17 +50,24 @@ impl Server {
         use super::cluster::{ClusterVersion, Control};
         let mut server = Server::default();
         let raise = Control::RaiseVersion(ClusterVersion::V6);
-        server.machine.apply_control(1, 0, &raise, &mut server.changes);
+        server.machine.apply_next_control(0, &raise);
         server
     }
 
-    fn write(&mut self, write: impl Into<Write>) -> Outcome {
+    fn write(&mut self, write: impl Into<Proposal>) -> Reply {
         self.now_ms += 1;
         let index = self.machine.applied_index() + 1;
-        let mut bytes = encoding::encode(&write.into());
+        let mut bytes = encoding::encode(&write.into(), 0);
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
-        let applied = self.machine.apply(index, self.now_ms, &bytes, &mut self.changes);
-        applied.outcome.expect("each request is new")
+        self.apply(index, self.now_ms, &bytes).reply.expect("each request is new")
+    }
+
+    /// Applies an encoded write, and records its changes.
+    fn apply(&mut self, index: u64, timestamp_ms: u64, command: &ByteView) -> Applied {
+        let mut events = Vec::new();
+        let applied = self.machine.apply_encoded(index, timestamp_ms, command, &mut events);
+        self.changes.extend(events.into_iter().filter_map(Event::into_change));
+        applied
     }
 
     /// Applies a clock entry.
@@ -55,16 +76,13 @@ impl Server {
         self.machine.apply_noop(self.machine.applied_index() + 1, now_ms, &mut self.changes);
     }
 
-    fn query(&mut self, query: Query) -> Outcome {
-        match self.machine.query(&query, self.now_ms, V1_REPLY_BYTES_MAX) {
-            Outcome::Frozen(deferred) => deferred.run(),
-            outcome => outcome,
-        }
+    fn query(&mut self, query: impl Into<Statement>) -> Reply {
+        self.machine.read_as_is(&query.into(), self.now_ms, V1_REPLY_BYTES_MAX).into_reply()
     }
 
     fn watch(&mut self, key: &str) -> Watch {
         match self.query(Query::Watch { keys: vec![bytes(key)] }) {
-            Outcome::Watched { seen_at, existed } => {
+            Reply::Watched { seen_at, existed } => {
                 Watch { key: bytes(key), seen_at, existed: existed[0] }
             }
             other => panic!("expected `Watched`, got {other:?}"),
@@ -73,9 +91,9 @@ impl Server {
 
     /// Whether a transaction with this watch commits.
     fn exec(&mut self, watch: &Watch) -> bool {
-        let operations = vec![Operation::Query(Query::AppliedIndex)];
+        let operations = vec![Statement::from(Query::AppliedIndex)];
         let watches = vec![watch.clone()];
-        self.write(Write::Transaction { watches, operations }) != Outcome::Aborted
+        self.write(Proposal::transaction(watches, operations)) != Reply::NullList
     }
 }
 
@@ -83,8 +101,8 @@ fn bytes(text: &str) -> Bytes {
     Bytes::from(text.to_string())
 }
 
-fn value(text: &str) -> Outcome {
-    Outcome::Value(bytes(text))
+fn value(text: &str) -> Reply {
+    Reply::Value(bytes(text))
 }
 
 fn set(key: &str, value: &str) -> Command {

@@ -29,6 +29,8 @@ pub mod acl;
 pub mod commands;
 pub mod introspect;
 pub(crate) mod session;
+#[cfg(test)]
+mod tests;
 pub(crate) mod topology;
 pub(crate) mod types;
 pub mod wire;

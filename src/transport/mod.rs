@@ -26,6 +26,8 @@ pub mod listener;
 pub(crate) mod secure;
 pub(crate) mod send_queue;
 pub mod socket;
+#[cfg(test)]
+mod tests;
 pub(crate) mod tls;
 
 #[doc(hidden)]

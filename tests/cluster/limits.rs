@@ -1,5 +1,5 @@
 //! The `[limits]` settings that only a running server can show. The parser's limits are tested in
-//! `tests/protocol`, the gateway's in `src/server/tests` and Raft's in `tests/raft`.
+//! `src/protocol/tests`, the gateway's in `src/server/tests` and Raft's in `tests/raft`.
 
 use std::io::Read;
 use std::time::{Duration, Instant};

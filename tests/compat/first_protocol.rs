@@ -7,7 +7,9 @@ use raft_server::protocol::explain::Way;
 use raft_server::protocol::request::{Admin, Fault};
 use raft_server::protocol::{Conversation, Input, Insight, Limits, Local, Parsed, Request};
 
-use super::server::scripts;
+fn scripts() -> std::sync::Arc<raft_server::node::Scripts> {
+    std::sync::Arc::default()
+}
 
 fn input(line: &str) -> Input {
     let mut conversation = Conversation::new(7, String::new(), Limits::default(), scripts());

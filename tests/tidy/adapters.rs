@@ -6,9 +6,7 @@ use std::path::PathBuf;
 use crate::names::Names;
 use crate::source::{assert_none, code, crate_paths, files, is_within, module, paths_after};
 
-const EXCEPTIONS: [&str; 6] = [
-    "src/kv/tests",
-    "src/kv/tests.rs",
+const EXCEPTIONS: [&str; 4] = [
     "src/compat",
     // A package of its own, in which `crate::` means something else.
     "src/mini",

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::is_standard_stream;
 use crate::kv::StateMachine;
+use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Payload, ServerId, SnapshotId};
 use crate::storage::archive::{Catalog, Point, Position};
 use crate::storage::directory::{self, SNAPSHOTS};
@@ -107,16 +108,17 @@ impl Source {
 
     /// Applies the next entry. Call [`finish`](Self::finish) after the last one.
     pub fn apply(&mut self, Entry { id: last, stamp, payload }: Entry) {
-        let mut changes = Vec::new(); // no FEED is listening
+        let mut events = Vec::new(); // no FEED is listening
         if let Payload::Membership(voters) = &payload {
             self.header.membership = voters.servers().collect();
         }
         match payload {
             Payload::Noop | Payload::Membership(_) => {
-                self.state.apply_noop(last.index.0, stamp.0, &mut changes);
+                self.state.apply_leader_entry(last.index.0, stamp.0, None, &mut events);
             }
             Payload::Command(command) => {
-                self.state.apply(last.index.0, stamp.0, &command.0, &mut changes);
+                let body = encoding::decode_committed(last.index.0, &command.0);
+                self.state.apply_body(last.index.0, stamp.0, body, &mut events);
             }
         }
         drop(self.state.take_garbage());

@@ -274,3 +274,19 @@ impl From<Outcome> for ReadResult {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_error_survives_as_an_outcome() {
+        for &error in UsersError::ALL {
+            let outcome = Outcome::from(error);
+            assert_eq!(UsersError::of(&outcome), Some(error));
+            let code = if error == UsersError::Revoked { "TRYAGAIN" } else { "ERR" };
+            assert_eq!(outcome.as_error(), Some((code, &error.to_string()[..])));
+        }
+        assert_eq!(Outcome::Text("PONG").as_error(), None);
+    }
+}

@@ -14,11 +14,11 @@ fn one_of(texts: &[&str]) -> BoxedStrategy<Bytes> {
 }
 
 /// Any write, or plain SETs coalesced as a connection does it.
-fn entries() -> impl Strategy<Value = Write> {
+fn entries() -> impl Strategy<Value = Proposal> {
     let coalesced = proptest::sample::subsequence(KEYS.to_vec(), 2..=3).prop_map(|keys| {
-        let mut write = Write::from(set(keys[0], "1"));
-        keys[1..].iter().for_each(|key| assert!(write.coalesce(&set(key, "1").into())));
-        write
+        let mut write = Statement::from(set(keys[0], "1"));
+        keys[1..].iter().for_each(|key| assert!(write.coalesce(&mut set(key, "1").into())));
+        Proposal::Single(write)
     });
     prop_oneof![8 => write_of(one_of(&KEYS), one_of(&["1", "x"])), 1 => coalesced]
 }
@@ -38,9 +38,9 @@ impl Watcher {
     }
 
     /// The reply that it expects to GETV.
-    fn versioned(&self, key: &str) -> Outcome {
-        self.0.get(key.as_bytes()).map_or(Outcome::Nothing, |(value, index)| {
-            Outcome::List(vec![Outcome::Value(value.clone()), Outcome::Integer(*index as i64)])
+    fn versioned(&self, key: &str) -> Reply {
+        self.0.get(key.as_bytes()).map_or(Reply::Nothing, |(value, index)| {
+            Reply::List(vec![Reply::Value(value.clone()), Reply::Integer(*index as i64)])
         })
     }
 }
@@ -75,7 +75,7 @@ fn an_expiry_is_reported_although_the_key_is_set_again_before_its_removal() {
     server.write(set_for("lock", "ann", 5));
     let mut changes = Vec::new();
     let mut entry = server.machine.advance_to(2, 10, 0, &mut changes);
-    server.machine.execute(&mut entry, 0, Write::from(set("lock", "bob")).into());
+    server.machine.execute(&mut entry, 0, set("lock", "bob").into());
     let values: Vec<_> =
         changes.into_iter().filter_map(Event::into_change).map(|change| change.value).collect();
     assert_eq!(values, [None, Some(bytes("bob"))]);

@@ -5,14 +5,14 @@ use std::iter;
 use proptest::prelude::*;
 
 use super::*;
-use crate::kv::command::coalesce::COALESCED_KEYS_MAX;
+use crate::kv::request::coalesce::COALESCED_KEYS_MAX;
 
 /// Coalesces the writes, and returns each batch with its number of writes.
-fn batches(writes: &[Write]) -> Vec<(Write, usize)> {
-    let mut batches: Vec<(Write, usize)> = Vec::new();
+fn batches(writes: &[Statement]) -> Vec<(Statement, usize)> {
+    let mut batches: Vec<(Statement, usize)> = Vec::new();
     for next in writes {
         if let Some((batch, count)) = batches.last_mut()
-            && batch.coalesce(next)
+            && batch.coalesce(&mut next.clone())
         {
             *count += 1;
         } else {
@@ -22,12 +22,12 @@ fn batches(writes: &[Write]) -> Vec<(Write, usize)> {
     batches
 }
 
-fn any_write() -> impl Strategy<Value = Write> {
+fn any_write() -> impl Strategy<Value = Statement> {
     let key = proptest::sample::select(vec!["a", "b", "c"]);
     (0..12_u8, key, 0..20_u8).prop_map(|(kind, key, number)| {
         let value = number.to_string();
         let pairs = vec![(bytes(key), bytes(&value)), (bytes("b"), bytes("x"))];
-        Write::Command(match kind {
+        Statement::from(match kind {
             0 => increment(key),
             1 => delete(key),
             2 => Command::set(bytes(key), bytes(&value), Condition::IfAbsent),
@@ -44,10 +44,10 @@ proptest! {
         writes in proptest::collection::vec(any_write(), 0..80)
     ) {
         let (mut alone, mut together) = (Server::default(), Server::default());
-        let expected: Vec<Outcome> = writes.iter().map(|it| alone.write(it.clone())).collect();
+        let expected: Vec<Reply> = writes.iter().map(|it| alone.write(Proposal::Single(it.clone()))).collect();
         let batches = batches(&writes).into_iter();
         let outcomes =
-            batches.flat_map(|(batch, count)| iter::repeat_n(together.write(batch), count));
+            batches.flat_map(|(batch, count)| iter::repeat_n(together.write(Proposal::Single(batch)), count));
         prop_assert_eq!(outcomes.collect::<Vec<_>>(), expected);
         for key in ["a", "b", "c"].map(get) {
             prop_assert_eq!(together.query(key.clone()), alone.query(key));
@@ -57,18 +57,21 @@ proptest! {
 
 #[test]
 fn consecutive_sets_and_gets_are_coalesced() {
-    assert!(!Write::from(set("a", "1")).coalesce(&set("a", "2").into()), "a key changes once");
-    let sets: Vec<Write> = (0..40).map(|number| set(&number.to_string(), "x").into()).collect();
+    assert!(
+        !Statement::from(set("a", "1")).coalesce(&mut set("a", "2").into()),
+        "a key changes once"
+    );
+    let sets: Vec<Statement> = (0..40).map(|number| set(&number.to_string(), "x").into()).collect();
     let counts = batches(&sets).into_iter().map(|(_, count)| count);
     assert_eq!(counts.collect::<Vec<_>>(), [COALESCED_KEYS_MAX, 40 - COALESCED_KEYS_MAX]);
 
     let mut server = Server::default();
     server.write(set("a", "1"));
-    let mut query = get("a");
-    let merged = ["none", "a"].map(|key| query.coalesce(&get(key)));
+    let mut query = Statement::from(get("a"));
+    let merged = ["none", "a"].map(|key| query.coalesce(&mut get(key).into()));
     assert_eq!(merged, [true, true]);
-    assert!(!query.coalesce(&Query::Count));
-    assert_eq!(server.query(query), Outcome::List(vec![value("1"), Outcome::Nothing, value("1")]));
+    assert!(!query.coalesce(&mut Query::Count.into()));
+    assert_eq!(server.query(query), Reply::List(vec![value("1"), Reply::Nothing, value("1")]));
 }
 
 /// Three values exceed the reply limit: MGET is refused, but three separate GETs are not.
@@ -76,11 +79,12 @@ fn consecutive_sets_and_gets_are_coalesced() {
 fn the_reply_limit_applies_to_each_coalesced_get() {
     let mut server = Server::default();
     server.write(set("a", "0123456789"));
-    let mut query = get("a");
-    assert!(query.coalesce(&get("a")) && query.coalesce(&get("a")));
-    let mut run = |query: &Query, bytes_max| server.machine.query(query, 0, bytes_max);
-    assert_eq!(run(&query, 10), Outcome::List(vec![value("0123456789"); 3]));
-    assert_eq!(run(&query, 9), Outcome::List(vec![Outcome::ReplyTooBig { bytes_max: 9 }; 3]));
+    let mut query = Statement::from(get("a"));
+    assert!(query.coalesce(&mut get("a").into()) && query.coalesce(&mut get("a").into()));
+    let mut run =
+        |query: &Statement, bytes_max| server.machine.read_as_is(query, 0, bytes_max).into_reply();
+    assert_eq!(run(&query, 10), Reply::List(vec![value("0123456789"); 3]));
+    assert_eq!(run(&query, 9), Reply::List(vec![Reply::reply_too_big(9); 3]));
     let many = Query::GetMany { keys: vec![bytes("a"); 3] };
-    assert_eq!(run(&many, 10), Outcome::ReplyTooBig { bytes_max: 10 });
+    assert_eq!(run(&many.into(), 10), Reply::reply_too_big(10));
 }

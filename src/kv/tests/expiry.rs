@@ -3,8 +3,9 @@
 use super::*;
 use crate::config::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX};
 
-fn ttl(server: &mut Server, key: &str, now_ms: u64, format: DeadlineFormat) -> Outcome {
-    server.machine.query(&Query::TimeToLive { key: bytes(key), format }, now_ms, V1_REPLY_BYTES_MAX)
+fn ttl(server: &mut Server, key: &str, now_ms: u64, format: DeadlineFormat) -> Reply {
+    let query = Query::TimeToLive { key: bytes(key), format };
+    server.machine.read_as_is(&query.into(), now_ms, V1_REPLY_BYTES_MAX).into_reply()
 }
 
 /// Expiry follows log time, including the timestamp of the entry being applied.
@@ -15,8 +16,8 @@ fn a_key_is_absent_from_its_deadline_on() {
     server.tick(100);
     assert_eq!(server.query(get("k")), value("v"));
     server.tick(101);
-    assert_eq!(server.query(get("k")), Outcome::Nothing);
-    assert_eq!(server.query(Query::Count), Outcome::Integer(0));
+    assert_eq!(server.query(get("k")), Reply::Nothing);
+    assert_eq!(server.query(Query::Count), Reply::Integer(0));
     let gone = Change { index: 3, key: bytes("k"), value: None };
     assert_eq!(server.changes.last(), Some(&gone));
 }
@@ -33,7 +34,7 @@ fn log_time_never_decreases() {
     server.tick(500);
     assert_eq!(server.query(get("k")), value("v"));
     server.tick(1005);
-    assert_eq!(server.query(get("k")), Outcome::Nothing);
+    assert_eq!(server.query(get("k")), Reply::Nothing);
 }
 
 /// A million keys with the same deadline must not stall the server.
@@ -55,25 +56,25 @@ fn expired_keys_are_absent_at_once_and_removed_a_few_at_a_time() {
     server.changes.clear();
     server.tick(1_000_000);
     assert_eq!(server.changes.len(), EXPIRED_PER_CLOCK_ENTRY_MAX);
-    assert_eq!(server.query(Query::Count), Outcome::Integer(1));
+    assert_eq!(server.query(Query::Count), Reply::Integer(1));
     assert_eq!(server.machine.next_deadline_ms(), Some(1_000_000), "there is more to remove");
 
     // An expired key that is still in memory is invisible to every command.
     let last = format!("k{:05}", count - 1);
-    assert_eq!(server.query(get(&last)), Outcome::Nothing);
-    assert_eq!(server.query(Query::Exists { keys: vec![bytes(&last)] }), Outcome::Integer(0));
-    let range = Query::Range { from: bytes("k"), to: None, pairs_max: 5 };
-    assert_eq!(server.query(range), Outcome::List(vec![value("z"), value("stays")]));
-    assert_eq!(server.query(Query::Keys { pattern: bytes("*") }), Outcome::List(vec![value("z")]));
+    assert_eq!(server.query(get(&last)), Reply::Nothing);
+    assert_eq!(server.query(Query::Exists { keys: vec![bytes(&last)] }), Reply::Integer(0));
+    let range = Query::Range { from: bytes("k"), to: None, limit: RangeLimit::First(5) };
+    assert_eq!(server.query(range), Reply::List(vec![value("z"), value("stays")]));
+    assert_eq!(server.query(Query::Keys { pattern: bytes("*") }), Reply::List(vec![value("z")]));
 
     server.changes.clear();
-    assert_eq!(server.write(delete(&last)), Outcome::Integer(0));
+    assert_eq!(server.write(delete(&last)), Reply::Integer(0));
     assert_eq!(server.changes.len(), EXPIRED_PER_ENTRY_MAX);
     server.write(increment(&last));
     assert_eq!(server.query(get(&last)), value("1"), "the expired value is not reused");
-    assert_eq!(ttl(&mut server, &last, 0, DeadlineFormat::Seconds), Outcome::Integer(-1));
+    assert_eq!(ttl(&mut server, &last, 0, DeadlineFormat::Seconds), Reply::Integer(-1));
     assert_eq!(server.machine.next_deadline_ms(), None);
-    assert_eq!(server.query(Query::Count), Outcome::Integer(2));
+    assert_eq!(server.query(Query::Count), Reply::Integer(2));
     server.machine.store().check();
 }
 
@@ -87,14 +88,14 @@ fn ttl_counts_from_now_and_stops_at_zero() {
         [(1000, 10, 10_000), (1500, 10, 9500), (1501, 9, 9499), (10_999, 0, 1), (99_999, 0, 0)]
     {
         let mut shown = |format| ttl(&mut server, "k", now_ms, format);
-        assert_eq!(shown(DeadlineFormat::Seconds), Outcome::Integer(seconds), "at {now_ms}");
-        assert_eq!(shown(DeadlineFormat::Milliseconds), Outcome::Integer(ms));
-        assert_eq!(shown(DeadlineFormat::UnixSeconds), Outcome::Integer(11));
-        assert_eq!(shown(DeadlineFormat::UnixMilliseconds), Outcome::Integer(11_000));
+        assert_eq!(shown(DeadlineFormat::Seconds), Reply::Integer(seconds), "at {now_ms}");
+        assert_eq!(shown(DeadlineFormat::Milliseconds), Reply::Integer(ms));
+        assert_eq!(shown(DeadlineFormat::UnixSeconds), Reply::Integer(11));
+        assert_eq!(shown(DeadlineFormat::UnixMilliseconds), Reply::Integer(11_000));
     }
     let before_the_clock = ttl(&mut server, "k", 0, DeadlineFormat::Milliseconds);
-    assert_eq!(before_the_clock, Outcome::Integer(10_000), "a stale estimate is ignored");
-    assert_eq!(ttl(&mut server, "none", 0, DeadlineFormat::Seconds), Outcome::Integer(-2));
+    assert_eq!(before_the_clock, Reply::Integer(10_000), "a stale estimate is ignored");
+    assert_eq!(ttl(&mut server, "none", 0, DeadlineFormat::Seconds), Reply::Integer(-2));
 }
 
 /// As in Redis: a deadline in the past deletes the key at once.
@@ -109,15 +110,15 @@ fn a_deadline_in_the_past_deletes_the_key() {
         let mut server = Server::default();
         server.tick(100);
         server.write(set("k", "v"));
-        assert_eq!(server.write(expire(Deadline::In(i64::MAX))), Outcome::BadDeadline);
+        assert_eq!(server.write(expire(Deadline::In(i64::MAX))), Reply::bad_deadline());
         let version = server.machine.store().get(&bytes("k")).map(|found| found.version);
         assert_eq!(version, Some(2), "a refused command changes nothing");
-        assert_eq!(server.write(expire(past)), Outcome::Integer(1));
-        assert_eq!(server.query(get("k")), Outcome::Nothing);
+        assert_eq!(server.write(expire(past)), Reply::Integer(1));
+        assert_eq!(server.query(get("k")), Reply::Nothing);
         let index = server.machine.applied_index();
         assert_eq!(server.changes.last(), Some(&Change { index, key: bytes("k"), value: None }));
-        assert_eq!(server.write(set_for("k", "v", 0)), Outcome::Done);
-        assert_eq!(server.query(get("k")), Outcome::Nothing);
+        assert_eq!(server.write(set_for("k", "v", 0)), Reply::Ok);
+        assert_eq!(server.query(get("k")), Reply::Nothing);
     }
 }
 

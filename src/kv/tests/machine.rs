@@ -6,14 +6,14 @@ fn request(serial: u64) -> RequestId {
     RequestId { server: 1, incarnation: 1, serial }
 }
 
-fn tagged(request: RequestId, write: impl Into<Write>) -> ByteView {
-    let mut bytes = encoding::encode(&write.into());
+fn tagged(request: RequestId, write: impl Into<Proposal>) -> ByteView {
+    let mut bytes = encoding::encode(&write.into(), 0);
     encoding::tag(&mut bytes, request, 1);
     bytes
 }
 
 fn apply(machine: &mut StateMachine, index: u64, bytes: &ByteView) -> Applied {
-    machine.apply(index, 0, bytes, &mut Vec::new())
+    machine.apply_encoded(index, 0, bytes, &mut Vec::new())
 }
 
 /// S71: the second copy of a request has no effect and produces no outcome.
@@ -22,13 +22,13 @@ fn a_command_that_is_in_the_log_twice_is_executed_once() {
     let mut machine = StateMachine::default();
     let bytes = tagged(request(1), increment("n"));
     let first = apply(&mut machine, 1, &bytes);
-    assert_eq!(first, Applied { request: request(1), outcome: Some(Outcome::Integer(1)) });
+    assert_eq!(first, Applied { request: request(1), reply: Some(Reply::Integer(1)) });
     let second = apply(&mut machine, 2, &bytes);
-    assert_eq!(second, Applied { request: request(1), outcome: None });
+    assert_eq!(second, Applied { request: request(1), reply: None });
     let other = RequestId { server: 2, ..request(1) };
     machine.apply_noop(3, 0, &mut Vec::new());
     let third = apply(&mut machine, 4, &tagged(other, increment("n")));
-    assert_eq!(third.outcome, Some(Outcome::Integer(2)));
+    assert_eq!(third.reply, Some(Reply::Integer(2)));
     assert_eq!(machine.applied_index(), 4);
 }
 
@@ -50,8 +50,8 @@ fn an_undecodable_entry_panics() {
 #[test]
 fn different_states_have_different_hashes() {
     let other_server = RequestId { server: 2, ..request(1) };
-    let once = |client: &str, sequence, command| Write::once(bytes(client), sequence, command);
-    let writes: [(RequestId, u64, Write); 11] = [
+    let once = |client: &str, sequence, command| Proposal::once(bytes(client), sequence, command);
+    let writes: [(RequestId, u64, Proposal); 11] = [
         (request(1), 0, set("ab", "c").into()),
         (request(1), 0, set("a", "bc").into()),
         (request(2), 0, set("a", "bc").into()),
@@ -67,7 +67,7 @@ fn different_states_have_different_hashes() {
     let mut machines = vec![StateMachine::default()];
     for (request, timestamp_ms, write) in writes {
         let mut machine = StateMachine::default();
-        machine.apply(1, timestamp_ms, &tagged(request, write), &mut Vec::new());
+        machine.apply_encoded(1, timestamp_ms, &tagged(request, write), &mut Vec::new());
         machines.push(machine.clone());
         machine.apply_noop(2, timestamp_ms, &mut Vec::new());
         machines.push(machine);
@@ -87,7 +87,7 @@ fn only_a_change_with_a_large_value_shares_the_entrys_memory() {
     let (key, long, short) = ("k".repeat(30), "v".repeat(1000), "v".repeat(30));
     let set = |value: &str, condition, expiry| {
         let (key, value, answer) = (bytes(&key), bytes(value), SetReply::Done);
-        Write::Command(Command::Set { key, value, condition, expiry, answer })
+        Proposal::from(Command::Set { key, value, condition, expiry, answer })
     };
     let past = Expiry::Set(Deadline::At(0));
     let writes = [
@@ -99,7 +99,7 @@ fn only_a_change_with_a_large_value_shares_the_entrys_memory() {
     for (write, shares) in writes {
         let index = machine.applied_index() + 1;
         let (entry, mut changes) = (tagged(request(index), write), Vec::new());
-        machine.apply(index, 1, &entry, &mut changes);
+        machine.apply_encoded(index, 1, &entry, &mut changes);
         assert_eq!(changes.len(), 1, "entry {index}");
         assert_eq!(entry.ref_count() > 1, shares, "entry {index}");
         changes.clear();
@@ -113,7 +113,7 @@ fn only_a_change_with_a_large_value_shares_the_entrys_memory() {
 fn only_renewing_a_short_value_needs_no_space() {
     let set = |value: &str, old: &str| {
         let condition = Condition::IfEqual(bytes(old));
-        Write::from(Command::set(bytes("lock"), bytes(value), condition)).needs_space()
+        Cost::of(&Command::set(bytes("lock"), bytes(value), condition).into()).needs_space()
     };
     let long = "x".repeat(2000);
     assert!(!set("token", "token"));

@@ -19,38 +19,42 @@ fn values() -> BoxedStrategy<Bytes> {
     proptest::sample::select(["", "1", "x", "01"].map(bytes).to_vec()).boxed()
 }
 
-fn has_scan(write: &Write) -> bool {
-    let is_scan = |operation: &Operation| matches!(operation, Operation::Query(Query::Scan { .. }));
-    matches!(write, Write::Transaction { operations, .. } if operations.iter().any(is_scan))
+fn has_scan(write: &Proposal) -> bool {
+    let is_scan = |it: &Statement| matches!(it.action, Action::Query(Query::Scan { .. }));
+    write.statements().iter().any(is_scan)
+}
+
+fn answer(model: &ReferenceModel, query: &Query, index: u64) -> Reply {
+    model.answer_like(&query.clone().into(), index, &Reply::Nothing)
 }
 
 /// Makes the watches valid. The strategy does not know the length of the log, so its `seen_at` is
 /// taken as a distance from the end, and `existed` is looked up in the model of that time.
-fn look_back(write: &mut Write, model: &ReferenceModel, index: u64) {
-    let Write::Transaction { watches, .. } = write else { return };
-    for watch in watches {
+fn look_back(write: &mut Proposal, model: &ReferenceModel, index: u64) {
+    let Proposal::Transaction { watches, .. } = write else { return };
+    for (_, watch) in watches {
         watch.seen_at = index.saturating_sub(1 + watch.seen_at / 4);
         let get = Query::Get { key: watch.key.clone() };
-        watch.existed = model.answer(&get, watch.seen_at) != Outcome::Nothing;
+        watch.existed = answer(model, &get, watch.seen_at) != Reply::Nothing;
     }
 }
 
 /// What the model says that a read returns, `LATER_MS` after the entry at `index`.
-fn expected(model: &ReferenceModel, query: &Query, index: u64) -> Outcome {
+fn expected(model: &ReferenceModel, query: &Query, index: u64) -> Reply {
     let ttl = |key: &Bytes| {
         let format = DeadlineFormat::Milliseconds;
-        model.answer(&Query::TimeToLive { key: key.clone(), format }, index)
+        answer(model, &Query::TimeToLive { key: key.clone(), format }, index)
     };
     match query {
-        Query::TimeToLive { key, format } if let Outcome::Integer(ms @ 0..) = ttl(key) => {
+        Query::TimeToLive { key, format } if let Reply::Integer(ms @ 0..) = ttl(key) => {
             let left_ms = i128::from((ms - LATER_MS as i64).max(0));
             match format {
-                DeadlineFormat::Milliseconds => Outcome::Integer(left_ms as i64),
-                DeadlineFormat::Seconds => Outcome::Integer(((left_ms + 500) / 1000) as i64),
-                _ => model.answer(query, index),
+                DeadlineFormat::Milliseconds => Reply::Integer(left_ms as i64),
+                DeadlineFormat::Seconds => Reply::Integer(((left_ms + 500) / 1000) as i64),
+                _ => answer(model, query, index),
             }
         }
-        _ => model.answer(query, index),
+        _ => answer(model, query, index),
     }
 }
 
@@ -78,8 +82,8 @@ proptest! {
             let mut entry = machine.advance_to(index, timestamp_ms, removed_max, &mut changes);
             if let Some(mut write) = write.filter(|write| !has_scan(write)) {
                 look_back(&mut write, &model, index);
-                let expected = model.execute(&write);
-                let outcome = Outcome::from(machine.execute(&mut entry, 0, write.into()));
+                let expected = model.execute_like(&write, &Reply::Nothing);
+                let outcome = machine.execute(&mut entry, 0, write);
                 prop_assert_eq!(outcome, expected);
             }
             machine.store().check();
@@ -93,10 +97,8 @@ proptest! {
                 [Query::Get { key: key.clone() }, Query::GetVersioned { key }, deadline]
             });
             for query in of_each_key.chain([query]).filter(|it| !matches!(it, Query::Scan { .. })) {
-                let mut outcome = machine.query(&query, now_ms, V1_REPLY_BYTES_MAX);
-                if let Outcome::Frozen(deferred) = outcome {
-                    outcome = deferred.run();
-                }
+                let result = machine.read_as_is(&query.clone().into(), now_ms, V1_REPLY_BYTES_MAX);
+                let outcome = result.into_reply();
                 prop_assert_eq!(outcome, expected(&model, &query, index), "{}", query);
             }
 
@@ -110,8 +112,8 @@ proptest! {
             }
             let mut live = mirror.clone();
             live.retain(|key, _| machine.store().get(key).is_some());
-            let pairs = KEYS.iter().filter_map(|key| match model.answer(&get(key), index) {
-                Outcome::Value(value) => Some((bytes(key), value)),
+            let pairs = KEYS.iter().filter_map(|key| match answer(&model, &get(key), index) {
+                Reply::Value(value) => Some((bytes(key), value)),
                 _ => None,
             });
             prop_assert!(removed_max == 0 || mirror.len() <= live.len() + 4);

@@ -19,33 +19,33 @@ fn fill(mut server: Server, keys: usize, value_bytes: usize) -> Server {
 }
 
 fn range(from: Bytes, limit: RangeLimit) -> Query {
-    Query::Range { from, to: None, pairs_max: limit.pairs_max() }
+    Query::Range { from, to: None, limit }
 }
 
-fn in_transaction(server: &mut Server, query: Query) -> Outcome {
-    let operations = vec![Operation::Query(query)];
-    match server.write(Write::Transaction { watches: Vec::new(), operations }) {
-        Outcome::List(mut outcomes) => outcomes.remove(0),
+fn in_transaction(server: &mut Server, query: Query) -> Reply {
+    let operations = vec![Statement::from(query)];
+    match server.write(Proposal::transaction(Vec::new(), operations)) {
+        Reply::List(mut outcomes) => outcomes.remove(0),
         other => panic!("the transaction failed: {other:?}"),
     }
 }
 
 /// The number of pairs in a reply without a cursor.
-fn pairs(outcome: Outcome) -> Result<usize, Outcome> {
+fn pairs(outcome: Reply) -> Result<usize, Reply> {
     match outcome {
-        Outcome::List(list) => Ok(list.len() / 2),
+        Reply::List(list) => Ok(list.len() / 2),
         error => Err(error),
     }
 }
 
 /// Follows the cursors to the end. Returns the keys, and the number of pages.
-fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Outcome) -> (Vec<Outcome>, usize) {
+fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Reply) -> (Vec<Reply>, usize) {
     let (mut keys, mut pages, mut cursor) = (Vec::new(), 0, bytes("0"));
     loop {
         let from = cursor_start(&cursor).expect("a valid cursor");
         let page = run(range(from, RangeLimit::Page(pairs_max)));
-        let Outcome::List(page) = page else { panic!("not a page: {page:?}") };
-        let [Outcome::Value(next), Outcome::List(list)] = &page[..] else { panic!("{page:?}") };
+        let Reply::List(page) = page else { panic!("not a page: {page:?}") };
+        let [Reply::Value(next), Reply::List(list)] = &page[..] else { panic!("{page:?}") };
         assert!(list.len() <= 2 * pairs_max);
         keys.extend(list.iter().step_by(2).cloned());
         (pages, cursor) = (pages + 1, next.clone());
@@ -57,14 +57,14 @@ fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Outcome) -> (Vec<Outco
 
 #[test]
 fn a_reply_without_a_cursor_is_complete_or_an_error() {
-    type Run = fn(&mut Server, Query) -> Outcome;
+    type Run = fn(&mut Server, Query) -> Reply;
     for (run, bytes_max) in
         [(Server::query as Run, V1_REPLY_BYTES_MAX), (in_transaction, ENTRY_REPLY_BYTES_MAX)]
     {
         let count = |server: &mut Server, limit| pairs(run(server, range(bytes(""), limit)));
         let mut large = fill(Server::at_version_6(), 100, bytes_max / 80);
         assert_eq!(count(&mut large, RangeLimit::First(50)), Ok(50));
-        let too_big = Err(Outcome::ReplyTooBig { bytes_max });
+        let too_big = Err(Reply::reply_too_big(bytes_max));
         assert_eq!(count(&mut large, RangeLimit::First(90)), too_big);
         assert_eq!(count(&mut large, RangeLimit::All), too_big);
 
@@ -72,7 +72,7 @@ fn a_reply_without_a_cursor_is_complete_or_an_error() {
         let mut many = fill(Server::at_version_6(), keys_max, 1);
         assert_eq!(count(&mut many, RangeLimit::All), Ok(keys_max));
         many.write(set("z", ""));
-        assert_eq!(count(&mut many, RangeLimit::All), Err(Outcome::TooMany { keys_max }));
+        assert_eq!(count(&mut many, RangeLimit::All), Err(Reply::too_many_keys(keys_max)));
     }
 }
 
@@ -86,7 +86,7 @@ fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
         (5, RANGE_BYTES_MAX / 3, 50, 3),
         (2, RANGE_BYTES_MAX, 50, 2),
     ] {
-        let expected = ((0..keys).map(name).map(Outcome::Value).collect(), pages);
+        let expected = ((0..keys).map(name).map(Reply::Value).collect(), pages);
         for server in [Server::default(), Server::at_version_6()] {
             let mut server = fill(server, keys, value_bytes);
             assert_eq!(follow(pairs_max, |query| server.query(query)), expected);
@@ -99,8 +99,8 @@ fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
 fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
     let with_expired_keys = |mut server: Server| {
         let expiring = (0..TRANSACTION_WORK_MAX + QUERY_WORK_MAX).map(|it| format!("k{it:05}"));
-        let operations = expiring.map(|key| Operation::Command(set_for(&key, "", 5))).collect();
-        server.write(Write::Transaction { watches: Vec::new(), operations });
+        let operations = expiring.map(|key| Statement::from(set_for(&key, "", 5))).collect();
+        server.write(Proposal::transaction(Vec::new(), operations));
         server.write(set("z", "v"));
         server.now_ms += 10;
         server.write(delete("absent")); // advances log time, and removes few of the expired keys
@@ -116,7 +116,7 @@ fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
     // At version 1, a transaction may not visit that many keys.
     let mut server = with_expired_keys(Server::default());
     for query in [all(), range(bytes(""), RangeLimit::Page(10))] {
-        let too_many = Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
+        let too_many = Reply::too_many_keys(TRANSACTION_WORK_MAX);
         assert_eq!(in_transaction(&mut server, query), too_many);
     }
 }
@@ -127,16 +127,16 @@ fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
 fn at_version_1_a_cut_range_is_an_error_but_uses_up_the_reply_as_before() {
     for limit in [RangeLimit::All, RangeLimit::Page(1)] {
         let mut server = fill(Server::default(), 30, 100_000);
-        let mut operations = vec![Operation::Query(range(bytes(""), limit)); 4];
+        let mut operations = vec![Statement::from(range(bytes(""), limit)); 4];
         operations
-            .extend([0, 1].map(|it| Operation::Command(Command::GetAndDelete { key: name(it) })));
-        let outcome = server.write(Write::Transaction { watches: Vec::new(), operations });
-        let Outcome::List(outcomes) = outcome else { panic!("{outcome:?}") };
-        let is_error = outcomes[0] == Outcome::ReplyTooBig { bytes_max: RANGE_BYTES_MAX };
+            .extend([0, 1].map(|it| Statement::from(Command::GetAndDelete { key: name(it) })));
+        let outcome = server.write(Proposal::transaction(Vec::new(), operations));
+        let Reply::List(outcomes) = outcome else { panic!("{outcome:?}") };
+        let is_error = outcomes[0] == Reply::reply_too_big(RANGE_BYTES_MAX);
         assert_eq!(is_error, limit == RangeLimit::All);
-        assert_eq!(server.query(Query::Count), Outcome::Integer(29));
+        assert_eq!(server.query(Query::Count), Reply::Integer(29));
     }
     let mut server = fill(Server::default(), RANGE_PAIRS_MAX + 1, 1);
     let outcome = in_transaction(&mut server, range(bytes(""), RangeLimit::All));
-    assert_eq!(outcome, Outcome::TooMany { keys_max: RANGE_PAIRS_MAX });
+    assert_eq!(outcome, Reply::too_many_keys(RANGE_PAIRS_MAX));
 }

@@ -1,14 +1,14 @@
 //! The roster in the state machine and in snapshots.
 
 use super::snapshot::{items, restore, round_trip};
+use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterVersion, Control, IdUse};
-use crate::kv::command::Command;
 use crate::kv::request::RequestId;
+use crate::kv::request::{Command, encoding};
 use crate::kv::roster::{Addresses, RosterChange, State};
-use crate::kv::{StateMachine, encoding};
 
 fn apply(machine: &mut StateMachine, control: Control) {
-    machine.apply_control(machine.applied_index() + 1, 0, &control, &mut Vec::new());
+    machine.apply_next_control(0, &control);
 }
 
 fn at(version: ClusterVersion) -> StateMachine {
@@ -78,9 +78,9 @@ fn a_thousand_replacements_leave_a_few_bytes_each() {
     let mut machine = at(ClusterVersion::V6);
     for server in (2..).step_by(1000).take(1000) {
         apply(&mut machine, admit(server, Some(u64::MAX - u64::from(server)), "a:2"));
-        let mut write = encoding::encode(&Command::Delete { keys: Vec::new() }.into());
+        let mut write = encoding::encode(&Command::Delete { keys: Vec::new() }.into(), 0);
         encoding::tag(&mut write, RequestId { server, incarnation: 9, serial: 1 << 40 }, 1 << 39);
-        machine.apply(machine.applied_index() + 1, 0, &write, &mut Vec::new());
+        machine.apply_encoded(machine.applied_index() + 1, 0, &write, &mut Vec::new());
     }
     assert_eq!(machine.cluster().roster().get(2).map(|it| it.server), Some(999_002));
     assert!(items(&machine).concat().len() < 1000 * 48);

@@ -13,17 +13,16 @@ fn page(
     pattern: Option<&str>,
     count: usize,
 ) -> (u64, Vec<Bytes>) {
-    let Outcome::List(mut parts) =
+    let Reply::List(mut parts) =
         server.query(Query::Scan { cursor, pattern: pattern.map(bytes), count })
     else {
         panic!("SCAN returns a list");
     };
-    let (Some(Outcome::List(keys)), Some(Outcome::Value(cursor))) = (parts.pop(), parts.pop())
-    else {
+    let (Some(Reply::List(keys)), Some(Reply::Value(cursor))) = (parts.pop(), parts.pop()) else {
         panic!("SCAN returns a cursor and a list of keys");
     };
     let key = |outcome| match outcome {
-        Outcome::Value(key) => key,
+        Reply::Value(key) => key,
         other => panic!("keys are values, not {other:?}"),
     };
     let cursor = std::str::from_utf8(&cursor).expect("cursors are decimal");
@@ -82,10 +81,10 @@ proptest! {
 }
 
 /// Runs a query in a transaction, at the server's cluster version.
-fn in_transaction(server: &mut Server, query: Query) -> Outcome {
-    let operations = vec![Operation::Query(query)];
-    match server.write(Write::Transaction { watches: Vec::new(), operations }) {
-        Outcome::List(mut outcomes) => outcomes.remove(0),
+fn in_transaction(server: &mut Server, query: Query) -> Reply {
+    let operations = vec![Statement::from(query)];
+    match server.write(Proposal::transaction(Vec::new(), operations)) {
+        Reply::List(mut outcomes) => outcomes.remove(0),
         other => panic!("not a list, but {other:?}"),
     }
 }
@@ -98,13 +97,13 @@ fn a_page_is_bounded() {
         server.write(set(&number.to_string(), "v"));
     }
     let scan = |count| Query::Scan { cursor: 0, pattern: None, count };
-    let Outcome::List(old) = in_transaction(&mut server, scan(usize::MAX)) else { panic!() };
-    assert!(matches!(&old[1], Outcome::List(keys) if keys.len() == SCAN_KEYS_MAX));
+    let Reply::List(old) = in_transaction(&mut server, scan(usize::MAX)) else { panic!() };
+    assert!(matches!(&old[1], Reply::List(keys) if keys.len() == SCAN_KEYS_MAX));
     let pairs = (0..QUERY_WORK_MAX).map(|number| (bytes(&format!("-{number}")), bytes("v")));
     server.write(Command::SetMany { pairs: pairs.collect(), if_absent: false });
     for (count, is_deferred) in [(QUERY_WORK_MAX, false), (QUERY_WORK_MAX + 1, true)] {
-        let outcome = server.machine.query(&scan(count), 0, V1_REPLY_BYTES_MAX);
-        assert_eq!(matches!(outcome, Outcome::Frozen(_)), is_deferred);
+        let outcome = server.machine.read_as_is(&scan(count).into(), 0, V1_REPLY_BYTES_MAX);
+        assert_eq!(matches!(outcome, ReadResult::Slow(_)), is_deferred);
         assert_eq!(page(&mut server, 0, None, count).1.len(), count);
     }
     let (cursor, keys) = page(&mut server, 0, None, SCAN_KEYS_MAX);
@@ -159,28 +158,36 @@ fn keys_returns_every_match_or_an_error() {
     }
     server.write(set("other", "v"));
     let keys = |server: &mut Server, pattern: &str| {
-        let asked =
-            server.machine.query(&Query::Keys { pattern: bytes(pattern) }, 0, V1_REPLY_BYTES_MAX);
-        assert!(matches!(asked, Outcome::Frozen(_)), "KEYS is always deferred");
+        let asked = server.machine.read_as_is(
+            &Query::Keys { pattern: bytes(pattern) }.into(),
+            0,
+            V1_REPLY_BYTES_MAX,
+        );
+        assert!(matches!(asked, ReadResult::Slow(_)), "KEYS is always deferred");
         server.query(Query::Keys { pattern: bytes(pattern) })
     };
     let count = |outcome| match outcome {
-        Outcome::List(list) => list.len(),
+        Reply::List(list) => list.len(),
         other => panic!("not a list, but {other:?}"),
     };
     let all = Query::Keys { pattern: bytes("*") };
     assert_eq!(count(keys(&mut server, "*")), RANGE_PAIRS_MAX + 1);
-    let Outcome::Frozen(deferred) = server.machine.query(&all, 0, 1000) else { panic!() };
-    assert_eq!(deferred.run(), Outcome::ReplyTooBig { bytes_max: 1000 });
-    assert_eq!(in_transaction(&mut server, all), Outcome::TooMany { keys_max: RANGE_PAIRS_MAX });
+    let ReadResult::Slow(deferred) = server.machine.read_as_is(&all.clone().into(), 0, 1000) else {
+        panic!()
+    };
+    assert_eq!(deferred.run(), Reply::reply_too_big(1000));
+    assert_eq!(in_transaction(&mut server, all), Reply::too_many_keys(RANGE_PAIRS_MAX));
     assert_eq!(count(keys(&mut server, "user:*")), RANGE_PAIRS_MAX);
-    assert_eq!(keys(&mut server, "o?h[a-f]r"), Outcome::List(vec![value("other")]));
-    assert_eq!(keys(&mut server, r"\user:7"), Outcome::List(vec![value("user:7")]));
+    assert_eq!(keys(&mut server, "o?h[a-f]r"), Reply::List(vec![value("other")]));
+    assert_eq!(keys(&mut server, r"\user:7"), Reply::List(vec![value("user:7")]));
 
     // A deferred query sees the store as of its arrival.
-    let outcome =
-        server.machine.query(&Query::Keys { pattern: bytes("o*") }, 0, V1_REPLY_BYTES_MAX);
+    let outcome = server.machine.read_as_is(
+        &Query::Keys { pattern: bytes("o*") }.into(),
+        0,
+        V1_REPLY_BYTES_MAX,
+    );
     server.write(Command::Flush);
-    let Outcome::Frozen(deferred) = outcome else { panic!("KEYS is always deferred") };
-    assert_eq!(deferred.run(), Outcome::List(vec![value("other")]));
+    let ReadResult::Slow(deferred) = outcome else { panic!("KEYS is always deferred") };
+    assert_eq!(deferred.run(), Reply::List(vec![value("other")]));
 }

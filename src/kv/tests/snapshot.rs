@@ -42,14 +42,14 @@ fn populated() -> Server {
     server.write(delete("key 19"));
     for (client, sequence) in [("ana", 1), ("ana", 2), ("bob", 1), ("ana", 3)] {
         let command = if sequence == 2 { increment("empty") } else { increment("number") };
-        server.write(Write::once(bytes(client), sequence, command));
+        server.write(Proposal::once(bytes(client), sequence, command));
     }
     for (server_number, serial) in [(2, 4), (2, 9), (2, 10), (3, 1)] {
-        let mut bytes = encoding::encode(&set("from", "afar").into());
+        let mut bytes = encoding::encode(&set("from", "afar").into(), 0);
         let request = RequestId { server: server_number, incarnation: 5, serial };
         encoding::tag(&mut bytes, request, 1);
         let index = server.machine.applied_index() + 1;
-        server.machine.apply(index, server.now_ms, &bytes, &mut server.changes);
+        server.apply(index, server.now_ms, &bytes);
     }
     // Leave some keys expired but not yet removed.
     let index = server.machine.applied_index() + 1;
@@ -64,24 +64,25 @@ fn a_restored_cluster_accepts_writes_from_first_incarnations() {
     let mut new = old.clone();
     new.reset_for_new_cluster();
     for (mut machine, is_executed) in [(old.clone(), false), (new.clone(), true)] {
-        let mut bytes = encoding::encode(&set("first", "write").into());
+        let mut bytes = encoding::encode(&set("first", "write").into(), 0);
         encoding::tag(&mut bytes, RequestId { server: 2, incarnation: 1, serial: 1 }, 1);
         let index = machine.applied_index() + 1;
-        let applied = machine.apply(index, machine.clock_ms(), &bytes, &mut Vec::new());
-        assert_eq!(applied.outcome.is_some(), is_executed);
+        let applied = machine.apply_encoded(index, machine.clock_ms(), &bytes, &mut Vec::new());
+        assert_eq!(applied.reply.is_some(), is_executed);
     }
     // Everything else is preserved, in particular the ONCE table.
     assert_eq!(new, round_trip(&new));
     assert_eq!((new.store(), new.clock_ms()), (old.store(), old.clock_ms()));
     let mut again = new.clone();
-    let once = Write::once(bytes("ana"), 3, increment("number"));
-    let mut encoded = encoding::encode(&once);
+    let once = Proposal::once(bytes("ana"), 3, increment("number"));
+    let mut encoded = encoding::encode(&once, 0);
     encoding::tag(&mut encoded, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
     let index = again.applied_index() + 1;
-    let repeated = again.apply(index, again.clock_ms(), &encoded, &mut Vec::new());
-    assert_eq!(repeated.outcome, Some(Outcome::Integer(44)), "the reply is cached");
+    let repeated = again.apply_encoded(index, again.clock_ms(), &encoded, &mut Vec::new());
+    assert_eq!(repeated.reply, Some(Reply::Integer(44)), "the reply is cached");
     let number = Query::Get { key: bytes("number") };
-    assert_eq!(again.query(&number, 0, usize::MAX), new.query(&number, 0, usize::MAX));
+    let read = |it: &mut StateMachine| it.read_as_is(&number.clone().into(), 0, usize::MAX);
+    assert_eq!(read(&mut again), read(&mut new));
 }
 
 /// A snapshot's keys can be listed, in order, without building the state.
@@ -106,8 +107,11 @@ fn the_pairs_of_a_snapshot_are_those_of_its_state() {
         let query = Query::GetVersioned { key: Bytes::from(&key) };
         if is_alive(&deadline_ms) {
             let version = i64::try_from(version).expect("a log index");
-            let pair = vec![Outcome::Value(value.into()), Outcome::Integer(version)];
-            assert_eq!(machine.query(&query, 0, usize::MAX), Outcome::List(pair));
+            let pair = vec![Reply::Value(value.into()), Reply::Integer(version)];
+            assert_eq!(
+                machine.read_as_is(&query.into(), 0, usize::MAX).into_reply(),
+                Reply::List(pair)
+            );
         }
     }
     let error = pairs(7, &[0xFF], &mut |_| Ok::<(), RestoreError>(())).expect_err("no record");
@@ -118,14 +122,14 @@ fn the_pairs_of_a_snapshot_are_those_of_its_state() {
 #[test]
 fn a_retry_after_a_snapshot_is_executed_once() {
     let mut server = Server::default();
-    let once = Write::once(bytes("ana"), 1, increment("n"));
-    assert_eq!(server.write(once.clone()), Outcome::Integer(1));
-    let mut duplicate = encoding::encode(&increment("n").into());
+    let once = Proposal::once(bytes("ana"), 1, increment("n"));
+    assert_eq!(server.write(once.clone()), Reply::Integer(1));
+    let mut duplicate = encoding::encode(&increment("n").into(), 0);
     encoding::tag(&mut duplicate, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
 
     server.machine = round_trip(&server.machine);
-    assert_eq!(server.machine.apply(2, 2, &duplicate, &mut server.changes).outcome, None);
-    assert_eq!(server.write(once), Outcome::Integer(1));
+    assert_eq!(server.apply(2, 2, &duplicate).reply, None);
+    assert_eq!(server.write(once), Reply::Integer(1));
     assert_eq!(server.query(get("n")), value("1"));
 }
 
@@ -230,7 +234,7 @@ fn the_snapshot_encoding_is_stable() {
     let mut server = Server::default();
     server.write(set_for("color", "blue", 1000));
     server.write(delete("gone"));
-    server.write(Write::once(bytes("ana"), 1, increment("n")));
+    server.write(Proposal::once(bytes("ana"), 1, increment("n")));
     let hex: String =
         items(&server.machine).concat().iter().map(|it| format!("{it:02x}")).collect();
     let expected = "0001010303000205636f6c6f7204626c75650101e90702016e01310300040101\
@@ -365,7 +369,7 @@ proptest! {
             timestamp_ms += step_ms;
             let (server, incarnation, serial, low_water_mark) = numbers;
             let encoded = write.map(|write| {
-                let mut bytes = encoding::encode(&write);
+                let mut bytes = encoding::encode(&write, 0);
                 let request = RequestId { server, incarnation, serial };
                 encoding::tag(&mut bytes, request, low_water_mark.min(serial));
                 bytes
@@ -373,9 +377,9 @@ proptest! {
             let apply = |machine: &mut StateMachine| {
                 let (index, mut changes) = (machine.applied_index() + 1, Vec::new());
                 let applied = match &encoded {
-                    Some(bytes) => Some(machine.apply(index, timestamp_ms, bytes, &mut changes)),
+                    Some(bytes) => Some(machine.apply_encoded(index, timestamp_ms, bytes, &mut changes)),
                     None => {
-                        machine.apply_noop(index, timestamp_ms, &mut changes);
+                        machine.apply_leader_entry(index, timestamp_ms, None, &mut changes);
                         None
                     }
                 };
@@ -437,10 +441,10 @@ fn a_mutated_snapshot_is_rejected_or_consistent() {
         server.tick(now_ms);
         for command in [increment("number"), delete("key 15"), Command::Flush] {
             let index = server.machine.applied_index() + 1;
-            let mut encoded = encoding::encode(&command.into());
+            let mut encoded = encoding::encode(&command.into(), 0);
             let request = RequestId { server: 9, incarnation: 1, serial: index };
             encoding::tag(&mut encoded, request, 1);
-            server.machine.apply(index, server.now_ms, &encoded, &mut server.changes);
+            server.apply(index, server.now_ms, &encoded);
         }
         server.machine.store().check();
     }

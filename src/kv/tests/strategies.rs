@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::kv::command::*;
+use crate::kv::tests::prelude::*;
 
 fn condition(value: BoxedStrategy<Bytes>) -> impl Strategy<Value = Condition> {
     prop_oneof![
@@ -114,8 +114,9 @@ pub(super) fn query_of(key: BoxedStrategy<Bytes>) -> BoxedStrategy<Query> {
         key().prop_map(|key| Query::Length { key }),
         keys().prop_map(|keys| Query::GetMany { keys }),
         keys().prop_map(|keys| Query::GetEach { keys }),
-        (key(), proptest::option::of(key()), 0..4_usize)
-            .prop_map(|(from, to, pairs_max)| Query::Range { from, to, pairs_max }),
+        (key(), proptest::option::of(key()), 0..4_usize).prop_map(|(from, to, pairs_max)| {
+            Query::Range { from, to, limit: RangeLimit::First(pairs_max) }
+        }),
         (0..2_u64, proptest::option::of(key()), 0..9_usize)
             .prop_map(|(cursor, pattern, count)| Query::Scan { cursor, pattern, count }),
         key().prop_map(|pattern| Query::Keys { pattern }),
@@ -132,10 +133,10 @@ pub(super) fn query_of(key: BoxedStrategy<Bytes>) -> BoxedStrategy<Query> {
 fn operation(
     key: BoxedStrategy<Bytes>,
     value: BoxedStrategy<Bytes>,
-) -> impl Strategy<Value = Operation> {
+) -> impl Strategy<Value = Statement> {
     prop_oneof![
-        command_of(key.clone(), value).prop_map(Operation::Command),
-        query_of(key).prop_map(Operation::Query),
+        command_of(key.clone(), value).prop_map(Statement::from),
+        query_of(key).prop_map(Statement::from),
     ]
 }
 
@@ -143,7 +144,7 @@ fn operation(
 pub(in crate::kv) fn write_of(
     key: BoxedStrategy<Bytes>,
     value: BoxedStrategy<Bytes>,
-) -> BoxedStrategy<Write> {
+) -> BoxedStrategy<Proposal> {
     let watch = (key.clone(), 0..30_u64, any::<bool>()).prop_map(|(key, seen_at, existed)| Watch {
         key,
         seen_at,
@@ -153,11 +154,11 @@ pub(in crate::kv) fn write_of(
     let operations = proptest::collection::vec(operation(key.clone(), value.clone()), 0..4);
     let command = command_of(key.clone(), value);
     prop_oneof![
-        4 => command.clone().prop_map(Write::Command),
+        4 => command.clone().prop_map(Proposal::from),
         1 => (watches, operations)
-            .prop_map(|(watches, operations)| Write::Transaction { watches, operations }),
+            .prop_map(|(watches, operations)| Proposal::transaction(watches, operations)),
         1 => (key, 0..4_u64, command)
-            .prop_map(|(client, sequence, command)| Write::once(client, sequence, command)),
+            .prop_map(|(client, sequence, command)| Proposal::once(client, sequence, command)),
     ]
     .boxed()
 }

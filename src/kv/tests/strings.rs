@@ -23,12 +23,12 @@ fn integers_are_canonical_and_do_not_wrap() {
         let outcome = server.write(Command::Increment { key: bytes("n"), delta });
         (outcome, server.machine.store().get(&bytes("n")).map(|found| found.version))
     };
-    assert_eq!(add(i64::MAX), (Outcome::Integer(i64::MAX), Some(1)));
-    assert_eq!(add(1), (Outcome::Overflow, Some(1)), "a refused increment changes nothing");
-    assert_eq!(add(i64::MIN), (Outcome::Integer(-1), Some(3)));
-    assert_eq!(add(i64::MIN), (Outcome::Overflow, Some(3)));
+    assert_eq!(add(i64::MAX), (Reply::Integer(i64::MAX), Some(1)));
+    assert_eq!(add(1), (Reply::overflow(), Some(1)), "a refused increment changes nothing");
+    assert_eq!(add(i64::MIN), (Reply::Integer(-1), Some(3)));
+    assert_eq!(add(i64::MIN), (Reply::overflow(), Some(3)));
     server.write(set("n", "07"));
-    assert_eq!(server.write(increment("n")), Outcome::NotInteger);
+    assert_eq!(server.write(increment("n")), Reply::not_integer());
 }
 
 /// The limit is enforced when a value grows, not only when a request is parsed.
@@ -41,9 +41,9 @@ fn append_stops_at_the_largest_value() {
         value_bytes_max: V1_VALUE_BYTES_MAX as u64,
     };
     let max = V1_VALUE_BYTES_MAX as i64;
-    assert_eq!(server.write(append(V1_VALUE_BYTES_MAX - 1)), Outcome::Integer(max - 1));
-    assert_eq!(server.write(append(1)), Outcome::Integer(max));
-    let too_big = Outcome::TooBig { bytes: V1_VALUE_BYTES_MAX + 1, bytes_max: V1_VALUE_BYTES_MAX };
+    assert_eq!(server.write(append(V1_VALUE_BYTES_MAX - 1)), Reply::Integer(max - 1));
+    assert_eq!(server.write(append(1)), Reply::Integer(max));
+    let too_big = Reply::value_too_big(V1_VALUE_BYTES_MAX + 1, V1_VALUE_BYTES_MAX);
     assert_eq!(server.write(append(1)), too_big);
     assert_eq!(server.machine.store().get(&bytes("k")).map(|found| found.version), Some(2));
 }
@@ -58,17 +58,17 @@ fn setrange_overwrites_and_zero_pads() {
         value: bytes(value),
         value_bytes_max: 8,
     };
-    assert_eq!(server.write(set_range(3, "")), Outcome::Integer(0));
-    assert_eq!(server.query(get("k")), Outcome::Nothing, "nothing is written");
-    assert_eq!(server.write(set_range(2, "ab")), Outcome::Integer(4));
+    assert_eq!(server.write(set_range(3, "")), Reply::Integer(0));
+    assert_eq!(server.query(get("k")), Reply::Nothing, "nothing is written");
+    assert_eq!(server.write(set_range(2, "ab")), Reply::Integer(4));
     assert_eq!(server.query(get("k")), value("\0\0ab"));
-    assert_eq!(server.write(set_range(3, "cdefg")), Outcome::Integer(8));
-    let too_big = Outcome::TooBig { bytes: 9, bytes_max: 8 };
+    assert_eq!(server.write(set_range(3, "cdefg")), Reply::Integer(8));
+    let too_big = Reply::value_too_big(9, 8);
     assert_eq!(server.write(set_range(4, "hijkl")), too_big);
-    let too_big = Outcome::TooBig { bytes: usize::MAX, bytes_max: 8 };
+    let too_big = Reply::value_too_big(usize::MAX, 8);
     assert_eq!(server.write(set_range(u64::MAX, "x")), too_big);
     server.write(set_for("k", "abc", 1000));
-    assert_eq!(server.write(set_range(1, "x")), Outcome::Integer(3));
+    assert_eq!(server.write(set_range(1, "x")), Reply::Integer(3));
     assert_eq!(server.query(get("k")), value("axc"));
     let deadline_ms = server.machine.store().get(b"k").and_then(|found| found.deadline_ms);
     assert!(deadline_ms.is_some(), "as APPEND does");
@@ -87,13 +87,13 @@ fn rename_and_copy_carry_the_deadline() {
     let found = |server: &Server, key: &str| server.machine.store().get(key.as_bytes()).cloned();
     server.write(set_for("a", "1", 1000));
     let deadline_ms = found(&server, "a").and_then(|found| found.deadline_ms);
-    assert_eq!(server.write(rename("x", "a", false)), Outcome::NoSuchKey);
-    assert_eq!(server.write(rename("a", "a", false)), Outcome::Done);
-    assert_eq!(server.write(rename("a", "a", true)), Outcome::Integer(0));
+    assert_eq!(server.write(rename("x", "a", false)), Reply::no_such_key());
+    assert_eq!(server.write(rename("a", "a", false)), Reply::Ok);
+    assert_eq!(server.write(rename("a", "a", true)), Reply::Integer(0));
     assert_eq!(server.query(get("a")), value("1"));
 
     server.changes.clear();
-    assert_eq!(server.write(rename("a", "b", true)), Outcome::Integer(1));
+    assert_eq!(server.write(rename("a", "b", true)), Reply::Integer(1));
     let reported: Vec<_> =
         server.changes.iter().map(|it| (&it.key[..], it.value.is_some())).collect();
     assert_eq!(
@@ -101,16 +101,16 @@ fn rename_and_copy_carry_the_deadline() {
         [(b"a".as_slice(), false), (b"b".as_slice(), true)],
         "both keys are reported"
     );
-    assert_eq!(server.query(get("a")), Outcome::Nothing);
+    assert_eq!(server.query(get("a")), Reply::Nothing);
     assert_eq!(found(&server, "b").and_then(|found| found.deadline_ms), deadline_ms);
 
-    assert_eq!(server.write(copy(false)), Outcome::Integer(1));
+    assert_eq!(server.write(copy(false)), Reply::Integer(1));
     assert_eq!(found(&server, "a").and_then(|found| found.deadline_ms), deadline_ms);
     server.write(set("b", "2"));
-    assert_eq!(server.write(copy(false)), Outcome::Integer(0));
-    assert_eq!(server.write(rename("b", "a", true)), Outcome::Integer(0));
+    assert_eq!(server.write(copy(false)), Reply::Integer(0));
+    assert_eq!(server.write(rename("b", "a", true)), Reply::Integer(0));
     assert_eq!(server.query(get("a")), value("1"));
-    assert_eq!(server.write(copy(true)), Outcome::Integer(1));
+    assert_eq!(server.write(copy(true)), Reply::Integer(1));
     let copied = found(&server, "a").map(|found| (found.value, found.deadline_ms));
     assert_eq!(copied, Some((bytes("2"), None)));
     server.machine.store().check();
@@ -125,10 +125,10 @@ fn append_does_not_modify_a_value_already_returned() {
     };
     let mut server = Server::default();
     server.write(append.clone());
-    let Outcome::Value(old) = server.query(get("k")) else { panic!("it exists") };
+    let Reply::Value(old) = server.query(get("k")) else { panic!("it exists") };
     server.write(append);
     assert_eq!(old, bytes(&["x"; 30].concat()));
-    assert_eq!(server.query(Query::Length { key: bytes("k") }), Outcome::Integer(60));
+    assert_eq!(server.query(Query::Length { key: bytes("k") }), Reply::Integer(60));
 }
 
 /// S76: a reply is measured before memory is allocated for it.
@@ -140,9 +140,13 @@ fn large_replies_are_refused() {
         server.write(Command::set(bytes(key), half.clone(), Condition::Always));
     }
     let range = |server: &mut Server, from: &str, to: Option<&str>, pairs_max| {
-        let query = Query::Range { from: bytes(from), to: to.map(bytes), pairs_max };
+        let query = Query::Range {
+            from: bytes(from),
+            to: to.map(bytes),
+            limit: RangeLimit::First(pairs_max),
+        };
         match server.query(query) {
-            Outcome::List(list) => list.len() / 2,
+            Reply::List(list) => list.len() / 2,
             other => panic!("a range is a list, not {other:?}"),
         }
     };
@@ -153,8 +157,8 @@ fn large_replies_are_refused() {
 
     let mut mget = |keys| server.query(Query::GetMany { keys: vec![bytes("a"); keys] });
     let keys_max = V1_REPLY_BYTES_MAX / half.len();
-    assert!(matches!(mget(keys_max), Outcome::List(list) if list.len() == keys_max));
-    assert_eq!(mget(keys_max + 1), Outcome::ReplyTooBig { bytes_max: V1_REPLY_BYTES_MAX });
+    assert!(matches!(mget(keys_max), Reply::List(list) if list.len() == keys_max));
+    assert_eq!(mget(keys_max + 1), Reply::reply_too_big(V1_REPLY_BYTES_MAX));
 
     for number in 0..RANGE_PAIRS_MAX + 1 {
         server.write(set(&format!("d{number}"), ""));
@@ -167,8 +171,8 @@ fn large_replies_are_refused() {
 fn a_range_returns_at_least_one_pair() {
     let mut server = Server::default();
     server.write(set("k", &"x".repeat(V1_VALUE_BYTES_MAX)));
-    let query = Query::Range { from: bytes(""), to: None, pairs_max: 10 };
-    assert!(matches!(server.query(query), Outcome::List(list) if list.len() == 2));
+    let query = Query::Range { from: bytes(""), to: None, limit: RangeLimit::First(10) };
+    assert!(matches!(server.query(query), Reply::List(list) if list.len() == 2));
 }
 
 #[test]
@@ -179,12 +183,10 @@ fn every_query_respects_the_reply_limit() {
     }
     let all = || bytes("*");
     let list = |count: usize| Query::GetMany { keys: vec![bytes("ab"); count] };
-    let prefix = Query::Range { from: bytes("a"), to: None, pairs_max: 10 };
-    let mut run =
-        |query: &Query, reply_bytes_max| match server.machine.query(query, 0, reply_bytes_max) {
-            Outcome::Frozen(deferred) => deferred.run(),
-            outcome => outcome,
-        };
+    let prefix = Query::Range { from: bytes("a"), to: None, limit: RangeLimit::First(10) };
+    let mut run = |query: &Query, bytes_max| {
+        server.machine.read_as_is(&query.clone().into(), 0, bytes_max).into_reply()
+    };
     for (query, bytes) in [
         (Query::Get { key: bytes("ab") }, 8),
         (Query::GetVersioned { key: bytes("ab") }, 8),
@@ -197,7 +199,7 @@ fn every_query_respects_the_reply_limit() {
     ] {
         let fitting = run(&query, bytes);
         assert_eq!(fitting.bytes(), bytes, "{query:?}");
-        let too_big = Outcome::ReplyTooBig { bytes_max: bytes - 1 };
+        let too_big = Reply::reply_too_big(bytes - 1);
         assert_eq!(run(&query, bytes - 1), too_big, "{query:?}");
     }
 }
@@ -208,15 +210,16 @@ fn a_range_over_many_expired_keys_is_deferred() {
     let (mut machine, mut changes) = (StateMachine::default(), Vec::new());
     let mut entry = machine.advance_to(1, 1, 0, &mut changes);
     for number in 0..QUERY_WORK_MAX {
-        machine.execute(&mut entry, 0, Write::from(set_for(&number.to_string(), "v", 1)).into());
+        machine.execute(&mut entry, 0, set_for(&number.to_string(), "v", 1).into());
     }
-    machine.execute(&mut entry, 0, Write::from(set("z", "v")).into());
+    machine.execute(&mut entry, 0, set("z", "v").into());
     machine.advance_to(2, 10, 0, &mut changes);
-    let query = Query::Range { from: bytes(""), to: None, pairs_max: 1 };
-    let Outcome::Frozen(deferred) = machine.query(&query, 0, V1_REPLY_BYTES_MAX) else {
+    let query = Query::Range { from: bytes(""), to: None, limit: RangeLimit::First(1) };
+    let ReadResult::Slow(deferred) = machine.read_as_is(&query.into(), 0, V1_REPLY_BYTES_MAX)
+    else {
         panic!("the query is deferred")
     };
-    assert_eq!(deferred.run(), Outcome::List(vec![value("z"), value("v")]));
+    assert_eq!(deferred.run(), Reply::List(vec![value("z"), value("v")]));
 }
 
 /// As in Redis, both ends are inclusive and negative offsets count from the end. Unlike there, a
@@ -242,10 +245,9 @@ fn getrange_clamps_its_offsets() {
         assert_eq!(server.query(query), value(part), "{start} {end}");
     }
     assert_eq!(server.query(Query::GetRange { key: bytes("-"), start: 0, end: -1 }), value(""));
-    let operations =
-        vec![Operation::Query(Query::GetRange { key: bytes("k"), start: 0, end: -99 })];
-    let outcome = server.write(Write::Transaction { watches: Vec::new(), operations });
-    assert_eq!(outcome, Outcome::List(vec![value("")]));
+    let operations = vec![Statement::from(Query::GetRange { key: bytes("k"), start: 0, end: -99 })];
+    let outcome = server.write(Proposal::transaction(Vec::new(), operations));
+    assert_eq!(outcome, Reply::List(vec![value("")]));
 }
 
 /// Outcomes reference the keys in the store, so unread replies that repeat the same keys take no
@@ -256,14 +258,14 @@ fn outcomes_do_not_copy_keys() {
     server.write(set(&"k".repeat(1000), "v"));
     let queries = [
         Query::Scan { cursor: 0, pattern: None, count: 10 },
-        Query::Range { from: bytes(""), to: None, pairs_max: 10 },
+        Query::Range { from: bytes(""), to: None, limit: RangeLimit::First(10) },
     ];
     let addresses = queries.map(|query| {
-        let Outcome::List(mut list) = server.query(query) else { panic!("a list") };
-        if let Outcome::List(keys) = &list[1] {
+        let Reply::List(mut list) = server.query(query) else { panic!("a list") };
+        if let Reply::List(keys) = &list[1] {
             list = keys.clone();
         }
-        let Outcome::Value(key) = &list[0] else { panic!("a key") };
+        let Reply::Value(key) = &list[0] else { panic!("a key") };
         assert_eq!(key.len(), 1000);
         key.as_ptr()
     });
@@ -277,7 +279,7 @@ fn copy_does_not_share_the_value() {
     let mut server = Server::default();
     server.write(set("k", &"v".repeat(1000)));
     let copy = Command::Copy { key: bytes("k"), new_key: bytes("copy"), replace: false };
-    assert_eq!(server.write(copy), Outcome::Integer(1));
+    assert_eq!(server.write(copy), Reply::Integer(1));
     let address = |key: &[u8]| server.machine.store().get(key).expect("it was set").value.as_ptr();
     assert_ne!(address(b"k"), address(b"copy"));
 }
@@ -292,7 +294,7 @@ fn getrange_does_not_keep_the_whole_value_alive() {
     let range = |end| Query::GetRange { key: bytes("k"), start: 0, end };
     let all = server.machine.store().get(b"k").expect("it was set").value.as_ptr_range();
     for end in [9, 899] {
-        let Outcome::Value(part) = server.query(range(end)) else { panic!("a part") };
+        let Reply::Value(part) = server.query(range(end)) else { panic!("a part") };
         assert!(!all.contains(&part.as_ptr()));
     }
 }
@@ -306,15 +308,15 @@ fn a_flush_is_bounded() {
     }
     let mut one_more = server.clone();
     one_more.write(set("one more", "v"));
-    let refused = Outcome::TooMany { keys_max: FLUSHED_KEYS_MAX };
+    let refused = Reply::too_many_keys(FLUSHED_KEYS_MAX);
     assert_eq!(one_more.write(Command::Flush), refused);
-    assert_eq!(one_more.query(Query::Count), Outcome::Integer(FLUSHED_KEYS_MAX as i64 + 1));
+    assert_eq!(one_more.query(Query::Count), Reply::Integer(FLUSHED_KEYS_MAX as i64 + 1));
     // ONCE caches this refusal too, so it must be hashed and survive a snapshot.
-    let once = Write::once(bytes("ana"), 1, Command::Flush);
+    let once = Proposal::once(bytes("ana"), 1, Command::Flush);
     assert_eq!(one_more.write(once.clone()), refused);
     assert_eq!(one_more.machine.state_hash(), one_more.machine.recomputed_hash());
     one_more.machine = snapshot::round_trip(&one_more.machine);
     assert_eq!(one_more.write(once), refused);
-    assert_eq!(server.write(Command::Flush), Outcome::Done);
-    assert_eq!(server.query(Query::Count), Outcome::Integer(0));
+    assert_eq!(server.write(Command::Flush), Reply::Ok);
+    assert_eq!(server.query(Query::Count), Reply::Integer(0));
 }

@@ -7,9 +7,8 @@ use crate::kv::cluster::Control;
 
 impl Server {
     fn set_offset(&mut self, offset_ms: i64) {
-        let (index, control) =
-            (self.machine.applied_index() + 1, Control::SetTimeOffset(offset_ms));
-        self.machine.apply_control(index, self.now_ms, &control, &mut self.changes);
+        let control = Control::SetTimeOffset(offset_ms);
+        self.machine.apply_next_control(self.now_ms, &control);
         self.machine.store().check();
     }
 
@@ -17,7 +16,7 @@ impl Server {
     fn deadline(&mut self, key: &str) -> [i64; 2] {
         [DeadlineFormat::Milliseconds, DeadlineFormat::UnixMilliseconds].map(|format| {
             match self.query(Query::TimeToLive { key: bytes(key), format }) {
-                Outcome::Integer(number) => number,
+                Reply::Integer(number) => number,
                 other => panic!("expected a number, got {other:?}"),
             }
         })
@@ -53,7 +52,7 @@ fn a_step_moves_absolute_deadlines_and_no_duration() {
     assert_eq!(server.machine.next_deadline_ms(), Some(500));
     assert_eq!(round_trip(&server.machine), server.machine);
     server.set_offset(1_000_000);
-    assert_eq!(server.query(Query::Count), Outcome::Integer(1));
+    assert_eq!(server.query(Query::Count), Reply::Integer(1));
     assert_eq!(round_trip(&server.machine), server.machine);
     server.tick(101);
     assert_eq!(server.machine.store().len_with_expired(), 1);
@@ -68,7 +67,7 @@ fn a_step_back_revives_no_key() {
     }
     server.tick(50_000);
     server.set_offset(-30_000);
-    assert_eq!(server.query(Query::Count), Outcome::Integer(0));
+    assert_eq!(server.query(Query::Count), Reply::Integer(0));
 }
 
 #[test]
@@ -84,7 +83,7 @@ fn expire_compares_deadlines_of_different_clocks() {
     ] {
         let condition = ExpireCondition::IfLater;
         let outcome = server.write(Command::Expire { key: bytes("k"), deadline, condition });
-        assert_eq!(outcome, Outcome::Integer(holds), "{deadline:?}");
+        assert_eq!(outcome, Reply::Integer(holds), "{deadline:?}");
     }
     assert_eq!(server.deadline("k")[1], i64::MAX);
     assert_eq!(round_trip(&server.machine), server.machine);
@@ -94,16 +93,16 @@ fn expire_compares_deadlines_of_different_clocks() {
 fn transactions_and_once_use_the_time_of_day() {
     let mut server = with_offset(7_000_041);
     let operations = vec![
-        Operation::Query(Query::time()),
-        Operation::Command(set_until("past", 7_000_042)),
-        Operation::Query(get("past")),
+        Statement::from(Query::Time),
+        Statement::from(set_until("past", 7_000_042)),
+        Statement::from(get("past")),
     ];
-    let time = Outcome::List(vec![value("7000"), value("42000")]);
+    let time = Reply::List(vec![value("7000"), value("42000")]);
     assert_eq!(
-        server.write(Write::Transaction { watches: Vec::new(), operations }),
-        Outcome::List(vec![time, Outcome::Done, Outcome::Nothing])
+        server.write(Proposal::transaction(Vec::new(), operations)),
+        Reply::List(vec![time, Reply::Ok, Reply::Nothing])
     );
-    server.write(Write::once(bytes("me"), 1, set_until("k", 7_000_050)));
+    server.write(Proposal::once(bytes("me"), 1, set_until("k", 7_000_050)));
     assert_eq!(server.deadline("k"), [7, 7_000_050]);
 }
 
@@ -111,7 +110,7 @@ fn transactions_and_once_use_the_time_of_day() {
 #[test]
 fn deadlines_from_before_the_first_offset_stay_in_log_time() {
     let mut server = Server::at_version_6();
-    assert_eq!(server.query(Query::time()), Outcome::NO_TIME_OF_DAY);
+    assert_eq!(server.query(Query::Time), Reply::from(InvalidRequest::NoTimeOfDay));
     server.write(set_until("k", 1001));
     server.set_offset(9000);
     server.set_offset(9500);

@@ -92,7 +92,7 @@ fn expiry_between_watch_and_exec_aborts() {
 fn removing_an_already_expired_key_does_not_abort() {
     let (mut machine, mut changes) = (StateMachine::default(), Vec::new());
     let mut entry = machine.advance_to(1, 1, 0, &mut changes);
-    machine.execute(&mut entry, 0, Write::from(set_for("k", "1", 1)).into());
+    machine.execute(&mut entry, 0, set_for("k", "1", 1).into());
     machine.advance_to(2, 5, 0, &mut changes);
     let mut server = Server { machine, now_ms: 5, changes: Vec::new() };
     let watch = server.watch("k");
@@ -101,7 +101,7 @@ fn removing_an_already_expired_key_does_not_abort() {
 
     let mut flushed = server.clone();
     let mut entry = flushed.machine.advance_to(3, 6, 0, &mut changes);
-    flushed.machine.execute(&mut entry, 0, Write::from(Command::Flush).into());
+    flushed.machine.execute(&mut entry, 0, Command::Flush.into());
     assert_eq!(flushed.machine.next_deadline_ms(), None);
     assert!(flushed.exec(&watch));
 
@@ -143,19 +143,19 @@ fn a_watch_from_before_the_horizon_aborts() {
 fn a_version_identifies_one_write() {
     let set_if = |version| Command::set(bytes("k"), bytes("v"), Condition::IfVersion(version));
     let mut server = Server::default();
-    assert_eq!(server.write(set_if(1)), Outcome::Nothing, "it does not exist");
-    assert_eq!(server.write(set_if(0)), Outcome::Done); // 2
-    assert_eq!(server.write(set_if(0)), Outcome::Nothing, "it exists");
-    let versioned = Outcome::List(vec![value("v"), Outcome::Integer(2)]);
+    assert_eq!(server.write(set_if(1)), Reply::Nothing, "it does not exist");
+    assert_eq!(server.write(set_if(0)), Reply::Ok); // 2
+    assert_eq!(server.write(set_if(0)), Reply::Nothing, "it exists");
+    let versioned = Reply::List(vec![value("v"), Reply::Integer(2)]);
     assert_eq!(server.query(Query::GetVersioned { key: bytes("k") }), versioned);
     server.write(delete("k"));
     server.write(set("k", "v")); // 5
-    assert_eq!(server.write(set_if(2)), Outcome::Nothing);
-    assert_eq!(server.write(set_if(5)), Outcome::Done);
+    assert_eq!(server.write(set_if(2)), Reply::Nothing);
+    assert_eq!(server.write(set_if(5)), Reply::Ok);
     server.write(set_for("k", "v", 5));
     server.tick(100);
-    assert_eq!(server.write(set_if(7)), Outcome::Nothing, "it has expired");
-    assert_eq!(server.write(set_if(0)), Outcome::Done);
+    assert_eq!(server.write(set_if(7)), Reply::Nothing, "it has expired");
+    assert_eq!(server.write(set_if(0)), Reply::Ok);
 }
 
 /// Queries see the effects of earlier commands, and a failing operation does not roll back the
@@ -164,25 +164,25 @@ fn a_version_identifies_one_write() {
 fn operations_run_in_order_within_one_entry() {
     let mut server = Server::default();
     let operations = vec![
-        Operation::Command(set("n", "x")),
-        Operation::Command(increment("n")),
-        Operation::Command(set("n", "1")),
-        Operation::Command(increment("n")),
-        Operation::Query(get("n")),
-        Operation::Query(Query::Keys { pattern: bytes("*") }),
-        Operation::Query(Query::AppliedIndex),
+        Statement::from(set("n", "x")),
+        Statement::from(increment("n")),
+        Statement::from(set("n", "1")),
+        Statement::from(increment("n")),
+        Statement::from(get("n")),
+        Statement::from(Query::Keys { pattern: bytes("*") }),
+        Statement::from(Query::AppliedIndex),
     ];
-    let outcome = server.write(Write::Transaction { watches: Vec::new(), operations });
+    let outcome = server.write(Proposal::transaction(Vec::new(), operations));
     let expected = vec![
-        Outcome::Done,
-        Outcome::NotInteger,
-        Outcome::Done,
-        Outcome::Integer(2),
+        Reply::Ok,
+        Reply::not_integer(),
+        Reply::Ok,
+        Reply::Integer(2),
         value("2"),
-        Outcome::List(vec![value("n")]),
-        Outcome::Integer(1),
+        Reply::List(vec![value("n")]),
+        Reply::Integer(1),
     ];
-    assert_eq!(outcome, Outcome::List(expected));
+    assert_eq!(outcome, Reply::List(expected));
     let reported = Change { index: 1, key: bytes("n"), value: Some(bytes("2")) };
     assert_eq!(server.changes, [reported], "only the final value is reported");
 }
@@ -195,7 +195,7 @@ fn the_reply_of_a_transaction_is_bounded() {
     let large = Bytes::from(vec![b'x'; 1024 * 1024]);
     server.write(Command::set(bytes("k"), large.clone(), Condition::Always));
     let fitting = V1_REPLY_BYTES_MAX / large.len();
-    let mut operations = vec![Operation::Query(get("k")); fitting + 1];
+    let mut operations = vec![Statement::from(get("k")); fitting + 1];
     let set_and_get = Command::Set {
         key: bytes("k"),
         value: bytes("new"),
@@ -204,14 +204,14 @@ fn the_reply_of_a_transaction_is_bounded() {
         answer: SetReply::Old,
     };
     let commands = [Command::GetAndDelete { key: bytes("k") }, set_and_get];
-    operations.extend(commands.map(Operation::Command));
-    operations.push(Operation::Query(Query::Length { key: bytes("k") }));
-    let transaction = Write::Transaction { watches: Vec::new(), operations };
+    operations.extend(commands.map(Statement::from));
+    operations.push(Statement::from(Query::Length { key: bytes("k") }));
+    let transaction = Proposal::transaction(Vec::new(), operations);
     let outcome = server.write(transaction);
-    let Outcome::List(list) = outcome else { panic!("the transaction commits") };
-    let too_big = Outcome::ReplyTooBig { bytes_max: V1_REPLY_BYTES_MAX };
-    assert!(list[..fitting].iter().all(|outcome| *outcome == Outcome::Value(large.clone())));
-    let length = Outcome::Integer(large.len() as i64);
+    let Reply::List(list) = outcome else { panic!("the transaction commits") };
+    let too_big = Reply::reply_too_big(V1_REPLY_BYTES_MAX);
+    assert!(list[..fitting].iter().all(|outcome| *outcome == Reply::Value(large.clone())));
+    let length = Reply::Integer(large.len() as i64);
     assert_eq!(list[fitting..], [too_big.clone(), too_big.clone(), too_big, length]);
 }
 
@@ -222,13 +222,17 @@ fn the_work_of_a_transaction_is_bounded() {
     for number in 0..6000 {
         server.write(set(&number.to_string(), "v"));
     }
-    let keys = || Operation::Query(Query::Keys { pattern: bytes("*x") });
+    let keys = || Statement::from(Query::Keys { pattern: bytes("*x") });
     let scan = Query::Scan { cursor: 0, pattern: None, count: 10 };
-    let operations = vec![keys(), keys(), keys(), Operation::Query(scan)];
-    let Outcome::List(list) = server.write(Write::Transaction { watches: Vec::new(), operations })
-    else {
+    let operations = vec![keys(), keys(), keys(), Statement::from(scan)];
+    let Reply::List(list) = server.write(Proposal::transaction(Vec::new(), operations)) else {
         panic!("the transaction commits");
     };
-    assert_eq!(list[0], Outcome::List(Vec::new()));
-    assert!(list[1..3].iter().all(|outcome| matches!(outcome, Outcome::TooMany { .. })));
+    assert_eq!(list[0], Reply::List(Vec::new()));
+    assert!(
+        list[1..3].iter().all(|outcome| matches!(
+            outcome.as_invalid(),
+            Some(InvalidRequest::TooManyKeys { .. })
+        ))
+    );
 }

@@ -62,28 +62,27 @@ fn tagged(mut command: ByteView, serial: u64) -> ByteView {
 }
 
 impl Server {
-    fn apply_new(&mut self, command: ByteView) -> Outcome {
+    fn apply_new(&mut self, command: ByteView) -> Reply {
         self.apply_new_at(0, command)
     }
 
-    fn apply_new_at(&mut self, time_ms: u64, command: ByteView) -> Outcome {
+    fn apply_new_at(&mut self, time_ms: u64, command: ByteView) -> Reply {
         let index = self.machine.applied_index() + 1;
-        let applied =
-            self.machine.apply(index, time_ms, &tagged(command, index), &mut self.changes);
-        applied.outcome.expect("each request is new")
+        let applied = self.apply(index, time_ms, &tagged(command, index));
+        applied.reply.expect("each request is new")
     }
 
-    fn change_as(&mut self, revision: u64, change: &UserChange) -> Outcome {
+    fn change_as(&mut self, revision: u64, change: &UserChange) -> Reply {
         self.apply_new(encoding::encode_user_change(change, revision))
     }
 
     /// As `default`, with its current revision.
-    fn change(&mut self, change: UserChange) -> Outcome {
+    fn change(&mut self, change: UserChange) -> Reply {
         self.change_as(self.revision("default"), &change)
     }
 
-    fn write_as(&mut self, revision: u64, write: impl Into<Write>) -> Outcome {
-        self.apply_new(encoding::encode_as(&write.into(), revision))
+    fn write_as(&mut self, revision: u64, write: impl Into<Proposal>) -> Reply {
+        self.apply_new(encoding::encode(&write.into(), revision))
     }
 
     fn user(&self, name: &str) -> &User {
@@ -100,19 +99,19 @@ fn no_kind_of_request_is_executed_under_a_revoked_revision() {
     let mut server = Server::at_version_6();
     server.change(set_user("ana", "on nopass ~* +@all"));
     let old = server.revision("ana");
-    assert_eq!(server.write_as(old, set("k", "1")), Outcome::Done);
+    assert_eq!(server.write_as(old, set("k", "1")), Reply::Ok);
     server.change(set_user("ana", "-set"));
 
-    let operations = vec![Operation::Command(delete("k"))];
-    let once = Write::once(bytes("client"), 1, increment("k"));
-    let transaction = Write::Transaction { watches: Vec::new(), operations };
+    let operations = vec![Statement::from(delete("k"))];
+    let once = Proposal::once(bytes("client"), 1, increment("k"));
+    let transaction = Proposal::transaction(Vec::new(), operations);
     for write in [set("k", "2").into(), once.clone(), transaction] {
         assert_eq!(server.write_as(old, write), UsersError::Revoked.into());
     }
     assert_eq!(server.change_as(old, &set_user("ana", "+set")), UsersError::Revoked.into());
     assert_eq!(server.query(get("k")), value("1"));
     let new = server.revision("ana");
-    assert_eq!(server.write_as(new, once), Outcome::Integer(2), "its sequence number is unused");
+    assert_eq!(server.write_as(new, once), Reply::Integer(2), "its sequence number is unused");
 }
 
 #[test]
@@ -120,7 +119,7 @@ fn a_recreated_user_does_not_inherit_the_requests_of_the_deleted_one() {
     let mut server = Server::at_version_6();
     server.change(set_user("ana", "on ~* +@all"));
     let (id, revision) = (server.user("ana").id(), server.revision("ana"));
-    assert_eq!(server.change(delete_users(&["ana", "nobody", "ana"])), Outcome::Integer(1));
+    assert_eq!(server.change(delete_users(&["ana", "nobody", "ana"])), Reply::Integer(1));
     server.change(set_user("ana", "on ~* +@all"));
     assert_ne!(server.user("ana").id(), id);
     assert_eq!(server.write_as(revision, set("k", "1")), UsersError::Revoked.into());
@@ -139,17 +138,17 @@ fn turning_authentication_on_revokes_the_requests_of_anonymous_clients() {
 #[test]
 fn the_first_password_is_set_once_and_a_reset_always() {
     let mut server = Server::at_version_6();
-    assert_eq!(server.change(UserChange::FirstPassword(password("one"))), Outcome::Done);
-    assert_eq!(server.change(UserChange::FirstPassword(password("two"))), Outcome::Nothing);
+    assert_eq!(server.change(UserChange::FirstPassword(password("one"))), Reply::Ok);
+    assert_eq!(server.change(UserChange::FirstPassword(password("two"))), Reply::Nothing);
     assert_eq!(server.user("default").passwords(), [password("one")]);
 
     server.change(set_user("default", "nopass -@all"));
     server.machine = round_trip(&server.machine);
     let again = UserChange::FirstPassword(password("one"));
-    assert_eq!(server.change_as(0, &again), Outcome::Nothing, "it was removed on purpose");
+    assert_eq!(server.change_as(0, &again), Reply::Nothing, "it was removed on purpose");
 
     let reset = UserChange::ResetDefault(password("new"));
-    assert_eq!(server.change_as(0, &reset), Outcome::Done, "it needs no current revision");
+    assert_eq!(server.change_as(0, &reset), Reply::Ok, "it needs no current revision");
     let user = server.user("default");
     assert_eq!(user.passwords(), [password("new")]);
     assert!(user.is_enabled() && user.has_all_keys() && user.starts_with_all_commands());
@@ -158,7 +157,7 @@ fn the_first_password_is_set_once_and_a_reset_always() {
 #[test]
 fn the_first_password_ends_revision_0_after_a_grace_period_or_at_a_revocation() {
     const START_MS: u64 = 50_000;
-    let write = || encoding::encode(&set("k", "1").into());
+    let write = || encoding::encode(&set("k", "1").into(), 0);
     let first = || encoding::encode_user_change(&UserChange::FirstPassword(password("one")), 0);
     for is_restricted in [false, true] {
         let mut server = Server::at_version_6();
@@ -167,7 +166,7 @@ fn the_first_password_ends_revision_0_after_a_grace_period_or_at_a_revocation() 
         assert_eq!(*server.machine.users(), recovered);
         server.machine = round_trip(&server.machine);
         let mut end_ms = START_MS + FIRST_PASSWORD_GRACE_MS;
-        assert_eq!(server.apply_new_at(end_ms - 1, write()), Outcome::Done);
+        assert_eq!(server.apply_new_at(end_ms - 1, write()), Reply::Ok);
         assert_eq!(server.change_as(0, &set_user("ana", "on")), UsersError::Revoked.into());
         if is_restricted {
             server.change(set_user("default", "-set"));
@@ -182,13 +181,13 @@ fn a_reset_that_is_submitted_again_does_not_bring_its_password_back() {
     let reset = |salt| UserChange::ResetDefault(PasswordHash::new(1, [salt as u8; 16], [0; 32]));
     let mut server = Server::at_version_6();
     for salt in 0..=RESETS_REMEMBERED {
-        assert_eq!(server.change(reset(salt)), Outcome::Done);
+        assert_eq!(server.change(reset(salt)), Reply::Ok);
     }
     server.change(set_user("default", "resetpass >final"));
     server.machine = round_trip(&server.machine);
-    assert_eq!(server.change(reset(1)), Outcome::Nothing);
+    assert_eq!(server.change(reset(1)), Reply::Nothing);
     assert_eq!(server.user("default").passwords(), [password("final")]);
-    assert_eq!(server.change(reset(0)), Outcome::Done, "only the last ones are kept");
+    assert_eq!(server.change(reset(0)), Reply::Ok, "only the last ones are kept");
 }
 
 #[test]
@@ -203,7 +202,7 @@ fn a_change_below_version_6_is_not_executed() {
 fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
     let change =
         |text, serial| tagged(encoding::encode_user_change(&set_user("a", text), 0), serial);
-    let mut next_incarnation = encoding::encode(&set("k", "1").into());
+    let mut next_incarnation = encoding::encode(&set("k", "1").into(), 0);
     encoding::tag(&mut next_incarnation, RequestId { server: 1, incarnation: 2, serial: 1 }, 1);
     let log = [
         encoding::encode_control(&Control::RaiseVersion(ClusterVersion::V6)),
@@ -216,7 +215,7 @@ fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
     let mut states = vec![StateMachine::default()];
     for (index, command) in (1..).zip(&log) {
         let mut machine = states.last().expect("the initial state").clone();
-        machine.apply(index, 0, command, &mut Vec::new());
+        machine.apply_encoded(index, 0, command, &mut Vec::new());
         states.push(machine);
     }
     let users = states[log.len()].users();
@@ -250,7 +249,7 @@ fn users_are_in_the_state_hash_the_snapshot_and_a_restored_cluster() {
         (one.machine.users(), one.machine.cluster().version()),
         (&users, ClusterVersion::V6)
     );
-    assert_eq!(one.write_as(one.revision("ana"), set("a:1", "1")), Outcome::Done);
+    assert_eq!(one.write_as(one.revision("ana"), set("a:1", "1")), Reply::Ok);
 }
 
 #[test]
@@ -319,7 +318,7 @@ fn a_described_change_is_one_line_without_hashes() {
 fn a_truncated_or_extended_change_fails_the_check() {
     let change = set_user("ana", "on >x ~k +get");
     let command = tagged(encoding::encode_user_change(&change, 300), 1);
-    assert!(encoding::check(&command).is_ok() && encoding::decode(&command).is_err());
+    assert!(encoding::check(&command).is_ok() && encoding::decode_untagged(&command).is_none());
     assert!((0..command.len()).all(|length| encoding::check(&command[..length]).is_err()));
     assert!(encoding::check(&[&command[..], &[0]].concat()).is_err());
 }

@@ -1,9 +1,12 @@
 //! The commands of the data types and the databases, as a session parses and answers them.
 
-use raft_server::kv::cluster::ClusterVersion;
-use raft_server::protocol::{ClientRequest, Limits, Step};
+use crate::kv::cluster::ClusterVersion;
+use crate::protocol::Limits;
+use crate::protocol::session::Step;
+use crate::protocol::types::ClientRequest;
 
-use crate::server::{Server, array, replies};
+use super::server::{Server, array, next_request, replies};
+use crate::kv::request::encoding;
 
 fn resp(line: &str) -> Vec<u8> {
     array(&line.split(' ').collect::<Vec<_>>())
@@ -80,8 +83,12 @@ fn database_0_and_older_commands_need_no_new_kind_of_entry() {
     let mut session = Server::default().session;
     session.set_cluster_version(ClusterVersion::V6);
     session.push(b"SET k v\nONCE me 1 INCR n\nMULTI\nGET k\nSELECT 0\nEXEC\n");
-    let steps: Vec<Step> = std::iter::from_fn(|| session.next()).map(|it| it.step).collect();
-    let is_write = |step: &&Step| matches!(step, Step::Execute(ClientRequest::Write(_)));
+    let steps: Vec<Step> =
+        std::iter::from_fn(|| next_request(&mut session)).map(|it| it.step).collect();
+    let is_write = |step: &&Step| {
+        matches!(step, Step::Execute(ClientRequest::Write(it))
+            if encoding::version_needed(&encoding::encode(it, 0)) == ClusterVersion::V1)
+    };
     assert_eq!(steps.iter().filter(is_write).count(), 3, "{steps:?}");
 }
 

@@ -1,9 +1,9 @@
 //! The error for each invalid request, in the line protocol and in RESP. Redis clients and their
 //! tests compare the text of Redis; people need to know what is wrong and where.
 
-use raft_server::kv::command::Outcome;
-use raft_server::protocol::wire::LineEnd;
-use raft_server::protocol::{Protocol, Refused, Reply};
+use crate::kv::reply::{InvalidRequest, Refused, Reply, Unknown};
+use crate::protocol::Protocol;
+use crate::protocol::wire::LineEnd;
 
 use super::server::{replies, words};
 
@@ -258,7 +258,7 @@ fn both(reply: impl Into<Reply>) -> (String, String) {
     let reply = reply.into();
     let print = |protocol: Protocol| {
         let mut output = Vec::new();
-        protocol.encode(&reply, &mut output);
+        protocol.encode_into(&reply, &mut output);
         String::from_utf8(output).expect("errors are UTF-8")
     };
     assert_eq!(print(Protocol::Resp2), print(Protocol::Resp3), "errors are the same in both");
@@ -305,34 +305,42 @@ fn errors_have_their_code_and_their_reason() {
 
 #[test]
 fn every_outcome_has_its_reply() {
-    let watched = Outcome::Watched { seen_at: 5, existed: vec![true] };
+    let watched = Reply::Watched { seen_at: 5, existed: [true].into() };
     for (outcome, line, resp) in [
-        (Outcome::Done, "+OK", "+OK"),
+        (Reply::Ok, "+OK", "+OK"),
         (watched, "+OK", "+OK"),
-        (Outcome::Nothing, "_", ""),
-        (Outcome::Aborted, "_", ""),
-        (Outcome::Integer(-3), ":-3", ":-3"),
-        (Outcome::Text("string"), "+string", "+string"),
-        (Outcome::Overflow, "-NOTINT the result", "-ERR increment or decrement would overflow"),
-        (Outcome::NoSuchKey, "-ERR no such key", "-ERR no such key"),
-        (Outcome::NotInteger, "-NOTINT value is not", "-ERR value is not an integer"),
-        (Outcome::BadDeadline, "-ERR the expiry time", "-ERR invalid expire time in 'expire'"),
-        (Outcome::TooBig { bytes: 9, bytes_max: 8 }, "-TOOBIG bytes", "-TOOBIG bytes"),
-        (Outcome::ReplyTooBig { bytes_max: 7 }, "-TOOBIG the reply", "-TOOBIG the reply"),
-        (Outcome::TooMany { keys_max: 5 }, "-TOOBIG more than 5 keys", "-TOOBIG more than 5 keys"),
-        (Outcome::OnceUnknownClient, "-UNKNOWN ONCE: this client", "-UNKNOWN ONCE: this client"),
+        (Reply::Nothing, "_", ""),
+        (Reply::NullList, "_", ""),
+        (Reply::Integer(-3), ":-3", ":-3"),
+        (Reply::Text("string"), "+string", "+string"),
+        (Reply::overflow(), "-NOTINT the result", "-ERR increment or decrement would overflow"),
+        (Reply::no_such_key(), "-ERR no such key", "-ERR no such key"),
+        (Reply::not_integer(), "-NOTINT value is not", "-ERR value is not an integer"),
+        (Reply::bad_deadline(), "-ERR the expiry time", "-ERR invalid expire time in 'expire'"),
+        (Reply::value_too_big(9, 8), "-TOOBIG bytes", "-TOOBIG bytes"),
+        (Reply::reply_too_big(7), "-TOOBIG the reply", "-TOOBIG the reply"),
+        (Reply::too_many_keys(5), "-TOOBIG more than 5 keys", "-TOOBIG more than 5 keys"),
         (
-            Outcome::OnceGap { expected: 4 },
+            Reply::from(Unknown::OnceUnknownClient),
+            "-UNKNOWN ONCE: this client",
+            "-UNKNOWN ONCE: this client",
+        ),
+        (
+            Reply::from(InvalidRequest::OnceGap { expected: 4 }),
             "-ERR ONCE: the client's next sequence number is 4",
             "-ERR ONCE",
         ),
-        (Outcome::OnceForgotten { last: 4 }, "-UNKNOWN ONCE: executed", "-UNKNOWN ONCE: executed"),
+        (
+            Reply::from(Unknown::OnceForgotten { last: 4 }),
+            "-UNKNOWN ONCE: executed",
+            "-UNKNOWN ONCE: executed",
+        ),
     ] {
         for (protocol, expected) in
             [(Protocol::Line(LineEnd::Lf), line), (Protocol::Resp2, resp), (Protocol::Resp3, resp)]
         {
             let mut output = Vec::new();
-            protocol.encode(&Reply::from(outcome.clone()), &mut output);
+            protocol.encode_into(&outcome, &mut output);
             let output = String::from_utf8_lossy(&output);
             assert!(output.starts_with(expected), "{outcome:?}: {output}");
         }

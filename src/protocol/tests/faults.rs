@@ -1,6 +1,8 @@
 //! The syntax of FAULT.
 
-use raft_server::protocol::{AdminCommand, ClientRequest, FaultScope, Step};
+use crate::protocol::session::Step;
+use crate::protocol::types::{ClientRequest, ServerCommand};
+use crate::protocol::{AdminCommand, FaultScope};
 
 use super::server::{replies, steps, words};
 
@@ -33,8 +35,12 @@ fn each_form_has_its_action_and_its_scope() {
         ("ON 3 RESTART", "RESTART", Server(3)),
     ] {
         let found = steps(words(&format!("FAULT {typed}")));
-        let [Step::Execute(ClientRequest::Admin(AdminCommand::FaultAction { action, scope }))] =
-            &found[..]
+        let [
+            Step::Execute(ClientRequest::Server(ServerCommand::Admin(AdminCommand::FaultAction {
+                action,
+                scope,
+            }))),
+        ] = &found[..]
         else {
             panic!("{typed}: {found:?}")
         };

@@ -1,11 +1,13 @@
 //! The request that each command parses into. Lines and arrays give the same result.
 
-use raft_server::kv::command::{Command, Query, Write};
-use raft_server::protocol::{
-    AdminCommand, ClientRequest, Introspection, Reply, Route, Step, commands,
-};
+use crate::kv::commands::Section;
+use crate::kv::reply::Reply;
+use crate::kv::request::{Action, Command, Query};
+use crate::protocol::session::Step;
+use crate::protocol::types::{ClientRequest, ServerCommand};
+use crate::protocol::{AdminCommand, Introspection, Route};
 
-use super::server::{steps, words};
+use super::server::{specs, steps, words};
 
 /// The command, and the rendering of its request.
 const REQUESTS: &[(&str, &str)] = &[
@@ -100,27 +102,23 @@ fn every_command_parses_into_the_expected_request() {
 /// Covers the fields that the rendering omits.
 #[test]
 fn limits_and_open_bounds_are_part_of_the_request() {
-    let [
-        Step::Execute(ClientRequest::Write(Write::Command(Command::Append {
-            value_bytes_max,
-            ..
-        }))),
-    ] = &steps("APPEND k v\n")[..]
-    else {
+    let action = |line| match &steps(line)[..] {
+        [Step::Execute(request)] => request.statements()[0].action.clone(),
+        other => panic!("{other:?}"),
+    };
+    let Action::Command(Command::Append { value_bytes_max, .. }) = action("APPEND k v\n") else {
         panic!("an APPEND")
     };
-    assert_eq!(*value_bytes_max, super::server::VALUE_BYTES_MAX as u64);
-    let [Step::Execute(ClientRequest::Read(Query::Range { to: None, .. }))] =
-        &steps("PREFIX \"\\xff\\xff\"\n")[..]
-    else {
-        panic!("a range without an end")
-    };
+    assert_eq!(value_bytes_max, super::server::VALUE_BYTES_MAX as u64);
+    let range = action("PREFIX \"\\xff\\xff\"\n");
+    assert!(matches!(range, Action::Query(Query::Range { to: None, .. })), "{range:?}");
 }
 
 #[test]
 fn server_commands_parse_into_the_expected_request() {
-    let introspect = |introspect| Step::Execute(ClientRequest::Introspect(introspect));
-    let admin = |admin| Step::Execute(ClientRequest::Admin(admin));
+    let introspect =
+        |introspect| Step::Execute(ClientRequest::Server(ServerCommand::Introspect(introspect)));
+    let admin = |admin| Step::Execute(ClientRequest::Server(ServerCommand::Admin(admin)));
     let list = |words: &[&str]| words.iter().map(|word| word.as_bytes().to_vec().into()).collect();
     for (typed, expected) in [
         ("STATUS", introspect(Introspection::Status)),
@@ -194,8 +192,12 @@ fn faults_round_trip_through_their_syntax() {
     for typed in ["PARTITION 1,2 | 3", "PARTITION 3", "HEAL", "PAUSE 20", "DISK 0", "DROP 100"] {
         for (here, expected) in [("", false), ("HERE ", true)] {
             let found = steps(words(&format!("FAULT {here}{typed}")));
-            let [Step::Execute(ClientRequest::Admin(AdminCommand::Fault { fault, local_only }))] =
-                &found[..]
+            let [
+                Step::Execute(ClientRequest::Server(ServerCommand::Admin(AdminCommand::Fault {
+                    fault,
+                    local_only,
+                }))),
+            ] = &found[..]
             else {
                 panic!("{typed}: {found:?}")
             };
@@ -207,19 +209,19 @@ fn faults_round_trip_through_their_syntax() {
 /// A row's usage string agrees with its arity, and no name appears twice.
 #[test]
 fn rows_are_consistent() {
-    for spec in commands::COMMANDS {
+    for spec in specs() {
         // Every second part is inside brackets.
-        let required: String = spec.arguments.split(['[', ']']).step_by(2).collect();
-        if !spec.arguments.contains('|') || !required.contains('|') {
+        let required: String = spec.usage.split(['[', ']']).step_by(2).collect();
+        if !spec.usage.contains('|') || !required.contains('|') {
             // CONFIG GET without a pattern is an error of the subcommand.
             let count = required.split_whitespace().count();
             assert!(count == spec.arity.min || spec.name == "CONFIG", "{}", spec.name);
         }
         let is_fixed = spec.arity.max == Some(spec.arity.min);
         // The alternatives of a list command are single words.
-        let has_choice = spec.arguments.contains('|') && spec.category != commands::Category::List;
-        assert_eq!(is_fixed, !spec.arguments.contains('[') && !has_choice, "{}", spec.name);
-        let same = commands::COMMANDS.iter().filter(|other| other.name == spec.name);
+        let has_choice = spec.usage.contains('|') && spec.section != Section::List;
+        assert_eq!(is_fixed, !spec.usage.contains('[') && !has_choice, "{}", spec.name);
+        let same = specs().filter(|other| other.name == spec.name);
         assert_eq!(same.count(), 1, "{}", spec.name);
         assert!(spec.summary.len() < 80 && !spec.summary.ends_with('.'), "{}", spec.name);
     }

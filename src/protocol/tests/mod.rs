@@ -1,13 +1,11 @@
 //! Byte-level tests of the client protocol: parser, command table, state machine and encoder,
-//! without a network or a cluster. `peer` tests the protocol between servers.
+//! without a network or a cluster.
 
 mod calls;
-mod compat;
 mod errors;
 mod faults;
 mod grammar;
 mod oversized;
-mod peer;
 mod resp;
 mod rights;
 mod saved_files;
@@ -16,14 +14,15 @@ mod server;
 mod session;
 mod subscriptions;
 
-use proptest::prelude::*;
-use raft_server::kv::command::Bytes;
-use raft_server::limits::RANGE_PAIRS_MAX;
-use raft_server::protocol::wire::{LineEnd, line, quoting};
-use raft_server::protocol::{CloseReason, Protocol, Reply};
-use server::{
+use self::server::{
     ARGUMENTS_MAX, KEY_BYTES_MAX, LINE_BYTES_MAX, Server, VALUE_BYTES_MAX, replies, transcript,
 };
+use crate::config::limits::RANGE_PAIRS_MAX;
+use crate::kv::bytes::Bytes;
+use crate::kv::reply::Reply;
+use crate::protocol::wire::{LineEnd, quoting};
+use crate::protocol::{CloseReason, Protocol};
+use proptest::prelude::*;
 
 /// The README's first example must work as shown.
 #[test]
@@ -133,7 +132,7 @@ fn an_error_stays_on_its_line() {
         "-ERR unknown command a\\n+OK; type HELP to get started\n"
     );
     let mut output = Vec::new();
-    line::encode(&Reply::no_leader("one\r\ntwo"), LineEnd::Lf, &mut output);
+    Protocol::Line(LineEnd::Lf).encode_into(&Reply::no_leader("one\r\ntwo"), &mut output);
     assert_eq!(output, b"-NOLEADER one??two\n");
 }
 
@@ -321,7 +320,8 @@ fn read_back(encoded: &[u8]) -> Vec<u8> {
 
 fn check_round_trip(value: &[u8]) {
     let mut encoded = Vec::new();
-    Protocol::Line(LineEnd::Lf).encode(&Reply::Value(Bytes::from(value.to_vec())), &mut encoded);
+    Protocol::Line(LineEnd::Lf)
+        .encode_into(&Reply::Value(Bytes::from(value.to_vec())), &mut encoded);
     assert!(std::str::from_utf8(&encoded).is_ok(), "a terminal can show it");
     assert!(encoded[..encoded.len() - 1].iter().all(|byte| !byte.is_ascii_control()));
     assert_eq!(read_back(&encoded), value);

@@ -1,8 +1,8 @@
 //! S88: an oversized request is refused from its headers, before its body has been sent.
 
-use raft_server::protocol::Limits;
+use crate::protocol::Limits;
 
-use crate::Server;
+use super::server::Server;
 
 /// Checks that `headers` alone get TOOBIG, and that the connection works again after `rest`.
 fn assert_refused_early(headers: &str, rest: &str, error: &str) {
@@ -85,7 +85,7 @@ fn a_header_just_above_a_default_limit_is_refused_with_the_name_of_the_setting()
 fn nothing_too_large_for_a_member_of_version_1_is_proposed() {
     let mut server = Server::with_limits(Limits::default());
     let mut call = |words: &[&str]| {
-        server.receive(&crate::server::array(words));
+        server.receive(&super::server::array(words));
         String::from_utf8_lossy(&std::mem::take(&mut server.output)).into_owned()
     };
     let (half, last_offset) = ("x".repeat(8 << 20), ((15 << 20) - 1).to_string());

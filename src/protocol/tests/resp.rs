@@ -1,14 +1,16 @@
 //! Redis clients: arrays in, RESP2 and RESP3 out.
 
+use crate::config::limits::{SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX};
+use crate::kv::bytes::Bytes;
+use crate::kv::reply::Reply;
+use crate::kv::store::Change;
+use crate::protocol::wire::LineEnd;
+use crate::protocol::{CloseReason, Limits, Malformed, Protocol, Session};
 use proptest::prelude::*;
-use raft_server::kv::command::{Bytes, Change};
-use raft_server::limits::{SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX};
-use raft_server::protocol::wire::LineEnd;
-use raft_server::protocol::{CloseReason, Limits, Malformed, Protocol, Reply, Session};
 
 use super::server::{
-    ARGUMENTS_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, Server, VALUE_BYTES_MAX, array, replies,
-    scripts, words,
+    ARGUMENTS_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, Server, VALUE_BYTES_MAX, array, next_request,
+    replies, scripts, words,
 };
 
 /// On one connection, a line gets a line back and an array gets RESP.
@@ -62,15 +64,15 @@ fn any_password_is_accepted_for_the_default_user() {
 fn every_reply_is_encoded_in_all_three_protocols() {
     let bytes = |text: &str| Bytes::from(text.as_bytes());
     let change = |value: Option<&str>| {
-        Reply::Change(Change { index: 15, key: bytes("color"), value: value.map(bytes) })
+        Reply::Change(Box::new(Change { index: 15, key: bytes("color"), value: value.map(bytes) }))
     };
-    let map = || Reply::Map(vec![(Reply::Value(bytes("a")), Reply::Integer(1))]);
+    let map = || Reply::Map(vec![[Reply::Value(bytes("a")), Reply::Integer(1)]]);
     for (reply, line, resp2, resp3) in [
         (Reply::Ok, "+OK\n", "+OK\r\n", "+OK\r\n"),
         (Reply::Text("PONG"), "+PONG\n", "+PONG\r\n", "+PONG\r\n"),
         (Reply::Integer(-5), ":-5\n", ":-5\r\n", ":-5\r\n"),
         (Reply::Nothing, "_\n", "$-1\r\n", "_\r\n"),
-        (Reply::NoList, "_\n", "*-1\r\n", "_\r\n"),
+        (Reply::NullList, "_\n", "*-1\r\n", "_\r\n"),
         (Reply::Value(bytes("")), "+\"\"\n", "$0\r\n\r\n", "$0\r\n\r\n"),
         (Reply::List(vec![]), "*0\n", "*0\r\n", "*0\r\n"),
         (Reply::List(vec![map()]), "*1\n*2\n+a\n:1\n", "*1\r\n*2\r\n$1\r\na\r\n:1\r\n", ""),
@@ -104,7 +106,7 @@ fn every_reply_is_encoded_in_all_three_protocols() {
         ];
         for (protocol, expected) in protocols.into_iter().filter(|(_, text)| !text.is_empty()) {
             let mut output = Vec::new();
-            protocol.encode(&reply, &mut output);
+            protocol.encode_into(&reply, &mut output);
             assert_eq!(String::from_utf8_lossy(&output), expected, "{protocol:?}");
         }
     }
@@ -294,21 +296,21 @@ fn lending_a_buffer_releases_the_memory_of_a_huge_request() {
     let huge = array(&[b"SET".as_slice(), b"k", &[b'x'; VALUE_BYTES_MAX]]);
     let (begin, end) = huge.split_at(100);
     client.push(begin);
-    assert!(client.next().is_none());
+    assert!(next_request(&mut client).is_none());
     client.push(&[end, &words("WATCH k")].concat());
-    assert!(client.next().is_some() && client.next().is_some());
+    assert!(next_request(&mut client).is_some() && next_request(&mut client).is_some());
     assert!(client.held_bytes() > VALUE_BYTES_MAX);
     client.complete_watch(Some((1, vec![true])));
 
     let mut received = b"PING\r\nGET".to_vec();
     client.lend_buffer(&mut received);
-    assert!(client.next().is_some() && client.next().is_none());
+    assert!(next_request(&mut client).is_some() && next_request(&mut client).is_none());
     client.reclaim_buffer(&mut received);
     assert!(received.is_empty() && received.capacity() > 0, "the buffer can be reused");
     let held = client.held_bytes();
     assert!(held < 65 * 1024, "{held}: an idle buffer, and the watched key");
     client.push(b" k\r\n");
-    assert!(client.next().is_some(), "the partial request is completed");
+    assert!(next_request(&mut client).is_some(), "the partial request is completed");
 }
 
 /// A thousand commands in both framings, and their expected replies.

@@ -1,6 +1,6 @@
 //! A file of commands, as editors save it, is read as meant or refused with its cause.
 
-use crate::server::{LINE_BYTES_MAX, Server, array, replies, steps};
+use super::server::{LINE_BYTES_MAX, Server, array, replies, steps};
 
 /// The replies, which must not depend on how the input is fragmented, and the entries written.
 fn run(input: impl AsRef<[u8]>) -> (String, u64) {

@@ -3,12 +3,17 @@
 
 use std::sync::Arc;
 
-use raft_server::kv::cluster::{ClusterVersion, Control};
-use raft_server::kv::command::{Action, Outcome, Proposal, Query, RequestId, Statement};
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::limits::REPLY_BYTES_MAX;
-use raft_server::node::Scripts;
-use raft_server::protocol::{ClientRequest, CloseReason, Incoming, Limits, Reply, Session, Step};
+use crate::config::limits::REPLY_BYTES_MAX;
+use crate::kv::StateMachine;
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::commands::Spec;
+use crate::kv::reply::{ReadResult, Reply};
+use crate::kv::request::{Action, Proposal, Query, RequestId, Statement, encoding};
+use crate::node::Scripts;
+use crate::protocol::commands::table::LISTED;
+use crate::protocol::session::{Incoming, Step};
+use crate::protocol::types::{ClientRequest, ServerCommand};
+use crate::protocol::{CloseReason, Limits, Session};
 
 // Lower than the defaults, so that requests at the limits are quick to build.
 pub const LINE_BYTES_MAX: usize = 64 * 1024;
@@ -34,6 +39,27 @@ pub fn low_limits() -> Limits {
 /// An empty script cache.
 pub fn scripts() -> Arc<Scripts> {
     Arc::default()
+}
+
+/// The rows of the commands that COMMAND lists.
+pub fn specs() -> impl Iterator<Item = &'static Spec> {
+    LISTED.into_iter().map(|command| command.spec())
+}
+
+/// The session's next request, for a server that knows the cluster version and refuses no SELECT.
+pub fn next_request(session: &mut Session) -> Option<Incoming> {
+    let mut incoming = session.next_request(|_| ())?;
+    match incoming.step {
+        Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)) => {
+            return next_request(session);
+        }
+        Step::Execute(ClientRequest::Select(database)) => {
+            session.complete_select(Some(database));
+            incoming.step = Step::Reply(Reply::Ok);
+        }
+        _ => {}
+    }
+    Some(incoming)
 }
 
 pub struct Server {
@@ -68,8 +94,7 @@ impl Server {
     }
 
     pub fn upgrade_to(&mut self, version: ClusterVersion) {
-        let (index, raise) = (self.machine.applied_index() + 1, Control::RaiseVersion(version));
-        self.machine.apply_control(index, 0, &raise, &mut Vec::new());
+        self.machine.apply_next_control(0, &Control::RaiseVersion(version));
         self.session.set_cluster_version(version);
     }
 
@@ -85,28 +110,41 @@ impl Server {
         String::from_utf8_lossy(&std::mem::take(&mut self.output)).into_owned()
     }
 
-    pub fn read(&mut self, statement: &Statement) -> Outcome {
-        self.machine.query(&Query::carrying(statement), 0, self.reply_bytes_max)
+    pub fn read(&mut self, statement: &Statement) -> ReadResult {
+        self.machine.read_as_is(statement, 0, self.reply_bytes_max)
     }
 
     fn propose(&mut self, proposal: Proposal) -> Reply {
         let index = self.machine.applied_index() + 1;
-        let mut bytes = encoding::encode_proposal(proposal, 0);
+        let mut bytes = encoding::encode(&proposal, 0);
         let id = RequestId { server: 1, incarnation: 1, serial: index };
         encoding::tag(&mut bytes, id, index);
-        let outcome = self.machine.apply(index, 0, &bytes, &mut Vec::new()).outcome;
-        outcome.expect("every sequence number is new").into()
+        let applied = self.machine.apply_encoded(index, 0, &bytes, &mut Vec::new());
+        let mut reply = applied.reply.expect("every sequence number is new");
+        if let (Some(mut steps), Reply::List(replies)) =
+            (self.session.take_local_steps(), &mut reply)
+        {
+            while let Some((position, step)) = self.session.run_local_step(&mut steps) {
+                replies[position] = match step {
+                    Step::Reply(reply) => reply,
+                    Step::Execute(request) => self.execute(request),
+                    other => panic!("{other:?} in a transaction"),
+                };
+            }
+        }
+        reply
     }
 
     pub fn receive(&mut self, bytes: &[u8]) {
         self.session.push(bytes);
-        while let Some(incoming) = self.session.next() {
+        while let Some(incoming) = next_request(&mut self.session) {
             self.handle(incoming);
         }
     }
 
     pub fn finish(&mut self) {
-        for incoming in self.session.explain_partial_line().into_iter().chain(self.session.finish())
+        for incoming in
+            self.session.reject_partial_line().into_iter().chain(self.session.end_input())
         {
             self.handle(incoming);
         }
@@ -121,41 +159,38 @@ impl Server {
                 return reason.encode_message(incoming.protocol, &mut self.output);
             }
             Step::Push(pushes) => {
-                let encode = |push| incoming.protocol.encode_push(push, &mut self.output);
+                let encode = |push| incoming.protocol.encode_push_into(push, &mut self.output);
                 return pushes.iter().for_each(encode);
             }
             Step::Execute(request) => self.execute(request),
-            other => panic!("this server cannot handle {other:?}"),
         };
-        incoming.protocol.encode(&reply, &mut self.output);
+        incoming.protocol.encode_into(&reply, &mut self.output);
     }
 
     pub fn execute(&mut self, request: ClientRequest) -> Reply {
         match request {
-            ClientRequest::Read(query) | ClientRequest::StaleRead(query) => {
-                self.machine.query(&query, 0, self.reply_bytes_max).into()
-            }
-            ClientRequest::Quit => Reply::Ok,
-            ClientRequest::MemoryUsage { .. } => Reply::Nothing,
-            ClientRequest::Introspect(_) | ClientRequest::Admin(_) => {
-                Reply::Lines(vec!["fine".into()])
+            ClientRequest::Write(proposal) => self.propose(proposal),
+            ClientRequest::Read(statement) | ClientRequest::StaleRead(statement) => {
+                self.read(&statement).into_reply()
             }
             ClientRequest::Watch { database, keys } => {
-                let outcome = self
-                    .read(&Statement { database, action: Action::Query(Query::Watch { keys }) });
-                self.session.complete_watch(match &outcome {
-                    Outcome::Watched { seen_at, existed } => Some((*seen_at, existed.clone())),
+                let action = Action::Query(Query::Watch { keys });
+                let reply = self.read(&Statement { database, action }).into_reply();
+                self.session.complete_watch(match &reply {
+                    Reply::Watched { seen_at, existed } => Some((*seen_at, existed.to_vec())),
                     _ => None,
                 });
-                outcome.into()
+                reply
             }
-            ClientRequest::WaitIndex { .. } => {
-                self.machine.query(&Query::AppliedIndex, 0, self.reply_bytes_max).into()
+            ClientRequest::WaitIndex { .. } => self.read(&Query::AppliedIndex.into()).into_reply(),
+            ClientRequest::MemoryUsage { .. } => Reply::Nothing,
+            ClientRequest::Select(database) => {
+                self.session.complete_select(Some(database));
+                Reply::Ok
             }
-            ClientRequest::Feed { .. } => Reply::Ok,
-            ClientRequest::Write(write) => self.propose(write.into()),
-            ClientRequest::Propose(proposal) => self.propose(proposal),
-            ClientRequest::Evaluate { statement, .. } => self.read(&statement).into(),
+            ClientRequest::Server(ServerCommand::Feed { .. } | ServerCommand::Track(_))
+            | ClientRequest::Quit => Reply::Ok,
+            ClientRequest::Server(_) => Reply::Lines(vec!["fine".into()]),
             other => panic!("this server cannot execute {other:?}"),
         }
     }
@@ -206,9 +241,9 @@ pub fn steps(input: impl AsRef<[u8]>) -> Vec<Step> {
     let mut session = Session::new(7, String::new(), low_limits(), scripts());
     session.push(input.as_ref());
     let mut found = Vec::new();
-    while let Some(incoming) = session.next() {
+    while let Some(incoming) = next_request(&mut session) {
         found.push(incoming.step);
     }
-    found.extend(session.finish().map(|incoming| incoming.step));
+    found.extend(session.end_input().map(|incoming| incoming.step));
     found
 }

@@ -1,14 +1,17 @@
 //! The state of a connection: protocol, name, transaction, watched keys and feed.
 
-use raft_server::kv::cluster::ClusterVersion;
-use raft_server::kv::command::{Bytes, Command, Database, Operation, Query, Watch, Write};
-use raft_server::protocol::{
-    ClientRequest, InvalidRequest, Limits, Protocol, Reply, Session, Step, commands,
-};
+use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::database::Database;
+use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::request::{Command, Proposal, Query, Statement, Watch};
+use crate::protocol::session::Step;
+use crate::protocol::types::{ClientRequest, ServerCommand};
+use crate::protocol::{Limits, Protocol, Session};
 
 use super::server::{
-    Server, TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX, array, low_limits, replies, scripts,
-    steps, transcript, words,
+    Server, TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX, array, low_limits, next_request,
+    replies, scripts, specs, steps, transcript, words,
 };
 
 fn bytes(text: &str) -> Bytes {
@@ -17,7 +20,7 @@ fn bytes(text: &str) -> Bytes {
 
 fn next(session: &mut Session, typed: &str) -> Step {
     session.push(typed.as_bytes());
-    session.next().expect("a whole line").step
+    next_request(session).expect("a whole line").step
 }
 
 fn session() -> Session {
@@ -27,7 +30,7 @@ fn session() -> Session {
 fn encoded(input: &Step) -> String {
     let Step::Reply(reply) = input else { panic!("a reply, and not {input:?}") };
     let mut output = Vec::new();
-    Protocol::Resp2.encode(reply, &mut output);
+    Protocol::Resp2.encode_into(reply, &mut output);
     String::from_utf8(output).expect("text")
 }
 
@@ -37,7 +40,7 @@ fn client_reply_suppresses_the_right_replies() {
     let mut client = session();
     let mut gets_reply = |typed: &str| {
         client.push(typed.as_bytes());
-        client.next().expect("a whole line").protocol != Protocol::Silence
+        next_request(&mut client).expect("a whole line").protocol != Protocol::Silence
     };
     for (typed, expected) in [
         ("CLIENT REPLY SKIP\n", false),
@@ -75,19 +78,19 @@ fn exec_is_one_write_with_what_watch_saw() {
         assert_eq!(encoded(&next(&mut client, typed)), expected);
     }
     let watch = |key, seen_at, existed| Watch { key: bytes(key), seen_at, existed };
-    let expected = Write::Transaction {
-        watches: vec![watch("a", 5, true), watch("b", 5, false), watch("c", 9, true)],
-        operations: vec![
-            Operation::Command(Command::Increment { key: bytes("n"), delta: 1 }),
-            Operation::Query(Query::Get { key: bytes("a") }),
+    let expected = Proposal::transaction(
+        vec![watch("a", 5, true), watch("b", 5, false), watch("c", 9, true)],
+        vec![
+            Command::Increment { key: bytes("n"), delta: 1 }.into(),
+            Query::Get { key: bytes("a") }.into(),
         ],
-    };
+    );
     assert_eq!(next(&mut client, "EXEC\n"), Step::Execute(ClientRequest::Write(expected)));
 
     // EXEC clears the watches.
     next(&mut client, "MULTI\n");
     next(&mut client, "INCR n\n");
-    let Step::Execute(ClientRequest::Write(Write::Transaction { watches, .. })) =
+    let Step::Execute(ClientRequest::Write(Proposal::Transaction { watches, .. })) =
         next(&mut client, "EXEC\n")
     else {
         panic!("a transaction")
@@ -103,10 +106,10 @@ fn watches_end_with_unwatch_discard_and_reset() {
         next(&mut client, "WATCH a\n");
         client.complete_watch(Some((5, vec![true])));
         client.push(ending.as_bytes());
-        while client.next().is_some() {}
+        while next_request(&mut client).is_some() {}
         next(&mut client, "MULTI\n");
         next(&mut client, "GET a\n");
-        let Step::Execute(ClientRequest::Write(Write::Transaction { watches, .. })) =
+        let Step::Execute(ClientRequest::Write(Proposal::Transaction { watches, .. })) =
             next(&mut client, "EXEC\n")
         else {
             panic!("a transaction")
@@ -167,10 +170,9 @@ fn an_error_in_the_queue_discards_the_transaction() {
         "nonsense",
         "GET",
         "SET k v XX NX",
-        "STATUS",
-        "CLIENT ID",
+        "RAFT SNAPSHOT",
+        "MONITOR",
         "HELLO 3",
-        "HELP",
         "FEED x",
         "GET k STALE",
         "ONCE me 1 INCR n",
@@ -250,22 +252,23 @@ fn the_queue_is_bounded() {
         input.extend(words("EXEC"));
         steps(input).pop()
     };
-    let Some(Step::Execute(ClientRequest::Write(Write::Transaction { operations, .. }))) =
+    let Some(Step::Execute(ClientRequest::Write(Proposal::Transaction { statements, .. }))) =
         exec(TRANSACTION_COMMANDS_MAX)
     else {
         panic!("a transaction of full size")
     };
-    assert_eq!(operations.len(), TRANSACTION_COMMANDS_MAX);
+    assert_eq!(statements.len(), TRANSACTION_COMMANDS_MAX);
     assert!(encoded(&exec(TRANSACTION_COMMANDS_MAX + 1).expect("EXEC")).starts_with("-EXECABORT"));
 
-    let weight = Command::set(bytes("k"), Bytes::default(), Default::default()).bytes();
+    let weight =
+        Statement::from(Command::set(bytes("k"), Bytes::default(), Default::default())).bytes();
     for (above, expected) in [(0, "+QUEUED\r\n"), (1, "-TOOBIG bytes of queued commands: 1048577")]
     {
         let mut client = session();
         next(&mut client, "MULTI\n");
         let value = vec![b'x'; TRANSACTION_BYTES_MAX - weight + above];
         client.push(&array(&[b"SET".as_slice(), b"k", &value]));
-        let reply = encoded(&client.next().expect("a whole array").step);
+        let reply = encoded(&next_request(&mut client).expect("a whole array").step);
         assert!(reply.starts_with(expected), "{reply}");
         assert_eq!(client.held_bytes() > TRANSACTION_BYTES_MAX, above == 0, "freed when refused");
     }
@@ -292,14 +295,14 @@ fn after_feed_only_ping_and_quit_are_accepted() {
 
     let refused = "-ERR FEED needs RESP3, which has push messages: send HELLO 3 first\r\n:0\r\n";
     assert_eq!(replies([words("FEED x"), words("DBSIZE")].concat()), refused);
-    let feed = ClientRequest::Feed {
+    let feed = ServerCommand::Feed {
         database: Database::FIRST,
         prefix: bytes("x"),
         from: None,
         progress_ms: None,
     };
     let result = steps([words("HELLO 3"), words("FEED x")].concat());
-    assert_eq!(result[1], Step::Execute(feed));
+    assert_eq!(result[1], Step::Execute(ClientRequest::Server(feed)));
 }
 
 /// CLIENT, READONLY, SELECT, RESET: what clients send when they connect.
@@ -316,9 +319,6 @@ fn connection_setup_commands_are_accepted() {
         -ERR Client names cannot contain spaces, newlines or special characters.
         > CLIENT ID
         :7
-        > CLIENT INFO
-        *1
-        +id=7 addr=127.0.0.1:5000 name=teacher resp=1
         > CLIENT SETINFO LIB-NAME redis-py
         +OK
         > client setinfo lib-ver 5.2.0
@@ -351,7 +351,7 @@ fn connection_setup_commands_are_accepted() {
 /// COMMAND has the shape that redis-cli and client libraries read.
 #[test]
 fn command_describes_the_table() {
-    let count = commands::COMMANDS.len();
+    let count = specs().count();
     assert_eq!(replies(words("COMMAND COUNT")), format!(":{count}\r\n"));
     assert!(
         replies(words("COMMAND")).starts_with(&format!("*{count}\r\n*10\r\n$3\r\nget\r\n:-2\r\n"))
@@ -394,7 +394,7 @@ fn repeated_names_cannot_make_a_description_of_unlimited_size() {
             let request = format!("COMMAND {subcommand}{}\n", " get".repeat(names));
             let Step::Reply(reply) = next(&mut session, &request) else { panic!("no reply") };
             let mut encoded = Vec::new();
-            Protocol::Resp2.encode(&reply, &mut encoded);
+            Protocol::Resp2.encode_into(&reply, &mut encoded);
             assert_eq!(String::from_utf8_lossy(&encoded[..start.len()]), start);
         }
     }
@@ -427,7 +427,7 @@ fn help_covers_every_command_and_error_kind() {
     }
     assert!(help.lines().all(|line| line.len() <= 132), "{help}");
     assert!(!help.contains("+\""), "nothing needs quotes");
-    for spec in commands::COMMANDS {
+    for spec in specs() {
         let mut listed = help.lines().filter_map(|line| line.strip_prefix("+  "));
         assert!(listed.any(|line| line.split(' ').any(|it| it == spec.name)), "{}", spec.name);
         let more = replies(format!("HELP {}\n", spec.name));
@@ -444,7 +444,7 @@ fn help_covers_every_command_and_error_kind() {
 #[test]
 fn the_examples_in_help_are_valid_commands() {
     let mut examples = 0;
-    for spec in commands::COMMANDS {
+    for spec in specs() {
         let more = replies(format!("HELP {}\n", spec.name));
         for example in more.lines().filter_map(|line| line.strip_prefix("+Example: ")) {
             let mut client = session();
@@ -470,7 +470,7 @@ fn a_watch_that_was_too_big_fails_the_next_exec() {
     for watch in [format!("WATCH ok {long}\n").into_bytes(), array(&many)] {
         let mut client = session();
         client.push(&watch);
-        let refused = client.next().expect("a whole request").step;
+        let refused = next_request(&mut client).expect("a whole request").step;
         assert!(encoded(&refused).starts_with("-TOOBIG"), "{refused:?}");
         for typed in ["MULTI\n", "SET k v\n"] {
             next(&mut client, typed);
@@ -487,7 +487,10 @@ fn a_watch_that_was_too_big_fails_the_next_exec() {
 #[test]
 fn a_refused_feed_leaves_the_connection_as_it_was() {
     let mut client = session();
-    assert!(matches!(next(&mut client, "FEED a\n"), Step::Execute(ClientRequest::Feed { .. })));
+    assert!(matches!(
+        next(&mut client, "FEED a\n"),
+        Step::Execute(ClientRequest::Server(ServerCommand::Feed { .. }))
+    ));
     client.cancel_feed();
     assert!(matches!(next(&mut client, "GET a\n"), Step::Execute(ClientRequest::Read(_))));
 }

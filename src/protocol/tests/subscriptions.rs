@@ -1,7 +1,9 @@
 //! SUBSCRIBE and its relatives, and the syntax of SENTINEL and CLUSTER.
 
-use raft_server::limits::{CHANNEL_BYTES_MAX, SENTINEL_PATTERNS_MAX};
-use raft_server::protocol::{ClientRequest, ClusterQuery, Introspection, Step, TopologyQuery};
+use crate::config::limits::{CHANNEL_BYTES_MAX, SENTINEL_PATTERNS_MAX};
+use crate::protocol::session::Step;
+use crate::protocol::types::{ClientRequest, ServerCommand};
+use crate::protocol::{ClusterQuery, Introspection, TopologyQuery};
 
 use super::server::{Server, replies, steps, words};
 
@@ -12,8 +14,8 @@ fn call(server: &mut Server, request: &str) -> String {
 }
 
 fn publish(server: &mut Server, channel: &str) -> String {
-    if let Some((pushes, protocol)) = server.session.pushes_for(channel.as_bytes(), b"m") {
-        pushes.iter().for_each(|push| protocol.encode_push(push, &mut server.output));
+    if let Some((pushes, protocol)) = server.session.sentinel_pushes(channel.as_bytes(), b"m") {
+        pushes.iter().for_each(|push| protocol.encode_push_into(push, &mut server.output));
     }
     take_output(server)
 }
@@ -95,7 +97,7 @@ fn a_key_has_the_hash_slot_that_redis_gives_it() {
         [("123456789", 12739), ("foo", 12182), ("a{foo}{b}", 12182), ("{}foo", 9500), ("\"\"", 0)]
     {
         let query = Introspection::Topology(TopologyQuery::Cluster(ClusterQuery::KeySlot(slot)));
-        let expected = Step::Execute(ClientRequest::Introspect(query));
+        let expected = Step::Execute(ClientRequest::Server(ServerCommand::Introspect(query)));
         assert_eq!(steps(format!("CLUSTER KEYSLOT {key}\n")), [expected], "{key}");
     }
 }

@@ -173,7 +173,10 @@ pub(crate) fn check_recovered_users(server: &Server, snapshot: &StateMachine) ->
     for entry in log.slice(log.base().index.next(), usize::MAX) {
         let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
         match &entry.payload {
-            Payload::Command(it) => drop(state.apply(index, timestamp_ms, &it.0, &mut Vec::new())),
+            Payload::Command(it) => {
+                let body = encoding::decode_committed(index, &it.0);
+                state.apply_body(index, timestamp_ms, body, &mut Vec::new());
+            }
             _ => state.apply_noop(index, timestamp_ms, &mut Vec::new()),
         }
     }

@@ -1,33 +1,31 @@
 //! The frame codec: the reader returns the encoded frames however their bytes are split, and
 //! rejects invalid input (S56, S57).
 
-use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
-use raft_server::kv::encoding;
-use raft_server::limits::{APPEND_BYTES_MAX, FORWARD_BYTES_MAX, FRAME_BYTES_MAX};
-use raft_server::raft::message::{
+use crate::config::limits::{APPEND_BYTES_MAX, FORWARD_BYTES_MAX, FRAME_BYTES_MAX};
+use crate::kv::request::encoding;
+use crate::raft::message::{
     AppendEntries, AppendEntriesReply, HeartbeatSeq, Message, Mismatch, PreVoteReply,
 };
-use raft_server::raft::types::{
-    Command, Entry, EntryId, Index, NUMBER_MAX, Payload, Term, Timestamp,
-};
-use raft_server::transport::frame::{Frame, FrameError, FrameReader};
+use crate::raft::types::{Command, Entry, EntryId, Index, NUMBER_MAX, Payload, Term, Timestamp};
+use crate::server::gateway::message::{MessageBatch, PeerMessage, ReadRequestId};
+use crate::transport::frame::{FrameError, FrameReader};
 
 /// Length of a frame's header, in bytes.
 const HEADER_BYTES: usize = 12;
 
-fn encoded(frame: &Frame) -> Vec<u8> {
+fn encoded(frame: &MessageBatch) -> Vec<u8> {
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
     bytes
 }
 
 /// A frame that is identified by its term, with one message of each kind.
-fn frame(term: u64) -> Frame {
+fn frame(term: u64) -> MessageBatch {
     let reply = PreVoteReply { term: Term(term), granted: true, leader_heard: false };
     let question = ReadRequestId { incarnation: 3, serial: term };
-    Frame {
+    MessageBatch {
         raft: vec![Message::PreVoteReply(reply)],
-        gateway: vec![GatewayMessage::ReadQuestion { question }],
+        gateway: vec![PeerMessage::ReadQuestion { question }],
     }
 }
 
@@ -48,7 +46,7 @@ fn claiming(length: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Reads everything, in parts that end at these positions.
-fn read(bytes: &[u8], ends: &[usize]) -> Result<Vec<Frame>, FrameError> {
+fn read(bytes: &[u8], ends: &[usize]) -> Result<Vec<MessageBatch>, FrameError> {
     let mut reader = FrameReader::default();
     let mut frames = Vec::new();
     let mut start = 0;
@@ -56,7 +54,7 @@ fn read(bytes: &[u8], ends: &[usize]) -> Result<Vec<Frame>, FrameError> {
         let mut part = &bytes[start..end];
         while !part.is_empty() {
             reader.read_from(&mut part).expect("memory can be read");
-            while let Some(frame) = reader.next_frame()? {
+            while let Some(frame) = reader.next_batch()? {
                 frames.push(frame);
             }
         }
@@ -134,7 +132,7 @@ fn hostile_payloads_are_undecodable() {
         let expected = Err(FrameError::Undecodable(payload.len()));
         assert_eq!(read(&with_header(&payload), &[]), expected, "{payload:?}");
     }
-    assert_eq!(read(&with_header(&[0, 0]), &[]), Ok(vec![Frame::default()]), "harmless");
+    assert_eq!(read(&with_header(&[0, 0]), &[]), Ok(vec![MessageBatch::default()]), "harmless");
 }
 
 /// S93: a message that would break the core's arithmetic is refused with its frame.
@@ -162,7 +160,7 @@ fn entries(command: &Command, count: usize) -> Vec<Entry> {
 
 /// More than one `take_messages` can return: replies of each kind, a full AppendEntries and a full
 /// Forward.
-fn largest_frame(entries: Vec<Entry>, commands: Vec<Command>) -> Frame {
+fn largest_frame(entries: Vec<Entry>, commands: Vec<Command>) -> MessageBatch {
     let far = EntryId { term: Term(NUMBER_MAX), index: Index(NUMBER_MAX) };
     let last = entries.last().map_or(far, |entry| entry.id);
     let prev = EntryId { index: Index(last.index.0 - entries.len() as u64), ..last };
@@ -175,11 +173,11 @@ fn largest_frame(entries: Vec<Entry>, commands: Vec<Command>) -> Frame {
     let (term, leader_commit, round) = (far.term, far.index, HeartbeatSeq(NUMBER_MAX));
     let append = AppendEntries { term, prev, entries, leader_commit, round };
     let (incarnation, attempt, part) = (u64::MAX, u64::MAX, u64::MAX);
-    let forward = GatewayMessage::Forward { incarnation, attempt, part, commands };
+    let forward = PeerMessage::Forward { incarnation, attempt, part, commands };
     let question = ReadRequestId { incarnation, serial: u64::MAX };
-    let mut gateway = vec![GatewayMessage::ReadRefused { question }; 10_000];
+    let mut gateway = vec![PeerMessage::ReadRefused { question }; 10_000];
     gateway.push(forward);
-    Frame {
+    MessageBatch {
         raft: vec![Message::AppendEntriesReply(reply), Message::AppendEntries(append)],
         gateway,
     }
@@ -220,11 +218,11 @@ fn an_entrys_counted_size_bounds_its_encoded_size() {
 #[test]
 fn an_oversized_frame_is_split_in_order() {
     let question = |serial| ReadRequestId { incarnation: u64::MAX, serial: u64::MAX - serial };
-    let refused = |serial| GatewayMessage::ReadRefused { question: question(serial) };
+    let refused = |serial| PeerMessage::ReadRefused { question: question(serial) };
     let command = largest_command();
     let forward = |part| {
         let commands = vec![command.clone()];
-        GatewayMessage::Forward { incarnation: 1, attempt: 1, part, commands }
+        PeerMessage::Forward { incarnation: 1, attempt: 1, part, commands }
     };
     let mut sent = frame(1);
     sent.gateway.extend((0..6).map(forward));
@@ -232,7 +230,7 @@ fn an_oversized_frame_is_split_in_order() {
 
     let frames = read(&encoded(&sent), &[]).expect("good frames");
     assert!(frames.len() > 1);
-    assert!(!frames.iter().any(Frame::is_empty));
+    assert!(!frames.iter().any(MessageBatch::is_empty));
     let raft: Vec<_> = frames.iter().flat_map(|frame| frame.raft.clone()).collect();
     let gateway: Vec<_> = frames.iter().flat_map(|frame| frame.gateway.clone()).collect();
     assert!(raft == sent.raft && gateway == sent.gateway, "the same messages, in order");
@@ -240,5 +238,5 @@ fn an_oversized_frame_is_split_in_order() {
 
 #[test]
 fn an_empty_frame_is_not_sent() {
-    assert!(encoded(&Frame::default()).is_empty());
+    assert!(encoded(&MessageBatch::default()).is_empty());
 }

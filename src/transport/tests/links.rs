@@ -6,18 +6,17 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use raft_server::limits::{
+use crate::config::limits::{
     CLUSTER_ID_BYTES_MAX, CLUSTER_NAME_BYTES_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN,
 };
-use raft_server::raft::message::{Message, PreVoteReply};
-use raft_server::raft::types::{ServerId, Term};
-use raft_server::transport::dial::{Backoff, CONNECT_TIMEOUT, DialError, connect_timeout, dial};
-use raft_server::transport::frame::Frame;
-use raft_server::transport::handshake::{
-    self, HandshakeError, Identity, PeerHistory, Refusal, Run,
-};
-use raft_server::transport::link::{PeerLink, Sent};
-use raft_server::transport::listener::{Accepted, Inbound, Listener, ReceiveError, accept_peer};
+use crate::raft::message::{Message, PreVoteReply};
+use crate::raft::types::{ServerId, Term};
+use crate::server::gateway::message::MessageBatch;
+use crate::transport::dial::{Backoff, CONNECT_TIMEOUT, DialError, connect_timeout, dial};
+use crate::transport::handshake::{self, HandshakeError, Identity, PeerHistory, Refusal, Run};
+use crate::transport::link::{PeerLink, Sent};
+use crate::transport::listener::{Accepted, Inbound, Listener, ReceiveError, accept_peer};
+use crate::transport::socket::receive_nonblocking;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use socket2::SockRef;
 
@@ -40,9 +39,9 @@ fn identity(cluster: &str, server: u32) -> Identity {
 }
 
 /// A frame that is identified by its term.
-fn frame(term: u64) -> Frame {
+fn frame(term: u64) -> MessageBatch {
     let reply = PreVoteReply { term: Term(term), granted: true, leader_heard: false };
-    Frame { raft: vec![Message::PreVoteReply(reply)], gateway: vec![] }
+    MessageBatch { raft: vec![Message::PreVoteReply(reply)], gateway: vec![] }
 }
 
 fn listener() -> (Listener, String) {
@@ -101,8 +100,8 @@ fn linked() -> (PeerLink, Inbound) {
     (link, inbound.expect("the handshake succeeds"))
 }
 
-fn send(link: &PeerLink, frame: &Frame) -> Sent {
-    link.lock_if_up().expect("the link is up").send(frame)
+fn send(link: &PeerLink, frame: &MessageBatch) -> Sent {
+    link.lock_if_up().expect("the link is up").send_batch(frame)
 }
 
 /// Waits for a condition, with a bound.
@@ -125,7 +124,7 @@ fn a_vanished_host_is_detected() {
     #[cfg(target_os = "linux")]
     assert_eq!(
         socket.tcp_user_timeout().expect("the option can be read"),
-        Some(Duration::from_millis(raft_server::limits::LINK_UNACKED_MS_MAX)),
+        Some(Duration::from_millis(crate::config::limits::LINK_UNACKED_MS_MAX)),
         "while data is unacknowledged"
     );
 }
@@ -540,10 +539,14 @@ fn a_frame_crosses_a_link() {
     drop(stream);
 }
 
+fn receive(inbound: &mut Inbound) -> Result<Option<MessageBatch>, ReceiveError> {
+    inbound.receive_within(None).expect("there is no timeout")
+}
+
 /// The next complete frames, as one.
-fn next(inbound: &mut Inbound) -> Result<Frame, ReceiveError> {
+fn next(inbound: &mut Inbound) -> Result<MessageBatch, ReceiveError> {
     loop {
-        if let Some(frame) = inbound.receive().transpose() {
+        if let Some(frame) = receive(inbound).transpose() {
             return frame;
         }
     }
@@ -562,7 +565,7 @@ fn a_partial_frame_wakes_the_reader() {
     frame(7).encode(&mut bytes);
     let (first, rest) = bytes.split_at(bytes.len() / 2);
     stream.write_all(first).expect("the peer is reading");
-    assert_eq!(inbound.receive().expect("it is open"), None);
+    assert_eq!(receive(&mut inbound).expect("it is open"), None);
     stream.write_all(rest).expect("the peer is reading");
     assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
 }
@@ -571,7 +574,7 @@ fn a_partial_frame_wakes_the_reader() {
 #[test]
 fn a_nonblocking_receive_does_not_wait() {
     let (link, mut inbound) = linked();
-    assert!(inbound.receive_nonblocking().expect("it is open").is_none());
+    assert!(inbound.receive_with(receive_nonblocking).expect("it is open").is_none());
     assert!(matches!(send(&link, &frame(7)), Sent::All));
     assert_eq!(poll_for_frame(&mut inbound).expect("a frame"), frame(7));
     drop(link);
@@ -579,10 +582,10 @@ fn a_nonblocking_receive_does_not_wait() {
 }
 
 /// Bytes take a moment to cross even the loopback interface.
-fn poll_for_frame(inbound: &mut Inbound) -> Result<Frame, ReceiveError> {
+fn poll_for_frame(inbound: &mut Inbound) -> Result<MessageBatch, ReceiveError> {
     let since = Instant::now();
     loop {
-        if let Some(found) = inbound.receive_nonblocking().transpose() {
+        if let Some(found) = inbound.receive_with(receive_nonblocking).transpose() {
             return found;
         }
         assert!(since.elapsed() < Duration::from_secs(60), "nothing arrives");
@@ -624,8 +627,8 @@ fn a_link_recovers_after_the_peer_restarts() {
 }
 
 /// A frame that is recognisable and large enough to fill a socket soon.
-fn large_frame(term: u64) -> Frame {
-    Frame { raft: vec![frame(term).raft.remove(0); 100_000], gateway: vec![] }
+fn large_frame(term: u64) -> MessageBatch {
+    MessageBatch { raft: vec![frame(term).raft.remove(0); 100_000], gateway: vec![] }
 }
 
 /// Sends until the socket takes no more; returns the term of the last frame.
@@ -662,7 +665,7 @@ fn the_remainder_of_a_partial_send_follows_in_order() {
             assert!(since.elapsed() < TIMEOUT, "the peer reads");
         }
         assert!(!wire.has_remainder());
-        assert!(matches!(wire.send_blocking(&large_frame(last + 1)), Sent::All | Sent::Rest));
+        assert!(matches!(wire.send_batch_blocking(&large_frame(last + 1)), Sent::All | Sent::Rest));
         while wire.has_remainder() {
             assert!(matches!(wire.finish_blocking(), Sent::All | Sent::Rest));
         }
@@ -794,7 +797,8 @@ fn without_descriptors_connections_are_refused_and_nothing_spins() {
         return in_shortage();
     }
     let this = std::env::current_exe().expect("a test knows where it is");
-    let name = "peer::transport::without_descriptors_connections_are_refused_and_nothing_spins";
+    let name =
+        "transport::tests::links::without_descriptors_connections_are_refused_and_nothing_spins";
     let output = std::process::Command::new(this)
         .args(["--exact", name, "--nocapture"])
         .env(SHORTAGE_CHILD, "1")

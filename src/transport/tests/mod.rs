@@ -1,5 +1,5 @@
 //! The protocol between servers.
 
 mod frames;
-mod transport;
+mod links;
 mod verdicts;

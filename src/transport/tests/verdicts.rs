@@ -5,8 +5,8 @@ use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use raft_server::raft::types::ServerId;
-use raft_server::transport::handshake::{
+use crate::raft::types::ServerId;
+use crate::transport::handshake::{
     self, ClusterVersions, Identity, PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing, Verdict,
 };
 

@@ -1,11 +1,20 @@
-//! The rights of users on a real server. `tests/protocol/rights` has the details of each check.
+//! The rights of users on a real server. `src/protocol/tests/rights` has each check in detail.
 
-#[path = "../../protocol/rights/examples.rs"]
+#[path = "../../../src/protocol/tests/rights/examples.rs"]
 mod examples;
 
 use examples::{Example, USERS, load_script};
+use raft_server::protocol::commands::{COMMANDS, Category};
 
 use crate::support::{Cluster, Connection};
+
+/// The name, the usage and whether it writes, for each command that `examples` derives examples of.
+fn commands_on_collections() -> impl Iterator<Item = (&'static str, &'static str, bool)> {
+    use Category::{Bitmap, Hash, List, Set, SortedSet};
+    let rows =
+        COMMANDS.iter().filter(|it| [Hash, List, Set, SortedSet, Bitmap].contains(&it.category));
+    rows.map(|it| (it.name, it.arguments, it.writes))
+}
 
 /// A server with a password. The users have none, so that connecting as one takes no slow hash.
 fn start(users: &[(&str, &str)]) -> (Cluster, Connection) {

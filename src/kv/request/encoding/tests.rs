@@ -14,12 +14,17 @@ fn any_bytes() -> BoxedStrategy<Bytes> {
     proptest::collection::vec(any::<u8>(), 0..6).prop_map(Bytes::from).boxed()
 }
 
+fn any_write() -> impl Strategy<Value = Write> {
+    let released = |it| Proposal::from(it).into_write().expect("cluster version 1 has it");
+    write_of(any_bytes(), any_bytes()).prop_map(released)
+}
+
 const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, serial: 9 };
 
 proptest! {
     /// Every server applies the write that the gateway tagged.
     #[test]
-    fn a_tagged_write_round_trips(write in write_of(any_bytes(), any_bytes())) {
+    fn a_tagged_write_round_trips(write in any_write()) {
         let mut bytes = encode(&write);
         prop_assert!(bytes.len() <= HEADER_BYTES + write.bytes());
         prop_assert_eq!(check(&bytes), Err(DecodeError::Header { serial: 0, floor: 0 }));
@@ -55,7 +60,7 @@ proptest! {
     /// A revision changes nothing that the gateway and the fast paths learn from a write.
     #[test]
     fn a_revision_precedes_the_write(
-        write in write_of(any_bytes(), any_bytes()),
+        write in any_write(),
         number in 1..u64::MAX,
     ) {
         prop_assert_eq!(encode_as(&write, 0), encode(&write));

@@ -6,8 +6,8 @@ use crate::config::limits::{
 };
 use crate::kv::snapshot::{self, Restore};
 
-fn count(server: &mut Server, client: &str, sequence: u64) -> Outcome {
-    server.write(Write::once(bytes(client), sequence, increment(client)))
+fn count(server: &mut Server, client: &str, sequence: u64) -> Reply {
+    server.write(Proposal::once(bytes(client), sequence, increment(client)))
 }
 
 fn evict_by_time(server: &mut Server) {
@@ -16,8 +16,8 @@ fn evict_by_time(server: &mut Server) {
 
 fn evict_by_clients(server: &mut Server) {
     for number in 0..ONCE_CLIENTS_MAX {
-        let outcome = server.write(Write::once(bytes(&number.to_string()), 1, delete("absent")));
-        assert_eq!(outcome, Outcome::Integer(0));
+        let outcome = server.write(Proposal::once(bytes(&number.to_string()), 1, delete("absent")));
+        assert_eq!(outcome, Reply::Integer(0));
     }
 }
 
@@ -26,7 +26,7 @@ fn evict_by_bytes(server: &mut Server) {
     server.write(set("large", &"x".repeat(value_bytes)));
     for number in 0..ONCE_BYTES_MAX / value_bytes {
         let read = Command::GetAndExpire { key: bytes("large"), expiry: Expiry::Keep };
-        server.write(Write::once(bytes(&number.to_string()), 1, read));
+        server.write(Proposal::once(bytes(&number.to_string()), 1, read));
     }
 }
 
@@ -46,17 +46,26 @@ fn an_evicted_client_repeats_nothing_and_can_continue() {
         evict(&mut server);
         restart_from_snapshot(&mut server);
         for sequence in 1..=3 {
-            assert_eq!(count(&mut server, "ana", sequence), Outcome::OnceForgotten { last: 3 });
+            assert_eq!(
+                count(&mut server, "ana", sequence),
+                Reply::from(Unknown::OnceForgotten { last: 3 })
+            );
         }
-        assert_eq!(count(&mut server, "ana", 5), Outcome::OnceGap { expected: 4 });
-        assert_eq!(count(&mut server, "bob", 2), Outcome::OnceUnknownClient);
-        assert_eq!(count(&mut server, "bob", 1), Outcome::Integer(1));
+        assert_eq!(
+            count(&mut server, "ana", 5),
+            Reply::from(InvalidRequest::OnceGap { expected: 4 })
+        );
+        assert_eq!(count(&mut server, "bob", 2), Reply::from(Unknown::OnceUnknownClient));
+        assert_eq!(count(&mut server, "bob", 1), Reply::Integer(1));
         for _ in 0..2 {
-            assert_eq!(count(&mut server, "ana", 4), Outcome::Integer(4));
-            assert_eq!(count(&mut server, "ana", 1), Outcome::OnceForgotten { last: 4 });
+            assert_eq!(count(&mut server, "ana", 4), Reply::Integer(4));
+            assert_eq!(
+                count(&mut server, "ana", 1),
+                Reply::from(Unknown::OnceForgotten { last: 4 })
+            );
         }
         evict_by_time(&mut server);
-        assert_eq!(count(&mut server, "ana", 4), Outcome::OnceForgotten { last: 4 });
+        assert_eq!(count(&mut server, "ana", 4), Reply::from(Unknown::OnceForgotten { last: 4 }));
     }
 }
 
@@ -64,7 +73,7 @@ fn an_evicted_client_repeats_nothing_and_can_continue() {
 fn evicted_clients_are_part_of_the_state_hash() {
     let hashes = ["ana", "bob"].map(|client| {
         let mut server = Server::at_version_6();
-        server.write(Write::once(bytes(client), 1, delete("absent")));
+        server.write(Proposal::once(bytes(client), 1, delete("absent")));
         evict_by_time(&mut server);
         server.machine.state_hash()
     });
@@ -77,5 +86,5 @@ fn at_version_1_an_evicted_client_looks_new() {
     let mut server = Server::default();
     count(&mut server, "ana", 1);
     evict_by_time(&mut server);
-    assert_eq!(count(&mut server, "ana", 1), Outcome::Integer(2));
+    assert_eq!(count(&mut server, "ana", 1), Reply::Integer(2));
 }

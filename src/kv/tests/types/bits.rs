@@ -111,8 +111,8 @@ fn a_string_grows_only_up_to_the_limit_and_keeps_its_deadline() {
     Client { value_bytes_max: 2, ..Client::new() }.check(
         "
         SETBIT s 15 1 => :0
-        SETBIT s 16 0 => -TooBig { bytes: 3, bytes_max: 2 }
-        BITFIELD s SET u8 0 1 SET u8 9 0 => -TooBig { bytes: 3, bytes_max: 2 }
+        SETBIT s 16 0 => -ValueTooBig { bytes: 3, bytes_max: 2 }
+        BITFIELD s SET u8 0 1 SET u8 9 0 => -ValueTooBig { bytes: 3, bytes_max: 2 }
         BITCOUNT s => :1
         SET long abc PX 1000
         SETBIT long 23 0 => :1
@@ -152,7 +152,7 @@ fn long_strings_are_charged_to_the_budget() {
     client.check("SETBIT s 99999 1");
     for (budget, error, lines) in [
         ([9, 99, 99_999], "-TooMany", "BITCOUNT s,BITPOS s 1,BITOP NOT d s"),
-        ([999, 99, 99], "-TooBig", "BITOP NOT d s,SETBIT d 999 1"),
+        ([999, 99, 99], "-CreatesTooMuch", "BITOP NOT d s,SETBIT d 999 1"),
     ] {
         for line in lines.split(',') {
             let outcome = client.run_within(budget, line);

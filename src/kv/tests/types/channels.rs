@@ -2,7 +2,7 @@
 
 use super::{Client, render};
 use crate::config::limits::QUERY_WORK_MAX;
-use crate::kv::command::*;
+use crate::kv::tests::prelude::*;
 use crate::kv::tests::snapshot::round_trip;
 
 /// Two servers with subscribers of each kind.
@@ -82,7 +82,7 @@ fn patterns_and_messages_count_against_the_budget() {
     client.events.clear();
     let publish = format!("PUBLISH {letters}{letters} m");
     assert!(client.run_within([10_000, 0, 10_000], &publish).starts_with("-TooMany"));
-    assert!(client.run_within([100_000, 0, 2000], &publish).starts_with("-TooBig"));
+    assert!(client.run_within([100_000, 0, 2000], &publish).starts_with("-CreatesTooMuch"));
     assert_eq!(client.events, []);
     assert_eq!(client.run_within([100_000, 0, 10_000], &publish), ":0");
 }
@@ -92,8 +92,8 @@ fn a_long_listing_of_channels_is_deferred() {
     let mut client = Client::new();
     let names: String = (0..=QUERY_WORK_MAX).map(|number| format!(" c{number}")).collect();
     client.check(&format!("SUBSCRIPTIONS 1 1 ADD 7 1 CHANNEL{names}"));
-    let query = Query::carrying(&client.statement("PUBSUB CHANNELS c409?"));
-    let Outcome::Frozen(deferred) = client.server.machine.query(&query, 0, 1000) else {
+    let query = client.statement("PUBSUB CHANNELS c409?");
+    let ReadResult::Slow(deferred) = client.server.machine.read_as_is(&query, 0, 1000) else {
         panic!("it has run on the applier");
     };
     assert_eq!(render(&deferred.run()), "[c4090 c4091 c4092 c4093 c4094 c4095 c4096]");

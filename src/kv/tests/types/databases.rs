@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::super::{bytes, get, set, set_for};
 use super::{Client, check, render};
 use crate::config::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, QUERY_WORK_MAX, REPLY_BYTES_MAX};
-use crate::kv::command::*;
+use crate::kv::read_context::ReadClock;
+use crate::kv::tests::prelude::*;
 
 fn database(number: i64) -> Database {
     Database::new(number).expect("a database")
@@ -127,11 +128,11 @@ fn a_long_call_is_deferred_on_a_view_of_its_database() {
     let members: Vec<_> = (0..=QUERY_WORK_MAX).map(|number| number.to_string()).collect();
     client.check(&format!("SELECT 4 \n RPUSH l {}", members.join(" ")));
     let mut query = |line| {
-        let query = Query::carrying(&statement(4, call(line)));
-        client.server.machine.query(&query, 0, REPLY_BYTES_MAX)
+        let query = statement(4, call(line));
+        client.server.machine.read_as_is(&query, 0, REPLY_BYTES_MAX)
     };
-    assert_eq!(render(&query("LRANGE l 0 1")), "[0 1]");
-    let Outcome::Frozen(deferred) = query("LRANGE l 0 -1") else { panic!("not deferred") };
+    assert_eq!(render(&query("LRANGE l 0 1").into_reply()), "[0 1]");
+    let ReadResult::Slow(deferred) = query("LRANGE l 0 -1") else { panic!("not deferred") };
     client.check("LPOP l \n DEL l");
     assert_eq!(render(&deferred.run()), format!("[{}]", members.join(" ")));
 }
@@ -190,6 +191,6 @@ fn randomkey_in_a_transaction_is_the_same_on_every_server() {
     let statements = vec![statement(0, call("RANDOMKEY")); 8];
     let transaction = Proposal::Transaction { watches: Vec::new(), statements };
     let outcome = one.propose(transaction.clone());
-    assert!(matches!(&outcome, Outcome::List(keys) if keys.iter().any(|key| *key != keys[0])));
+    assert!(matches!(&outcome, Reply::List(keys) if keys.iter().any(|key| *key != keys[0])));
     assert_eq!(outcome, other.propose(transaction));
 }

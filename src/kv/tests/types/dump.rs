@@ -10,9 +10,9 @@ use super::{Client, render, unescape};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::Outcome;
 use crate::kv::commands::Random;
 use crate::kv::rdb::{self, Value};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Cost, Proposal, encoding};
 use crate::kv::tests::snapshot::round_trip;
 
@@ -96,7 +96,7 @@ fn long_names(name_bytes: u32, len: u8) -> Vec<u8> {
 impl Client {
     fn dump(&mut self, key: &str) -> Vec<u8> {
         match self.execute(vec!["DUMP".into(), key.into()]) {
-            Outcome::Value(payload) => payload.to_vec(),
+            Reply::Value(payload) => payload.to_vec(),
             other => panic!("DUMP {key}: {other:?}"),
         }
     }

@@ -4,14 +4,13 @@ use byteview::ByteView;
 
 use super::Client;
 use crate::config::limits::{ARGUMENTS_CEILING, ENTRY_CREATED_BYTES_MAX};
-use crate::kv::command::*;
-use crate::kv::request::{self, Cost};
 use crate::kv::tests::bytes;
+use crate::kv::tests::prelude::*;
 
 const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, serial: 9 };
 
 fn tagged(proposal: Proposal, revision: u64) -> ByteView {
-    let mut entry = encoding::encode_proposal(proposal, revision);
+    let mut entry = encoding::encode(&proposal, revision);
     encoding::tag(&mut entry, REQUEST, 4);
     entry
 }
@@ -53,18 +52,18 @@ fn an_entry_tells_whether_it_is_short_and_whether_it_needs_space() {
         for (number, proposal) in proposals(line).into_iter().enumerate() {
             let entry = tagged(proposal.clone(), 300 * (line.len() as u64 % 2));
             assert_eq!(encoding::check(&entry), Ok(REQUEST));
-            assert_eq!(encoding::decode_proposal(&entry), Ok((REQUEST, 4, proposal.clone())));
-            let proposal = request::Proposal::from(proposal);
+            assert_eq!(encoding::low_water_mark(&entry), 4);
+            let body = encoding::decode(&entry);
+            assert!(matches!(body, Ok(encoding::EntryBody::Proposal(_, it)) if it == proposal));
             assert_eq!(proposal.is_short(), is_short && number == 0, "{line}");
-            assert_eq!(encoding::needs_space(&entry), needs_space, "{line}");
             assert_eq!(Cost::of(&proposal).needs_space(), needs_space, "{line}");
             for length in 0..entry.len().min(100) {
                 assert!(encoding::check(&entry[..length]).is_err());
-                assert!(encoding::decode_proposal(&entry.slice(..length)).is_err());
+                assert!(encoding::decode(&entry.slice(..length)).is_err());
             }
         }
     }
-    let is_short = |line| request::Statement::from(Client::new().statement(line)).is_short();
+    let is_short = |line| Client::new().statement(line).is_short();
     assert_eq!(["9 GET k", "HGET k f", "ZSCORE k m"].map(is_short), [true; 3]);
     assert_eq!(["9 KEYS *", "HGETALL k", "SRANDMEMBER k 9"].map(is_short), [false; 3]);
 }
@@ -85,7 +84,7 @@ fn a_short_write_that_can_create_much_counts_with_that() {
     ];
     for (line, store_bytes, expected) in cases {
         for proposal in proposals(line) {
-            let bytes = Cost::of(&proposal.into()).growth.bytes_in(store_bytes);
+            let bytes = Cost::of(&proposal).growth.bytes_in(store_bytes);
             assert!((expected..expected + 2000).contains(&bytes), "{line}: {bytes}");
         }
     }
@@ -104,7 +103,7 @@ fn a_proposal_is_described_in_one_short_line() {
 #[test]
 fn an_entry_with_more_items_than_a_client_can_send_is_rejected() {
     let entry = |prefix: &[u8], count: usize, item: &[u8]| {
-        let header = &tagged(Write::from(Command::Flush).into(), 0)[..encoding::HEADER_BYTES];
+        let header = &tagged(Command::Flush.into(), 0)[..encoding::HEADER_BYTES];
         let count_bytes = postcard::to_extend(&count, Vec::new()).expect("it fits");
         encoding::check(&[header, prefix, &count_bytes, &item.repeat(count)].concat())
     };

@@ -4,7 +4,7 @@ use super::full_store::parsed;
 use super::{Client, render};
 use crate::kv::budget::{EntryBudget, MemberBudget};
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::kv::request::{Proposal, RequestId};
 use crate::kv::tests::Server;
@@ -39,7 +39,7 @@ impl Client {
 
     pub(super) fn control(&mut self, control: &Control) {
         let machine = &mut self.server.machine;
-        machine.apply_control(machine.applied_index() + 1, 0, control, &mut Vec::new());
+        machine.apply_next_control(0, control);
     }
 
     pub(super) fn with_budget(&self, budget: EntryBudget) -> Client {
@@ -50,7 +50,7 @@ impl Client {
     }
 
     /// Applies one command, or a transaction if there is a semicolon.
-    pub(super) fn lines(&mut self, lines: &str) -> Outcome {
+    pub(super) fn lines(&mut self, lines: &str) -> Reply {
         let statements = lines.split_terminator(';').map(parsed).collect();
         let proposal = match lines.contains(';') {
             true => Proposal::Transaction { watches: Vec::new(), statements },
@@ -59,7 +59,7 @@ impl Client {
         let (machine, mut bytes) = (&mut self.server.machine, encoding::encode(&proposal, 0));
         let index = machine.applied_index() + 1;
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
-        machine.apply_entry(index, 0, &bytes, &mut Vec::new()).outcome.expect("it is new")
+        machine.apply_encoded(index, 0, &bytes, &mut Vec::new()).reply.expect("it is new")
     }
 }
 

@@ -4,9 +4,9 @@ use super::Client;
 use crate::config::limits::{LISTED_KEYS_MAX, SWAP_LISTED_KEYS_MAX};
 use crate::kv::budget::{EntryBudget, MemberBudget};
 use crate::kv::cluster::Control;
-use crate::kv::command::*;
 use crate::kv::store::EntryContext;
 use crate::kv::tests::bytes;
+use crate::kv::tests::prelude::*;
 
 /// The events since the last call, in sorted order.
 fn reported(client: &mut Client) -> String {

@@ -9,9 +9,9 @@ use super::dump::PAYLOADS;
 use super::{Client, render, unescape};
 use crate::kv::StateMachine;
 use crate::kv::access::KeyAccess;
-use crate::kv::command::*;
 use crate::kv::commands::{Budget, Random, Spec, TABLE};
 use crate::kv::store::Value;
+use crate::kv::tests::prelude::*;
 
 const CALLS_PER_ROW: u64 = 300;
 
@@ -124,7 +124,6 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
     let mut entry = after.advance_to(index, start.clock_ms(), 0, &mut events);
     let before = after.clone();
     let outcome = call.execute(&mut after.databases, Database::FIRST, &mut entry, &budget, random);
-    let outcome = Outcome::from(outcome);
 
     let has_failed = render(&outcome).starts_with('-');
     let has_changed = after.state_hash() != before.state_hash() || !events.is_empty();

@@ -5,9 +5,9 @@
 //!
 //! | outcome | text |
 //! |---|---|
-//! | `Done`, `Nothing`, the null list | `OK`, `_`, `_list` |
+//! | `Ok`, `Nothing`, the null list | `OK`, `_`, `_list` |
 //! | an integer, a value, a constant string | `:1`, `word`, `+hash` |
-//! | a list, a list with a [`Shape`] | `[a :1]`, `Scored[a 1]` |
+//! | a list, a reply of another `Shape` | `[a :1]`, `Scored[a 1]` |
 //! | an error | `-ERR syntax error`, or `-NotInteger` for a variant; `-WRONGTYPE` stands alone |
 
 mod bits;
@@ -41,8 +41,8 @@ mod transactions;
 
 use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::*;
 use crate::kv::commands::{Budget, Random};
+use crate::kv::tests::prelude::*;
 
 /// A state machine at the latest cluster version that takes command lines.
 #[derive(Clone)]
@@ -58,7 +58,7 @@ impl Client {
     pub(super) fn new() -> Client {
         let mut server = Server::default();
         let raise = Control::RaiseVersion(ClusterVersion::LATEST);
-        server.machine.apply_control(1, 0, &raise, &mut server.changes);
+        server.machine.apply_next_control(0, &raise);
         Client { server, database: Database::FIRST, value_bytes_max: 1 << 20, events: Vec::new() }
     }
 
@@ -91,11 +91,7 @@ impl Client {
         let Server { machine, now_ms, .. } = &mut self.server;
         let mut entry =
             machine.advance_to(machine.applied_index() + 1, *now_ms, 0, &mut self.events);
-        render(
-            &call
-                .execute(&mut machine.databases, self.database, &mut entry, &budget, &random)
-                .into(),
-        )
+        render(&call.execute(&mut machine.databases, self.database, &mut entry, &budget, &random))
     }
 
     /// Whether a command line counts as a write to any key, for WATCH and FEED.
@@ -106,31 +102,28 @@ impl Client {
     }
 
     /// Executes a call, SELECT, or one of the few plain commands that `action` knows.
-    pub(super) fn execute(&mut self, words: Vec<Bytes>) -> Outcome {
+    pub(super) fn execute(&mut self, words: Vec<Bytes>) -> Reply {
         if *words[0] == *b"SELECT" {
             self.database = parse_integer(&words[1]).and_then(Database::new).expect("a database");
-            return Outcome::Done;
+            return Reply::Ok;
         }
         let statement = Statement { database: self.database, action: self.action(&words) };
         match &statement.action {
             Action::Command(_) => self.propose(Proposal::Single(statement)),
             Action::Call(call) if call.writes() => self.propose(Proposal::Single(statement)),
-            Action::Query(query) if self.database == Database::FIRST => {
-                self.server.query(query.clone())
-            }
-            _ => self.server.query(Query::carrying(&statement)),
+            _ => self.server.query(statement),
         }
     }
 
     /// Applies an entry, 1 ms after the last.
-    pub(super) fn propose(&mut self, proposal: Proposal) -> Outcome {
+    pub(super) fn propose(&mut self, proposal: Proposal) -> Reply {
         let Server { machine, now_ms, .. } = &mut self.server;
         *now_ms += 1;
         let index = machine.applied_index() + 1;
-        let mut bytes = encoding::encode_proposal(proposal, 0);
+        let mut bytes = encoding::encode(&proposal, 0);
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
-        let applied = machine.apply_entry(index, *now_ms, &bytes, &mut self.events);
-        applied.outcome.expect("each request is new")
+        let applied = machine.apply_encoded(index, *now_ms, &bytes, &mut self.events);
+        applied.reply.expect("each request is new")
     }
 
     fn action(&self, words: &[Bytes]) -> Action {
@@ -188,34 +181,44 @@ fn unescape(word: &str) -> Bytes {
 
 /// The text of an outcome. Only that of an error starts with a minus sign, so a value that does is
 /// quoted.
-pub(super) fn render(outcome: &Outcome) -> String {
+pub(super) fn render(outcome: &Reply) -> String {
     match outcome {
-        Outcome::Value(value) if value.starts_with(b"-") => format!("\"{}\"", item(outcome)),
+        Reply::Value(value) if value.starts_with(b"-") => format!("\"{}\"", item(outcome)),
         _ => item(outcome),
     }
 }
 
-fn item(outcome: &Outcome) -> String {
-    let list = |items: &[Outcome]| items.iter().map(item).collect::<Vec<_>>().join(" ");
+fn item(outcome: &Reply) -> String {
+    use InvalidRequest::{CreatesTooMuch, NoSuchKey, NotInteger, Overflow};
+    use InvalidRequest::{ReplyTooBig, TooManyKeys, ValueTooBig};
+    let list = |items: &[Reply]| items.iter().map(item).collect::<Vec<_>>().join(" ");
     let escape = |byte: &u8| match byte.is_ascii_graphic() {
         true => char::from(*byte).to_string(),
         false => format!("\\x{byte:02x}"),
     };
-    match (outcome, outcome.shape()) {
-        _ if *outcome == Outcome::wrong_type() => "-WRONGTYPE".into(),
-        (_, Some((Shape::Error, [Outcome::Value(text)]))) => {
+    match (outcome, outcome.marked()) {
+        _ if *outcome == Reply::wrong_type() => "-WRONGTYPE".into(),
+        (Reply::Error(error), None) => match outcome.as_invalid() {
+            Some(it @ (NoSuchKey | NotInteger | Overflow | ValueTooBig { .. })) => {
+                format!("-{it:?}")
+            }
+            Some(it @ (ReplyTooBig { .. } | TooManyKeys { .. } | CreatesTooMuch { .. })) => {
+                format!("-{it:?}")
+            }
+            _ => format!("-{}", error.resp_message()),
+        },
+        _ if let Some(text) = outcome.as_coded_error() => {
             format!("-{}", String::from_utf8_lossy(text))
         }
-        (_, Some((shape, items))) => format!("{shape:?}[{}]", list(items)),
-        (Outcome::List(items), _) => format!("[{}]", list(items)),
-        (Outcome::Done, _) => "OK".into(),
-        (Outcome::Nothing, _) => "_".into(),
-        (Outcome::Aborted, _) => "_list".into(),
-        (Outcome::Integer(integer), _) => format!(":{integer}"),
-        (Outcome::Value(value), _) if value.is_empty() => "\"\"".into(),
-        (Outcome::Value(value), _) => value.iter().map(escape).collect(),
-        (Outcome::Text(text), _) if text.starts_with('-') => text.to_string(),
-        (Outcome::Text(text), _) => format!("+{text}"),
-        (error, _) => format!("-{error:?}"),
+        (_, Some((shape, items))) => format!("{shape:?}[{}]", list(&items)),
+        (Reply::List(items), _) => format!("[{}]", list(items)),
+        (Reply::Ok, _) => "OK".into(),
+        (Reply::Nothing, _) => "_".into(),
+        (Reply::NullList, _) => "_list".into(),
+        (Reply::Integer(integer), _) => format!(":{integer}"),
+        (Reply::Value(value), _) if value.is_empty() => "\"\"".into(),
+        (Reply::Value(value), _) => value.iter().map(escape).collect(),
+        (Reply::Text(text), _) => format!("+{text}"),
+        (other, _) => panic!("no command on data returns {other:?}"),
     }
 }

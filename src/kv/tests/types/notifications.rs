@@ -4,9 +4,9 @@
 use super::syntax::parsed;
 use super::{Client, render};
 use crate::config::limits::EXPIRED_PER_ENTRY_MAX;
-use crate::kv::command::*;
 use crate::kv::store::Notifications;
 use crate::kv::tests::Server;
+use crate::kv::tests::prelude::*;
 use crate::kv::tests::snapshot::round_trip;
 
 fn setting(letters: &str) -> Notifications {
@@ -16,7 +16,7 @@ fn setting(letters: &str) -> Notifications {
 impl Client {
     fn notifying(letters: &str) -> Client {
         let mut client = Client::new();
-        assert_eq!(client.propose(setting(letters).proposal().into()), Outcome::Done);
+        assert_eq!(client.propose(setting(letters).proposal()), Reply::Ok);
         client
     }
 
@@ -150,6 +150,6 @@ fn the_setting_is_replicated_state_from_version_6() {
     on.check_events("SET k v => set:k");
 
     let mut old = Client { server: Server::default(), ..off };
-    assert!(render(&old.propose(setting("EA").proposal().into())).contains("version 6"));
+    assert!(render(&old.propose(setting("EA").proposal())).contains("version 6"));
     old.check_events("SET k v =>");
 }

@@ -4,12 +4,12 @@ use super::transactions::MIB;
 use super::{Client, render};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Outcome, Proposal};
 use crate::kv::dedup::{Capacity, OnceTable};
+use crate::kv::tests::prelude::*;
 use crate::kv::tests::snapshot::round_trip;
 use crate::kv::tests::{bytes, value};
 
-fn once(client: &mut Client, name: &str, line: &str) -> Outcome {
+fn once(client: &mut Client, name: &str, line: &str) -> Reply {
     let statement = client.statement(line);
     client.propose(Proposal::Once { client: bytes(name), sequence: 1, statement })
 }
@@ -36,7 +36,7 @@ fn a_retry_returns_the_first_reply_even_after_a_snapshot() {
     client.server.machine = restored;
     client.events.clear();
     for (line, first) in lines.iter().zip(first) {
-        let expected = if first == Outcome::Text("zset") { value("zset") } else { first };
+        let expected = if first == Reply::Text("zset") { value("zset") } else { first };
         assert_eq!(render(&once(&mut client, line, line)), render(&expected), "{line}");
     }
     assert_eq!(client.events, []);
@@ -45,22 +45,24 @@ fn a_retry_returns_the_first_reply_even_after_a_snapshot() {
 
 #[test]
 fn large_replies_evict_only_each_other() {
-    let large = Outcome::List(vec![Outcome::Value(Bytes::from(vec![0; MIB])); 60]);
-    let replies =
-        [("small", Outcome::Done), ("a", large.clone()), ("b", large.clone()), ("c", large)];
+    let large = Reply::List(vec![Reply::Value(Bytes::from(vec![0; MIB])); 60]);
+    let replies = [("small", Reply::Ok), ("a", large.clone()), ("b", large.clone()), ("c", large)];
     let mut table = OnceTable::default();
     for (index, (name, reply)) in (1..).zip(&replies) {
         let rules = Capacity { version: ClusterVersion::V6, ..Capacity::default() };
-        table.record(index, 0, rules, (bytes(name), 1), &reply.clone().into());
+        table.record(index, 0, rules, (bytes(name), 1), reply);
     }
     let kept: Vec<_> = table.clients().map(|(name, _)| name.clone()).collect();
     assert_eq!(kept, ["b", "c", "small"].map(bytes));
-    assert_eq!(table.lookup(5, 0, &bytes("a"), 1), Some(Outcome::OnceForgotten { last: 1 }.into()));
+    assert_eq!(
+        table.lookup(5, 0, &bytes("a"), 1),
+        Some(Reply::from(Unknown::OnceForgotten { last: 1 }))
+    );
 }
 
 #[test]
 fn the_table_shrinks_with_the_memory_of_the_smallest_member() {
-    let reply = Outcome::Value(vec![0; 1_000_000].into()).into();
+    let reply = Reply::Value(vec![0; 1_000_000].into());
     let budget = crate::kv::budget::EntryBudget { time_ms: 1000, memory_bytes: 64 << 20 };
     for (version, kept) in [(ClusterVersion::V6, 16), (ClusterVersion::V7, 11)] {
         let mut table = OnceTable::default();

@@ -1,7 +1,7 @@
 //! Held pops: what a return restores, whatever has happened to the key meanwhile.
 
 use super::{Client, render, unescape};
-use crate::kv::command::{Action, Proposal, ScriptAction, ScriptCall, Statement};
+use crate::kv::request::{Action, Proposal, ScriptAction, ScriptCall, Statement};
 use crate::kv::request::{Annotations, PopHold, RequestId, encoding};
 
 impl Client {
@@ -9,12 +9,12 @@ impl Client {
     fn hold(&mut self, number: u64, confirmed: &[u64], proposal: Proposal) -> String {
         let hold = Some(PopHold { number, confirmed: confirmed.to_vec() });
         let annotations = Annotations { hold, limit: None };
-        let mut bytes = encoding::encode_annotated(&proposal.into(), 0, &annotations);
+        let mut bytes = encoding::encode_annotated(&proposal, 0, &annotations);
         let (machine, now_ms) = (&mut self.server.machine, self.server.now_ms);
         let index = machine.applied_index() + 1;
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
-        let applied = machine.apply_entry(index, now_ms, &bytes, &mut self.events);
-        render(&applied.outcome.expect("each request is new"))
+        let applied = machine.apply_encoded(index, now_ms, &bytes, &mut self.events);
+        render(&applied.reply.expect("each request is new"))
     }
 
     pub(super) fn pop(&mut self, number: u64, line: &str) -> String {

@@ -4,7 +4,7 @@ use super::{Client, render};
 use crate::kv::StopReason;
 use crate::kv::budget::{EntryBudget, MemberBudget};
 use crate::kv::cluster::Control;
-use crate::kv::command::*;
+use crate::kv::tests::prelude::*;
 
 const OVER_TIME: &str = "raise limits.entry_time_ms";
 const OVER_MEMORY: &str = "raise limits.entry_memory_bytes";
@@ -13,7 +13,7 @@ fn client(time_ms: u32, memory_bytes: u64) -> Client {
     let mut client = Client::new();
     let budget = EntryBudget { time_ms, memory_bytes };
     let budgets = [(1, MemberBudget { incarnation: 1, budget })].into_iter().collect();
-    client.server.machine.apply_control(2, 0, &Control::RecordBudgets(budgets), &mut Vec::new());
+    client.server.machine.apply_next_control(0, &Control::RecordBudgets(budgets));
     client
 }
 

@@ -6,8 +6,8 @@ use std::env;
 use std::process::{Command, Stdio};
 
 use super::{Client, render};
-use crate::kv::command::{Action, Proposal, Statement};
 use crate::kv::database::Database;
+use crate::kv::request::{Action, Proposal, Statement};
 use crate::kv::request::{ScriptAction, ScriptCall};
 use crate::kv::scripting::lua::tests::{forget_history, measure, random};
 

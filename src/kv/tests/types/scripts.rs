@@ -6,11 +6,11 @@ use crate::config::limits::{
     STORED_SCRIPTS_MAX,
 };
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::*;
 use crate::kv::request::{ScriptLimits, ScriptSource};
 use crate::kv::scripting::lua;
 use crate::kv::store::ScriptTable;
 use crate::kv::tests::Server;
+use crate::kv::tests::prelude::*;
 use crate::kv::tests::snapshot::round_trip;
 
 /// Runs each argument as a command line, and returns the last reply. `STOP` reaches a limit.
@@ -59,7 +59,7 @@ impl Client {
         render(&self.propose(Proposal::Single(running(call))))
     }
 
-    fn call_once(&mut self, sequence: u64, call: ScriptCall) -> Outcome {
+    fn call_once(&mut self, sequence: u64, call: ScriptCall) -> Reply {
         self.propose(Proposal::Once { client: "c".into(), sequence, statement: running(call) })
     }
 
@@ -132,7 +132,7 @@ fn an_error_keeps_earlier_writes_and_a_limit_undoes_the_whole_transaction() {
 #[test]
 fn a_script_sees_what_a_client_would_and_nothing_that_differs_between_servers() {
     let mut client = Client::new();
-    client.server.machine.apply_control(2, 0, &Control::SetTimeOffset(7000), &mut Vec::new());
+    client.server.machine.apply_next_control(0, &Control::SetTimeOffset(7000));
     assert_eq!(client.call(lines("TIME")), "[7 1000]");
     let micros = "local last = redis.call('TIME')[2] + 0
         for i = 1, 1200 do
@@ -278,7 +278,7 @@ fn a_snapshot_holds_the_scripts_and_any_cached_result() {
 fn a_full_store_refuses_producers_and_lets_consumers_use_a_reserve_at_version_6() {
     let mut client = Client { server: Server::default(), ..Client::new() };
     let raise = Control::RaiseVersion(crate::kv::cluster::ClusterVersion::V6);
-    client.server.machine.apply_control(1, 0, &raise, &mut Vec::new());
+    client.server.machine.apply_next_control(0, &raise);
     client.check("RPUSH jobs a b c d\nSET lock 1");
     let store_bytes_max = client.server.machine.nominal_bytes();
     let full = |text| {

@@ -4,10 +4,10 @@ use super::Client;
 use crate::config::limits::{CACHED_REPLY_DEPTH_MAX, SNAPSHOT_ITEM_BYTES};
 use crate::kv::StateMachine;
 use crate::kv::collections::{Element, Form};
-use crate::kv::command::*;
 use crate::kv::snapshot::RestoreError;
 use crate::kv::snapshot::record::{ByteSlice, CollectionHead, Record};
 use crate::kv::snapshot::reply::ReplyRecord;
+use crate::kv::tests::prelude::*;
 use crate::kv::tests::snapshot::{encoded, items, records, restore, restore_crafted, round_trip};
 
 /// The arguments of a command: `pattern` once for each number, which replaces its `#`.
@@ -15,7 +15,7 @@ fn each(pattern: &str, count: usize) -> String {
     (0..count).map(|number| pattern.replace('#', &number.to_string()) + " ").collect()
 }
 
-fn once(client: &mut Client, sequence: u64, line: &str) -> Outcome {
+fn once(client: &mut Client, sequence: u64, line: &str) -> Reply {
     let words: Vec<Bytes> = line.split(' ').map(Bytes::from).collect();
     let statement = Statement { database: client.database, action: client.action(&words) };
     client.propose(Proposal::Once { client: "c".into(), sequence, statement })

@@ -267,7 +267,11 @@ fn a_command_that_exceeds_its_budget_is_refused_and_loses_no_member() {
     for (budget, error, lines) in [
         ([2, 999, 999], "-TooMany", "ZINTERCARD 1 z,ZUNIONSTORE z 1 z,ZREMRANGEBYRANK z 0 2"),
         ([999, 30, 999], "-ReplyTooBig", "ZPOPMIN z 2,ZMPOP 1 z MAX COUNT 2,ZRANDMEMBER z -9"),
-        ([999, 999, 10], "-TooBig", "ZRANGESTORE z z 0 1,ZINTERSTORE z 1 z,ZDIFFSTORE z 1 z"),
+        (
+            [999, 999, 10],
+            "-CreatesTooMuch",
+            "ZRANGESTORE z z 0 1,ZINTERSTORE z 1 z,ZDIFFSTORE z 1 z",
+        ),
     ] {
         for line in lines.split(',') {
             let outcome = client.run_within(budget, line);

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::{Client, check, unescape};
 use crate::config::limits::{SNAPSHOT_ITEM_BYTES, STREAM_NAME_BYTES_MAX};
 use crate::kv::cluster::Control;
-use crate::kv::command::*;
 use crate::kv::commands::Random;
 use crate::kv::request::Cost;
 use crate::kv::snapshot::StreamPart;
 use crate::kv::snapshot::record::Record;
+use crate::kv::tests::prelude::*;
 use crate::kv::tests::snapshot::{encoded, items, records, restore_crafted, round_trip};
 
 /// The stream `s` with the entries 1-0 to `len`-0, and the group `g` that has read none.
@@ -62,8 +62,8 @@ fn entries_are_added_listed_and_removed() {
 fn ids_and_idle_times_follow_the_time_of_day() {
     let mut client = with_entries(0);
     let server = &mut client.server;
-    let (index, offset) = (server.machine.applied_index() + 1, Control::SetTimeOffset(5000));
-    server.machine.apply_control(index, server.now_ms, &offset, &mut server.changes);
+    let offset = Control::SetTimeOffset(5000);
+    server.machine.apply_next_control(server.now_ms, &offset);
     server.now_ms = 999_999;
     client.check(
         "XADD s * a 1 => 1005000-0
@@ -139,7 +139,7 @@ fn a_consumer_is_seen_at_each_attempt_and_is_active_only_when_it_gets_an_entry()
         XAUTOCLAIM s g bob 9000 0
         XREADGROUP GROUP g ana STREAMS s > => _list",
     );
-    let Outcome::Value(payload) = client.execute(vec!["DUMP".into(), "s".into()]) else {
+    let Reply::Value(payload) = client.execute(vec!["DUMP".into(), "s".into()]) else {
         panic!("the key exists")
     };
     client.execute(vec!["RESTORE".into(), "copy".into(), "0".into(), payload]);
@@ -184,7 +184,7 @@ fn a_backlog_can_be_worked_off_in_a_full_store() {
     ] {
         for line in lines.split(", ") {
             let action = client.action(&line.split(' ').map(unescape).collect::<Vec<_>>());
-            let cost = Cost::of_statement(&Statement { database: Database::FIRST, action }.into());
+            let cost = Cost::of_statement(&Statement { database: Database::FIRST, action });
             assert_eq!(cost.needs_space(), needs_space, "{line}");
         }
     }

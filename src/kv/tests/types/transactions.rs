@@ -3,8 +3,8 @@
 use super::{Client, render, unescape};
 use crate::config::limits::{ENTRY_REPLY_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use crate::kv::budget::EntryBudget;
-use crate::kv::command::*;
 use crate::kv::commands::Budget;
+use crate::kv::tests::prelude::*;
 use crate::kv::tests::{Server, bytes};
 use crate::kv::transaction::may_exceed_budget;
 
@@ -41,13 +41,13 @@ impl Client {
         repeated.collect()
     }
 
-    pub(super) fn exec(&mut self, lines: &str) -> Outcome {
+    pub(super) fn exec(&mut self, lines: &str) -> Reply {
         let statements = self.statements(lines);
         self.propose(Proposal::Transaction { watches: Vec::new(), statements })
     }
 
     /// Runs each line as an entry of its own.
-    pub(super) fn each(&mut self, lines: &str) -> Vec<Outcome> {
+    pub(super) fn each(&mut self, lines: &str) -> Vec<Reply> {
         self.statements(lines).into_iter().map(|it| self.propose(Proposal::Single(it))).collect()
     }
 }
@@ -83,14 +83,14 @@ fn a_watch_sees_the_writes_to_its_key_in_its_database_only() {
         client.each(lines);
         let watches = vec![(Database::new(9).expect("it exists"), watch)];
         let outcome = client.propose(Proposal::Transaction { watches, statements: Vec::new() });
-        assert_eq!(outcome == Outcome::Aborted, aborts, "{lines}");
+        assert_eq!(outcome == Reply::NullList, aborts, "{lines}");
     }
 }
 
 #[test]
 fn a_proposal_below_version_6_is_refused() {
     let mut client = Client { server: Server::default(), ..Client::new() };
-    let refusal = Outcome::error("ERR this command needs cluster version 6");
+    let refusal = Reply::error("ERR this command needs cluster version 6");
     assert_eq!(client.each("SADD k a; 1 SET k v"), [refusal.clone(), refusal.clone()]);
     assert_eq!(client.exec("SET k v; SADD s a"), refusal);
     assert_eq!(client.server.machine.key_count(), 0);
@@ -100,7 +100,11 @@ fn a_proposal_below_version_6_is_refused() {
 fn a_carried_statement_in_the_log_is_not_executed() {
     let mut client = Client::new();
     client.each("SADD k a");
-    let action = Action::Query(Query::carrying(&client.statement("SPOP k")));
+    // The released library marks a statement like this, to pass it through an empty range.
+    let from =
+        postcard::to_extend(&client.statement("SPOP k"), vec![0xff]).expect("it fits").into();
+    let (to, limit) = (Some(Bytes::default()), RangeLimit::First(0));
+    let action = Action::Query(Query::Range { from, to, limit });
     let statements = vec![Statement { database: Database::FIRST, action }];
     let outcome = client.propose(Proposal::Transaction { watches: Vec::new(), statements });
     assert_eq!((render(&outcome), client.run("SCARD k")), ("[[]]".into(), ":1".into()));
@@ -141,7 +145,7 @@ fn a_transaction_over_its_budget_executes_nothing() {
     for (lines, verb) in cases {
         let (mut client, mut idle) = (full.clone(), full.clone());
         let outcome = client.exec(&format!("DEL kept; 7 SADD other a; {lines}"));
-        let text = outcome.shape().map(|_| render(&outcome));
+        let text = outcome.as_coded_error().map(|_| render(&outcome));
         let expected = format!("-TOOBIG the transaction would {verb} more than");
         assert!(text.is_some_and(|text| text.starts_with(&expected)), "{lines:.40}");
         idle.exec("TYPE kept");
@@ -159,7 +163,7 @@ fn a_rollback_keeps_the_hash_index() {
     client.each(&format!("{} 1 SET other v; 2 RPUSH list MIB", sets("old")));
     for lines in [&sets("new"), &deletions, "DEL old0; SET new v;", "FLUSHDB;", "SWAPDB 0 1;"] {
         let outcome = client.exec(&format!("{lines} 65× 2 LINDEX list 0"));
-        assert!(outcome.shape().is_some(), "it is refused: {lines:.20}");
+        assert!(outcome.as_coded_error().is_some(), "it is refused: {lines:.20}");
         for (_, store) in client.server.machine.databases() {
             assert!(store.is_indexed(), "{lines:.20}");
             store.check();
@@ -174,11 +178,11 @@ fn a_write_whose_reply_does_not_fit_removes_nothing() {
     let popped = render(&client.each("LPOP list 65")[0]);
     assert!(popped.starts_with("-TOOBIG the command would return more than 67108864 bytes"));
 
-    let Outcome::List(list) = client.exec("64× GET string; GETDEL string; LLEN list") else {
+    let Reply::List(list) = client.exec("64× GET string; GETDEL string; LLEN list") else {
         panic!("a value that does not fit fails alone")
     };
-    let too_big = Outcome::ReplyTooBig { bytes_max: ENTRY_REPLY_BYTES_MAX };
-    assert_eq!((list[63].bytes(), &list[64..]), (MIB, &[too_big, Outcome::Integer(65)][..]));
+    let too_big = Reply::reply_too_big(ENTRY_REPLY_BYTES_MAX);
+    assert_eq!((list[63].bytes(), &list[64..]), (MIB, &[too_big, Reply::Integer(65)][..]));
     client.check("EXISTS string => :1");
 }
 
@@ -200,10 +204,10 @@ fn the_transactions_of_job_queues_need_no_checkpoint() {
 fn the_longest_transaction_is_executed() {
     let mut client = Client::new();
     let count = TRANSACTION_COMMANDS_MAX - 2;
-    let Outcome::List(list) = client.exec(&format!("{count}× HINCRBY k n 1; HGET k n; KEYS *"))
+    let Reply::List(list) = client.exec(&format!("{count}× HINCRBY k n 1; HGET k n; KEYS *"))
     else {
         panic!("it is a transaction")
     };
-    assert_eq!(render(&Outcome::List(list[count..].to_vec())), format!("[{count} [k]]"));
+    assert_eq!(render(&Reply::List(list[count..].to_vec())), format!("[{count} [k]]"));
     assert_eq!(client.events.len(), 1);
 }

@@ -60,14 +60,3 @@ fn all_users_are_bounded() {
     assert_eq!((count - 1, error), (USERS_BYTES_MAX / 100_100, UsersError::UsersTooBig));
     assert!(error.to_string().contains(&format!(" {} MiB", USERS_BYTES_MAX >> 20)));
 }
-
-#[test]
-fn every_error_survives_as_an_outcome() {
-    for &error in UsersError::ALL {
-        let outcome = Outcome::from(error);
-        assert_eq!(UsersError::of(&outcome), Some(error));
-        let code = if error == UsersError::Revoked { "TRYAGAIN" } else { "ERR" };
-        assert_eq!(outcome.as_error(), Some((code, &error.to_string()[..])));
-    }
-    assert_eq!(Outcome::Text("PONG").as_error(), None);
-}

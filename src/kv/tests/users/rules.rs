@@ -46,7 +46,7 @@ fn a_change_that_fails_changes_nothing() {
         (set_user("two words", "on"), UsersError::InvalidName),
         (delete_users(&["ana", "default"]), UsersError::DefaultIsPermanent),
     ] {
-        assert_eq!(UsersError::of(&server.change(change)), Some(error));
+        assert_eq!(server.change(change), error.into());
         assert_eq!(*server.machine.users(), before);
     }
 }

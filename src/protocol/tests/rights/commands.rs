@@ -1,9 +1,9 @@
 //! The replies to the subcommands of ACL.
 
-use raft_server::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS};
+use crate::config::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS};
 
 use super::{Secured, items};
-use crate::server::words;
+use crate::protocol::tests::server::words;
 
 #[test]
 fn users_are_described_as_in_redis() {

@@ -2,8 +2,6 @@
 //! down here, and not derived from the command table that they test. Those of the data types'
 //! commands are made from their usage strings, which are independent of their rights.
 
-use raft_server::protocol::commands::{COMMANDS, Category, CommandSpec};
-
 /// The restricted users, and the key prefix that each of them puts in place of `$`.
 pub const USERS: [(&str, &str, &str); 5] = [
     ("reader", "+@read +@connection -@admin ~*", "own:"),
@@ -192,7 +190,6 @@ pub struct Example {
 
 impl Example {
     pub fn all() -> impl Iterator<Item = Example> {
-        use Category::{Bitmap, Hash, List, Set, SortedSet};
         let written = EXAMPLES.iter().flat_map(|(verdicts, templates)| {
             templates.iter().map(|it| Example {
                 template: (*it).to_owned(),
@@ -200,19 +197,17 @@ impl Example {
                 is_derived: false,
             })
         });
-        let types = [Hash, List, Set, SortedSet, Bitmap];
-        let calls = COMMANDS.iter().filter(move |spec| types.contains(&spec.category));
-        written.chain(calls.flat_map(Example::derived))
+        written.chain(super::commands_on_collections().flat_map(Example::derived))
     }
 
     /// One example for each key in the usage string, which has `$` in that key only.
-    fn derived(spec: &'static CommandSpec) -> Vec<Example> {
-        let usage = spec.arguments.replace("[key ...]", "key");
+    fn derived((name, usage, writes): (&str, &str, bool)) -> Vec<Example> {
+        let usage = usage.replace("[key ...]", "key");
         // Every second part is inside brackets.
         let words: Vec<&str> =
             usage.split(['[', ']']).step_by(2).flat_map(str::split_whitespace).collect();
         let is_key = |at: &usize| ["key", "newkey", "destination"].contains(&words[*at]);
-        let verdicts = match (spec.writes, spec.name) {
+        let verdicts = match (writes, name) {
             (false, _) => "yy-y?",
             (true, "BITFIELD") => "-y-y-", // without options it only reads
             (true, _) => "-y--?",
@@ -225,7 +220,7 @@ impl Example {
                 word if word.contains('|') => word.split('|').next().unwrap_or_default(),
                 _ => "1",
             });
-            let template = format!("{} {}", spec.name, arguments.collect::<Vec<_>>().join(" "));
+            let template = format!("{name} {}", arguments.collect::<Vec<_>>().join(" "));
             Example { template, verdicts, is_derived: true }
         };
         (0..words.len()).filter(is_key).map(example).collect()

@@ -1,12 +1,12 @@
 //! AUTH, HELLO and RESET, and what a connection can do before it has authenticated.
 
-use raft_server::limits::{
+use crate::config::limits::{
     ACL_PASSWORD_BYTES_MAX, CONNECTION_NAME_BYTES_MAX, UNAUTHENTICATED_REQUEST_BYTES_MAX,
     USER_NAME_BYTES_MAX,
 };
 
 use super::Secured;
-use crate::server::{Server, array, words};
+use crate::protocol::tests::server::{Server, array, words};
 
 const NOAUTH: &str = "-NOAUTH Authentication required.";
 const WRONGPASS: &str = "-WRONGPASS invalid username-password pair or user is disabled.";

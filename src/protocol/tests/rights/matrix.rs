@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use raft_server::kv::cluster::ClusterVersion;
-use raft_server::protocol::commands::COMMANDS;
+use crate::kv::cluster::ClusterVersion;
+use crate::protocol::tests::server::specs;
 
 use super::examples::{Example, USERS, load_script};
 use super::{Secured, items};
@@ -11,7 +11,7 @@ use super::{Secured, items};
 #[test]
 fn every_command_and_subcommand_has_an_example() {
     let mut admin = Secured::admin();
-    let mut names: BTreeSet<String> = COMMANDS.iter().map(|it| it.name.to_owned()).collect();
+    let mut names: BTreeSet<String> = specs().map(|it| it.name.to_owned()).collect();
     for category in items(&admin.call("ACL CAT")) {
         let members = admin.call(&format!("ACL CAT {category}"));
         names.extend(items(&members).iter().map(|it| it.to_uppercase().replace('|', " ")));

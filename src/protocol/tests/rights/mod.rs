@@ -13,12 +13,22 @@ mod without_users;
 
 use std::sync::Arc;
 
-use raft_server::kv::command::Outcome;
-use raft_server::kv::users::{PasswordHash, Rule, UserChange, Users};
-use raft_server::protocol::acl::{self, AclCommand, Credential, DenialLog, ParsedRule, Rights};
-use raft_server::protocol::{ClientRequest, Incoming, Reply, Step};
+use crate::kv::commands::Section;
+use crate::kv::reply::ReadResult;
+use crate::kv::reply::Reply;
+use crate::kv::users::{PasswordHash, Rule, UserChange, Users};
+use crate::protocol::acl::{AclCommand, Credential, DenialLog, ParsedRule, Rights, render};
+use crate::protocol::session::{Incoming, Step};
+use crate::protocol::types::{ClientRequest, ServerCommand};
 
-use super::server::Server;
+use super::server::{Server, next_request, specs};
+
+/// The name, the usage and whether it writes, for each command that `examples` derives examples of.
+fn commands_on_collections() -> impl Iterator<Item = (&'static str, &'static str, bool)> {
+    use Section::{Bitmap, Hash, List, Set, SortedSet};
+    let rows = specs().filter(|spec| [Hash, List, Set, SortedSet, Bitmap].contains(&spec.section));
+    rows.map(|spec| (spec.name, spec.usage, spec.writes))
+}
 
 /// One connection to a server with users.
 struct Secured {
@@ -66,7 +76,9 @@ impl Secured {
     /// Runs ACL SETUSER as if on another connection.
     fn set_user(&mut self, name: &str, rules: &str) {
         let steps = super::server::steps(format!("ACL SETUSER {name} {rules}\n"));
-        let [Step::Execute(ClientRequest::Acl(command))] = &steps[..] else { panic!("{steps:?}") };
+        let [Step::Execute(ClientRequest::Server(ServerCommand::Acl(command)))] = &steps[..] else {
+            panic!("{steps:?}")
+        };
         assert_eq!(self.acl(command.clone()), Reply::Ok, "{rules}");
     }
 
@@ -87,7 +99,7 @@ impl Secured {
     fn receive(&mut self, bytes: impl AsRef<[u8]>) -> String {
         let mut output = Vec::new();
         self.server.session.push(bytes.as_ref());
-        while let Some(incoming) = self.server.session.next() {
+        while let Some(incoming) = next_request(&mut self.server.session) {
             self.handle(incoming, &mut output);
             if let Some(denial) = self.server.session.take_denial() {
                 self.denials.record(denial, self.now_ms);
@@ -100,7 +112,7 @@ impl Secured {
         let (reply, protocol) = match incoming.step {
             Step::Close(reason) => return reason.encode_message(incoming.protocol, output),
             Step::Push(pushes) => {
-                return pushes.iter().for_each(|it| incoming.protocol.encode_push(it, output));
+                return pushes.iter().for_each(|it| incoming.protocol.encode_push_into(it, output));
             }
             Step::Reply(reply) => (reply, incoming.protocol),
             Step::Execute(ClientRequest::Authenticate { user: name, password }) => {
@@ -109,25 +121,21 @@ impl Secured {
                     user.is_open() || user.is_enabled() && user.passwords().contains(&hash)
                 });
                 let rights = user.map(|user| Arc::new(Rights::of(&name, user)));
-                self.server.session.complete_authentication(rights)
+                self.server.session.complete_login(rights)
             }
-            Step::Execute(ClientRequest::Acl(command)) => (self.acl(command), incoming.protocol),
-            Step::Execute(ClientRequest::Read(query)) if incoming.filter.is_some() => {
-                let outcome = self.server.machine.query(&query, 0, self.server.reply_bytes_max);
-                let Outcome::Frozen(view) = outcome else { panic!("{outcome:?}") };
-                (incoming.filter.expect("a filter").run(&view).into(), incoming.protocol)
+            Step::Execute(ClientRequest::Server(ServerCommand::Acl(command))) => {
+                (self.acl(command), incoming.protocol)
             }
-            Step::Execute(ClientRequest::Evaluate { statement, .. })
-                if incoming.filter.is_some() =>
+            Step::Execute(ClientRequest::Read(statement))
+                if let Some(filter) = &incoming.filter =>
             {
-                let outcome = self.server.read(&statement);
-                let Outcome::Frozen(view) = outcome else { panic!("{outcome:?}") };
-                (incoming.filter.expect("a filter").run(&view).into(), incoming.protocol)
+                let result = self.server.read(&statement);
+                let ReadResult::Slow(view) = result else { panic!("{result:?}") };
+                (filter.list(&view), incoming.protocol)
             }
             Step::Execute(request) => (self.server.execute(request), incoming.protocol),
-            other => panic!("unexpected {other:?}"),
         };
-        protocol.encode(&reply, output);
+        protocol.encode_into(&reply, output);
     }
 
     fn acl(&mut self, command: AclCommand) -> Reply {
@@ -136,21 +144,20 @@ impl Secured {
                 UserChange::Set { name, rules: rules.into_iter().map(stored).collect() }
             }
             AclCommand::DeleteUsers { names } => UserChange::Delete { names },
-            AclCommand::GetUser { name } => return acl::get_user(&self.users, &name),
-            AclCommand::List => return acl::list(&self.users),
-            AclCommand::Users => return acl::user_names(&self.users),
+            AclCommand::GetUser { name } => return render::get_user(&self.users, &name),
+            AclCommand::List => return render::list(&self.users),
+            AclCommand::Users => return render::user_names(&self.users),
             AclCommand::DryRun { user, arguments } => {
-                return self.server.session.dry_run(&self.users, &user, arguments);
+                return self.server.session.acl_dry_run(&self.users, &user, arguments);
             }
             AclCommand::GeneratePassword { bits } => {
-                return acl::generated_password(bits, &[0xa5; 512]);
+                return render::generated_password(bits, &[0xa5; 512]);
             }
-            AclCommand::Log { count } => return self.denials.reply(count, self.now_ms),
+            AclCommand::Log { count } => return self.denials.render(count, self.now_ms),
             AclCommand::ResetLog => {
                 self.denials.clear();
                 return Reply::Ok;
             }
-            other => panic!("unexpected {other:?}"),
         };
         self.changes += 1;
         let result = self.users.apply(self.changes, change);
@@ -176,13 +183,11 @@ fn hash(password: &[u8]) -> PasswordHash {
 fn stored(rule: ParsedRule) -> Rule {
     let hashed = |credential| match credential {
         Credential::Password(secret) | Credential::Sha256(secret) => hash(secret.as_bytes()),
-        other => panic!("unexpected {other:?}"),
     };
     match rule {
         ParsedRule::Plain(rule) => rule,
         ParsedRule::AddPassword(credential) => Rule::AddPassword(hashed(credential)),
         ParsedRule::RemovePassword(credential) => Rule::RemovePassword(vec![hashed(credential)]),
-        other => panic!("unexpected {other:?}"),
     }
 }
 

@@ -192,7 +192,7 @@ fn a_range_is_allowed_only_if_all_of_it_is_readable() {
 fn a_running_feed_can_be_checked_again() {
     let may_go_on = |rules| {
         let secured = Secured::with(rules);
-        secured.server.session.rights().expect("a user").check_feed(b"a:").is_ok()
+        secured.server.session.rights().expect("a user").check_feed_prefix(b"a:").is_ok()
     };
     let users = ["+feed %R~a*", "+feed %W~a*", "+feed ~a:1*", "+get ~*"];
     assert_eq!(users.map(may_go_on), [true, false, false, false]);

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crate::kv::glob::Pattern;
 use fastrand::Rng;
-use raft_server::kv::glob::Pattern;
 
 use super::{Secured, items};
-use crate::server::array;
+use crate::protocol::tests::server::array;
 
 /// Each has a command that names no key, or only `k`.
 const PROBES: [(&str, &str); 9] = [

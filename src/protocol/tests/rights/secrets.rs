@@ -1,9 +1,9 @@
 //! No reply and no debug output shows a password, however wrong the request that holds it.
 
-use raft_server::protocol::{Limits, Session};
+use crate::protocol::{Limits, Session};
 
 use super::Secured;
-use crate::server::{array, scripts, steps, words};
+use crate::protocol::tests::server::{array, scripts, steps, words};
 
 const PASSWORD: &str = "Zq7xw";
 

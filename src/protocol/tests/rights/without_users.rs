@@ -1,7 +1,7 @@
 //! A cluster without users gives the replies of a server that has no access control.
 
 use super::Secured;
-use crate::server::words;
+use crate::protocol::tests::server::words;
 
 const NO_PASSWORD: &str = "-ERR AUTH <password> called without any password configured";
 const WRONGPASS: &str = "-WRONGPASS";

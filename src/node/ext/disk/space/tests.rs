@@ -124,7 +124,7 @@ fn leader_with(payload: Payload, snapshots: SnapshotOptions) -> Server {
     let mut server =
         server(1, 1, Recovered { hard_state, entries, ..Recovered::default() }, snapshots);
     elect(&mut server);
-    assert!(!server.take_tasks(usize::MAX).is_empty());
+    assert!(!server.take_apply_tasks(usize::MAX).is_empty());
     server
 }
 
