@@ -1,4 +1,4 @@
-//! Names from release 0.1.0 that programs may still import.
+//! The released functions that run a server. They take the released form of its configuration.
 
 pub use self::ShutdownReason as Ending;
 use crate::config::Effective;

@@ -21,7 +21,7 @@ use crate::server::gateway::{ClientId, PendingRead};
 /// The number of tasks whose keys are prefetched into the CPU cache together.
 const PREFETCH_TASKS: usize = 32;
 
-/// The length of the longest command that can be short.
+/// A longer command never counts as [short](Task::is_short), so it need not be decoded early.
 pub(crate) const SHORT_ENTRY_BYTES_MAX: usize = 4096;
 
 /// The results so far are reported after an entry that takes this long.
@@ -212,8 +212,9 @@ fn apply(
     done
 }
 
-/// Removes and returns the tasks after the first entry whose state is hashed. Peers tell from the
-/// hashes whether they are behind, so a server must report that entry before it begins a slow one.
+/// Removes and returns the tasks after the first entry whose state is hashed. Peers use the hashes
+/// to find out whether they are behind, so a server must report that entry before it begins a slow
+/// one.
 pub(crate) fn split_after_hash(
     machine: &StateMachine,
     tasks: &mut VecDeque<Task>,
@@ -305,7 +306,7 @@ impl CommittedEntry {
 }
 
 impl Finished {
-    /// About the memory of the reply.
+    /// The approximate memory of the reply.
     fn bytes(&self) -> usize {
         match self {
             Finished::Applied { reply: Some(reply), .. }

@@ -13,7 +13,7 @@
 //! - continues while there is no leader. If the next leader has restarted meanwhile, the election
 //!   decides how much time has passed (`ext/time/downtime.rs`).
 //!
-//! An estimate is only as good as the last entry is recent. So the leader appends an entry with
+//! The older the last entry is, the less accurate the estimate. So the leader appends an entry with
 //! only a timestamp:
 //!
 //! - once a second while idle, or once a minute if no key has a deadline. No more than that is lost
@@ -54,7 +54,6 @@ pub struct LogClock {
     counted_from: Timestamp,
     /// The monotonic time at which that entry was stored.
     stored_at_ms: u64,
-    /// The latest monotonic time.
     now_ms: u64,
 }
 
@@ -91,7 +90,6 @@ impl LogClock {
         Timestamp(self.counted_from.0.saturating_add(self.now_ms - self.stored_at_ms))
     }
 
-    /// The latest monotonic time.
     pub(super) fn monotonic_ms(&self) -> u64 {
         self.now_ms
     }

@@ -9,7 +9,6 @@ use crate::kv::request::{MEMORY_KEY_BYTES, RequestId};
 use crate::raft::types::{Index, Timestamp};
 use crate::server::gateway::{ClientId, Slot};
 
-/// The results of executing tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Executed {
     /// The results for the gateway, in order.
@@ -25,7 +24,6 @@ pub(crate) struct Executed {
     pub(crate) hash: Option<StateHash>,
 }
 
-/// The result of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Finished {
     /// The state was replaced by a snapshot's, which includes entries that were never applied here.
@@ -33,22 +31,16 @@ pub(crate) enum Finished {
         /// The requests that the snapshot covers.
         sessions: Sessions,
     },
-    /// A command was applied.
     Applied {
-        /// Its request ID.
         request: RequestId,
-        /// Its reply, or `None` if it was ignored as a duplicate.
+        /// `None` if the command was ignored as a duplicate.
         reply: Option<Reply>,
-        /// How long it took. Zero if it was not measured.
+        /// Zero if the applier has no clock.
         elapsed_us: u64,
     },
-    /// A query was executed.
     Answered {
-        /// The client to reply to.
         client: ClientId,
-        /// The request's position in the client's pipeline.
         slot: Slot,
-        /// The query's result.
         result: ReadResult,
     },
 }

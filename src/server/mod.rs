@@ -108,7 +108,7 @@ pub struct Server {
     raft: Raft,
     pub(crate) gateway: Gateway,
     clock: LogClock,
-    /// The last entry of the log, when the clock last observed it.
+    /// The last entry of the log at the time when `clock` last observed the log.
     last_entry: EntryId,
     /// The leader and the term that the gateway and the extensions know.
     leadership: (Option<ServerId>, Term),

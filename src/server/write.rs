@@ -57,7 +57,8 @@ impl Server {
         Ok(())
     }
 
-    /// Proposes the unsent writes of this server's gateway. One that fails stays the next.
+    /// Proposes the unsent writes of this server's gateway. A write that the core refuses is the
+    /// first to be proposed next time.
     pub(super) fn propose_own(&mut self) -> Result<(), Blocked> {
         while let Some((sequence, command)) = self.gateway.next_proposal() {
             self.propose_write(command)?;

@@ -1,4 +1,4 @@
-//! Released types and methods, as adapters over the current ones.
+//! The released requests and answers of the gateway, and the methods that take or return them.
 
 pub mod message;
 
@@ -10,7 +10,7 @@ use crate::raft::types::{Command, Entry, Index, ServerId};
 use crate::server::gateway::{self as new, Answer as NewAnswer, RequestKind};
 pub use crate::server::gateway::{ClientId, Gateway, Level, Options, Refusal, Slot, Space};
 
-/// The result of a request. See the [module documentation](super) for what each kind guarantees.
+/// The result of a request. See the [module documentation](crate::server::gateway) for what each kind guarantees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The state machine executed the request. The outcome may be an error.
@@ -22,14 +22,10 @@ pub enum Answer {
     Unknown,
 }
 
-/// An answer and the request it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answered {
-    /// The client to reply to.
     pub client: ClientId,
-    /// The request's position in the client's pipeline.
     pub slot: Slot,
-    /// The answer.
     pub answer: Answer,
 }
 
@@ -125,7 +121,6 @@ impl Gateway {
         self.take_reads_after(entry).into_iter().map(Into::into).collect()
     }
 
-    /// Takes the answers produced since the last call.
     pub fn take_answers(&mut self) -> Vec<Answered> {
         self.drain_answers().into_iter().map(Answered::from).collect()
     }

@@ -20,13 +20,10 @@ pub enum Outcome {
     Done,
     /// The key does not exist, or a condition did not hold.
     Nothing,
-    /// A number.
     Integer(i64),
-    /// A value.
     Value(Bytes),
     /// A constant string, or an error without a variant of its own: see [`Outcome::as_error`].
     Text(&'static str),
-    /// A list of outcomes.
     List(Vec<Outcome>),
     /// A transaction was not executed because a watched key changed.
     Aborted,
@@ -53,7 +50,6 @@ pub enum Outcome {
     TooBig {
         /// The length it would have.
         bytes: usize,
-        /// The maximum length.
         bytes_max: usize,
     },
     /// Refused: the reply would be too large.
@@ -63,7 +59,6 @@ pub enum Outcome {
     },
     /// Refused: the request involves too many keys.
     TooMany {
-        /// The maximum number of keys.
         keys_max: usize,
     },
     /// Not executed: ONCE with a sequence number other than 1 from an unknown client.

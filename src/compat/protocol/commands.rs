@@ -1,4 +1,4 @@
-//! Names from earlier releases.
+//! The released command table, and the first release's way to parse a command.
 #![allow(deprecated)]
 
 pub use super::compat::help::Group;
@@ -19,7 +19,6 @@ pub(crate) mod help {
     pub use crate::compat::protocol::functions::help;
 }
 
-/// All commands.
 pub static COMMANDS: &[CommandSpec] = &{
     let (mut specs, mut at) = ([CommandSpec::of(LISTED[0].spec()); LISTED.len()], 0);
     while at < specs.len() {
@@ -38,13 +37,10 @@ pub struct CommandSpec {
     /// The usage string that HELP shows. Lower-case words are placeholders, upper-case words are
     /// literal, `[]` marks optional parts and `|` separates alternatives.
     pub arguments: &'static str,
-    /// How many arguments the command takes.
     pub arity: Arity,
-    /// A one-line description.
     pub summary: &'static str,
     /// The section of HELP that lists the command.
     pub category: Category,
-    /// Whether the command modifies the store.
     pub writes: bool,
     #[deprecated(note = "use `category`")]
     pub group: Group,
@@ -83,29 +79,21 @@ impl CommandSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Category {
-    /// Keys and values.
     Data,
     /// Compare-and-set, transactions and exactly-once writes.
     Transactions,
-    /// Key expiry.
     Expiry,
     /// Range scans and change feeds.
     Scan,
     /// Introspection and administration.
     Server,
-    /// The connection itself.
     Connection,
-    /// Hashes.
     Hash,
-    /// Lists.
     List,
-    /// Sets.
     Set,
-    /// Sorted sets.
     SortedSet,
     /// Strings as arrays of bits.
     Bitmap,
-    /// Streams.
     Stream,
 }
 

@@ -9,7 +9,6 @@ pub use crate::kv::reply::TransactionError;
 use crate::kv::reply::{self as new, InvalidRequest as NewInvalidRequest, Refused as NewRefused};
 pub use InvalidRequest as Wrong;
 
-/// An error reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
     /// The request is invalid, or does not fit the stored data. A retry gets the same error until
@@ -40,27 +39,14 @@ pub enum InvalidRequest {
     },
     /// ERR: no such subcommand.
     UnknownSubcommand {
-        /// The command.
         command: &'static str,
         /// The name that the client sent, escaped and truncated.
         word: String,
     },
     /// ERR: too few or too many arguments.
-    Arity {
-        /// The command.
-        command: &'static str,
-        /// The expected number of arguments.
-        arity: Arity,
-        /// The actual number of arguments.
-        got: usize,
-    },
+    Arity { command: &'static str, arity: Arity, got: usize },
     /// ERR: an odd number of arguments where key-value pairs are expected.
-    Pairs {
-        /// The command.
-        command: &'static str,
-        /// The actual number of arguments.
-        got: usize,
-    },
+    Pairs { command: &'static str, got: usize },
     /// ERR: an expiry time that overflows, or is not positive where it must be.
     ExpireTime {
         /// The command, or `None` if the state machine detected the error.
@@ -105,37 +91,24 @@ pub enum Refused {
     /// NOLEADER: no leader is known, and the request never left this server.
     NoLeader(String),
     /// NOTLEADER: the command must be sent to the leader.
-    NotLeader {
-        /// The leader's id.
-        server: u32,
-        /// The leader's client address.
-        address: String,
-    },
+    NotLeader { server: u32, address: String },
     /// TRYAGAIN: a limit was reached.
     TryAgain {
         /// What reached the limit.
         limit: &'static str,
-        /// The limit's value.
         max: usize,
     },
     /// TRYAGAIN: the request timed out waiting for capacity or for a response.
     Busy(&'static str),
     /// NOSPACE: the leader's disk is full, or the disks of a majority are.
     NoSpace {
-        /// The full server.
         server: u32,
         /// The size of its data directory.
         used_bytes: u64,
-        /// The limit on that size.
         limit_bytes: u64,
     },
     /// NOSPACE: keys and values have reached their memory limit.
-    StoreFull {
-        /// The memory in use.
-        used_bytes: u64,
-        /// The memory limit.
-        limit_bytes: u64,
-    },
+    StoreFull { used_bytes: u64, limit_bytes: u64 },
     /// LOADING: this server is starting.
     Loading {
         /// The current startup phase.

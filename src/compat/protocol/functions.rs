@@ -39,7 +39,6 @@ pub fn encode_line(reply: &Reply, end: LineEnd, out: &mut Vec<u8>) {
 pub mod resp {
     use super::{Protocol, Reply};
 
-    /// The version of RESP.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Version {
         Two,

@@ -8,14 +8,11 @@ use crate::kv::bytes::Bytes;
 use crate::kv::reply as new;
 use crate::kv::store::Change;
 
-/// The reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// Done.
     Ok,
     /// A fixed word, such as PONG.
     Text(&'static str),
-    /// A number.
     Integer(i64),
     /// Null: no such key, or a condition did not hold.
     Nothing,
@@ -25,7 +22,6 @@ pub enum Reply {
     List(Vec<Reply>),
     /// A null array: a transaction was aborted because a watched key changed.
     NoList,
-    /// Name-value pairs.
     Map(Vec<(Reply, Reply)>),
     /// Human-readable text, line by line.
     Lines(Vec<String>),
@@ -82,7 +78,6 @@ impl Reply {
         new::Reply::reply_too_big(bytes_max).into()
     }
 
-    /// NOTINT.
     pub fn not_integer() -> Reply {
         Reply::from(InvalidRequest::NotInteger)
     }

@@ -56,39 +56,17 @@ pub enum ClientRequest {
     /// A write in its general form. Unless a [`Write`] can express it, it needs cluster version 6.
     Propose(Proposal),
     /// A read in its general form. Pass it on with [`Query::carrying`].
-    Evaluate {
-        /// What to read.
-        statement: Statement,
-        /// Whether it may be stale.
-        is_stale: bool,
-    },
+    Evaluate { statement: Statement, is_stale: bool },
     /// WATCH key…: a linearizable read whose result must be passed to
     /// [`Session::complete_watch`](crate::protocol::Session::complete_watch).
-    Watch {
-        /// The database that they are in.
-        database: Database,
-        /// The keys to watch.
-        keys: Vec<Bytes>,
-    },
+    Watch { database: Database, keys: Vec<Bytes> },
     /// MEMORY USAGE key: a linearizable read of the memory that the key and its value take.
-    MemoryUsage {
-        /// The database that it is in.
-        database: Database,
-        /// The key.
-        key: Bytes,
-    },
+    MemoryUsage { database: Database, key: Bytes },
     /// WAITINDEX index ms: returns the applied index once it reaches `index` or the wait times out.
-    WaitIndex {
-        /// The index to wait for.
-        index: u64,
-        /// The timeout, in milliseconds.
-        wait_ms: u64,
-    },
+    WaitIndex { index: u64, wait_ms: u64 },
     /// FEED prefix [FROM index] [PROGRESS ms]: subscribes to changes of keys.
     Feed {
-        /// The database that the keys are in.
         database: Database,
-        /// The key prefix.
         prefix: Bytes,
         /// The log index of the first change to send, or `None` for future changes only.
         from: Option<u64>,
@@ -104,7 +82,6 @@ pub enum ClientRequest {
     Authenticate {
         /// The name of the user, who may not exist.
         user: Bytes,
-        /// The password to verify.
         password: Secret,
     },
     /// SELECT of another database, which must not take effect if an earlier request of its pipeline

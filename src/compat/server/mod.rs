@@ -1,4 +1,4 @@
-//! Former public names.
+//! The released messages between servers, and former names in `server`.
 
 mod results;
 
@@ -29,12 +29,10 @@ pub use crate::server::SnapshotHandoff as SnapshotShelf;
 pub struct Messages {
     /// The core's messages, which are processed first.
     pub raft: Vec<Message>,
-    /// The gateway's messages.
     pub gateway: Vec<GatewayMessage>,
 }
 
 impl Messages {
-    /// Whether there is nothing to send.
     pub fn is_empty(&self) -> bool {
         self.raft.is_empty() && self.gateway.is_empty()
     }

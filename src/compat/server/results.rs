@@ -17,7 +17,6 @@ use crate::server::divergence::StateHash;
 use crate::server::executed::{self, Finished as NewFinished};
 use crate::server::{ApplyLimits, Server, SnapshotHandoff, StoreStats};
 
-/// The results of executing tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Executed {
     /// The results for the gateway, in order.
@@ -28,13 +27,11 @@ pub struct Executed {
     /// The changes to the strings of database 0, in order. After a restore, only those since the
     /// snapshot.
     pub changes: Vec<Change>,
-    /// The statistics of the store after the tasks.
     pub store: StoreStats,
     /// The latest state hash to compare with peers, if these tasks produced one.
     pub hash: Option<StateHash>,
 }
 
-/// The result of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finished {
     /// The state was replaced by a snapshot's, which includes entries that were never applied here.
@@ -42,20 +39,14 @@ pub enum Finished {
         /// The requests that the snapshot covers.
         sessions: Sessions,
     },
-    /// A command was applied.
     Applied {
-        /// Its request ID.
         request: RequestId,
         /// Its outcome, or `None` if it was ignored as a duplicate.
         outcome: Option<Outcome>,
     },
-    /// A query was executed.
     Answered {
-        /// The client to reply to.
         client: ClientId,
-        /// The request's position in the client's pipeline.
         slot: Slot,
-        /// The query's result.
         outcome: Outcome,
     },
 }

@@ -20,7 +20,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "DOCTOR" exactly(0) [Admin Slow Dangerous],
         "HELP" exactly(0) [Slow],
         help: &[
-            "LATENCY HISTOGRAM [command ...]  the calls that took up to so many microseconds",
+            "LATENCY HISTOGRAM [command ...]  the number of calls by duration, in microseconds",
             "The other subcommands reply as Redis does while its latency monitor is off.",
         ];
     "MODULE" "LIST|HELP", at_least(1), Server(module),

@@ -33,7 +33,7 @@ impl Source {
         Source { hash: crc32fast::hash(key), database, key: key.into(), demand }
     }
 
-    /// Precedes all others with this hash.
+    /// The lowest source with this hash, as the start of a range.
     fn first_with(hash: u32) -> Source {
         Source { hash, database: Database::FIRST, key: Bytes::default(), demand: Demand::List }
     }
@@ -41,7 +41,7 @@ impl Source {
 
 #[derive(Clone, Debug)]
 struct Queue {
-    /// How often the queue has been entered and not left.
+    /// The number of waiters, in line or not. A waiter that names the key twice counts twice.
     members: usize,
     /// The members that hold no claim.
     line: BTreeSet<Ticket>,
@@ -65,10 +65,10 @@ impl Queue {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Queues {
     queues: BTreeMap<Source, Queue>,
-    /// Those whose supply must be looked up after the next batch.
+    /// The queues whose supply must be looked up after the next batch.
     outdated: BTreeSet<Source>,
-    /// Those with claims. They are looked up after every batch, because a key can expire long
-    /// before its event, and its waiters would make attempt after attempt until then.
+    /// The queues with claims. They are looked up after every batch, because a key can expire long
+    /// before its event, and its waiters would keep making attempts until then.
     contested: BTreeSet<Source>,
 }
 

@@ -51,7 +51,8 @@ pub(super) struct Waiter {
     claim: Option<(usize, usize)>,
     /// This server has applied every write that had completed when the command arrived.
     is_up_to_date: bool,
-    /// The keys have all been empty at some moment since the command arrived, so null is true.
+    /// The keys have all been empty at some moment since the command arrived, so null is a
+    /// linearizable answer.
     has_seen_empty: bool,
     /// [`Order::Block`] has been given.
     is_blocked: bool,

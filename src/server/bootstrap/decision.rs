@@ -14,7 +14,8 @@ pub(crate) enum Decision {
     Found(FoundingRecord),
     /// Create the directory as `server` of `cluster`, with no membership and the token as its id.
     Join { cluster: String, server: ServerId, addresses: Addresses },
-    /// The next round asks only the leader, for admission. `progress` is the leader's last word.
+    /// The next round requests admission from the leader alone. `progress` is what the leader last
+    /// said it was waiting for.
     Ask { leader: ServerId, progress: Option<String> },
     /// This token can never get an id again. Store a new one, and start over.
     NewToken,
@@ -30,27 +31,38 @@ pub(crate) enum Wait {
     /// These places do not answer, and may have history.
     Unreachable(Vec<u32>),
     /// What answers at this place's address is not that place of this cluster.
-    Refused { place: u32, reason: String },
+    Refused {
+        place: u32,
+        reason: String,
+    },
     /// All places are empty, and this server may not found a cluster.
     NoCluster,
     /// This place's file lists other places.
-    OtherFile { place: u32, places: Vec<u32> },
+    OtherFile {
+        place: u32,
+        places: Vec<u32>,
+    },
     /// This place is empty and may not found a cluster.
     OnlyJoins(u32),
     /// All places are empty, but a member outside the file may not have dialled yet.
     Listening,
-    /// All places are empty, but this server is not.
+    /// All places are empty, but this server has dialled us, so it has history.
     Dialled(ServerId),
     /// These places have not seen the same tokens yet.
     Agreement(Vec<u32>),
     /// The cluster exists and has no leader. These places do not answer.
     Leader(Vec<u32>),
     /// No server that answers can be elected, but one in a `silent` place might be.
-    MajorityInDoubt { empty: Vec<u32>, silent: Vec<u32> },
+    MajorityInDoubt {
+        empty: Vec<u32>,
+        silent: Vec<u32>,
+    },
     /// Two servers have different histories, because one was restored from a backup.
     TwoClusters([(ServerId, String); 2]),
-    /// The leader refuses.
-    NotAdmitted { leader: ServerId, reason: String },
+    NotAdmitted {
+        leader: ServerId,
+        reason: String,
+    },
     /// This server is damaged, and the others have no leader. No server runs in these places.
     MajorityOfOthers(Vec<u32>),
 }

@@ -24,7 +24,8 @@ use crate::raft::types::ServerId;
 pub(super) struct Leaderless {
     /// The voters in the log of any server that has answered.
     voters: BTreeSet<ServerId>,
-    /// Since when every round has had the verdict, and the empty servers.
+    /// The time since which every round has found the majority lost, and the empty servers by
+    /// place.
     verdict: Option<(u64, BTreeMap<u32, Empty>)>,
 }
 

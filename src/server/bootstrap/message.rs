@@ -62,7 +62,8 @@ pub(crate) struct AdmissionRequest {
 pub(crate) enum Answer {
     Empty(Empty),
     Initialized(Box<Initialized>),
-    /// Says nothing about the place, so it counts as no answer.
+    /// The inquiry or its answer was invalid. That says nothing about the place, so it counts as no
+    /// answer.
     Refused(String),
 }
 
@@ -110,8 +111,8 @@ pub(crate) enum AdmissionReply {
     Refused(String),
     /// The token is bound to a server that has since become a member, or was removed.
     TokenUsed,
-    /// This committed entry of the leader's rules out the one that a damaged server has named. Only
-    /// a server that has sent a [`Former`](super::Former) gets this reply.
+    /// The leader has committed this entry, which contradicts the entry that a damaged server has
+    /// named. Only a server that has sent a [`Former`](super::Former) gets this reply.
     Contradicts(EntryId),
 }
 

@@ -94,7 +94,6 @@ pub(crate) struct Setup {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Target {
     pub(crate) place: u32,
-    /// A peer address.
     pub(crate) address: String,
 }
 
@@ -253,7 +252,7 @@ impl Bootstrap {
         round
     }
 
-    /// The server with the most up-to-date log has the last word on each address.
+    /// If the answers disagree about an address, the server with the most up-to-date log wins.
     fn learn_addresses(&mut self, round: &Round) {
         let mut servers: Vec<&Initialized> = round.servers().collect();
         servers.sort_by_key(|server| server.last_entry);

@@ -38,8 +38,8 @@ pub(in crate::server) struct Budgets {
     pub(in crate::server) is_unrecorded: bool,
     /// The latest report of each peer since it has connected.
     pub(in crate::server) reported: BTreeMap<ServerId, MemberBudget>,
-    /// The term in which this server last led, and the last records in its log in that term, unless
-    /// they were already applied when the term began.
+    /// The term in which this server last led, and the last records in its log during that term.
+    /// The records are `None` if they had already been applied when the term began.
     logged: Option<(Term, Option<MemberBudgets>)>,
 }
 
@@ -109,7 +109,7 @@ impl Server {
         Ok(())
     }
 
-    /// On the leader, the right records if those in its log are wrong.
+    /// On the leader, the records to append if those in its log are out of date.
     pub(super) fn budgets_due(&self) -> Option<MemberBudgets> {
         let own = self.budgets.own?;
         if !self.raft.is_leader() || !self.log_has_version(ClusterVersion::V7) {

@@ -52,7 +52,7 @@ pub enum Difference {
 /// The recent state hashes of all servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Divergence {
-    /// By index and server, including our own.
+    /// The recent hashes by index and server, including our own.
     known: BTreeMap<Index, BTreeMap<ServerId, u64>>,
     /// The highest index of any hash of each server, including this one.
     last_indexes: BTreeMap<ServerId, Index>,

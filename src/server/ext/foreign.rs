@@ -19,10 +19,10 @@ pub(in crate::server) struct ForeignEntries {
     origin: (u32, u64),
     /// The term and the known commit index when this server first had a leader to send writes to.
     first_contact: Option<(Term, Index)>,
-    /// No later entry has been applied yet.
+    /// No entry after `first_contact` has been applied yet, so the next entry may be foreign.
     pub(in crate::server) is_possible: bool,
-    /// How many of them carry one of our request IDs and are being applied. They are a prefix of
-    /// the log, so their results arrive before any of ours.
+    /// The number of foreign entries that carry one of our request IDs and are being applied. They
+    /// are a prefix of the log, so their results arrive before any of ours.
     pub(in crate::server) in_flight: usize,
 }
 

@@ -132,7 +132,7 @@ impl Server {
         self.announce_to_read_replicas();
     }
 
-    /// A listening client is told about as soon as a request would time out.
+    /// A client that only listens is notified after about as long as a request takes to time out.
     fn health_timeout_ticks(&self) -> u64 {
         let election_ticks = u64::from(self.raft.options().election_max_ticks);
         self.gateway.options().deadline_ticks.max(ELECTION_TIMEOUTS_MIN * election_ticks)

@@ -9,10 +9,10 @@
 //!
 //! # Time for the disk
 //!
-//! A leader steps down if a majority has had for a second what it is still writing
-//! (`raft::ext::stalled_disk`). A sound disk can be that much slower than the others with an entry
-//! of 64 MiB. So for a limited time, acknowledgements count only up to the entry before it. To the
-//! core that is the same as a delayed reply.
+//! A leader steps down if it is still writing an entry a second after a majority has stored it
+//! (`raft::ext::stalled_disk`). With an entry of 64 MiB, a healthy disk can be that much slower
+//! than the others. So for a limited time, acknowledgements count only up to the entry before the
+//! large one. To the core, that is the same as a delayed reply.
 
 use std::collections::VecDeque;
 
@@ -163,7 +163,7 @@ impl Server {
         let will_pass = self.will_pass(&blocked);
         match turn {
             Turn::Forwarded(forward) if !will_pass => self.refuse_attempt(&forward),
-            // Having appended something, it lets the others go first.
+            // Our own writes have had their turn, so the forwarded ones go next.
             Turn::Own if !will_pass || self.raft.log().last_index() > last_index => {}
             turn => {
                 self.large_writes.queue.push_front(turn);
@@ -186,7 +186,8 @@ impl Server {
         }
     }
 
-    /// A gateway admits one write of any size, and others up to its limit.
+    /// The peer's gateway admits one write of any size and others up to its limit, so the queue
+    /// holds as much for each peer.
     fn has_space_in_queue(&self, peer: ServerId) -> bool {
         let forwards = || self.large_writes.forwards_of(peer);
         let sizes = || forwards().flat_map(|it| &it.commands).map(Command::len);

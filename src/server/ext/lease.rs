@@ -50,7 +50,8 @@ pub(in crate::server) struct Leases {
     /// The number of ReadIndex requests that a lease has confirmed.
     confirmed: u64,
 
-    /// The wait has not ended, or the clock has not been read since the start.
+    /// This server may still have to wait for a lease: the wait has not ended, or the clock has not
+    /// been read since the start.
     pub(in crate::server) may_postpone_candidacy: bool,
     /// The last entry that the wait accounts for. Earlier ones are ignored, because a delayed
     /// `EndLease` must not end the wait for a later lease.

@@ -42,8 +42,8 @@ impl Server {
         is_known.then(|| self.cluster.index_offset())
     }
 
-    /// Like a timestamp entry, the offset would block reads if a majority of the disks were full.
-    /// It is then put off until a write is proposed.
+    /// Appends the index offset if it is due. Like a timestamp entry, it would block reads if a
+    /// majority of the disks were full, and is then put off until a write is proposed.
     pub(super) fn leave_used_indexes(&mut self) {
         let Some(restored) = &mut self.restored else { return };
         if restored.first_commit.is_none() && self.raft.status().committed_in_term {

@@ -28,14 +28,14 @@ use crate::server::Server;
 /// What a server knows about cluster versions, other than the applied one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::server) struct Versions {
-    /// The highest that this server supports.
+    /// The highest version that this server supports.
     pub(super) supported: ClusterVersion,
-    /// The highest in any entry or snapshot that this server has seen.
+    /// The highest version in any entry or snapshot that this server has seen.
     required: ClusterVersion,
     /// The entries seen that raise the version to `required`. Several leaders may each have
     /// appended one, and any of them may be in this server's log.
     raised_by: BTreeSet<EntryId>,
-    /// The highest that each peer supported in its last handshake.
+    /// The highest version that each peer supported in its last handshake.
     peers: BTreeMap<ServerId, ClusterVersion>,
 }
 

@@ -9,7 +9,8 @@ use crate::raft::types::ServerId;
 pub(crate) enum Answer {
     /// The state machine executed the request. The reply may be an error.
     Done(Reply),
-    /// A read is as good as done, but too slow for the applier. Running it yields the reply.
+    /// A read that is too slow for the applier, with a view of the state. Running it yields the
+    /// reply.
     Deferred(Box<SlowQuery>),
     /// The request was not executed and never will be.
     Refused(Refusal),
@@ -25,7 +26,8 @@ impl Answer {
     }
 }
 
-/// Accepts a state that is too old. The caller has decided that it suffices.
+/// A result from a state that is too old is used as it is, so the caller must have decided that no
+/// retry is needed.
 impl From<ReadResult> for Answer {
     fn from(result: ReadResult) -> Answer {
         match result {
@@ -74,13 +76,9 @@ pub enum Refusal {
     Stopping,
 }
 
-/// An answer and the request it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Answered {
-    /// The client to reply to.
     pub(crate) client: ClientId,
-    /// The request's position in the client's pipeline.
     pub(crate) slot: Slot,
-    /// The answer.
     pub(crate) answer: Answer,
 }

@@ -16,11 +16,11 @@ use crate::server::coverage::{self, Branch};
 pub(super) struct ClientState {
     /// Requests that wait for capacity, in order. They follow those in `queue`.
     pub(super) waiting: VecDeque<(Slot, RequestKind)>,
-    /// The connection is in line for capacity.
+    /// The client is in `Backpressure::turns`.
     pub(super) has_turn: bool,
     /// Requests that are admitted but not started, in order.
     pub(super) queue: VecDeque<(Slot, RequestKind)>,
-    /// The first of them may be slow, and waits for its turn.
+    /// The first request in `queue` is a write that may be slow, and waits in `Throttle::turns`.
     pub(super) is_throttled: bool,
     /// Limits the started writes that may be slow.
     pub(super) window: Window,
@@ -34,11 +34,12 @@ pub(super) struct ClientState {
     pub(super) waits_started: usize,
     /// The sequence number of the last write started, or 0.
     last_write: u64,
-    /// Those of `reads_started` that have not been released for execution, in order. A read's
-    /// statement is here once it waits only for earlier requests of this connection.
+    /// The started reads that have not been released for execution, in order. The statement is
+    /// `None` while `Reads` holds the read, and `Some` once the read waits only for earlier
+    /// requests of this connection.
     pub(super) unreleased_reads: VecDeque<(Slot, Option<Statement>)>,
-    /// Copies of the reads that were released before an earlier one was answered, in order. They
-    /// must execute again if that one does.
+    /// Copies of the reads that were released before an earlier read was answered, in order. If the
+    /// earlier read executes again, so must they.
     pub(super) released_reads: VecDeque<(Slot, Statement)>,
     /// The refusal that extends to the rest of the current pipeline.
     pub(super) refusal: Option<Refusal>,
@@ -51,14 +52,14 @@ pub(super) struct ClientState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingRequest {
     pub(super) accepted_at: u64,
-    /// Later than `accepted_at` if it has waited for capacity.
+    /// Later than `accepted_at` if the request has waited for capacity.
     pub(super) admitted_at: u64,
-    /// How much later than usual its deadline is: see [`large`] and `ext::throttle`.
+    /// How much later than usual the deadline is: see [`large`] and `ext::throttle`.
     pub(super) extension_ticks: u64,
-    /// It counts toward the gateway's totals once it is admitted.
+    /// Counts toward the gateway's totals once the request is admitted.
     pub(super) footprint: Footprint,
     pub(super) stage: Stage,
-    /// It is a read that need not be linearizable.
+    /// The request is a read that need not be linearizable.
     pub(super) is_stale: bool,
     /// For a read that executes again, the clock at its first execution. Boxed because it is rare.
     pub(super) first_clock: Option<Box<ReadClock>>,
@@ -92,7 +93,8 @@ pub(super) struct FollowUp {
 }
 
 impl ClientState {
-    /// Records a request that has been accepted at tick `now`.
+    /// Records a request that has been accepted at tick `now`. It waits for the earlier requests,
+    /// so it inherits what is left of their deadline extensions.
     pub(super) fn add_pending(&mut self, slot: Slot, now: u64, footprint: Footprint, stage: Stage) {
         let inherited = if self.pending.is_empty() { now } else { self.extended_until.max(now) };
         self.extended_until = inherited;

@@ -187,7 +187,8 @@ impl Gateway {
         }
     }
 
-    /// False for a request of a usual size on a healthy server, which is never refused.
+    /// A cheap first test. It is false for a request of a usual size on a healthy server, which is
+    /// never refused.
     fn may_refuse(&self, Footprint { bytes, .. }: Footprint) -> bool {
         let is_unavailable =
             self.stopping || self.leader_wait_expired || self.behind_since.is_some();
@@ -195,7 +196,8 @@ impl Gateway {
         is_unavailable || lacks_space || is_large(bytes) || bytes > self.options.pending_bytes_max
     }
 
-    /// False if no request waits and this one is well within the limits, so that it need not wait.
+    /// A cheap first test. It is false if no request waits and this request is well within the
+    /// limits, so that it need not wait either.
     fn is_busy(&self, Footprint { bytes, growth, .. }: Footprint) -> bool {
         let growth_bytes = (self.pending_growth + growth).bytes_in(self.space.store_bytes);
         !self.backpressure.turns.is_empty()
@@ -203,7 +205,6 @@ impl Gateway {
             || growth_bytes > self.options.store_bytes_max / ext::growth::LIMIT_DIVISOR
     }
 
-    /// The incarnation given to `new`.
     pub(crate) fn incarnation(&self) -> u64 {
         self.incarnation
     }

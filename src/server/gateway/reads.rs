@@ -45,7 +45,8 @@ pub(super) struct Reads {
     pub(super) applied_at: u64,
     /// The server's last report of the time.
     pub(super) clock: ReadClock,
-    /// Released reads whose outcome will be discarded, because an earlier read executes again.
+    /// Released reads whose result will be discarded, because an earlier read of their connection
+    /// executes again (`ext::overdue`).
     pub(super) superseded: BTreeMap<(ClientId, Slot), PendingRead>,
     /// May execute now.
     ready: Vec<PendingRead>,
@@ -325,8 +326,8 @@ impl Gateway {
         }
     }
 
-    /// Whether a state at this index has every entry that was committed when this server started,
-    /// according to a linearizable read. That holds in each state that such a read executes on.
+    /// Whether a state at this index is known to have every entry that was committed when this
+    /// server started. Any read index since the start covers those entries.
     pub(crate) fn has_reached_read_index(&self, applied: Index) -> bool {
         self.reads.lowest_read_index.is_some_and(|index| applied >= index)
     }

@@ -30,7 +30,6 @@ pub(crate) struct Request {
     pub(crate) cost: Cost,
 }
 
-/// The path that a request takes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     /// A write, or a change to the users, encoded for the log. The gateway fills in its
@@ -51,13 +50,12 @@ pub(crate) enum RequestKind {
 pub(super) struct Footprint {
     /// The size that counts toward `Options::pending_bytes_max`.
     pub(super) bytes: usize,
-    /// The most that it can add to the store. There is none unless it needs space.
+    /// The most that the request can add to the store.
     pub(super) growth: Growth,
-    /// The kind of its work, if it may be slow to apply.
+    /// `WorkKind::NONE` unless the request is a write that may be slow to apply.
     pub(super) kind: WorkKind,
 }
 
-/// A read, and the request that it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PendingRead {
     pub(crate) client: ClientId,
@@ -91,8 +89,8 @@ impl Request {
         Request { kind: RequestKind::Write(command), cost }
     }
 
-    /// It needs no space: users have a limit of their own, and a full store must not keep an
-    /// operator from revoking a right.
+    /// A change to the users is not refused for lack of space: users have a limit of their own, and
+    /// a full store must not keep an operator from revoking a right.
     pub(crate) fn user_change(change: &UserChange, revision: u64) -> Request {
         let command = Command(encoding::encode_user_change(change, revision));
         Request { kind: RequestKind::Write(command), cost: Cost::default() }

@@ -50,9 +50,9 @@ pub(super) struct PendingWrite {
     pub(super) client: ClientId,
     pub(super) slot: Slot,
     pub(super) command: Command,
-    /// It has been forwarded or proposed at least once, so it can no longer be refused.
+    /// The write has been forwarded or proposed at least once, so it can no longer be refused.
     pub(super) sent: bool,
-    /// It has timed out after it was sent. See [`Writes::abandon`].
+    /// The write has timed out after it was sent. See [`Writes::abandon`].
     pub(super) abandoned: bool,
     /// The reads that piggyback on it.
     pub(super) reads: Vec<(Slot, Statement)>,
@@ -339,7 +339,6 @@ impl Gateway {
         self.pending_write(request).is_some()
     }
 
-    /// The client and the slot of a pending write.
     pub(super) fn origin_of(&self, request: RequestId) -> Option<(ClientId, Slot)> {
         self.pending_write(request).map(|write| (write.client, write.slot))
     }

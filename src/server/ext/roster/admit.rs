@@ -181,8 +181,8 @@ impl Server {
         }
     }
 
-    /// Checks that the cluster version is 4, or will rise to that once `former` is removed. Returns
-    /// a member of which that is not known yet.
+    /// Checks that the cluster version has the roster, or will rise that far once `former` is
+    /// removed. Returns a member whose version is not known yet, if there is one.
     pub(super) fn check_roster_supported(
         &self,
         former: Option<ServerId>,
@@ -254,7 +254,7 @@ impl Server {
     }
 }
 
-/// Whether the core's refusal ends by itself.
+/// Whether the core will accept the same request later, without any action by an operator.
 pub(super) fn is_transient(refused: &Refused) -> bool {
     matches!(
         refused,

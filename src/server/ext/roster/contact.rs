@@ -87,8 +87,8 @@ impl Server {
         Err(AdmissionError::NoMajority { needed, working, unavailable })
     }
 
-    /// The core's test passes a server for an election timeout after its death. A closed connection
-    /// and a full disk are known sooner.
+    /// The core counts a server as working for an election timeout after it has died. A closed
+    /// connection and a full disk are known sooner.
     fn is_working(&self, server: ServerId) -> bool {
         (server == self.raft.id() || self.raft.is_connected(server))
             && self.raft.is_keeping_up(server)
@@ -115,7 +115,7 @@ impl Server {
         }
     }
 
-    /// In ticks.
+    /// The length of `count` election timeouts, in ticks.
     pub(super) fn election_timeouts(&self, count: u32) -> u64 {
         u64::from(count) * u64::from(self.raft.options().election_max_ticks)
     }

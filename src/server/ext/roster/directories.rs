@@ -24,7 +24,7 @@ pub(super) struct Directories {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Directory {
     id: u64,
-    /// It has been part of the cluster, so it is not a new one.
+    /// The directory holds log entries, so it has been part of the cluster and is not new.
     has_log: bool,
     /// The term in which this server, as leader, appended an entry to record it.
     proposed_in: Option<Term>,

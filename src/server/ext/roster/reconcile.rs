@@ -61,7 +61,8 @@ impl Server {
             if record.is_some_and(|it| it.server != server || it.state != State::Member) {
                 changes.push(RosterChange::Promote(server));
             }
-            // This file may be outdated, so it overwrites only with addresses that work.
+            // This server's `cluster.toml` may be outdated, so it overwrites a record only with
+            // addresses that work.
             if let Some(addresses) = self.places.configured.get(&place)
                 && record.is_none_or(|it| {
                     !it.is_pinned

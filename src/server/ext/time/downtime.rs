@@ -20,8 +20,8 @@ use crate::server::gateway::message::{MessageBatch, PeerMessage};
 /// What a server keeps from its start until its log changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Restart {
-    /// The latest term in which this server received votes, and the least by which a voter's
-    /// estimate was ahead of this server's log clock.
+    /// The latest term in which this server received votes, and the smallest amount by which a
+    /// voter's estimate was ahead of this server's log clock.
     votes: Option<(Term, u64)>,
 }
 

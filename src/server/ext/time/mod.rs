@@ -36,7 +36,7 @@ pub(in crate::server) struct Time {
     /// How late the last entry in the log is known to have arrived.
     late_ms: u64,
     recorded_offset: Option<RecordedOffset>,
-    /// `recorded_offset` has not been found right since the clocks last moved apart.
+    /// The clocks may have moved apart since `recorded_offset` was last checked.
     pub(in crate::server) may_need_clock_offset: bool,
 
     /// Peers that have connected and not sent a message yet.

@@ -41,7 +41,8 @@ impl Time {
     /// On a follower whose log clock reads `own`, the log time to execute queries at.
     pub(in crate::server) fn read_time(&self, own: Timestamp, log: &Log) -> Timestamp {
         match self.leader_time {
-            // Rounding can put the own estimate ahead, and TIME would then go back at the leader.
+            // Rounding can put this server's estimate ahead, and TIME would then go back at the
+            // leader.
             Some((term, time)) if term >= log.last().term => {
                 time.max(Timestamp(own.0.saturating_sub(TIME_OF_DAY_TOLERANCE_MS)))
             }
@@ -79,7 +80,7 @@ impl Time {
 }
 
 impl Server {
-    /// On the leader, the right offset if the one in its log is wrong.
+    /// On the leader, the offset to append if the one in its log is out of date.
     pub(in crate::server) fn offset_due_ms(&self) -> Option<i64> {
         let now = self.read_clocks();
         let right_ms = now.wall_ms?.checked_signed_diff(now.log.0)?;

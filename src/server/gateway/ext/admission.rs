@@ -44,7 +44,7 @@ impl Gateway {
         self.refusal(request, footprint).or_else(|| self.size_refusal(footprint.bytes))
     }
 
-    /// The reason to refuse a request however few others are pending, if there is one.
+    /// The reason to refuse a request that does not depend on how many others are pending.
     pub(in crate::server::gateway) fn refusal(
         &self,
         request: &RequestKind,

@@ -29,7 +29,6 @@ impl Gateway {
         self.pending_bytes + bytes <= self.options.pending_bytes_max
     }
 
-    /// Whether a new request has to wait.
     pub(in crate::server::gateway) fn must_wait(
         &mut self,
         client: ClientId,
@@ -49,8 +48,9 @@ impl Gateway {
         fits
     }
 
-    /// Whether a new request need not queue up. One that cannot grow the store takes nothing from
-    /// writes that wait for the growth window, so it passes those of other connections.
+    /// Whether a new request may go ahead of the waiting ones. A request that cannot grow the store
+    /// may pass the writes of other connections that wait for the growth window, because it uses
+    /// none of that window.
     fn has_next_turn(&self, client: ClientId, footprint: Footprint) -> bool {
         self.backpressure.turns.is_empty()
             || self.fits_beside_large(client, footprint.bytes)

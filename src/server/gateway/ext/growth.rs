@@ -20,8 +20,8 @@ pub(in crate::server::gateway) const LIMIT_DIVISOR: u64 = 64;
 const WINDOW_BYTES_MIN: u64 = 64 * 1024;
 
 impl Gateway {
-    /// Whether a request with this `growth` need not wait. A write on its own always
-    /// fits, and a full store has its refusal ready.
+    /// Whether a request with this `growth` need not wait. A write always fits if no other is in
+    /// flight. If the store is full, the write is refused instead of waiting.
     pub(in crate::server::gateway) fn fits_growth_window(&self, growth: Growth) -> bool {
         let limit_bytes = self.options.store_bytes_max;
         let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);

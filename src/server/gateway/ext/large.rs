@@ -75,7 +75,8 @@ impl Gateway {
         self.disk_headroom.is_none_or(|(_, headroom_bytes)| bytes as u64 <= headroom_bytes)
     }
 
-    /// A write that grows the store takes its space again in the next snapshot.
+    /// Refuses a large write that would not fit on the disk. A write that grows the store needs its
+    /// space twice, in the journal and in the next snapshot.
     pub(in crate::server::gateway) fn large_write_refusal(
         &self,
         footprint: Footprint,

@@ -1,9 +1,9 @@
 //! Reads that found the state too old: they need an entry that expires a key or corrects the time
 //! of day, and that has not been applied (`kv/overdue.rs`).
 //!
-//! That entry is usually on its way, so a linearizable read executes again
-//! after each further one. It needs only what was due at its first execution. Otherwise it would
-//! never catch up with keys that keep expiring. If nothing commits, the read is refused.
+//! That entry is usually on its way, so a linearizable read executes again after each entry that is
+//! applied. The read needs only what was due at its first execution. Otherwise it would never catch
+//! up with keys that keep expiring. If nothing commits, the read is refused.
 //!
 //! The later reads of its connection may have been released already, and would see an older state
 //! than the retry. Their outcomes are discarded, and they execute again behind it.

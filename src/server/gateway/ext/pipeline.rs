@@ -20,8 +20,8 @@ impl Refusal {
 }
 
 impl Gateway {
-    /// The client's further requests were sent in the knowledge of all its answers so far, so an
-    /// earlier refusal does not extend to them.
+    /// Ends the pipeline. The client has seen all its answers so far, so an earlier refusal does
+    /// not extend to the requests that it sends from now on.
     pub fn end_pipeline(&mut self, client: ClientId) {
         if let Some(state) = self.clients.get_mut(&client) {
             state.refusal = None;

@@ -26,7 +26,6 @@ pub struct ReadRequestId {
 pub(crate) struct MessageBatch {
     /// The core's messages, which are processed first.
     pub(crate) raft: Vec<Message>,
-    /// All others.
     pub(crate) gateway: Vec<PeerMessage>,
 }
 
@@ -44,7 +43,6 @@ pub(crate) enum PeerMessage {
     /// `n - 1`, and no part after one that it has refused. So one gateway's writes enter the log in
     /// order.
     Forward {
-        /// The sender's incarnation.
         incarnation: u64,
         /// Increases each time the sender starts over from its oldest pending write.
         attempt: u64,
@@ -64,22 +62,15 @@ pub(crate) enum PeerMessage {
     /// A ReadIndex request (diss. §6.4): which index must the sender apply before it serves the
     /// reads that it holds now? It goes to the leader of the sender's term, and so also counts as a
     /// heartbeat ack (`raft::read_index`).
-    ReadQuestion {
-        /// The request's ID.
-        question: ReadRequestId,
-    },
+    ReadQuestion { question: ReadRequestId },
     /// The reply to a ReadIndex request.
     ReadAnswer {
-        /// The request's ID.
         question: ReadRequestId,
         /// The reads may execute on a store that has applied this index.
         read_index: Index,
     },
     /// The receiver of a ReadIndex request is not the leader, so the sender should retry.
-    ReadRefused {
-        /// The request's ID.
-        question: ReadRequestId,
-    },
+    ReadRefused { question: ReadRequestId },
     /// The hash of the sender's state machine, for the receiver to compare with its own.
     StateHash {
         /// The index of the last entry applied.

@@ -68,11 +68,12 @@ pub(in crate::server::gateway) enum LaneId {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Lane {
     window: Window,
-    /// The longest recent time of a write. It fades with each faster one.
+    /// The longest time that a recent write took. Each faster write lowers it by up to a quarter.
     estimate_us: u64,
 }
 
-/// Limits the writes in flight to twice as many as have proved fast together.
+/// Limits the writes in flight to twice the number that were recently in flight and turned out to
+/// be fast.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::server::gateway) struct Window {
     pub(in crate::server::gateway) in_flight: u64,
@@ -86,7 +87,7 @@ impl Window {
         self.in_flight < 2 * proven.max(1)
     }
 
-    /// One of the writes in flight has taken this long.
+    /// Records how long one of the writes in flight took to apply.
     fn observe(&mut self, elapsed_us: u64, now: u64) {
         if elapsed_us >= SLOW_US {
             self.proven = 0;
