@@ -161,7 +161,7 @@ impl Raft {
 
     /// The highest index that may be acknowledged: it matches the leader's log and is on disk.
     ///
-    /// The term must be on disk too. A server that restarted in an earlier term could follow that
+    /// The term must be on disk too. A server restarted in an earlier term could follow that
     /// term's leader again, which would overwrite the acknowledged entries.
     fn durable_match_index(&self) -> Index {
         if !self.hard_state_is_durable() {

@@ -70,7 +70,7 @@ fn keep_own_cluster(catalog: &mut Catalog, cluster: &str) -> bool {
     has_own
 }
 
-/// The command that restores the history `at` up to `last`, whatever is archived in the meantime.
+/// The command to restore the history `at` up to `last`, whatever is archived in the meantime.
 /// It names a backup if the directory would not do.
 fn command(catalog: &Catalog, at: usize, last: EntryId, request: Request) -> String {
     let history = &catalog.histories[at];

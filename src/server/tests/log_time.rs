@@ -45,7 +45,7 @@ fn a_leader_appends_a_timestamp_when_a_key_is_due() {
     assert_eq!(leader.log_time(), Timestamp(9000));
 }
 
-/// Otherwise a server that restarts during an idle hour and then leads would be an hour behind.
+/// Otherwise a server that is restarted in an idle hour and then leads would be an hour behind.
 #[test]
 fn an_idle_leader_appends_a_timestamp_every_minute() {
     let (mut leader, mut machine) = single_leader();

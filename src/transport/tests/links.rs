@@ -609,7 +609,7 @@ fn garbage_after_the_hello_ends_the_connection() {
     assert!(matches!(next(&mut inbound), Err(ReceiveError::Closed)));
 }
 
-/// S53: a peer that restarts is noticed without sending, and the link works again after a new dial.
+/// S53: the restart of a peer is noticed without sending, and a new dial repairs the link.
 #[test]
 fn a_link_recovers_after_the_peer_restarts() {
     let (link, inbound) = linked();

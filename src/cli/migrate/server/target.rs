@@ -179,7 +179,7 @@ impl Connection {
     }
 }
 
-/// Without this check, a missing password would be reported once for every key.
+/// Without this check, a missing password would be reported once for each key.
 fn open(address: &str, connector: &Connector) -> Result<Link, Failure> {
     let mut link = Link::open(address, connector)?;
     let error = match link.call(&[b"PING"]) {

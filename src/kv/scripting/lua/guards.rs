@@ -53,7 +53,7 @@ const CHECKS: [(Guard, Check); 8] = [
 type Operator = fn(&Lua, Value, Value) -> Result<Option<Value>>;
 
 pub(super) fn install(lua: &Lua, environment: &Table) -> Result<()> {
-    // This guard runs for every table and closure, and each argument takes time to convert.
+    // This guard runs for each table and closure, and every argument takes time to convert.
     let allocate = lua.create_function(|lua, bytes: Value| {
         meter::charge(lua, GUARD_STEPS)?;
         meter::allocate(lua, size(&bytes))

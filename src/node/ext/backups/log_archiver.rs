@@ -33,7 +33,7 @@ const FILE_BYTES_MAX: usize = 4 << 20;
 const SLICE_BYTES_MAX: usize = 128 << 10;
 
 /// A smaller file is written again with the next entries, so that a quiet cluster does not leave a
-/// file for every interval. Both limits bound the bytes that are written in vain.
+/// file for each interval. Both limits bound the bytes that are written in vain.
 const EXTENDED_FILE_BYTES_MAX: usize = 128 << 10;
 const EXTENSIONS_MAX: u32 = 60;
 
