@@ -1,7 +1,7 @@
 //! The log writer: it makes the term, the vote and the log durable (Figure 2).
 //!
 //! The core holds back every vote and acknowledgement until `persisted` reports the write that it
-//! depends on. Whatever is appended during one fsync goes into the next write, and many clients
+//! depends on. Whatever is appended during one fsync goes into the next write, so that clients
 //! share one fsync (group commit).
 
 use std::{io, process};

@@ -10,7 +10,7 @@ use crate::raft::types::{Command, Entry, Index, ServerId};
 use crate::server::gateway::{self as new, Answer as NewAnswer, RequestKind};
 pub use crate::server::gateway::{ClientId, Gateway, Level, Options, Refusal, Slot, Space};
 
-/// The result of a request. See the [module documentation](crate::server::gateway) for what each kind guarantees.
+/// The result of a request. [`crate::server::gateway`] says what each kind guarantees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The state machine executed the request. The outcome may be an error.

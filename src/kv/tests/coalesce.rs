@@ -44,10 +44,12 @@ proptest! {
         writes in proptest::collection::vec(any_write(), 0..80)
     ) {
         let (mut alone, mut together) = (Server::default(), Server::default());
-        let expected: Vec<Reply> = writes.iter().map(|it| alone.write(Proposal::Single(it.clone()))).collect();
+        let singles = writes.iter().cloned().map(Proposal::Single);
+        let expected: Vec<Reply> = singles.map(|it| alone.write(it)).collect();
         let batches = batches(&writes).into_iter();
-        let outcomes =
-            batches.flat_map(|(batch, count)| iter::repeat_n(together.write(Proposal::Single(batch)), count));
+        let outcomes = batches.flat_map(|(batch, count)| {
+            iter::repeat_n(together.write(Proposal::Single(batch)), count)
+        });
         prop_assert_eq!(outcomes.collect::<Vec<_>>(), expected);
         for key in ["a", "b", "c"].map(get) {
             prop_assert_eq!(together.query(key.clone()), alone.query(key));

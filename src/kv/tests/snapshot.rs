@@ -377,7 +377,7 @@ proptest! {
             let apply = |machine: &mut StateMachine| {
                 let (index, mut changes) = (machine.applied_index() + 1, Vec::new());
                 let applied = match &encoded {
-                    Some(bytes) => Some(machine.apply_encoded(index, timestamp_ms, bytes, &mut changes)),
+                    Some(it) => Some(machine.apply_encoded(index, timestamp_ms, it, &mut changes)),
                     None => {
                         machine.apply_leader_entry(index, timestamp_ms, None, &mut changes);
                         None

@@ -139,21 +139,17 @@ fn large_replies_are_refused() {
     for key in ["a", "b", "c"] {
         server.write(Command::set(bytes(key), half.clone(), Condition::Always));
     }
-    let range = |server: &mut Server, from: &str, to: Option<&str>, pairs_max| {
-        let query = Query::Range {
-            from: bytes(from),
-            to: to.map(bytes),
-            limit: RangeLimit::First(pairs_max),
-        };
+    let range = |server: &mut Server, from: &str, to: Option<&str>, limit| {
+        let query = Query::Range { from: bytes(from), to: to.map(bytes), limit };
         match server.query(query) {
             Reply::List(list) => list.len() / 2,
             other => panic!("a range is a list, not {other:?}"),
         }
     };
-    assert_eq!(range(&mut server, "", None, 10), 3);
-    assert_eq!(range(&mut server, "b", Some("b"), 10), 0);
-    assert_eq!(range(&mut server, "c", Some("a"), 10), 0);
-    assert_eq!(range(&mut server, "", None, 0), 0);
+    assert_eq!(range(&mut server, "", None, RangeLimit::First(10)), 3);
+    assert_eq!(range(&mut server, "b", Some("b"), RangeLimit::First(10)), 0);
+    assert_eq!(range(&mut server, "c", Some("a"), RangeLimit::First(10)), 0);
+    assert_eq!(range(&mut server, "", None, RangeLimit::First(0)), 0);
 
     let mut mget = |keys| server.query(Query::GetMany { keys: vec![bytes("a"); keys] });
     let keys_max = V1_REPLY_BYTES_MAX / half.len();
@@ -163,7 +159,7 @@ fn large_replies_are_refused() {
     for number in 0..RANGE_PAIRS_MAX + 1 {
         server.write(set(&format!("d{number}"), ""));
     }
-    assert_eq!(range(&mut server, "d", None, usize::MAX), RANGE_PAIRS_MAX + 1);
+    assert_eq!(range(&mut server, "d", None, RangeLimit::All), RANGE_PAIRS_MAX + 1);
 }
 
 /// A range makes progress even if its first pair exceeds the byte limit.

@@ -215,7 +215,7 @@ fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
     let mut states = vec![StateMachine::default()];
     for (index, command) in (1..).zip(&log) {
         let mut machine = states.last().expect("the initial state").clone();
-        machine.apply_encoded(index, 0, command, &mut Vec::new());
+        machine.apply_body(index, 0, encoding::decode_committed(index, command), &mut Vec::new());
         states.push(machine);
     }
     let users = states[log.len()].users();

@@ -138,6 +138,7 @@ fn completing_many_requests_is_not_quadratic() {
     (0..51).for_each(|_| gateway.tick());
     assert_eq!(gateway.drain_answers().len() as u64, MANY, "all have timed out");
 
+    gateway.end_pipeline(ALICE);
     gateway.submit_request(ALICE, Slot(MANY), increment());
     for slot in MANY + 1..2 * MANY {
         gateway.submit_request(ALICE, Slot(slot), stale_read(Query::Count));

@@ -151,7 +151,7 @@ fn long_strings_are_charged_to_the_budget() {
     let mut client = Client::new();
     client.check("SETBIT s 99999 1");
     for (budget, error, lines) in [
-        ([9, 99, 99_999], "-TooMany", "BITCOUNT s,BITPOS s 1,BITOP NOT d s"),
+        ([9, 99, 99_999], "-TOOBIG more", "BITCOUNT s,BITPOS s 1,BITOP NOT d s"),
         ([999, 99, 99], "-CreatesTooMuch", "BITOP NOT d s,SETBIT d 999 1"),
     ] {
         for line in lines.split(',') {

@@ -81,7 +81,7 @@ fn patterns_and_messages_count_against_the_budget() {
     client.check(&format!("SUBSCRIPTIONS 1 1 ADD 9 1 PATTERN *{letters}b"));
     client.events.clear();
     let publish = format!("PUBLISH {letters}{letters} m");
-    assert!(client.run_within([10_000, 0, 10_000], &publish).starts_with("-TooMany"));
+    assert!(client.run_within([10_000, 0, 10_000], &publish).starts_with("-TOOBIG more"));
     assert!(client.run_within([100_000, 0, 2000], &publish).starts_with("-CreatesTooMuch"));
     assert_eq!(client.events, []);
     assert_eq!(client.run_within([100_000, 0, 10_000], &publish), ":0");

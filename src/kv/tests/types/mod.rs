@@ -190,7 +190,7 @@ pub(super) fn render(outcome: &Reply) -> String {
 
 fn item(outcome: &Reply) -> String {
     use InvalidRequest::{CreatesTooMuch, NoSuchKey, NotInteger, Overflow};
-    use InvalidRequest::{ReplyTooBig, TooManyKeys, ValueTooBig};
+    use InvalidRequest::{ReplyTooBig, ValueTooBig};
     let list = |items: &[Reply]| items.iter().map(item).collect::<Vec<_>>().join(" ");
     let escape = |byte: &u8| match byte.is_ascii_graphic() {
         true => char::from(*byte).to_string(),
@@ -202,7 +202,7 @@ fn item(outcome: &Reply) -> String {
             Some(it @ (NoSuchKey | NotInteger | Overflow | ValueTooBig { .. })) => {
                 format!("-{it:?}")
             }
-            Some(it @ (ReplyTooBig { .. } | TooManyKeys { .. } | CreatesTooMuch { .. })) => {
+            Some(it @ (ReplyTooBig { .. } | CreatesTooMuch { .. })) => {
                 format!("-{it:?}")
             }
             _ => format!("-{}", error.resp_message()),

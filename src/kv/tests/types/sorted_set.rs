@@ -265,7 +265,7 @@ fn a_command_that_exceeds_its_budget_is_refused_and_loses_no_member() {
     let mut client = Client::new();
     client.check("ZADD z 1 a 2 b 3 c 4 d");
     for (budget, error, lines) in [
-        ([2, 999, 999], "-TooMany", "ZINTERCARD 1 z,ZUNIONSTORE z 1 z,ZREMRANGEBYRANK z 0 2"),
+        ([2, 999, 999], "-TOOBIG more", "ZINTERCARD 1 z,ZUNIONSTORE z 1 z,ZREMRANGEBYRANK z 0 2"),
         ([999, 30, 999], "-ReplyTooBig", "ZPOPMIN z 2,ZMPOP 1 z MAX COUNT 2,ZRANDMEMBER z -9"),
         (
             [999, 999, 10],

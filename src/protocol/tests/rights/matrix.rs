@@ -86,14 +86,16 @@ fn a_new_user_may_run_nothing() {
 }
 
 /// Whatever can be queued gets the same verdict from the check at EXEC as on its own, except that
-/// a listing cannot skip forbidden keys there.
+/// a listing cannot skip forbidden keys there. EXPLAIN does not run the command that it wraps, and
+/// the right to that command is checked only when it is queued.
 #[test]
 fn exec_checks_every_command_under_the_rights_of_that_moment() {
-    let mut queued = 0;
+    let (mut queued, mut differences) = (0, Vec::new());
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all().filter(Example::needs_authentication) {
             let (line, mut secured) = (example.line(prefix), connect("+@all ~*"));
-            if secured.call(&format!("MULTI\n{line}")) != "+OK +QUEUED" {
+            let is_queued = secured.call(&format!("MULTI\n{line}")) == "+OK +QUEUED";
+            if !is_queued || line.starts_with("EXPLAIN ") {
                 continue;
             }
             queued += 1;
@@ -104,10 +106,13 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
                 ["SCAN 0", "KEYS *", "SCAN 0 TYPE hash", "RANDOMKEY"].contains(&line.as_str());
             let reads_all = ["reader", "read-keys"].contains(&name);
             let is_allowed = example.is_allowed_for(user).map(|it| it && (reads_all || !lists_all));
-            assert_ne!(Some(is_denied), is_allowed, "{name}: {line}: {reply}");
+            if Some(is_denied) == is_allowed {
+                differences.push(format!("{name}: {line}: {reply}"));
+            }
             assert_eq!(writes(&secured), u64::from(!is_denied), "{line}");
         }
     }
+    assert!(differences.is_empty(), "{differences:#?}");
     assert!(queued > 300, "{queued}");
 }
 

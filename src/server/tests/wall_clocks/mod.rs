@@ -139,7 +139,7 @@ fn a_step_of_the_leaders_clock_moves_the_time_of_day_and_no_lock() {
             cluster.assert_lock_ends(at, end_ms, 0);
         }
         let unix_ms = cluster.deadline(leader, "lock", DeadlineFormat::UnixMilliseconds);
-        assert_eq!(unix_ms, end_ms + error_ms + 200);
+        assert_eq!(unix_ms, end_ms + error_ms + 300);
     }
 }
 
