@@ -101,8 +101,8 @@ impl Observer for Timing<'_> {
 /// Gives each answer to its connection. Returns the clients whose drivers must be woken.
 fn answer(node: &Node, answers: Vec<Answered>) -> Vec<Arc<Client>> {
     match node.waiters.is_empty.load(Acquire) {
-        true => node.clients.complete(answers),
-        false => blocking::complete(node, answers), // ext::blocking
+        true => node.clients.route_answers(answers),
+        false => blocking::intercept_answers(node, answers), // ext::blocking
     }
 }
 

@@ -131,14 +131,14 @@ impl Client {
     }
 
     /// Takes the gateway's answers. The caller then wakes the driver.
-    pub fn complete(
+    pub fn deliver_answers(
         self: &Arc<Self>,
         answers: impl IntoIterator<Item = (Slot, Answer)>,
         now: Instant,
     ) {
         let needs_query_thread = self.with_connection(|connection| {
             connection.meter().set_time(now);
-            answers.into_iter().for_each(|(slot, answer)| connection.complete(slot, answer));
+            answers.into_iter().for_each(|(slot, answer)| connection.accept_answer(slot, answer));
             connection.needs_query_thread()
         });
         if needs_query_thread && !self.spawn("query", Client::answer_long_queries) {
@@ -165,7 +165,7 @@ impl Client {
 
     fn answer_long_queries(self: &Arc<Self>) {
         while let Some((slot, run)) = self.with_connection(Connection::next_long_query) {
-            self.complete([(slot, Answer::Done(run()))], Instant::now());
+            self.deliver_answers([(slot, Answer::Done(run()))], Instant::now());
             self.wake();
         }
         self.wake(); // a closed connection waits for this thread

@@ -51,7 +51,7 @@ impl OwnRequests {
     }
 
     /// Takes an answer that is for no open connection.
-    pub(super) fn complete(&self, id: ClientId, answer: Answer) {
+    pub(super) fn resolve(&self, id: ClientId, answer: Answer) {
         if let Some(sender) = self.waiting.lock().remove(&id) {
             let _abandoned = sender.send(answer);
         }

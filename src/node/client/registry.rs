@@ -169,7 +169,7 @@ impl Clients {
     }
 
     /// Gives each answer to its connection. Returns those clients, whose drivers must be woken.
-    pub fn complete(&self, answers: Vec<Answered>) -> Vec<Arc<Client>> {
+    pub fn route_answers(&self, answers: Vec<Answered>) -> Vec<Arc<Client>> {
         if answers.is_empty() {
             return Vec::new();
         }
@@ -179,10 +179,10 @@ impl Clients {
             let consecutive = std::iter::from_fn(|| answers.next_if(|next| next.client == id));
             match self.get(id) {
                 Some(client) => {
-                    client.complete(consecutive.map(|it| (it.slot, it.answer)), now);
+                    client.deliver_answers(consecutive.map(|it| (it.slot, it.answer)), now);
                     clients.push(client);
                 }
-                None => consecutive.for_each(|it| self.own_requests.complete(id, it.answer)),
+                None => consecutive.for_each(|it| self.own_requests.resolve(id, it.answer)),
             }
         }
         clients

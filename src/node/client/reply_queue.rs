@@ -75,7 +75,7 @@ pub struct PendingReply {
     /// The reply counts as hits and misses.
     pub is_lookup: bool,
     /// What to do with the gateway's answer.
-    pub completion: Completion,
+    pub purpose: Purpose,
     /// `None` if the client has not sent the request.
     pub arrival: Option<Arrival>,
     /// `None` until the reply is known.
@@ -92,7 +92,7 @@ impl PendingReply {
             returns_values: false,
             is_write: false,
             is_lookup: false,
-            completion: Completion::Reply,
+            purpose: Purpose::Reply,
             arrival: None,
             response,
         }
@@ -101,7 +101,7 @@ impl PendingReply {
 
 /// What the gateway's answer to a request is for. It is noted when the request is submitted.
 #[derive(Default)]
-pub enum Completion {
+pub enum Purpose {
     /// The answer is the reply.
     #[default]
     Reply,
@@ -207,7 +207,7 @@ impl ReplyQueue {
 
     /// Fills the place in `slot` and those merged into it. Merged requests get one element of a
     /// list each, or else all the same reply.
-    pub fn complete(&mut self, slot: Slot, reply: Reply) {
+    pub fn fill(&mut self, slot: Slot, reply: Reply) {
         let offset = self.offset(slot);
         let mut places = self.places.range_mut(offset..);
         let first = places.next().expect("a request has its place before it is submitted");
@@ -292,18 +292,18 @@ impl ReplyQueue {
 
     /// What was noted for the gateway's answer in `slot`. Only a change of subscriptions can leave
     /// the queue before that answer, because the publisher confirms it.
-    pub fn take_completion(&mut self, slot: Slot) -> Completion {
+    pub fn take_purpose(&mut self, slot: Slot) -> Purpose {
         if slot.0 < self.first_slot {
-            return Completion::Subscription;
+            return Purpose::Subscription;
         }
         let offset = self.offset(slot);
-        std::mem::take(&mut self.places[offset].completion)
+        std::mem::take(&mut self.places[offset].purpose)
     }
 
     /// Notes what to do with the final answer to a query that has been deferred.
-    pub fn set_completion(&mut self, slot: Slot, completion: Completion) {
+    pub fn set_purpose(&mut self, slot: Slot, purpose: Purpose) {
         let offset = self.offset(slot);
-        self.places[offset].completion = completion;
+        self.places[offset].purpose = purpose;
     }
 
     /// Whether this unanswered request is a write.

@@ -25,7 +25,7 @@ pub struct Due {
 /// The body of the thread.
 pub fn run(node: &Node, ticks: &Receiver<Due>) {
     for Due { answers, subscribers } in ticks {
-        let mut clients = blocking::complete(node, answers);
+        let mut clients = blocking::intercept_answers(node, answers);
         clients.extend(node.clients.announce_changes(subscribers));
         wake_all(clients.iter().map(Arc::as_ref));
     }

@@ -4,7 +4,7 @@ use super::Connection;
 use crate::kv::reply::{Reply, SlowQuery};
 use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
-use crate::node::client::reply_queue::{Completion, ExecNotes};
+use crate::node::client::reply_queue::{ExecNotes, Purpose};
 use crate::protocol::acl::KeyFilter;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
@@ -21,23 +21,23 @@ pub(super) struct LongQuery {
 
 impl Connection {
     /// Takes the gateway's answer to the request in `slot`.
-    pub fn complete(&mut self, slot: Slot, answer: Answer) {
+    pub fn accept_answer(&mut self, slot: Slot, answer: Answer) {
         if self.is_closed() {
             return;
         }
-        match self.replies.take_completion(slot) {
-            Completion::Reply => self.answer(slot, answer, None),
-            Completion::Listing(filter) => self.answer(slot, answer, Some(filter)),
-            Completion::MemoryUsage { key_bytes } => {
+        match self.replies.take_purpose(slot) {
+            Purpose::Reply => self.answer(slot, answer, None),
+            Purpose::Listing(filter) => self.answer(slot, answer, Some(filter)),
+            Purpose::MemoryUsage { key_bytes } => {
                 self.answer(slot, memory_usage::of_key(answer, key_bytes), None);
             }
-            Completion::SubscriberCounts => self.complete_counts(slot, answer), // ext::pubsub
-            Completion::Watch => self.complete_watch(slot, answer),
-            Completion::Exec(notes) => self.complete_exec(slot, answer, *notes),
-            Completion::LastIndex => self.complete_last_index(slot, answer), // ext::feed
-            Completion::Subscription => self.complete_subscription(slot, answer), // ext::pubsub
-            Completion::Wait => self.complete_wait(slot, answer),            // ext::blocking
-            Completion::ConfirmingRead => self.complete_confirming_read(slot, answer), // ext::users
+            Purpose::SubscriberCounts => self.complete_counts(slot, answer), // ext::pubsub
+            Purpose::Watch => self.complete_watch(slot, answer),
+            Purpose::Exec(notes) => self.complete_exec(slot, answer, *notes),
+            Purpose::LastIndex => self.complete_last_index(slot, answer), // ext::feed
+            Purpose::Subscription => self.complete_subscription(slot, answer), // ext::pubsub
+            Purpose::Wait => self.complete_wait(slot, answer),            // ext::blocking
+            Purpose::ConfirmingRead => self.complete_confirming_read(slot, answer), // ext::users
         }
     }
 
@@ -71,7 +71,7 @@ impl Connection {
         if !self.pops.in_transit.is_empty() {
             self.observe_pop_reply(slot, &reply); // ext::redelivery
         }
-        self.replies.complete(slot, reply);
+        self.replies.fill(slot, reply);
     }
 
     fn complete_watch(&mut self, slot: Slot, answer: Answer) {
@@ -101,7 +101,7 @@ impl Connection {
         is_needed
     }
 
-    /// The next query. Run it without the lock, and pass its reply to `complete`.
+    /// The next query. Run it without the lock, and pass its reply to `accept_answer`.
     pub fn next_long_query(&mut self) -> Option<(Slot, impl FnOnce() -> Reply + use<>)> {
         let next = self.long_queries.pop_front();
         self.is_running_queries = next.is_some();

@@ -1,7 +1,7 @@
 //! One client connection, as a state machine without I/O.
 //!
 //! ```text
-//!            advance                              complete
+//!            advance                            accept_answer
 //! bytes ──▶ [ parse ] ──▶ requests ··· answers ──▶ [ reply queue ] ──▶ copy_output, consume
 //! ```
 //!

@@ -123,7 +123,7 @@ impl Connection {
     pub(super) fn select(&mut self, slot: Slot, database: Database) {
         let refusal = self.pipeline_refusal();
         self.session.complete_select(refusal.is_none().then_some(database));
-        self.replies.complete(slot, refusal.unwrap_or(Reply::Ok));
+        self.replies.fill(slot, refusal.unwrap_or(Reply::Ok));
     }
 
     /// Gives a refused EXEC's watches back to the session.

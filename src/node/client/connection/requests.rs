@@ -110,7 +110,7 @@ impl Connection {
         if is_plain && self.is_ordinary() && matches!(incoming.step, Step::Execute(_)) {
             let pending = self.begin_request(&incoming);
             if let Step::Execute(request) = incoming.step {
-                self.submit(request, incoming.profile.cost, pending, turn);
+                self.queue_request(request, incoming.profile.cost, pending, turn);
             }
         } else {
             self.route(incoming, turn);
@@ -188,7 +188,7 @@ impl Connection {
     }
 
     /// Gives a read or write its place, and merges it into the one before it if possible.
-    pub(super) fn submit(
+    pub(super) fn queue_request(
         &mut self,
         mut request: ClientRequest,
         cost: Cost,
@@ -227,7 +227,7 @@ impl Connection {
                 if self.pops.redelivery.is_some() && proposal.pops() {
                     match self.begin_pop(slot, proposal.statements()) {
                         Ok(hold) => annotations.hold = hold,
-                        Err(refusal) => return self.complete(slot, Answer::Done(refusal)),
+                        Err(refusal) => return self.accept_answer(slot, Answer::Done(refusal)),
                     }
                 }
                 Request::annotated(&proposal, revision, cost, &annotations)

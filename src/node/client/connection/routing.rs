@@ -9,7 +9,7 @@ use crate::config::limits::TICK_MS;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
-use crate::node::client::reply_queue::{Completion, ExecNotes, PendingReply, Response};
+use crate::node::client::reply_queue::{ExecNotes, PendingReply, Purpose, Response};
 use crate::node::ext::blocking::connection::blocking_call;
 use crate::node::ext::feed::connection::Feed;
 use crate::protocol::Protocol;
@@ -39,9 +39,9 @@ impl Connection {
                 None => {
                     self.subscriber.is_publishing |= incoming.profile.is_publishing;
                     if let Some(filter) = incoming.filter {
-                        pending.completion = Completion::Listing(filter);
+                        pending.purpose = Purpose::Listing(filter);
                     } else if incoming.command.is_some_and(|it| it.spec().name == "PUBSUB") {
-                        pending.completion = Completion::SubscriberCounts;
+                        pending.purpose = Purpose::SubscriberCounts;
                     }
                     self.route_request(request, incoming.profile.cost, pending, turn);
                     if incoming.profile.overrides_caching {
@@ -81,16 +81,16 @@ impl Connection {
             ClientRequest::Write(proposal) => self.propose(proposal, cost, pending, turn),
             ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
                 if self.feed.is_some() {
-                    pending.completion = Completion::LastIndex; // a feed allows no other read
+                    pending.purpose = Purpose::LastIndex; // a feed allows no other read
                 }
-                self.submit(request, cost, pending, turn);
+                self.queue_request(request, cost, pending, turn);
             }
             ClientRequest::MemoryUsage { database, key } => {
-                pending.completion = Completion::MemoryUsage { key_bytes: key.len() };
+                pending.purpose = Purpose::MemoryUsage { key_bytes: key.len() };
                 self.submit_query(database, Query::GetVersioned { key }, pending, turn);
             }
             ClientRequest::Watch { database, keys } => {
-                pending.completion = Completion::Watch;
+                pending.purpose = Purpose::Watch;
                 self.submit_query(database, Query::Watch { keys }, pending, turn);
                 self.blocked = Some(Blocked::Watch);
             }
@@ -122,7 +122,7 @@ impl Connection {
     fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
         if self.needs_confirming_read() {
             let silent = PendingReply::new(Protocol::Silence, 0, None);
-            let pending = PendingReply { completion: Completion::ConfirmingRead, ..silent };
+            let pending = PendingReply { purpose: Purpose::ConfirmingRead, ..silent };
             self.submit_query(Database::FIRST, Query::AppliedIndex, pending, turn);
         }
     }
@@ -137,7 +137,7 @@ impl Connection {
     ) {
         let statement = Statement { database, action: Action::Query(query) };
         let cost = Cost::of_statement(&statement);
-        self.submit(ClientRequest::Read(statement), cost, pending, turn);
+        self.queue_request(ClientRequest::Read(statement), cost, pending, turn);
     }
 
     fn propose(
@@ -151,10 +151,10 @@ impl Connection {
         self.confirm_rights(turn);
         if let Proposal::Transaction { watches, .. } = &proposal {
             let (watches, usage_steps) = (watches.clone(), self.session.take_usage_steps());
-            pending.completion = Completion::Exec(Box::new(ExecNotes { watches, usage_steps }));
+            pending.purpose = Purpose::Exec(Box::new(ExecNotes { watches, usage_steps }));
             self.expect_local_steps(self.replies.next_slot());
         }
-        self.submit(ClientRequest::Write(proposal), cost, pending, turn);
+        self.queue_request(ClientRequest::Write(proposal), cost, pending, turn);
     }
 
     /// A request that the session has answered. If it changes subscriptions, the response waits
@@ -174,7 +174,7 @@ impl Connection {
             self.respond(Response::Reply(refusal), pending, turn);
             return self.end_subscriptions_silently();
         }
-        pending.completion = Completion::Subscription;
+        pending.purpose = Purpose::Subscription;
         let cost = Cost::of(&proposal);
         self.propose(proposal, cost, pending, turn);
         self.await_confirmation(response, is_optional);

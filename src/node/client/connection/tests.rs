@@ -43,7 +43,7 @@ impl Driver {
     }
 
     fn answer(&mut self, slot: u64, number: i64) {
-        self.connection.complete(Slot(slot), Answer::Done(Reply::Integer(number)));
+        self.connection.accept_answer(Slot(slot), Answer::Done(Reply::Integer(number)));
     }
 
     fn send(&mut self) -> String {
@@ -82,7 +82,7 @@ fn nothing_is_parsed_until_a_watch_is_answered() {
     assert_eq!(driver.receive("WATCH a\nINCR n\n"), DriverAction::Wait);
     assert_eq!(driver.slots(), [0]);
     let watched = Answer::Done(Reply::Watched { seen_at: 1, existed: [true].into() });
-    driver.connection.complete(Slot(0), watched);
+    driver.connection.accept_answer(Slot(0), watched);
     assert_eq!(driver.receive(""), READ);
     assert_eq!(driver.slots(), [0, 1]);
 }
@@ -167,7 +167,7 @@ fn a_long_query_does_not_wait_for_the_client_to_read() {
     let query = Query::Keys { pattern: Bytes::from("*") };
     let read = Statement::in_first(request::Action::Query(query));
     let deferred = StateMachine::default().read_as_is(&read, 0, 1000).into();
-    driver.connection.complete(Slot(2), deferred);
+    driver.connection.accept_answer(Slot(2), deferred);
     assert!(driver.connection.needs_query_thread());
     assert!(!driver.connection.needs_query_thread(), "one thread is enough");
     assert_eq!(driver.connection.next_long_query().map(|(slot, _)| slot), Some(Slot(2)));

@@ -20,9 +20,9 @@ fn take_output(queue: &mut ReplyQueue) -> String {
 fn replies_leave_in_the_order_of_their_requests() {
     let mut queue = queue(&LimitsSection::default());
     let [first, second] = [(); 2].map(|()| reserve(&mut queue, false));
-    queue.complete(second, Reply::Integer(2));
+    queue.fill(second, Reply::Integer(2));
     assert_eq!(take_output(&mut queue), "");
-    queue.complete(first, Reply::Integer(1));
+    queue.fill(first, Reply::Integer(1));
     assert_eq!(take_output(&mut queue), ":1\r\n:2\r\n");
 }
 
@@ -37,7 +37,7 @@ fn each_merged_request_gets_its_own_reply() {
         |texts: &[&'static str]| Reply::List(texts.iter().map(|it| Reply::Text(it)).collect());
     let replies = [Reply::Ok, list(&["a", "b", "c"]), list(&["d", "e"]), Reply::Ok];
     for (slot, reply) in [0, 2, 5, 6].into_iter().zip(replies) {
-        queue.complete(Slot(slot), reply);
+        queue.fill(Slot(slot), reply);
     }
     let expected = "+OK\r\n+OK\r\n+a\r\n+b\r\n+c\r\n*2\r\n+d\r\n+e\r\n+OK\r\n";
     assert_eq!(take_output(&mut queue), expected);
@@ -49,7 +49,7 @@ fn unread_replies_stop_the_parsing_until_they_are_sent() {
     for _ in 0..2 {
         assert!(queue.has_capacity());
         let slot = reserve(&mut queue, false);
-        queue.complete(slot, Reply::Ok);
+        queue.fill(slot, Reply::Ok);
     }
     assert!(!queue.has_capacity());
     assert_eq!(take_output(&mut queue), "+OK\r\n+OK\r\n");
@@ -63,10 +63,10 @@ fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
     let [first, second, _] = [false, false, true].map(|it| reserve(&mut queue, it));
     let replies =
         vec![Reply::Lines(vec!["x".repeat(50_000)]), Reply::Value(vec![1; 70_000].into())];
-    queue.complete(second, Reply::List(replies));
+    queue.fill(second, Reply::List(replies));
     assert!(queue.held_bytes() > 50_000);
     assert_eq!((queue.shared_bytes(), budget.used_bytes()), (70_000, 70_000));
-    queue.complete(first, Reply::Ok);
+    queue.fill(first, Reply::Ok);
     assert!(take_output(&mut queue).starts_with("+OK\r\n*1\r\n+xx"));
     assert_eq!((queue.held_bytes(), queue.shared_bytes(), budget.used_bytes()), (0, 0, 0));
 }
@@ -76,7 +76,7 @@ fn an_idle_connection_keeps_little_memory() {
     let mut queue = queue(&LimitsSection::default());
     let slots: Vec<Slot> = (0..1000).map(|_| reserve(&mut queue, false)).collect();
     let reply = Reply::Value(Bytes::from(vec![b'x'; 1000]));
-    slots.into_iter().for_each(|slot| queue.complete(slot, reply.clone()));
+    slots.into_iter().for_each(|slot| queue.fill(slot, reply.clone()));
     assert!(take_output(&mut queue).len() > 1_000_000);
     assert_eq!(queue.held_bytes(), 0);
     assert!(queue.places.capacity() <= IDLE_PLACES_MAX);

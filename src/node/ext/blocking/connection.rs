@@ -13,7 +13,7 @@ use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{self, Annotations, Proposal, Statement};
 use crate::node::client::connection::blocked::Blocked;
 use crate::node::client::connection::{Connection, DriverAction, Phase};
-use crate::node::client::reply_queue::{Completion, PendingReply, Response};
+use crate::node::client::reply_queue::{PendingReply, Purpose, Response};
 use crate::protocol::Protocol;
 use crate::protocol::types::request::ClientRequest;
 use crate::server::Unhealthy;
@@ -114,8 +114,8 @@ impl Connection {
             return;
         }
         let is_line_client = matches!(place.protocol, Protocol::Line(_));
-        let (is_write, completion) = (command.1.call().writes(), Completion::Wait);
-        let slot = self.replies.push(PendingReply { is_write, completion, ..place });
+        let (is_write, purpose) = (command.1.call().writes(), Purpose::Wait);
+        let slot = self.replies.push(PendingReply { is_write, purpose, ..place });
         self.blocked = Some(Blocked::Wait(Box::new(Wait {
             slot,
             command: Some(command),

@@ -29,13 +29,13 @@ pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
 ///
 /// The attempts that a push has caused are submitted before that push is answered. They therefore
 /// precede the next write of the client that has pushed, as in Redis.
-pub fn complete(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Client>> {
+pub fn intercept_answers(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Client>> {
     let ended = node.waiters.update_if_any(|waiters| {
         let own: Vec<Answered> = answers.extract_if(.., |it| waiters.contains(it.client)).collect();
         own.into_iter().for_each(|it| waiters.answered(it.client, it.answer));
         carry_out(node, waiters, &mut answers)
     });
-    let mut clients = node.clients.complete(answers);
+    let mut clients = node.clients.route_answers(answers);
     clients.extend(ended.unwrap_or_default());
     clients
 }
@@ -56,7 +56,7 @@ pub fn leave(node: &Node, client: ClientId) {
 }
 
 fn proceed(node: &Node) {
-    wake_all(complete(node, Vec::new()).iter().map(Arc::as_ref));
+    wake_all(intercept_answers(node, Vec::new()).iter().map(Arc::as_ref));
 }
 
 /// Appends the answers of the finished waits to `answers`, and returns the clients whose waits have

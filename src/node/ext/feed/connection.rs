@@ -110,7 +110,7 @@ impl Connection {
         while let Some((slot, _)) = feed.held_replies.pop_front_if(|(_, read)| *read < resume_from)
         {
             let index = i64::try_from(resume_from).unwrap_or(i64::MAX);
-            self.replies.complete(slot, Reply::Integer(index));
+            self.replies.fill(slot, Reply::Integer(index));
         }
         if let Some(why) = end {
             self.end_feed(format!("has ended: {why}; resume at another server FROM {resume_from}"));
@@ -144,7 +144,7 @@ impl Connection {
         };
         let Some(feed) = &mut self.feed else { return };
         match &feed.end {
-            Some(error) => self.replies.complete(slot, error.clone()),
+            Some(error) => self.replies.fill(slot, error.clone()),
             None => feed.held_replies.push_back((slot, index.unsigned_abs())),
         }
         feed.has_changes = true;
@@ -170,7 +170,7 @@ impl Connection {
     fn end_feed_with(&mut self, error: Reply) {
         let Some(feed) = &mut self.feed else { return };
         for (slot, _) in feed.held_replies.drain(..) {
-            self.replies.complete(slot, error.clone());
+            self.replies.fill(slot, error.clone());
         }
         feed.end = Some(error.clone());
         self.replies.push(PendingReply::new(feed.protocol, 0, Some(Response::Reply(error))));

@@ -19,7 +19,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
 use crate::node::client::answer::to_reply;
 use crate::node::client::connection::{Connection, Phase};
-use crate::node::client::reply_queue::{Completion, PendingReply, Response};
+use crate::node::client::reply_queue::{PendingReply, Purpose, Response};
 use crate::protocol::topology::Event;
 use crate::protocol::{Protocol, SubscriptionRequest};
 use crate::server::gateway::Slot;
@@ -192,9 +192,7 @@ impl Connection {
         if self.subscriber.status.is_cluster_replica.load(Relaxed) {
             match &mut answer {
                 Answer::Done(reply) => clear_counts(reply),
-                Answer::Deferred(_) => {
-                    self.replies.set_completion(slot, Completion::SubscriberCounts)
-                }
+                Answer::Deferred(_) => self.replies.set_purpose(slot, Purpose::SubscriberCounts),
                 _ => {}
             }
         }

@@ -107,7 +107,7 @@ impl Driver {
     }
 
     fn revoke(&mut self, slot: u64) {
-        self.connection.complete(Slot(slot), Answer::Done(UsersError::Revoked.into()));
+        self.connection.accept_answer(Slot(slot), Answer::Done(UsersError::Revoked.into()));
     }
 }
 

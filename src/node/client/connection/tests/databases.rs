@@ -66,7 +66,7 @@ fn a_queued_select_takes_effect_only_if_its_transaction_is_executed() {
             DriverAction::Wait
         );
         assert_eq!(driver.databases(), [0, 0, 2]);
-        driver.connection.complete(Slot(4), answer);
+        driver.connection.accept_answer(Slot(4), answer);
         assert_eq!(driver.run(""), READ);
         assert_eq!(driver.databases(), [database]);
     }

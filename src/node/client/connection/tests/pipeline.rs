@@ -7,7 +7,7 @@ use crate::server::gateway::Refusal;
 
 impl Driver {
     pub(super) fn refuse(&mut self, slot: u64) {
-        self.connection.complete(Slot(slot), Answer::Refused(Refusal::NotInTime));
+        self.connection.accept_answer(Slot(slot), Answer::Refused(Refusal::NotInTime));
     }
 
     /// Lets the input pause. Returns whether the pipeline has ended.
@@ -29,7 +29,7 @@ impl Driver {
     pub(super) fn watch(&mut self, slot: u64) {
         self.receive("WATCH a\n");
         let watched = Answer::Done(Reply::Watched { seen_at: 7, existed: [true].into() });
-        self.connection.complete(Slot(slot), watched);
+        self.connection.accept_answer(Slot(slot), watched);
     }
 
     /// The indexes at which the last submitted transaction watches its keys.
@@ -140,7 +140,7 @@ fn a_lack_of_space_refuses_only_its_own_request() {
     let mut driver = driver();
     driver.receive("SET a 1\n");
     let full = Refusal::StoreFull { used_bytes: 2, limit_bytes: 1 };
-    driver.connection.complete(Slot(0), Answer::Refused(full));
+    driver.connection.accept_answer(Slot(0), Answer::Refused(full));
     assert_eq!((driver.receive("DEL b\n"), driver.slots()), (READ, vec![0, 1]));
     assert_eq!(driver.send_words(), ["-NOSPACE"]);
 }

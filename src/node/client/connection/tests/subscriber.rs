@@ -42,11 +42,11 @@ fn confirmations_and_messages_are_sent_in_log_order() {
     let mut driver = at_version_6();
     driver.receive("INCR a\nSUBSCRIBE c\nUNSUBSCRIBE\n");
     assert_eq!(driver.slots(), [0, 1, 2]);
-    driver.connection.complete(Slot(1), Answer::Done(Reply::Ok));
+    driver.connection.accept_answer(Slot(1), Answer::Done(Reply::Ok));
     assert!(driver.connection.confirm(1) && push(&mut driver, "first"));
     assert_eq!(driver.send(), "");
     driver.answer(0, 1);
-    driver.connection.complete(Slot(2), Answer::Done(Reply::Ok));
+    driver.connection.accept_answer(Slot(2), Answer::Done(Reply::Ok));
     assert!(push(&mut driver, "second") && driver.connection.confirm(2));
     assert_eq!(
         driver.send().replace('\n', " "),
@@ -58,7 +58,7 @@ fn confirmations_and_messages_are_sent_in_log_order() {
 fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
     let mut driver = at_version_6();
     driver.receive("SUBSCRIBE c\n");
-    driver.connection.complete(Slot(0), Answer::Unknown);
+    driver.connection.accept_answer(Slot(0), Answer::Unknown);
     assert!(!driver.connection.confirm(1), "it must be removed if it is applied after all");
     assert!(driver.send().starts_with("-UNKNOWN") && driver.connection.is_closed());
 }
@@ -67,7 +67,7 @@ fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
 fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
     let mut driver = at_version_6();
     driver.receive("PSUBSCRIBE *\n");
-    driver.connection.complete(Slot(0), Answer::Unknown);
+    driver.connection.accept_answer(Slot(0), Answer::Unknown);
     assert!(publish(&mut driver, "m") && driver.connection.is_provisional());
     let expected = "*3 +psubscribe +* :1 *4 +pmessage +* ++sdown +m ";
     assert_eq!(driver.send().replace('\n', " "), expected);
@@ -105,7 +105,7 @@ fn a_wait_begins_only_when_the_gateway_has_answered_an_earlier_subscription() {
     let mut driver = subscribing_before(&["BLPOP q 0"]);
     assert!(driver.connection.confirm(1));
     assert_eq!(driver.receive(""), DriverAction::Wait);
-    driver.connection.complete(Slot(1), Answer::Done(Reply::Ok));
+    driver.connection.accept_answer(Slot(1), Answer::Done(Reply::Ok));
     assert!(matches!(driver.receive(""), DriverAction::Join(_)));
 }
 
@@ -114,10 +114,10 @@ fn a_failed_subscription_closes_the_connection_whatever_waits_behind_it() {
     let exec = ["MULTI", "INCR n", "SELECT 1", "EXEC"];
     for requests in [&["BLPOP q 0"][..], &["SELECT 1"], &["INFO"], &["AUTH a b"], &exec] {
         let mut driver = subscribing_before(requests);
-        driver.connection.complete(Slot(1), Answer::Unknown);
+        driver.connection.accept_answer(Slot(1), Answer::Unknown);
         if let Some(&slot) = driver.slots().get(1) {
             let replies = Reply::List(vec![Reply::Integer(1), Reply::Ok]);
-            driver.connection.complete(Slot(slot), Answer::Done(replies));
+            driver.connection.accept_answer(Slot(slot), Answer::Done(replies));
         }
         while driver.receive("") == DriverAction::Continue {}
         assert!(driver.send().contains("-UNKNOWN"), "{requests:?}");
