@@ -66,8 +66,7 @@ pub struct PendingReply {
     pub protocol: Protocol,
     /// The memory of the request and, as far as it can be predicted, of its reply.
     pub bytes: usize,
-    /// The request was merged into the one before it, and is answered with it.
-    pub is_merged: bool,
+    pub merged: Merged,
     /// The request counts against the [`ReadWindow`].
     pub returns_values: bool,
     /// The request goes through the log.
@@ -88,7 +87,7 @@ impl PendingReply {
         PendingReply {
             protocol,
             bytes,
-            is_merged: false,
+            merged: Merged::No,
             returns_values: false,
             is_write: false,
             is_lookup: false,
@@ -97,6 +96,16 @@ impl PendingReply {
             response,
         }
     }
+}
+
+/// Whether a request was merged into the one before it, and so is answered together with it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Merged {
+    No,
+    /// All merged SETs get the same reply.
+    Set,
+    /// The merged GETs are one query, whose result has an element for each of them.
+    Get,
 }
 
 /// What the gateway's answer to a request is for. It is noted when the request is submitted.
@@ -138,6 +147,8 @@ pub enum Response {
     Reply(Reply),
     /// The confirmations of a SUBSCRIBE or the like, or published messages.
     Pushes(Vec<Reply>),
+    /// Nothing is sent.
+    Nothing,
     /// The last message before the connection is closed.
     Close(CloseReason),
     /// A large reply that waits for an earlier one.
@@ -145,15 +156,10 @@ pub enum Response {
 }
 
 impl Response {
-    /// Nothing is sent.
-    pub fn none() -> Response {
-        Response::Pushes(Vec::new())
-    }
-
     fn outcome(&self) -> RequestOutcome {
         match self {
             Response::Reply(reply) => RequestOutcome::of(reply),
-            Response::Pushes(_) => RequestOutcome::Ok,
+            Response::Pushes(_) | Response::Nothing => RequestOutcome::Ok,
             Response::Close(_) => RequestOutcome::Error,
             Response::Encoded(_) => RequestOutcome::Ok, // no error is large
         }
@@ -205,8 +211,7 @@ impl ReplyQueue {
         slot
     }
 
-    /// Fills the place in `slot` and those merged into it. Merged requests get one element of a
-    /// list each, or else all the same reply.
+    /// Fills the place in `slot` and those merged into it. An error applies to all of them.
     pub fn fill(&mut self, slot: Slot, reply: Reply) {
         let offset = self.offset(slot);
         let mut places = self.places.range_mut(offset..);
@@ -214,9 +219,9 @@ impl ReplyQueue {
         if first.is_lookup {
             self.meter.count_lookups(&reply);
         }
-        let mut merged = places.take_while(|place| place.is_merged).peekable();
-        match reply {
-            Reply::List(replies) if merged.peek().is_some() => {
+        let mut merged = places.take_while(|place| place.merged != Merged::No).peekable();
+        match (merged.peek().map(|place| place.merged), reply) {
+            (Some(Merged::Get), Reply::List(replies)) => {
                 if offset == 0 {
                     self.output.reserve_for(&replies);
                 }
@@ -224,7 +229,7 @@ impl ReplyQueue {
                     place.response = Some(Response::Reply(reply));
                 }
             }
-            reply => {
+            (_, reply) => {
                 merged.for_each(|place| place.response = Some(Response::Reply(reply.clone())));
                 first.response = Some(Response::Reply(reply));
             }
@@ -322,7 +327,9 @@ impl ReplyQueue {
             return self.encode_ready();
         }
         let places = self.places.range_mut(offset..).enumerate();
-        for (_, place) in places.take_while(|(number, place)| *number == 0 || place.is_merged) {
+        for (_, place) in
+            places.take_while(|(number, place)| *number == 0 || place.merged != Merged::No)
+        {
             if let Some(Response::Reply(reply)) = &place.response
                 && reply.heap_bytes() > PLACE_BYTES
             {
@@ -350,7 +357,7 @@ impl ReplyQueue {
     /// The last request that is answered together with this unanswered one.
     pub fn last_merged_into(&self, slot: Slot) -> Slot {
         let later = self.places.iter().skip(self.offset(slot) + 1);
-        Slot(slot.0 + later.take_while(|place| place.is_merged).count() as u64)
+        Slot(slot.0 + later.take_while(|place| place.merged != Merged::No).count() as u64)
     }
 
     /// The slot of the latest request.
@@ -473,6 +480,7 @@ impl ReplyQueue {
                 Response::Pushes(pushes) => {
                     pushes.iter().for_each(|it| protocol.encode_push_into(it, &mut self.output));
                 }
+                Response::Nothing => {}
                 Response::Close(reason) => reason.encode_message(protocol, self.output.buffer()),
                 Response::Encoded(encoded) => {
                     self.places_shared_bytes -= encoded.shared_bytes();

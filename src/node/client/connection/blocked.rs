@@ -116,7 +116,7 @@ impl Connection {
         };
         if let Some(slot) = slot {
             self.blocked = None;
-            self.replies.respond(slot, Response::none());
+            self.replies.respond(slot, Response::Nothing);
         }
     }
 }

@@ -10,7 +10,7 @@ use super::{Connection, DriverAction, Phase, Submission};
 use crate::config::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, Cost, Proposal};
-use crate::node::client::reply_queue::PendingReply;
+use crate::node::client::reply_queue::{Merged, PendingReply};
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::ClientRequest;
 use crate::server::gateway::Slot;
@@ -196,20 +196,23 @@ impl Connection {
         turn: &mut Turn<'_>,
     ) {
         use ClientRequest::{Read, Write};
-        let is_merged = turn.last.as_mut().is_some_and(|last| {
-            let is_merged = match (&mut last.request, &mut request) {
-                (Write(Proposal::Single(batch)), Write(Proposal::Single(next)))
-                | (Read(batch), Read(next)) => batch.coalesce(next),
-                _ => false,
+        let merged = turn.last.as_mut().map_or(Merged::No, |last| {
+            let (kind, batch, next) = match (&mut last.request, &mut request) {
+                (Write(Proposal::Single(batch)), Write(Proposal::Single(next))) => {
+                    (Merged::Set, batch, next)
+                }
+                (Read(batch), Read(next)) => (Merged::Get, batch, next),
+                _ => return Merged::No,
             };
-            if is_merged {
-                last.cost += cost;
+            if !batch.coalesce(next) {
+                return Merged::No;
             }
-            is_merged
+            last.cost += cost;
+            kind
         });
-        (pending.is_write, pending.is_merged) = (matches!(request, Write(_)), is_merged);
+        (pending.is_write, pending.merged) = (matches!(request, Write(_)), merged);
         let slot = self.replies.push(pending);
-        if !is_merged {
+        if merged == Merged::No {
             self.submit_last(turn);
             turn.last = Some(Unsubmitted { slot, request, cost });
         }

@@ -1,3 +1,4 @@
+use super::Merged::{Get, No, Set};
 use super::*;
 use crate::kv::bytes::Bytes;
 
@@ -5,8 +6,8 @@ fn queue(limits: &LimitsSection) -> ReplyQueue {
     ReplyQueue::new(limits, &MemoryBudget::unlimited(), &Arc::default())
 }
 
-fn reserve(queue: &mut ReplyQueue, is_merged: bool) -> Slot {
-    queue.push(PendingReply { is_merged, ..PendingReply::new(Protocol::UNKNOWN, 1, None) })
+fn reserve(queue: &mut ReplyQueue, merged: Merged) -> Slot {
+    queue.push(PendingReply { merged, ..PendingReply::new(Protocol::UNKNOWN, 1, None) })
 }
 
 fn take_output(queue: &mut ReplyQueue) -> String {
@@ -19,7 +20,7 @@ fn take_output(queue: &mut ReplyQueue) -> String {
 #[test]
 fn replies_leave_in_the_order_of_their_requests() {
     let mut queue = queue(&LimitsSection::default());
-    let [first, second] = [(); 2].map(|()| reserve(&mut queue, false));
+    let [first, second] = [(); 2].map(|()| reserve(&mut queue, No));
     queue.fill(second, Reply::Integer(2));
     assert_eq!(take_output(&mut queue), "");
     queue.fill(first, Reply::Integer(1));
@@ -30,8 +31,8 @@ fn replies_leave_in_the_order_of_their_requests() {
 #[test]
 fn each_merged_request_gets_its_own_reply() {
     let mut queue = queue(&LimitsSection::default());
-    for is_merged in [false, true, false, true, true, false, false] {
-        reserve(&mut queue, is_merged);
+    for merged in [No, Set, No, Get, Get, No, No] {
+        reserve(&mut queue, merged);
     }
     let list =
         |texts: &[&'static str]| Reply::List(texts.iter().map(|it| Reply::Text(it)).collect());
@@ -48,7 +49,7 @@ fn unread_replies_stop_the_parsing_until_they_are_sent() {
     let mut queue = queue(&LimitsSection { unread_reply_bytes: 5, ..LimitsSection::default() });
     for _ in 0..2 {
         assert!(queue.has_capacity());
-        let slot = reserve(&mut queue, false);
+        let slot = reserve(&mut queue, No);
         queue.fill(slot, Reply::Ok);
     }
     assert!(!queue.has_capacity());
@@ -60,7 +61,7 @@ fn unread_replies_stop_the_parsing_until_they_are_sent() {
 fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
     let budget = MemoryBudget::unlimited();
     let mut queue = ReplyQueue::new(&LimitsSection::default(), &budget, &Arc::default());
-    let [first, second, _] = [false, false, true].map(|it| reserve(&mut queue, it));
+    let [first, second, _] = [No, No, Get].map(|it| reserve(&mut queue, it));
     let replies =
         vec![Reply::Lines(vec!["x".repeat(50_000)]), Reply::Value(vec![1; 70_000].into())];
     queue.fill(second, Reply::List(replies));
@@ -74,7 +75,7 @@ fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
 #[test]
 fn an_idle_connection_keeps_little_memory() {
     let mut queue = queue(&LimitsSection::default());
-    let slots: Vec<Slot> = (0..1000).map(|_| reserve(&mut queue, false)).collect();
+    let slots: Vec<Slot> = (0..1000).map(|_| reserve(&mut queue, No)).collect();
     let reply = Reply::Value(Bytes::from(vec![b'x'; 1000]));
     slots.into_iter().for_each(|slot| queue.fill(slot, reply.clone()));
     assert!(take_output(&mut queue).len() > 1_000_000);

@@ -100,7 +100,7 @@ impl Connection {
                 // Libraries resubscribe after a disconnection, but give up after an error.
                 let is_silent = self.is_subscribed_in_resp() && !matches!(answer, Answer::Done(_));
                 let error = Response::Reply(to_reply(answer));
-                self.replies.respond(slot, if is_silent { Response::none() } else { error });
+                self.replies.respond(slot, if is_silent { Response::Nothing } else { error });
                 self.end_subscriptions_silently();
             }
         }
