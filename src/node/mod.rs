@@ -77,7 +77,7 @@ pub use crate::compat::node::*;
 use self::threads::client_port::ClientPort;
 // `ShutdownReason` is the released enum here.
 use self::error::ShutdownReason as Stop;
-use self::ext::faults::restart;
+use self::ext::faults;
 use self::ext::http::port::HttpPort;
 use self::ext::membership::bootstrap;
 use self::ext::tls;
@@ -87,6 +87,7 @@ use self::lifecycle::inputs::Inputs;
 use self::lifecycle::progress::Progress;
 use self::lifecycle::{listen, recovery, service_manager, shutdown};
 use self::peers::addresses;
+use self::peers::port::PeerPort;
 use self::spawner::spawn;
 use crate::config::{LogFormat, ServerConfig};
 use crate::node::logging::logger::{self, Logger};
@@ -129,26 +130,22 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let start = bootstrap::open(config, when_empty, tls.as_ref())?;
     let config = &start.config;
     // Before recovery, so that a start which cannot listen does not use up an incarnation.
-    let listeners = listen::bind(config)?;
-    let addresses = listen::addresses(&listeners.0, &listeners.1)?;
+    let (client_listener, peer_listener) = listen::bind(config)?;
+    let addresses = listen::addresses(&client_listener, &peer_listener)?;
 
     let mut progress = Progress::new("verifying the newest snapshot");
     let budget = Budget::new(config);
     let http = HttpPort::start(config, addresses[0], tls.as_ref(), budget, progress.clone())?;
-    let (client_listener, peer_listener, faults) = restart::wait_for_restart(
-        config,
-        listeners,
-        tls.as_ref(),
-        budget,
-        &mut progress,
-        &sighups,
-    )?;
+    let peer_tls = peers::peer_tls(config, tls.as_ref());
+    let peer_port = PeerPort::start(peer_listener, peer_tls, budget.peer_handshakes)?;
+    let (faults, client_listener) =
+        faults::start(config, client_listener, &peer_port, &mut progress, &sighups)?;
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
     let recover = |config: &ServerConfig, directory: &DataDirectory| {
         recovery::recover(config, directory, &progress, faults.clone())
     };
-    let (config, directory, peer_listener, (state, storage)) =
-        start.finish(peer_listener, budget, &progress, logger, recover)?;
+    let (config, directory, (state, storage)) =
+        start.finish(&peer_port, &progress, logger, recover)?;
     // Never dropped: the directory must stay locked for as long as any thread may write to it.
     let (config, _directory) = (&config, ManuallyDrop::new(directory));
     // Recovery carries on without what it can spare, but a failed disk must not serve.
@@ -157,15 +154,8 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     }
     is_starting.store(false, Ordering::Release);
 
-    let node = start::start_threads(
-        config,
-        state,
-        storage,
-        peer_listener,
-        budget,
-        inputs,
-        shutdown_sender,
-    )?;
+    let node =
+        start::start_threads(config, state, storage, &peer_port, budget, inputs, shutdown_sender)?;
     let needs_password = node.auth.directory.requires_authentication();
     let optional_ports = [http.address(), port.sentinel_address];
     listen::warn_if_unprotected(config, addresses, optional_ports, needs_password);

@@ -37,6 +37,7 @@ use super::lifecycle::options;
 use super::lifecycle::recovery::{RecoveredState, Storage};
 use super::links::Links;
 use super::notifier::{Notifier, notifier};
+use super::peers::port::PeerPort;
 use super::peers::{Peers, peer_tls};
 use super::shared_server::{Channels, SharedServer};
 use super::snapshots::files::SnapshotFiles;
@@ -44,7 +45,7 @@ use super::snapshots::handoff::SharedHandoff;
 use super::spawner::spawn;
 use super::threads::client_poller::Poller;
 use super::threads::log_writer::LogWriter;
-use super::threads::peer_acceptor::PeerAcceptor;
+use super::threads::peer_acceptor::RunningService;
 use super::threads::peer_sender::PeerSender;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
@@ -58,7 +59,6 @@ use crate::server::StoreStats;
 use crate::server::executed::Executed;
 use crate::storage::directory::CommittedFile;
 use crate::storage::disk::Throttle;
-use crate::transport::listener::Listener;
 use crate::transport::tls::TlsCredentials;
 
 /// Maximum number of entries whose garbage waits to be freed. The applier frees any more itself.
@@ -69,7 +69,7 @@ pub fn start_threads(
     config: &ServerConfig,
     state: RecoveredState,
     storage: Storage,
-    peer_listener: Listener,
+    peer_port: &PeerPort,
     budget: Budget,
     Inputs { tls, password, .. }: Inputs,
     shutdown: Sender<ShutdownReason>,
@@ -128,9 +128,7 @@ pub fn start_threads(
     start(&node, "segment-worker", |_| segment_worker.run())?;
     start(&node, "discovery", move |node| thread::run(&node, &discovery_wakeups))?;
     node.discovery.refresh()?; // starts `peer-send-N`
-    start(&node, "peer-accept", move |node| {
-        PeerAcceptor::new(node, budget.peer_handshakes).run(peer_listener);
-    })?;
+    peer_port.serve_with(RunningService { node: Arc::clone(&node), events: Default::default() });
     start(&node, "client-memory", move |node| enforcer::run(&node, &memory_wakeups))?;
     start(&node, "authenticator", move |node| Authenticator::new(node).run(&attempts))?;
     for number in 1..=hasher::count() {

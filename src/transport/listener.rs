@@ -118,16 +118,6 @@ impl Listener {
         }
     }
 
-    /// Accepts a connection if one is waiting, and fails with `WouldBlock` otherwise.
-    pub(crate) fn accept_nonblocking(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
-        self.socket.set_nonblocking(true)?;
-        let accepted = self.socket.accept();
-        self.socket.set_nonblocking(false)?;
-        let (stream, address) = accepted?;
-        stream.set_nonblocking(false)?; // on macOS it inherits the listener's mode
-        Ok((stream, bind::canonical(address)))
-    }
-
     /// Accepts with the reserve descriptor. Returns only after a connection has arrived or the
     /// thread has slept, so the caller's loop cannot spin.
     fn accept_in_shortage(&mut self, shortage: io::Error) -> io::Result<(TcpStream, SocketAddr)> {

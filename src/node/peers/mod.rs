@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub mod pending_handshakes;
+pub mod port;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -16,25 +16,30 @@ pub mod crashed;
 pub(crate) mod delay;
 mod pause;
 mod recall;
-pub(crate) mod restart;
 mod state;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crossbeam_channel::Receiver;
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use self::crash::Life;
 use self::recall::Recall;
 pub use self::state::FaultState;
-use crate::config::RaftSection;
 use crate::config::limits::{FAULT_OUTAGE_MS_MAX, TICK_MS};
+use crate::config::{RaftSection, ServerConfig};
+use crate::node::error::ServeError;
+use crate::node::lifecycle::progress::Progress;
+use crate::node::peers::port::PeerPort;
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
 use crate::transport::handshake::ClusterFault;
+use crate::transport::listener::Listener;
 
 /// In slow motion a message takes this long, times the factor.
 const SLOW_MESSAGE_MS_MAX: u64 = 15;
@@ -42,6 +47,24 @@ const SLOW_MESSAGE_MS_MAX: u64 = 15;
 /// In slow motion, the shortest election timeout is at least as long as this many messages take.
 /// Raft needs that ratio to keep a leader (§5.6).
 const MESSAGES_PER_TIMEOUT_MIN: u64 = 20;
+
+/// If this program was started by FAULT CRASH, closes the client port and waits for the restart.
+/// Returns the faults that hold, and the client port.
+pub fn start(
+    config: &ServerConfig,
+    mut clients: Listener,
+    peers: &PeerPort,
+    progress: &mut Progress,
+    sighups: &Receiver<()>,
+) -> Result<(Arc<Faults>, Listener), ServeError> {
+    let faults = Arc::new(Faults::new(&config.raft));
+    if let Some(marker) = crash::Marker::from_environment(config) {
+        drop(clients);
+        crashed::wait_for_restart(config, (&faults, marker), peers, progress, sighups);
+        clients = Listener::bind(&config.client_listen)?;
+    }
+    Ok((faults, clients))
+}
 
 /// The faults injected into this server.
 #[derive(Debug, Default)]

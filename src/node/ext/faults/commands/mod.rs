@@ -18,6 +18,7 @@ use crate::node::ext::faults;
 use crate::protocol::{Fault, FaultAction, FaultScope};
 use crate::raft::types::ServerId;
 use crate::transport::handshake::ClusterFault;
+use crate::transport::handshake::inquiry::Origin;
 
 /// How long a reply waits for a pause to take effect. It is less than a peer waits for the reply.
 const PAUSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -56,15 +57,14 @@ fn try_execute(
     Ok(lines)
 }
 
-/// Answers a request from a peer. `is_trusted` if the peer has shown its certificate or runs on
-/// this host.
+/// Answers a request from a peer. The peer must have shown its certificate, or run on this host.
 pub fn execute_forwarded(
     node: &Node,
     sender: ServerId,
     request: ClusterFault,
-    is_trusted: bool,
+    origin: Origin,
 ) -> Result<String, String> {
-    if !is_trusted {
+    if origin == Origin::Unknown {
         return Err(format!("NOPERM {}", InvalidRequest::NotPermitted));
     }
     let result = match request {

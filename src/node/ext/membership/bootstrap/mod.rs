@@ -28,15 +28,14 @@ use self::rounds::Conclusion;
 use crate::config::{self, Addresses, ServerConfig, naming};
 use crate::kv::roster::Record;
 use crate::node::error::ServeError;
-use crate::node::lifecycle::descriptors::Budget;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::lifecycle::{host_names, options, recovery, shutdown};
 use crate::node::logging::logger::{self, Logger};
 use crate::node::peers::addresses::{self, Listing};
 use crate::node::peers::peer_tls;
+use crate::node::peers::port::PeerPort;
 use crate::server::bootstrap::Mode;
 use crate::storage::directory::{DamagedDirectory, DataDirectory, DirectoryError, EmptyDirectory};
-use crate::transport::listener::Listener;
 use crate::transport::secure::PeerTls;
 use crate::transport::tls::TlsCredentials;
 
@@ -114,7 +113,7 @@ fn open_directory(
     let mut directory = Unnamed::Empty(directory, mode);
     // `member add` or `member replace` may have given it addresses that the file lacks.
     if mode == Mode::Join && !host_names::are_configured(config) {
-        let conclusion = rounds::run(config, &mut directory, tls, None, &Progress::new(""))?.0;
+        let conclusion = rounds::run(config, &mut directory, tls, None, &Progress::new(""))?;
         let (config, directory) = initialize(config, directory, conclusion)?;
         return Ok((config, Directory::Initialized(directory)));
     }
@@ -124,36 +123,33 @@ fn open_directory(
 impl Start {
     /// Founds or joins the cluster if the directory is empty, and calls `recover`. If that finds
     /// damage, the server may join anew. Returns the settings with the server's id, its directory,
-    /// the peer port, and what was recovered.
+    /// and what was recovered.
     pub fn finish<T>(
         self,
-        listener: Listener,
-        budget: Budget,
+        port: &PeerPort,
         progress: &Progress,
         logger: &Logger,
         recover: impl Fn(&ServerConfig, &DataDirectory) -> Result<T, ServeError>,
-    ) -> Result<(ServerConfig, DataDirectory, Listener, T), ServeError> {
+    ) -> Result<(ServerConfig, DataDirectory, T), ServeError> {
         let (stage, bound) = (progress.stage(), &self.config);
         let mut unnamed = match self.directory {
             Directory::Unnamed(unnamed) => unnamed,
             Directory::Initialized(directory) => match recover(bound, &directory) {
-                Ok(recovered) => return Ok((self.config, directory, listener, recovered)),
+                Ok(recovered) => return Ok((self.config, directory, recovered)),
                 Err(error) => {
                     drop(directory);
                     damage::accept(bound, self.when_empty, error)?
                 }
             },
         };
-        let (tls, port) = (self.tls.as_ref(), Some((listener, budget)));
-        let (conclusion, listener) = rounds::run(bound, &mut unnamed, tls, port, progress)?;
+        let conclusion = rounds::run(bound, &mut unnamed, self.tls.as_ref(), Some(port), progress)?;
         progress.set_stage(stage);
         let (config, directory) = initialize(bound, unnamed, conclusion)?;
         if host_names::listen_addresses(&config) != host_names::listen_addresses(bound) {
             return Err(restart(&config, logger));
         }
-        let listener = listener.expect("the rounds return the listener they were given");
         let recovered = recover(&config, &directory)?;
-        Ok((config, directory, listener, recovered))
+        Ok((config, directory, recovered))
     }
 }
 

@@ -5,19 +5,18 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use super::inquirer::{Inquirers, Replies};
-use super::responder::EmptyAcceptor;
+use super::responder::EmptyService;
 use super::undecided::Undecided;
 use super::{Unnamed, damage};
 use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
 use crate::config::{self, ServerConfig, naming};
 use crate::kv::roster::{Addresses, Record};
 use crate::node::error::{MajorityLost, ServeError};
-use crate::node::lifecycle::descriptors::Budget;
 use crate::node::lifecycle::progress::Progress;
+use crate::node::peers::port::PeerPort;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{Decision, FoundingRecord, Mode, Setup, Wait};
 use crate::transport::handshake::inquiry::Party;
-use crate::transport::listener::Listener;
 use crate::transport::secure::PeerTls;
 
 const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
@@ -33,27 +32,23 @@ pub(super) enum Conclusion {
     },
 }
 
-/// Answers on the peer `port` in the meantime, if it is bound, and returns its listener.
+/// Answers on the peer `port` in the meantime, if it is bound.
 pub(super) fn run(
     config: &ServerConfig,
     directory: &mut Unnamed,
     tls: Option<&PeerTls>,
-    port: Option<(Listener, Budget)>,
+    port: Option<&PeerPort>,
     progress: &Progress,
-) -> Result<(Conclusion, Option<Listener>), ServeError> {
+) -> Result<Conclusion, ServeError> {
     progress.set_stage("waiting for the other servers");
     let rule = Arc::new(Undecided::new(setup(config, directory)));
     let ours = Party::new(&config.cluster, config.id);
-    let start_acceptor = |(listener, budget): (Listener, Budget)| {
-        EmptyAcceptor::new(&rule, ours.clone(), tls.cloned(), budget.peer_handshakes)
-            .start(listener)
-    };
-    let acceptor = port.map(start_acceptor).transpose()?;
+    port.inspect(|it| it.serve_with(EmptyService { rule: Arc::clone(&rule), ours: ours.clone() }));
     let former = matches!(directory, Unnamed::Damaged(_)).then(|| damage::former(config));
     let mut inquirers = Inquirers::new(ours, tls.cloned(), former);
-    let conclusion = loop {
+    loop {
         if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress)? {
-            break conclusion;
+            return Ok(conclusion);
         }
         log::info!("the cluster has used up this directory's token: starting over with a new one");
         match directory {
@@ -61,8 +56,7 @@ pub(super) fn run(
             Unnamed::Damaged(directory) => directory.renew_token()?,
         }
         rule.start_over(setup(config, directory));
-    };
-    Ok((conclusion, acceptor.map(|thread| thread.join().expect("a panic ends the process"))))
+    }
 }
 
 fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
