@@ -1,116 +1,89 @@
 //! What the threads of a running server share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use super::client::{Clients, PollQueue};
-use super::ext::auth::Auth;
-use super::ext::backups::commands::Backups;
-use super::ext::backups::{ArchiveStatus, BackupStats};
-use super::ext::blocking::waiters::SharedWaiters;
-use super::ext::dashboard::records::Dashboard;
-use super::ext::disk::Scrub;
-use super::ext::faults::Faults;
-use super::ext::feed::change_buffer::ChangeBuffer;
-use super::ext::membership::discovery::Discovery;
-use super::ext::pubsub::PubSub;
-use super::ext::readiness::Readiness;
-use super::ext::replay::time::ReplayTime;
-use super::ext::replay::watch::ReplayWatch;
-use super::ext::sentinel::master_watch::MasterWatch;
-use super::ext::tracking::table::SharedTracking;
+use super::client::{Clients, PollQueue, RuntimeSettings};
+use super::ext::{
+    auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
+    monitor, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats, tracking,
+};
 use super::links::Links;
 use super::logging::sampler::LogSampler;
 use super::peers::Peers;
 use super::shared_server::SharedServer;
 use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
+use super::spawner::Spawner;
 use crate::config::ServerConfig;
-use crate::config::limits::DATABASES;
 use crate::kv::StateMachine;
-use crate::storage::directory::CommittedFile;
+use crate::kv::store::Host;
+use crate::server::Unhealthy;
 use crate::transport::tls::TlsCredentials;
 
 /// One running server.
 pub struct Node {
-    /// The settings.
     pub config: ServerConfig,
     /// When the server began to serve.
     pub started: Instant,
-    /// The certificates, if either port uses TLS.
-    pub tls: Option<Arc<TlsCredentials>>,
-    /// The users in force, and what it takes to check their passwords.
-    pub auth: Arc<Auth>,
-
     /// The Raft state, behind the one mutex.
     pub server: Arc<SharedServer>,
-    /// What the probes report.
-    pub readiness: Readiness,
-    /// The key-value store. The holder of the current `ApplyBatch` locks it. Otherwise only the
-    /// dashboard does, to copy a few keys while it has a viewer.
-    pub applied: Mutex<AppliedState>,
-    /// Recent changes to the store, for FEED.
-    pub changes: ChangeBuffer,
-    /// Published messages on their way to the subscribers.
-    pub pubsub: PubSub,
-    /// The keys that have expired in the entries applied since the start.
-    pub expired_keys: AtomicU64,
-    /// For each database, its keys and those among them that have a deadline.
-    pub key_counts: [(AtomicUsize, AtomicUsize); DATABASES],
-
-    /// The open client connections.
+    /// The key-value store. The thread that executes the current `ApplyBatch` locks it. Any other
+    /// thread may lock it only for a moment.
+    pub state_machine: Mutex<StateMachine>,
+    /// The server's health as of the last tick, for threads that must not wait for its mutex.
+    pub health: Mutex<Result<(), Unhealthy>>,
+    pub settings: Arc<RuntimeSettings>,
     pub clients: Clients,
-    /// Those that wait for a key.
-    pub waiters: SharedWaiters,
-    /// The keys that they may have cached.
-    pub tracking: SharedTracking,
-    /// The server that Sentinel and Cluster clients are told to use.
-    pub master_watch: Mutex<MasterWatch>,
-    /// The channel to the polling thread; `None` without fast paths.
-    pub poller: Option<Arc<PollQueue>>,
-
-    /// The other servers.
-    pub peers: Arc<Peers>,
-    /// The connections to them.
-    pub links: Arc<Links>,
-    /// Adds and removes peers.
-    pub discovery: Discovery,
-
-    /// What the next start will know to be committed.
-    pub committed: Mutex<CommittedFile>,
-    /// What the scrubber reads, and what it has found.
-    pub scrub: Scrub,
-    /// The snapshots that can be sent.
-    pub snapshot_files: Arc<SnapshotFiles>,
-    /// Passes state machines between the applier and the snapshotter.
-    pub snapshot_handoff: SharedHandoff,
-    /// Causes a snapshot when the log has many slow entries.
-    pub replay_time: ReplayTime,
-    /// The snapshots that clients are reading.
-    pub backups: Backups,
-    /// The results of the scheduled backups.
-    pub backup_stats: BackupStats,
-    /// How far the log has been archived.
-    pub archive: ArchiveStatus,
-
-    /// What is kept for the live picture.
-    pub dashboard: Dashboard,
-    /// Faults injected with FAULT.
-    pub faults: Arc<Faults>,
     /// Limits the log lines about misbehaving clients.
     pub client_warnings: LogSampler,
+    /// The channel to the polling thread; `None` without fast paths.
+    pub poller: Option<Arc<PollQueue>>,
+    pub peers: Arc<Peers>,
+    pub links: Arc<Links>,
+    pub snapshot_files: SnapshotFiles,
+    pub snapshot_handoff: SharedHandoff,
+
+    // The features. Each field has the name of its folder in `ext`.
+    pub auth: Arc<auth::Auth>,
+    pub backups: backups::Backups,
+    pub blocking: blocking::SharedWaiters,
+    pub client_list: client_list::Inquiries,
+    pub dashboard: dashboard::Records,
+    pub disk: disk::Scrub,
+    pub faults: Arc<faults::Faults>,
+    pub feed: Arc<feed::ChangeBuffer>,
+    pub http: http::HttpPort,
+    pub membership: membership::Discovery,
+    pub memory: memory::Memory,
+    pub monitor: Arc<monitor::Monitors>,
+    pub pubsub: pubsub::PubSub,
+    pub readiness: readiness::Readiness,
+    pub redelivery: redelivery::Redelivery,
+    pub replay: replay::Replay,
+    pub rollback: rollback::CommitRecord,
+    pub scripts: Arc<scripts::AppliedScripts>,
+    pub sentinel: Arc<sentinel::Sentinel>,
+    pub stats: Arc<stats::Stats>,
+    pub tls: Option<Arc<TlsCredentials>>,
+    pub tracking: tracking::SharedTracking,
 }
 
-/// The state machine, and what the applier remembers between batches.
-pub struct AppliedState {
-    pub machine: StateMachine,
-    /// The machine's count of expired keys, after the last batch.
-    pub expirations: u64,
-    /// The users of the recovered log are still in force, in place of the machine's.
-    pub has_recovered_users: bool,
-    /// Present until the recovered log has been applied.
-    pub replay_watch: Option<ReplayWatch>,
+impl Node {
+    pub fn health(&self) -> Result<(), Unhealthy> {
+        *self.health.lock()
+    }
+}
+
+/// What the `start` of a feature can use. No thread runs yet.
+pub struct Setup<'a> {
+    pub config: &'a ServerConfig,
+    /// This server and its incarnation.
+    pub host: Host,
+    pub server: &'a Arc<SharedServer>,
+    /// The store as of the newest snapshot.
+    pub machine: &'a StateMachine,
+    pub threads: &'a Arc<Spawner<Node>>,
 }

@@ -25,6 +25,18 @@ pub(crate) enum ShutdownReason {
     RolledBack(RolledBack),
 }
 
+impl ShutdownReason {
+    /// What the server exits with.
+    pub(crate) fn into_result(self) -> Result<(), ServeError> {
+        match self {
+            ShutdownReason::Signal(_) => Ok(()),
+            ShutdownReason::Disk(error) => Err(error.into()),
+            ShutdownReason::Diverged(error) => Err(error.into()),
+            ShutdownReason::RolledBack(error) => Err(error.into()),
+        }
+    }
+}
+
 /// Why a server keeps out of a cluster that has lost committed entries. It is the source of a
 /// [`ServeError::System`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

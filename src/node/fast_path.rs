@@ -74,7 +74,7 @@ pub fn send_replies(node: &Node, clients: &[Arc<Client>]) {
     if node.config.tuning.fast_paths {
         let mut buffer = Vec::new();
         for client in clients.iter().filter(|client| !client.is_polled()) {
-            client.flush(&node.changes, &mut buffer, ClientSocket::send_nonblocking);
+            client.flush(&mut buffer, ClientSocket::send_nonblocking);
         }
     }
     wake_all(clients.iter().map(Arc::as_ref));
@@ -83,7 +83,7 @@ pub fn send_replies(node: &Node, clients: &[Arc<Client>]) {
 /// [`send_replies`] on the client's own reader thread.
 pub(crate) fn send_own_replies(node: &Node, client: &Client) {
     if node.config.tuning.fast_paths {
-        client.flush(&node.changes, &mut Vec::new(), ClientSocket::send_nonblocking);
+        client.flush(&mut Vec::new(), ClientSocket::send_nonblocking);
     }
     client.wake_from_reader();
 }

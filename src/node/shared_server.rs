@@ -21,7 +21,6 @@ use super::logging::events::log_event_with;
 use super::notifier::Notifier;
 use crate::config::limits::APPLY_BYTES_MAX;
 use crate::kv::ReadClock;
-use crate::kv::store::Garbage;
 use crate::raft::event::Event;
 use crate::raft::types::{Index, ServerId};
 use crate::server::apply::Task;
@@ -37,13 +36,12 @@ pub struct SharedServer {
     started: Instant,
     /// Whether the server has an [`Exclusion`], for threads that do not take the mutex.
     is_excluded: AtomicBool,
-    channels: Channels,
+    pub channels: Channels,
     measurements: Measurements,
     timeline: Arc<Timeline>,
 }
 
 /// How the worker threads are reached.
-#[derive(Clone)]
 pub struct Channels {
     /// Wakes the log writer.
     pub log_writer: Notifier,
@@ -53,10 +51,6 @@ pub struct Channels {
     pub applier: Notifier<ApplyBatch>,
     /// Wakes the snapshotter.
     pub snapshotter: Notifier,
-    /// Large values to be freed.
-    pub reclaimer: Sender<Garbage>,
-    /// Makes the discovery thread read `cluster.toml`.
-    pub discovery: Notifier,
     /// Tells the main thread to stop the server.
     pub shutdown: Sender<ShutdownReason>,
 }

@@ -33,15 +33,8 @@ impl Harness {
         let (applier, batches) = notifier();
         let (shutdown, reasons) = bounded(4);
         let snapshotter = notifier().0;
-        let channels = Channels {
-            reclaimer: crossbeam_channel::bounded(0).0,
-            log_writer,
-            links: Arc::clone(&links),
-            applier,
-            snapshotter,
-            discovery: notifier().0,
-            shutdown,
-        };
+        let channels =
+            Channels { log_writer, links: Arc::clone(&links), applier, snapshotter, shutdown };
         let server = Arc::new(SharedServer::new(server, channels));
         Harness { server, links, log_writer: log_writer_wakeups, batches, shutdown: reasons }
     }

@@ -52,6 +52,8 @@ mod slow_writes;
 mod startup;
 mod store_limit;
 mod support;
+#[cfg(target_os = "linux")]
+mod threads;
 mod time;
 mod tracking;
 mod transcripts;

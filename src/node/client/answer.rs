@@ -1,6 +1,7 @@
 //! Turns the gateway's answers (done, refused, unknown) into replies.
 
 use crate::kv::reply::{Refused, Reply};
+use crate::server::Unhealthy;
 use crate::server::gateway::Refusal;
 use crate::server::gateway::answer::Answer;
 
@@ -42,5 +43,20 @@ fn refusal_to_reply(refusal: Refusal) -> Reply {
             Refused::StoreFull { used_bytes, limit_bytes }.into()
         }
         Refusal::Stopping => Reply::shutdown(),
+    }
+}
+
+/// The reply to a command that would make the client rely on messages from an unhealthy server.
+pub fn refuse_listener(unhealthy: Unhealthy) -> Reply {
+    match unhealthy {
+        Unhealthy::Stopping => Reply::shutdown(),
+        Unhealthy::Excluded(exclusion) => Reply::no_leader(exclusion.explanation()),
+        Unhealthy::CutOff => Reply::busy(
+            "this server is cut off from the majority, and does not know yet what is committed; \
+             use another server",
+        ),
+        Unhealthy::Behind => {
+            Reply::busy("this server has fallen behind the leader; use another server")
+        }
     }
 }

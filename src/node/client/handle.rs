@@ -3,16 +3,16 @@
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
-use crate::node::ext::feed::change_buffer::ChangeBuffer;
-use crate::node::ext::stats::Activity;
+use crate::node::ext;
+use crate::node::ext::pubsub::arrival_order::InputTurns;
+use crate::node::ext::stats::Stats;
 use crate::node::notifier::Notifier;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::{ClientId, Slot};
@@ -38,7 +38,7 @@ pub struct Client {
     pub opened: Instant,
     /// The progress of its own thread, if it has one, for `arrival_order`.
     pub turns: InputTurns,
-    pub activity: Arc<Activity>,
+    pub stats: Arc<Stats>,
     state: Mutex<State>,
 }
 
@@ -51,24 +51,6 @@ struct State {
     full_since: Option<Instant>,
     /// The same, but it starts again while the client is still sending.
     stalled_since: Option<Instant>,
-}
-
-/// Counts a client thread's turns. It is odd between a read and the submission of its requests.
-#[derive(Default)]
-pub struct InputTurns(AtomicU64);
-
-impl InputTurns {
-    pub fn begin(&self) {
-        self.0.fetch_or(1, SeqCst);
-    }
-
-    pub fn end(&self) {
-        self.0.store(self.get().next_multiple_of(2), SeqCst);
-    }
-
-    pub fn get(&self) -> u64 {
-        self.0.load(SeqCst)
-    }
 }
 
 /// The threads that serve the socket.
@@ -96,7 +78,7 @@ impl Client {
         address: SocketAddr,
         socket: ClientSocket,
         connection: Connection,
-        activity: Arc<Activity>,
+        stats: Arc<Stats>,
     ) -> Client {
         let is_local = socket.is_local(address);
         let state = Mutex::new(State {
@@ -107,7 +89,7 @@ impl Client {
             stalled_since: None,
         });
         let (opened, turns) = (Instant::now(), InputTurns::default());
-        Client { id, address, is_local, socket, opened, turns, activity, state }
+        Client { id, address, is_local, socket, opened, turns, stats, state }
     }
 
     /// Locks the connection. `access` must not lock the server or do I/O.
@@ -175,7 +157,6 @@ impl Client {
     /// scratch space.
     pub fn flush(
         &self,
-        changes: &ChangeBuffer,
         buffer: &mut Vec<u8>,
         write: impl FnOnce(&ClientSocket, &[u8]) -> io::Result<usize>,
     ) -> Flushed {
@@ -184,13 +165,7 @@ impl Client {
             return Flushed::Done; // that thread will see the new output
         }
         if state.connection.wants_changes() {
-            let page = changes.read_if(self.id, |bytes| state.connection.may_grow(bytes));
-            if page.is_err() {
-                log::warn!("closing client {}: it has fallen behind its feed", self.address);
-            }
-            state.connection.push_changes(page);
-            state.connection.release_reservation();
-            state.connection.charge_memory();
+            state.connection.pull_changes();
         }
         if state.connection.unsent_bytes() == 0 {
             return if state.connection.wants_changes() { Flushed::More } else { Flushed::Done };
@@ -206,8 +181,7 @@ impl Client {
             connection.charge_memory();
         }
         if self.socket.tls().is_some() {
-            // ext::redelivery
-            self.socket.omits_close_notify.store(connection.has_pops_in_transit(), Relaxed);
+            self.socket.omits_close_notify.store(connection.awaits_receipt(), Relaxed);
         }
         state.is_writing = true;
         drop(state);
@@ -234,12 +208,12 @@ impl Client {
         match written {
             _ if is_stalled => {}
             Ok(bytes) => {
-                self.activity.output_bytes.fetch_add(bytes as u64, Relaxed);
+                self.stats.output_bytes.fetch_add(bytes as u64, Relaxed);
                 connection.consume(bytes);
             }
             Err(ErrorKind::Interrupted) => {}
             Err(kind) => {
-                connection.observe_socket_error(kind);
+                connection.on_socket_error(kind);
                 connection.abort();
             }
         }
@@ -265,6 +239,17 @@ impl Client {
         } else {
             Flushed::Done
         }
+    }
+
+    /// Call it after a change that may have closed the connection, which its driver cannot notice.
+    pub fn wake_or_abort(&self) {
+        if self.with_connection(|it| it.is_closed()) { self.abort() } else { self.wake() }
+    }
+
+    /// Returns whether the socket has failed. Only one call can see each error.
+    pub fn take_socket_error(&self) -> bool {
+        let error = self.socket.tcp().take_error().unwrap_or_else(Some);
+        error.inspect(|error| ext::socket_failed(self, error.kind())).is_some()
     }
 
     /// Closes the connection without sending the remaining replies.

@@ -11,25 +11,26 @@
 //! TLS ends in [`ClientSocket`], after a [`handshake`]. A `Connection` sees only plain text.
 
 pub mod answer;
+pub mod callers;
 pub mod connection;
 mod half_close;
 mod handle;
 mod ids;
 mod memory_usage;
 pub mod output;
-mod own_requests;
 mod poll_queue;
 mod registry;
 pub mod reply_queue;
-mod settings;
+pub mod settings;
 mod socket;
 
 pub use self::answer::to_reply;
-pub use self::connection::{Connection, DriverAction, LoginRequest, Submission, TurnReport};
+pub use self::connection::{Connection, DriverAction, Submission, TurnReport};
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::ids::ClientIds;
 pub use self::poll_queue::{PollEvent, PollQueue};
 pub use self::registry::Clients;
+pub use self::settings::RuntimeSettings;
 pub use self::socket::ClientSocket;
 pub use super::ext::auth::connection::login::LoginVerdict;
 pub use super::ext::blocking::connection::WaitRequest;

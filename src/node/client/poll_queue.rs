@@ -11,6 +11,7 @@ use crossbeam_channel::Sender;
 use mio::Waker;
 
 use super::Client;
+use crate::node::spawner::LazyThread;
 use crate::server::gateway::ClientId;
 
 /// Work for the polling thread. Each client has at most one of each kind in the channel.
@@ -29,6 +30,8 @@ pub struct PollQueue {
     pub waker: Waker,
     /// While this is false, the thread will look at the channel before it sleeps.
     pub may_sleep: Arc<AtomicBool>,
+    /// Start it before the first client is passed to it.
+    pub thread: LazyThread,
 }
 
 impl PollQueue {

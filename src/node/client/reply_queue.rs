@@ -12,12 +12,13 @@ use std::time::Instant;
 
 use super::output::{Output, OutputBuffer};
 use crate::config::LimitsSection;
+use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::Watch;
 use crate::node::ext::memory::budget::MemoryBudget;
-use crate::node::ext::stats::Activity;
+use crate::node::ext::stats::Stats;
 use crate::node::ext::stats::meter::{Arrival, RequestMeter, RequestOutcome};
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::CommandId;
@@ -171,7 +172,8 @@ impl ReplyQueue {
     pub fn new(
         limits: &LimitsSection,
         budget: &Arc<MemoryBudget>,
-        activity: &Arc<Activity>,
+        stats: &Arc<Stats>,
+        now: Instant,
     ) -> ReplyQueue {
         ReplyQueue {
             first_slot: 0,
@@ -184,7 +186,7 @@ impl ReplyQueue {
             places_max: limits.pipeline_commands,
             places_bytes_max: limits.pipeline_bytes,
             output_bytes_max: limits.unread_reply_bytes,
-            meter: RequestMeter::new(activity),
+            meter: RequestMeter::new(stats, now),
         }
     }
 
@@ -270,6 +272,15 @@ impl ReplyQueue {
     /// The size of the unsent output, and of what waits behind a pending reply.
     pub fn backlog_bytes(&self) -> usize {
         self.output.unsent_bytes() + self.places_bytes
+    }
+
+    /// Whether the client has left too much unread to be sent a message that it has not asked for.
+    /// While the memory budget is exceeded, it may keep only `share_bytes`.
+    pub fn is_too_slow_for_messages(&self, share_bytes: usize) -> bool {
+        let budget = self.budget();
+        let is_exceeded = budget.used_bytes() > budget.limit_bytes();
+        let bytes_max = if is_exceeded { share_bytes } else { budget.limit_bytes() };
+        self.backlog_bytes() > bytes_max.min(SUBSCRIBER_BACKLOG_BYTES_MAX)
     }
 
     pub fn budget(&self) -> &MemoryBudget {

@@ -20,8 +20,9 @@ pub struct ClientSocket {
     tcp: TcpStream,
     tls: Option<Box<Encryption>>,
     relay: Option<Relay>,
-    /// Set while the reply to a pop is in transit. A client that has read the reply and has closed
-    /// its socket would answer `close_notify` with a reset, which means that the reply was lost.
+    /// Set while it matters whether the client receives the last reply. A client that has read it
+    /// and
+    /// has closed its socket would answer `close_notify` with a reset, as if the reply were lost.
     pub omits_close_notify: AtomicBool,
     /// The client has connected to the Sentinel port.
     pub is_sentinel: bool,
@@ -46,13 +47,9 @@ impl ClientSocket {
 
     /// A connection whose handshake is complete.
     pub fn encrypted(tcp: TcpStream, encryption: Encryption) -> ClientSocket {
-        ClientSocket {
-            tcp,
-            tls: Some(Box::new(encryption)),
-            relay: None,
-            is_sentinel: false,
-            omits_close_notify: false.into(),
-        }
+        let mut socket = ClientSocket::plain(tcp);
+        socket.tls = Some(Box::new(encryption));
+        socket
     }
 
     /// A connection for an HTTP client, and its other end. Both ends are Unix sockets, for which
@@ -60,17 +57,9 @@ impl ClientSocket {
     pub fn relayed(is_client_local: bool) -> io::Result<(ClientSocket, TcpStream)> {
         let ends: [UnixStream; 2] = UnixStream::pair()?.into();
         let [tcp, other_end] = ends.map(|end| TcpStream::from(OwnedFd::from(end)));
-        let relay = Some(Relay { is_client_local });
-        Ok((
-            ClientSocket {
-                tcp,
-                tls: None,
-                relay,
-                is_sentinel: false,
-                omits_close_notify: false.into(),
-            },
-            other_end,
-        ))
+        let mut socket = ClientSocket::plain(tcp);
+        socket.relay = Some(Relay { is_client_local });
+        Ok((socket, other_end))
     }
 
     /// Whether it comes from [`relayed`](Self::relayed), and so has no TCP options or addresses.

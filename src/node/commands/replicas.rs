@@ -51,5 +51,5 @@ fn append_empty_entry(node: &Node, deadline: Instant) {
     let empty = Proposal::Transaction { watches: Vec::new(), statements: Vec::new() };
     let request = Request::write(&empty, 0);
     let timeout = deadline.saturating_duration_since(Instant::now());
-    node.clients.own_requests().execute(&node.server, request, timeout);
+    node.execute(request, timeout);
 }

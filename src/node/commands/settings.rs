@@ -23,7 +23,7 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
         ),
         ("port".to_owned(), port_of(&node.config.client_listen).to_owned()),
         ("proto-max-bulk-len".to_owned(), node.config.limits.value_bytes.to_string()),
-        ("maxclients".to_owned(), node.clients.connections_max().to_string()),
+        ("maxclients".to_owned(), node.clients.connections_max.to_string()),
         ("maxmemory".to_owned(), store_bytes_max(node).to_string()),
     ];
     let own = node.config.settings().into_iter();
@@ -52,7 +52,7 @@ fn entry_budget(node: &Node) -> Vec<(String, String)> {
 }
 
 fn ignored(node: &Node) -> Vec<(String, String)> {
-    let values = node.clients.settings.ignored.lock();
+    let values = node.settings.ignored.lock();
     let settings = IGNORED_SETTINGS.iter().flat_map(|setting| {
         let value = values.get(setting.names[0]).map_or(setting.default, String::as_str);
         setting.names.iter().map(move |name| ((*name).to_owned(), value.to_owned()))
@@ -67,7 +67,7 @@ pub fn set(node: &Node, client: &Client, settings: &Settings) -> Reply {
     {
         return error;
     }
-    let current = &node.clients.settings;
+    let current = &node.settings;
     current.ignored.lock().extend(settings.ignored.iter().cloned());
     if let Some(bytes) = settings.max_memory_bytes {
         current.set_max_memory_bytes(bytes);

@@ -6,7 +6,6 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::node::client::to_reply;
 use crate::node::context::Node;
-use crate::node::own_requests;
 use crate::server::Server;
 use crate::server::gateway::answer::Answer;
 
@@ -15,12 +14,12 @@ const RISE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Replies OK if the applied version is then the cluster's, and otherwise with a refusal.
 pub fn learn(node: &Node) -> Reply {
-    match own_requests::catch_up(node, own_requests::gateway_timeout(node)) {
+    match node.catch_up(node.gateway_timeout()) {
         Answer::Done(_) | Answer::Deferred(_) => {}
         Answer::Unknown => return Reply::busy(NOT_KNOWN),
         refused @ Answer::Refused(_) => return to_reply(refused),
     }
-    own_requests::wait_until(node, RISE_TIMEOUT, |server| !is_about_to_rise(server));
+    node.wait_until(RISE_TIMEOUT, |server| !is_about_to_rise(server));
     if node.server.read(is_about_to_rise) { Reply::busy(NOT_KNOWN) } else { Reply::Ok }
 }
 

@@ -25,11 +25,6 @@ pub fn bind_optional(kind: &str, configured: Option<&str>) -> Result<Option<List
     Ok(Some(listener))
 }
 
-/// The addresses that the two listeners are bound to.
-pub fn addresses(clients: &Listener, peers: &Listener) -> Result<[SocketAddr; 2], ServeError> {
-    Ok([address(clients)?, address(peers)?])
-}
-
 /// Binds each port for a moment, without listening, and returns the warnings that a start would
 /// log. Errors for which `is_expected` holds are ignored.
 pub fn check(

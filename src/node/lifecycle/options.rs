@@ -7,13 +7,11 @@ use rustix::process::{Resource, getrlimit};
 use crate::config::limits::{self, TICK_MS};
 use crate::config::{LimitsSection, Member, Origin, ServerConfig};
 use crate::kv::budget::EntryBudget;
-use crate::node::ext::disk::space::DiskMonitor;
 use crate::node::ext::memory::cgroup;
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::gateway;
 use crate::storage::directory::ExpectedIdentity;
-use crate::storage::disk::Urgency;
 
 /// The default memory budget of all connections together, on a machine with enough memory.
 const CLIENT_MEMORY_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -89,23 +87,6 @@ pub fn server_options(config: &ServerConfig) -> (raft::Options, gateway::Options
 /// If writes timed out before they were resent, one lost message would fail all later writes.
 fn resend_ticks(election_ms: u64, deadline_ms: u64) -> u64 {
     election_ms.min(deadline_ms / 2).div_ceil(TICK_MS)
-}
-
-/// The monitor for this server's data directory.
-pub fn disk_monitor(config: &ServerConfig, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
-    let (quota_bytes, segment_bytes) = (config.storage.quota_bytes, config.storage.segment_bytes);
-    let request_bytes = config.limits.request_bytes.max(config.limits.transaction_bytes);
-    // Space for a larger entry is reserved when one arrives.
-    let request_bytes = request_bytes.min(limits::USUAL_REQUEST_BYTES_MAX) as u64;
-    let entry_bytes_max = request_bytes + request_bytes / 4; // encoding adds at most a quarter
-    DiskMonitor::new(
-        &config.data,
-        quota_bytes,
-        segment_bytes,
-        entry_bytes_max,
-        recycled_max,
-        urgency,
-    )
 }
 
 /// A restart reads the whole log after the snapshot into memory, so in a small container the log

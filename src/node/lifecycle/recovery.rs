@@ -1,25 +1,24 @@
 //! Rebuilds a server from its data directory: the newest snapshot, then the journal after it.
 
-use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::options;
 use super::progress::Progress;
-use crate::config::ServerConfig;
 use crate::config::naming::{place, replaces_cluster};
+use crate::config::{Reads, ServerConfig};
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
 use crate::node::error::{RolledBack, ServeError};
-use crate::node::ext::faults::Faults;
 use crate::node::ext::membership::founding::FoundingFacts;
 use crate::node::logging::logger;
 use crate::raft;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId, SnapshotId};
-use crate::server::Server;
+use crate::server::executed::Executed;
+use crate::server::{Server, StoreStats};
 use crate::storage::directory::{
     ClockFile, CommittedFile, Conflicts, DIRECTORY_FORMAT_OF_VERSION_6, DataDirectory,
     DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, read_rollback,
@@ -41,7 +40,7 @@ pub struct RecoveredState {
     pub server: Server,
     /// The store as of the newest snapshot. The log after it is applied once it is known to be
     /// committed.
-    pub state_machine: StateMachine,
+    pub machine: StateMachine,
     /// What this server presents in a handshake.
     pub identity: Identity,
     /// The peers that it has seen.
@@ -50,23 +49,25 @@ pub struct RecoveredState {
     pub founding: FoundingFacts,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotFile<RealDisk>>,
-    /// The injected faults, which outlast FAULT CRASH.
-    pub faults: Arc<Faults>,
 }
 
 /// The open files, which individual threads will own.
 pub struct Storage {
-    /// For the log writer.
-    pub journal: Journal<RealDisk>,
-    /// Also for the log writer.
-    pub format: FormatMarker,
-    /// Also for the log writer.
-    pub clock: ClockFile,
-    /// The journal's directory, for the segment worker.
-    pub journal_disk: RealDisk,
-    /// For the snapshotter.
+    pub log_files: LogFiles,
     pub snapshots: Snapshots<RealDisk>,
-    /// Lifts the throttle on writing and removing snapshots.
+}
+
+/// The files of the log writer.
+pub struct LogFiles {
+    /// The write-ahead log.
+    pub journal: Journal<RealDisk>,
+    /// The journal's directory.
+    pub disk: RealDisk,
+    /// Keeps older binaries from opening a log that they cannot execute.
+    pub format: FormatMarker,
+    /// Lets the server measure its downtime at the next start.
+    pub clock: ClockFile,
+    /// Lifts the throttle on writing and removing snapshots, when the disk is nearly full.
     pub snapshot_urgency: Urgency,
 }
 
@@ -96,7 +97,6 @@ pub fn recover(
     config: &ServerConfig,
     directory: &DataDirectory,
     progress: &Progress,
-    faults: Arc<Faults>,
 ) -> Result<(RecoveredState, Storage), ServeError> {
     let _logging = progress.log_periodically();
     let identity = directory.identity();
@@ -110,12 +110,12 @@ pub fn recover(
     let snapshot_urgency = Urgency::default();
     let (snapshots, snapshot) = open_snapshots(config, directory, snapshot_urgency.clone())?;
     progress.set_stage("building the state from its snapshot");
-    let state_machine = load_state(config, snapshot.as_ref())?;
+    let machine = load_state(config, snapshot.as_ref())?;
     progress.set_stage("reading the journal");
     let run_id = random_id()?;
     let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
     if identity.format >= DIRECTORY_FORMAT_OF_VERSION_6
-        && state_machine.cluster().version() == ClusterVersion::V1
+        && machine.cluster().version() == ClusterVersion::V1
     {
         check_log_versions(config, directory, snapshot_id)?;
     }
@@ -145,17 +145,15 @@ pub fn recover(
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     let mut server = build_server(config, members, log, snapshot_bytes, run_id);
     server.restore_commit_index(committed);
-    let clock = open_clock(config, directory, &mut server, &state_machine)?;
-    declare_restore(directory, &mut server, &state_machine);
+    let clock = open_clock(config, directory, &mut server, &machine)?;
+    declare_restore(directory, &mut server, &machine);
     log_membership(config, server.raft().membership());
-    let journal_disk = directory.journal_disk()?;
-    let format = FormatMarker::new(&config.data, identity)?;
-    let storage = Storage { journal, format, clock, journal_disk, snapshots, snapshot_urgency };
+    let (disk, format) = (directory.journal_disk()?, FormatMarker::new(&config.data, identity)?);
+    let log_files = LogFiles { journal, disk, format, clock, snapshot_urgency };
     let identity = handshake_identity;
-    Ok((
-        RecoveredState { server, state_machine, identity, known_peers, founding, snapshot, faults },
-        storage,
-    ))
+    prepare_server(config, &mut server, &machine, &identity, &known_peers);
+    let state = RecoveredState { server, machine, identity, known_peers, founding, snapshot };
+    Ok((state, Storage { log_files, snapshots }))
 }
 
 fn open_snapshots(
@@ -265,20 +263,43 @@ fn build_server(
     server
 }
 
+/// Gives the server its settings, and what the other files say.
+fn prepare_server(
+    config: &ServerConfig,
+    server: &mut Server,
+    machine: &StateMachine,
+    identity: &Identity,
+    known_peers: &KnownPeers,
+) {
+    server.support_version(ClusterVersion::LATEST);
+    server.set_own_budget(options::entry_budget(config));
+    if config.raft.reads == Reads::Lease {
+        server.enable_lease_reads();
+    }
+    server.observe_cluster(machine.cluster());
+    known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
+    server.observe_store_memory(machine.memory_bytes());
+    let applied = Some((Index(machine.applied_index()), StoreStats::of(machine)));
+    server.report_executed(Executed { applied, ..Executed::default() });
+    if let Some(directory) = identity.directory {
+        server.report_directory(identity.server, directory, true);
+    }
+}
+
 /// Gives the server its recorded clock offset. A backup comes without one, so a freshly restored
 /// server assumes that its wall clock agrees with that of the backup's leader.
 fn open_clock(
     config: &ServerConfig,
     directory: &DataDirectory,
     server: &mut Server,
-    state_machine: &StateMachine,
+    machine: &StateMachine,
 ) -> Result<ClockFile, ServeError> {
     let mut file = ClockFile::open(&config.data)?;
     let origin = directory.identity().restored.as_ref();
     let is_fresh = origin.is_some_and(|it| it.snapshot.last == server.raft().log().last());
     let mut offset_ms = file.read();
     if offset_ms.is_none() && is_fresh {
-        offset_ms = state_machine.cluster().time_offset_ms();
+        offset_ms = machine.cluster().time_offset_ms();
         file.record(offset_ms)?;
     }
     if let Some(offset_ms) = offset_ms {
@@ -289,10 +310,10 @@ fn open_clock(
 
 /// Tells the server of a restored cluster where that cluster began. The backup's time is used only
 /// until the first write, and until then the recovered state is the backup's.
-fn declare_restore(directory: &DataDirectory, server: &mut Server, state_machine: &StateMachine) {
+fn declare_restore(directory: &DataDirectory, server: &mut Server, machine: &StateMachine) {
     let identity = directory.identity();
     let Some(origin) = &identity.restored else { return };
-    let offset_ms = state_machine.cluster().time_offset_ms().unwrap_or(0);
+    let offset_ms = machine.cluster().time_offset_ms().unwrap_or(0);
     let unix_ms = origin.snapshot.stamp.0.saturating_add_signed(offset_ms);
     let is_replaced = replaces_cluster(&identity.cluster_id);
     server.set_restored(origin.snapshot.last.index, Backup { unix_ms, is_replaced });

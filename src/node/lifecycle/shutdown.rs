@@ -84,20 +84,20 @@ pub fn exit_on_panic(logger: Logger) {
     }));
 }
 
-/// Transfers leadership, then answers the requests that were accepted, and waits for the pops of
-/// its clients to be settled. Returns early at a second signal, and with an error if the disk fails
-/// in the meantime.
+/// Transfers leadership, then answers the requests that were accepted, and waits for the features
+/// to finish their work. Returns early at a second signal, and with an error if the disk fails in
+/// the meantime.
 pub fn stop_gracefully(
     server: &SharedServer,
     clients: &Clients,
-    has_unsettled_pops: impl Fn() -> bool,
+    has_unfinished_work: impl Fn() -> bool,
     reasons: &Receiver<ShutdownReason>,
 ) -> Result<(), ServeError> {
     let shutdown = Shutdown { server, reasons, deadline: Instant::now() + SHUTDOWN_TIMEOUT };
     let run = || {
         shutdown.transfer_leadership()?;
         shutdown.drain(clients)?;
-        shutdown.wait_until(|| !has_unsettled_pops())
+        shutdown.wait_until(|| !has_unfinished_work())
     };
     let result = run().break_value().unwrap_or(Ok(()));
     clients.all().iter().for_each(|client| client.socket.end_tls());
@@ -175,9 +175,7 @@ impl Shutdown<'_> {
                     log::warn!("a second signal: stopping at once");
                     return Step::Break(Ok(()));
                 }
-                Ok(ShutdownReason::Disk(error)) => return Step::Break(Err(error.into())),
-                Ok(ShutdownReason::Diverged(error)) => return Step::Break(Err(error.into())),
-                Ok(ShutdownReason::RolledBack(error)) => return Step::Break(Err(error.into())),
+                Ok(failure) => return Step::Break(failure.into_result()),
                 Err(_timeout) => {}
             }
         }
@@ -196,9 +194,7 @@ mod tests {
     use crossbeam_channel::bounded;
 
     use super::*;
-    use crate::config::LimitsSection;
     use crate::kv::request::{Action, Query, Statement};
-    use crate::node::ext::memory::budget::MemoryBudget;
     use crate::node::testing::Harness;
     use crate::server::gateway::{ClientId, Request, Slot};
 
@@ -211,7 +207,7 @@ mod tests {
         let (shutdown, reasons) = bounded(1);
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
-        let clients = Clients::new(LimitsSection::default(), 1, MemoryBudget::unlimited());
+        let clients = Clients::new(1, Default::default());
         let result = stop_gracefully(&harness.server, &clients, || false, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);

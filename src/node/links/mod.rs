@@ -8,7 +8,6 @@ pub mod presence;
 pub mod round_trip;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -44,8 +43,6 @@ pub struct Link {
     pub presence: Mutex<Presence>,
     /// How far away the peer is.
     pub round_trip: Mutex<RoundTrip>,
-    /// Locked throughout an inquiry, so that many callers cannot flood the peer's port.
-    pub client_inquiries: Mutex<ClientInquiries>,
     /// Why the last attempt to connect has failed, unless it has succeeded.
     pub dial_error: Mutex<Option<String>>,
     /// The sender has told the peer that this server stops, or cannot reach it.
@@ -114,15 +111,6 @@ impl Links {
     }
 }
 
-/// What the inquiries about a peer's clients have found out.
-#[derive(Default)]
-pub struct ClientInquiries {
-    /// Where the peer has last answered.
-    pub address: Option<SocketAddr>,
-    /// When the last inquiry ended, if it timed out.
-    pub timed_out_at: Option<Instant>,
-}
-
 impl Link {
     /// A link, initially down, whose sender waits on these notifiers.
     pub fn new(send: Notifier, redial: Notifier) -> Arc<Link> {
@@ -132,7 +120,6 @@ impl Link {
             connection,
             encryption,
             presence,
-            client_inquiries: Mutex::default(),
             round_trip: Mutex::new(RoundTrip::new(Instant::now())),
             dial_error: Mutex::default(),
             has_said_goodbye,

@@ -1,6 +1,7 @@
 //! The other servers: their addresses, and the incarnations of them that this server has seen.
 
 pub(crate) mod addresses;
+pub mod inquiries;
 pub mod pending_handshakes;
 pub mod port;
 
@@ -12,8 +13,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 use self::addresses::{AddressBook, Cache};
-use super::ext::membership::founding::Founding;
-use super::links::Links;
+use super::ext::membership::founding::{Founding, FoundingFacts};
 use super::shared_server::SharedServer;
 use crate::config::limits::ADDRESS_BYTES_MAX;
 use crate::config::naming::place;
@@ -36,7 +36,6 @@ pub struct Peers {
     /// The addresses with which this server was started, and the revision that had them pinned.
     own: (Addresses, Option<u64>),
     server: Arc<SharedServer>,
-    links: Arc<Links>,
     /// Discovery changes it. No other lock is taken while it is held.
     pub(super) book: RwLock<AddressBook>,
     /// By place, the address from which a peer last connected.
@@ -57,11 +56,10 @@ impl Peers {
         config: &ServerConfig,
         identity: Identity,
         known: KnownPeers,
-        founding: Founding,
-        server: Arc<SharedServer>,
-        links: Arc<Links>,
-        tls: Option<PeerTls>,
-    ) -> Peers {
+        founding: FoundingFacts,
+        server: &Arc<SharedServer>,
+        tls: Option<&Arc<TlsCredentials>>,
+    ) -> Arc<Peers> {
         let cache = Cache::load(config).unwrap_or_else(|error| {
             log::warn!("ignoring the address cache in {}: {error}", config.data.display());
             Cache::default()
@@ -70,19 +68,18 @@ impl Peers {
         book.note_server(config.id);
         let mut sentinel_addresses = config.sentinel_addresses.clone();
         sentinel_addresses.extend(config.sentinel_address().map(|it| (place(config.id), it)));
-        Peers {
+        Arc::new(Peers {
             identity,
             own: (config.addresses(), book.pinned_at(config.id)),
-            server,
-            links,
+            server: Arc::clone(server),
             book: RwLock::new(book),
             source_addresses: Mutex::default(),
             announced_addresses: Mutex::default(),
             sentinel_addresses: Mutex::new(sentinel_addresses),
             known: Mutex::new(known),
-            founding,
-            tls,
-        }
+            founding: Founding::new(founding, Arc::clone(server)),
+            tls: peer_tls(config, tls),
+        })
     }
 
     /// How connections with peers are secured; `None` if they are all plain.
@@ -152,7 +149,7 @@ impl Peers {
 
     /// The ids of all peers that have a link.
     pub fn ids(&self) -> Vec<ServerId> {
-        self.links.ids()
+        self.server.channels.links.ids()
     }
 
     /// Records where a peer has connected from.

@@ -54,6 +54,12 @@ pub enum NoSnapshot {
 }
 
 impl SnapshotFiles {
+    pub fn new(recovered: Option<SnapshotFile<RealDisk>>) -> SnapshotFiles {
+        let files = SnapshotFiles::default();
+        recovered.into_iter().for_each(|file| files.add(file));
+        files
+    }
+
     /// Adds a complete snapshot.
     pub fn add(&self, file: SnapshotFile<RealDisk>) {
         self.record_up_to_date();

@@ -13,7 +13,7 @@ use crate::node::{apply, fast_path};
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
     while let Some(batch) = batches.receive(None) {
         apply::execute(node, batch, &|clients| match node.config.tuning.fast_paths {
-            true => fast_path::send_replies(node, clients), // ext::fast_path
+            true => fast_path::send_replies(node, clients),
             false => wake_all(clients.iter().map(AsRef::as_ref)),
         });
     }

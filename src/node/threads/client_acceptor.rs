@@ -7,8 +7,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::{client_driver, client_reader};
+use crate::config::LimitsSection;
 use crate::node::client::{Client, ClientSocket};
 use crate::node::context::Node;
+use crate::node::ext;
+use crate::protocol::{self, Session};
+use crate::server::gateway::ClientId;
 use crate::transport::listener::{Accepted, Listener};
 use crate::transport::socket::prepare_for_client;
 
@@ -36,7 +40,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
     {
         return log::debug!("client {address} has already disconnected: {error}");
     }
-    let client = node.clients.create(socket, address, &node.auth);
+    let client = create_client(node, socket, address);
     let refusal = if !node.clients.add(&client) && !replace_unauthenticated(node, &client) {
         "limits.connections is reached"
     } else if let Some(poller) = client_driver::poller_if_busy(node) {
@@ -47,11 +51,48 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
     } else {
         return;
     };
-    node.clients.activity().rejected_connections.fetch_add(1, Relaxed);
+    node.stats.rejected_connections.fetch_add(1, Relaxed);
     if let Some(times) = node.client_warnings.count(refusal, Instant::now()) {
         log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }
     refuse(&client.socket);
+}
+
+fn create_client(node: &Node, socket: ClientSocket, address: SocketAddr) -> Arc<Client> {
+    let id = node.clients.next_id();
+    let mut session = new_session(node, id, address, socket.is_relayed());
+    if socket.is_sentinel {
+        session.act_as_sentinel();
+    } else if node.config.redis.cluster_mode {
+        session.report_cluster_mode();
+    }
+    let connection = ext::connection_opened(node, id, session, Instant::now());
+    Arc::new(Client::new(id, address, socket, connection, Arc::clone(&node.stats))) // ext::stats
+}
+
+/// The session of a new connection, not yet subject to the users.
+pub fn new_session(node: &Node, id: ClientId, address: SocketAddr, is_relayed: bool) -> Session {
+    let mut limits = protocol_limits(&node.config.limits);
+    if is_relayed {
+        // The console has only lines, even for long values. A line may take twice its size.
+        limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
+    }
+    let scripts = Arc::clone(&node.scripts.cache); // ext::scripts
+    let mut session = Session::new(id.0, address.to_string(), limits, scripts);
+    session.set_cluster_version(node.settings.version());
+    session
+}
+
+fn protocol_limits(limits: &LimitsSection) -> protocol::Limits {
+    protocol::Limits {
+        line_bytes: limits.line_bytes,
+        key_bytes: limits.key_bytes,
+        value_bytes: limits.value_bytes,
+        arguments: limits.arguments,
+        request_bytes: limits.request_bytes,
+        transaction_commands: limits.transaction_commands,
+        transaction_bytes: limits.transaction_bytes,
+    }
 }
 
 /// Gives `client` the place of the oldest connection that has not authenticated, so that such
@@ -77,8 +118,7 @@ fn replace_unauthenticated(node: &Node, client: &Arc<Client>) -> bool {
 /// release theirs. With TLS, the limit on pending handshakes does that.
 pub fn wait_for_evicted(node: &Node) {
     let start = Instant::now();
-    while node.clients.count() > node.clients.connections_max()
-        && start.elapsed() < EVICTION_TIMEOUT
+    while node.clients.count() > node.clients.connections_max && start.elapsed() < EVICTION_TIMEOUT
     {
         thread::sleep(Duration::from_micros(100));
     }

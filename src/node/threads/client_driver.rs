@@ -8,16 +8,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use crate::kv::reply::Reply;
-use crate::node::client::{
-    Client, ClientSocket, DriverAction, LoginRequest, LoginVerdict, PollQueue, Submission,
-    TurnReport,
-};
+use crate::node::client::{Client, ClientSocket, DriverAction, PollQueue, Submission, TurnReport};
 use crate::node::context::Node;
-use crate::node::ext::auth::Attempt;
-use crate::node::ext::auth::passwords::Digest;
-use crate::node::ext::blocking;
 use crate::node::ext::memory::read_ahead::ReadAheadStatus;
 use crate::node::ext::sentinel::topology;
+use crate::node::ext::{self, auth, blocking};
 use crate::node::{commands, fast_path};
 use crate::protocol::types::request::ServerCommand;
 use crate::server::Server;
@@ -43,14 +38,14 @@ pub enum Next {
 /// connection that may bring FAULT RESUME keeps its own.
 pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
     let is_busy = || node.clients.count() > BLOCKING_CONNECTIONS_MAX;
-    node.poller.as_ref().filter(|_| is_busy() && !node.faults.is_paused())
+    node.poller.as_ref().filter(|it| is_busy() && !node.faults.is_paused() && it.thread.start())
 }
 
 /// A limit on the size of the next read from this client, while memory is scarce or the client
 /// has not authenticated.
 pub fn read_bytes_max(node: &Node, client: &Client, is_unauthenticated: bool) -> Option<usize> {
     // Saves locking the connection.
-    let may_be_limited = is_unauthenticated || node.clients.memory().is_scarce();
+    let may_be_limited = is_unauthenticated || node.memory.budget.is_scarce();
     may_be_limited.then(|| client.with_connection(|connection| connection.read_bytes_max()))?
 }
 
@@ -63,7 +58,7 @@ pub fn advance(
     requests: &mut Vec<Submission>,
 ) -> (Next, TurnReport) {
     if !received.is_empty() {
-        node.clients.activity().input_bytes.fetch_add(received.len() as u64, Relaxed);
+        node.stats.input_bytes.fetch_add(received.len() as u64, Relaxed);
     }
     let exclusion = node.server.exclusion();
     let (action, mut report) = client.with_connection(|connection| {
@@ -72,12 +67,7 @@ pub fn advance(
         let action = connection.advance(received, now, requests);
         (action, connection.take_turn_report())
     });
-    if report.has_pop_to_check {
-        node.clients.check_pops(client, None, now); // ext::redelivery
-    }
-    if report.requests_parsed > 0 {
-        node.clients.count_requests(report.requests_parsed);
-    }
+    ext::turn_ended(node, client, &report, now);
     if let Some(error) = &report.protocol_error
         && let Some(times) = node.client_warnings.count(error, now)
     {
@@ -89,7 +79,9 @@ pub fn advance(
         DriverAction::Close => return (Next::Close, report),
         DriverAction::Continue => {}
         DriverAction::Execute(command) => execute(node, client, *command),
-        DriverAction::Authenticate(credentials) => authenticate(node, client, *credentials, now),
+        DriverAction::Authenticate(credentials) => {
+            auth::authenticate(node, client, *credentials, now)
+        }
         DriverAction::Join(request) => requests.push(blocking::join(node, client.id, *request)),
         DriverAction::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
         DriverAction::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
@@ -120,7 +112,7 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
         });
         if node.faults.is_paused() {
             // The polling thread would send the reply to FAULT only after the pause.
-            client.flush(&node.changes, &mut Vec::new(), ClientSocket::send_nonblocking);
+            client.flush(&mut Vec::new(), ClientSocket::send_nonblocking);
         }
     };
     if !may_block {
@@ -136,22 +128,6 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
     }
 }
 
-/// Passes an AUTH to the authenticator.
-fn authenticate(node: &Node, client: &Client, credentials: LoginRequest, now: Instant) {
-    let attempt = Attempt {
-        client: client.id,
-        address: client.address,
-        user: credentials.user,
-        password: Digest::of(credentials.password.as_bytes()),
-        is_retry: client.with_connection(|connection| connection.has_failed_attempt()),
-        received: now,
-    };
-    if node.auth.attempts.try_send(attempt).is_err() {
-        let verdict = LoginVerdict::Refused(Reply::busy("too many clients are authenticating"));
-        client.with_connection(|connection| connection.complete_authentication(verdict, now));
-    }
-}
-
 /// Submits requests to the server, with one lock for all of them.
 pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
     if requests.is_empty() {
@@ -159,7 +135,7 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
     }
     let submit = |server: &mut Server| server.submit_requests(requests.drain(..));
     match node.config.tuning.fast_paths {
-        true => fast_path::submit(node, submit), // ext::fast_path
+        true => fast_path::submit(node, submit),
         false => node.server.update(submit),
     }
 }
@@ -182,7 +158,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
         let address = client.address;
         log::warn!("closing the connection of client {address} times={times}: TLS failed: {error}");
     }
-    client.report_socket_error(error.kind());
+    ext::socket_failed(client, error.kind());
     client.abort();
 }
 
@@ -191,22 +167,7 @@ pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
     blocking::leave(node, client.id);
     node.server.update(|server| server.hang_up(client.id));
-    node.changes.unsubscribe(client.id);
-    node.tracking.update(|table| table.leave(client.id));
-    if client.with_connection(|connection| connection.has_subscribed()) {
-        node.pubsub.report_closed(client.id);
-    }
-    if client.with_connection(|connection| connection.has_pops_in_transit()) {
-        let is_serving = node.server.read(|it| it.raft().leader().is_some() && it.health().is_ok());
-        node.clients.remove_after_pops(client, is_serving);
-    } else {
+    if !ext::connection_closed(node, client) {
         node.clients.remove(client.id);
-    }
-    if node.backups.is_open(client.id) {
-        // Closing an unlinked snapshot frees its blocks, which is slow.
-        let owner = Arc::clone(node);
-        if !client.spawn("command", move |client| owner.backups.end(client.id)) {
-            node.backups.end(client.id);
-        }
     }
 }

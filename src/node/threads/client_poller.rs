@@ -26,7 +26,9 @@ use crate::node::client::{
     Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Submission,
 };
 use crate::node::context::Node;
+use crate::node::error::ServeError;
 use crate::node::ext::memory::read_ahead::ReadAheadStatus;
+use crate::node::spawner::Spawner;
 use crate::server::gateway::ClientId;
 
 /// Bytes read from one client per round.
@@ -42,7 +44,7 @@ const REQUESTS_MAX: usize = 1024;
 const WAKER: Token = Token(0);
 
 /// The state of the polling thread.
-pub struct Poller {
+struct Poller {
     poll: Poll,
     queue: Receiver<PollEvent>,
     /// See [`PollQueue::may_sleep`].
@@ -134,7 +136,7 @@ impl Entry {
 
     /// Writes once. Returns whether that has left more to do.
     fn write(&mut self, node: &Node, buffer: &mut Vec<u8>, now: Instant) -> bool {
-        let flushed = self.client.flush(&node.changes, buffer, ClientSocket::send_nonblocking);
+        let flushed = self.client.flush(buffer, ClientSocket::send_nonblocking);
         let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
         let deadline = self.write_deadline.unwrap_or(now + timeout);
         self.write_deadline = (flushed == Flushed::Stalled).then_some(deadline);
@@ -148,30 +150,31 @@ impl Entry {
     }
 }
 
-impl Poller {
-    /// A poller without clients, and the channel to it.
-    pub fn new() -> io::Result<(Poller, PollQueue)> {
-        let poll = Poll::new()?;
-        let waker = Waker::new(poll.registry(), WAKER)?;
-        let (events, queue) = unbounded();
-        let may_sleep = Arc::default();
-        let poller = Poller {
-            poll,
-            queue,
-            may_sleep: Arc::clone(&may_sleep),
-            entries: HashMap::default(),
-            runnable: Vec::new(),
-            deadlines: BTreeSet::new(),
-            requests: Vec::new(),
-            received: Vec::new(),
-            read_buffer: vec![0; READ_BYTES],
-            write_buffer: Vec::new(),
-        };
-        Ok((poller, PollQueue { events, waker, may_sleep }))
-    }
+/// Prepares the polling thread, and returns the channel to it.
+pub fn prepare(threads: &Spawner<Node>) -> Result<Arc<PollQueue>, ServeError> {
+    let failure = |source| ServeError::System { doing: "creating the poller", source };
+    let poll = Poll::new().map_err(failure)?;
+    let waker = Waker::new(poll.registry(), WAKER).map_err(failure)?;
+    let ((events, queue), may_sleep) = (unbounded(), Arc::default());
+    let poller = Poller {
+        poll,
+        queue,
+        may_sleep: Arc::clone(&may_sleep),
+        entries: HashMap::default(),
+        runnable: Vec::new(),
+        deadlines: BTreeSet::new(),
+        requests: Vec::new(),
+        received: Vec::new(),
+        read_buffer: vec![0; READ_BYTES],
+        write_buffer: Vec::new(),
+    };
+    let thread = threads.lazy("client-poller", |node| poller.run(node));
+    Ok(Arc::new(PollQueue { events, waker, may_sleep, thread }))
+}
 
+impl Poller {
     /// The body of the thread.
-    pub fn run(mut self, node: &Arc<Node>) {
+    fn run(mut self, node: &Arc<Node>) {
         let mut events = Events::with_capacity(EVENTS_MAX);
         loop {
             self.wait(&mut events);
@@ -278,12 +281,12 @@ impl Poller {
         let (received, requests) = (&mut self.received, &mut self.requests);
         entry.read(node, received, &mut self.read_buffer, now);
         let (next, report) = client_driver::advance(node, &entry.client, received, now, requests);
-        (entry.next, entry.is_unauthenticated) = (next, report.is_unauthenticated);
+        (entry.next, entry.is_unauthenticated) = (next, report.features.is_unauthenticated);
         if entry.next == Next::Close {
             return self.close(node, id);
         }
         let mut has_more = entry.write(node, &mut self.write_buffer, now);
-        has_more |= entry.read_ahead(node, &mut self.read_buffer); // ext::read_ahead
+        has_more |= entry.read_ahead(node, &mut self.read_buffer); // ext::memory
         if has_more || entry.next == Next::Continue || entry.can_read() {
             mark_runnable(entry, &mut self.runnable);
         }

@@ -62,7 +62,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         let now = Instant::now();
         let (next, report) =
             client_driver::advance(node, client, &mut received, now, &mut requests);
-        if report.is_publishing {
+        if report.features.is_publishing {
             await_earlier_input(&node.clients, client); // ext::pubsub
         }
         client_driver::submit(node, &mut requests);
@@ -70,7 +70,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         if report.has_output {
             fast_path::send_own_replies(node, client); // replies to PING and the like
         }
-        if !node.clients.memory().is_plentiful(0) {
+        if !node.memory.budget.is_plentiful(0) {
             // ext::memory: the budget covers neither these buffers nor the thread's free pages.
             (received, requests) = (Vec::new(), Vec::new());
             mimalloc::collect(true);
@@ -132,14 +132,18 @@ impl Input {
         let timeout = deadline.map(|deadline| until(deadline).max(Duration::from_millis(1)));
         // Kept until a read times out, which saves a busy client a system call per request.
         self.is_checking |= report.may_be_refused;
-        let interval =
-            if report.is_blocked_on_keys { BLOCKED_CHECK_INTERVAL } else { REFUSAL_CHECK_INTERVAL };
+        let interval = if report.features.is_blocked_on_keys {
+            BLOCKED_CHECK_INTERVAL
+        } else {
+            REFUSAL_CHECK_INTERVAL
+        };
         let timeout = timeout.into_iter().chain(self.is_checking.then_some(interval)).min();
         if timeout != self.timeout && client.socket.tcp().set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }
-        let bytes_max = client_driver::read_bytes_max(node, client, report.is_unauthenticated)
-            .unwrap_or(READ_BYTES);
+        let bytes_max =
+            client_driver::read_bytes_max(node, client, report.features.is_unauthenticated)
+                .unwrap_or(READ_BYTES);
         match client.socket.receive(&mut self.buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
             Ok(bytes) => {

@@ -5,28 +5,37 @@
 
 use std::sync::Arc;
 
-use crossbeam_channel::Receiver;
+use crossbeam_channel::Sender;
 
 use crate::node::client::wake_all;
 use crate::node::context::Node;
-use crate::node::ext::blocking;
-use crate::server::gateway::ClientId;
+use crate::node::ext;
+use crate::node::spawner::{LazyThread, Spawner};
 use crate::server::gateway::answer::Answered;
 
-/// The work of one tick. Each request, feed and wait is due only once until it is served, which
-/// bounds the channel. The waiters keep their own list of what is due.
-pub struct Due {
-    /// Timeouts and refusals that would otherwise wait for a busy applier.
-    pub answers: Vec<Answered>,
-    /// The feeds that must end or report their progress.
-    pub subscribers: Vec<ClientId>,
+/// The channel to the thread `client-timer`. Each request, feed and wait is due only once until it
+/// is served, which bounds the channel.
+pub struct ClientTimer {
+    work: Sender<(Vec<Answered>, ext::Due)>,
+    thread: LazyThread,
 }
 
-/// The body of the thread.
-pub fn run(node: &Node, ticks: &Receiver<Due>) {
-    for Due { answers, subscribers } in ticks {
-        let mut clients = blocking::intercept_answers(node, answers);
-        clients.extend(node.clients.announce_changes(subscribers));
-        wake_all(clients.iter().map(Arc::as_ref));
+impl ClientTimer {
+    pub fn new(threads: &Spawner<Node>) -> ClientTimer {
+        let (work, ticks) = crossbeam_channel::unbounded();
+        let thread = threads.lazy("client-timer", move |node| {
+            for (answers, due) in ticks {
+                wake_all(ext::serve_due(node, answers, due).iter().map(Arc::as_ref));
+            }
+        });
+        ClientTimer { work, thread }
+    }
+
+    /// `answers` are timeouts and refusals that would otherwise wait for a busy applier.
+    pub fn hand_off(&self, answers: Vec<Answered>, due: ext::Due) {
+        if !answers.is_empty() || !due.is_empty() {
+            self.work.send((answers, due)).expect("the thread never ends");
+        }
+        self.thread.start_if(|| !self.work.is_empty());
     }
 }

@@ -25,11 +25,11 @@ pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     }
     let mut buffer = Vec::new();
     while wakeups.wait() {
-        let flushed = client.flush(&node.changes, &mut buffer, ClientSocket::send);
+        let flushed = client.flush(&mut buffer, ClientSocket::send);
         if buffer.capacity() > IDLE_BYTES_MAX {
             buffer = Vec::new();
         }
-        if !node.clients.memory().is_plentiful(0) {
+        if !node.memory.budget.is_plentiful(0) {
             mimalloc::collect(true); // ext::memory: see `client_reader`
         }
         match flushed {

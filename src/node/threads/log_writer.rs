@@ -4,7 +4,6 @@
 //! synced, so a slower disk gets larger batches.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,15 +11,17 @@ use std::time::{Duration, Instant};
 use super::segment_worker::SegmentTasks;
 use crate::config::limits::WRITE_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
-use crate::node::context::Node;
+use crate::node::context::{Node, Setup};
+use crate::node::error::{ServeError, ShutdownReason};
 use crate::node::ext::disk::space::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;
+use crate::node::lifecycle::recovery::LogFiles;
 use crate::node::notifier::Wakeups;
 use crate::raft::durability::{Write, WriteTicket};
 use crate::raft::types::EntryId;
 use crate::server::Server;
 use crate::storage::directory::{ClockFile, DIRECTORY_FORMAT_MAX, FormatMarker};
-use crate::storage::disk::RealDisk;
+use crate::storage::disk::{RealDisk, Throttle};
 use crate::storage::journal::{Journal, JournalError};
 
 /// A sync that takes longer than this is logged as a warning.
@@ -36,21 +37,37 @@ const UPKEEP_INTERVAL: Duration = Duration::from_millis(20);
 const _: () = assert!(DIRECTORY_FORMAT_MAX == ClusterVersion::LATEST.0 + 1);
 
 /// The only owner of the journal.
-pub struct LogWriter {
-    /// The running server.
-    pub node: Arc<Node>,
-    /// Notified of new entries, new snapshots and finished segment tasks.
-    pub wakeups: Wakeups,
-    /// The write-ahead log.
-    pub journal: Journal<RealDisk>,
-    /// Keeps older binaries from opening a log that they cannot execute.
-    pub format: FormatMarker,
-    /// Lets the server measure its downtime at the next start.
-    pub clock: ClockFile,
-    /// The channels to the segment worker.
-    pub segment_tasks: SegmentTasks,
+struct LogWriter<'a> {
+    node: &'a Node,
+    wakeups: Wakeups,
+    journal: Journal<RealDisk>,
+    format: FormatMarker,
+    clock: ClockFile,
+    segment_tasks: SegmentTasks,
     /// Reserves disk space ahead of the writes.
-    pub disk_monitor: DiskMonitor,
+    disk_monitor: DiskMonitor,
+}
+
+/// Starts the log writer and its segment worker. `wakeups` reports new entries, new snapshots and
+/// finished segment tasks.
+pub fn start(
+    setup: &Setup,
+    files: LogFiles,
+    recycled_max: usize,
+    wakeups: Wakeups,
+) -> Result<(), ServeError> {
+    let LogFiles { journal, disk, format, clock, snapshot_urgency } = files;
+    let disk_monitor = DiskMonitor::of(setup.config, recycled_max, snapshot_urgency); // ext::disk
+    let throttle = Throttle::Considerate(disk_monitor.space_urgency());
+    let segment_tasks =
+        SegmentTasks::start(disk, throttle, setup.server.channels.log_writer.clone())?;
+    setup.threads.spawn("log-writer", move |node| {
+        let writer =
+            LogWriter { node, wakeups, journal, format, clock, segment_tasks, disk_monitor };
+        let Err(error) = writer.run();
+        // The main thread may have stopped listening: the disk has reported the failure too.
+        drop(node.server.channels.shutdown.send(ShutdownReason::Disk(error)));
+    })
 }
 
 /// The files need no maintenance before this time, this many written bytes, or another segment.
@@ -66,10 +83,10 @@ impl Upkeep {
     }
 }
 
-impl LogWriter {
+impl LogWriter<'_> {
     /// The body of the thread. It returns only if a write or sync fails. The process must then
     /// exit, because the kernel may have dropped the unwritten pages. A full disk is not a failure.
-    pub fn run(mut self) -> Result<Infallible, JournalError> {
+    fn run(mut self) -> Result<Infallible, JournalError> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;
         let mut upkeep = Upkeep::AT_ONCE;
         loop {
@@ -85,15 +102,16 @@ impl LogWriter {
                     let synced_at = self.append_and_sync(&write)?;
                     let (needs_space, commit) = self.report_persisted(write.ticket)?;
                     if !self.wakeups.is_pending() {
-                        // ext::archive: sooner than the commit recorder, if no write is waiting
-                        self.node.committed.lock().record(commit);
+                        // ext::rollback: sooner than the commit recorder would, if no write is
+                        // waiting.
+                        self.node.rollback.file.lock().record(commit);
                     }
                     needs_space || upkeep.is_due(synced_at, &self.journal)
                 }
                 None => true, // woken by a timeout, a snapshot or the segment worker
             };
             if needs_upkeep {
-                upkeep = self.maintain_files()?; // ext::disk_monitor
+                upkeep = self.maintain_files()?; // ext::disk
             }
             self.wait()?;
         }
@@ -115,7 +133,7 @@ impl LogWriter {
             self.node.faults.delay_disk_write(); // ext::faults
             end = Instant::now();
         }
-        self.node.server.measurements().record_fsync(start, end); // ext::metrics
+        self.node.server.measurements().record_fsync(start, end); // ext::stats
         Ok(end)
     }
 
@@ -132,7 +150,7 @@ impl LogWriter {
             (needs_space, server.last_durable_commit(), server.take_clock_offset())
         };
         let (needs_space, commit, clock_offset_ms) = match self.node.config.tuning.fast_paths {
-            true => fast_path::update(&self.node, input), // ext::fast_path
+            true => fast_path::update(self.node, input),
             false => self.node.server.update(input),
         };
         self.record_clock_offset(clock_offset_ms)?;
@@ -184,7 +202,7 @@ impl LogWriter {
     fn maintain_segments(&mut self) -> Result<(), JournalError> {
         let newest = self.node.server.read(|server| server.raft().snapshots().newest());
         self.journal.snapshot_published(newest);
-        *self.node.scrub.extent.lock() = Some(self.journal.extent());
+        *self.node.disk.extent.lock() = Some(self.journal.extent());
         self.segment_tasks.exchange(&mut self.journal)
     }
 }

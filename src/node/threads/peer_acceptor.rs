@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use super::peer_receiver;
 use crate::node::context::Node;
+use crate::node::ext;
 use crate::node::ext::faults::commands;
-use crate::node::ext::membership::bootstrap::inquiries;
 use crate::node::links::Link;
 use crate::node::links::presence::Presence;
 use crate::node::logging::sampler::LogSampler;
@@ -33,10 +33,10 @@ impl PeerService for RunningService {
 
     /// `None` if the peer has connected only to forward a FAULT, or with an inquiry.
     fn answer(&self, opening: Opening, origin: Origin) -> Result<Option<Inbound>, HandshakeError> {
-        let Node { peers, discovery, .. } = &*self.node;
+        let Node { peers, membership: discovery, .. } = &*self.node;
         if opening.is_inquiry() {
             let ours = Party::new(&self.node.config.cluster, self.node.config.id);
-            let respond = |request| inquiries::answer(&self.node, request, origin);
+            let respond = |request| ext::inquiry_received(&self.node, request, origin);
             return opening.answer_inquiries(&ours, respond).map(|()| None);
         }
         if !opening.is_fault_request() {
@@ -51,7 +51,7 @@ impl PeerService for RunningService {
     }
 
     fn receive(&self, id: ConnectionId, inbound: Inbound, address: SocketAddr) {
-        let (discovery, peer) = (&self.node.discovery, inbound.peer.server);
+        let (discovery, peer) = (&self.node.membership, inbound.peer.server);
         match discovery.connected(peer, inbound.introduction.as_ref()) {
             Ok(Some(link)) => self.read_from(id, &link, inbound, address),
             Ok(None) => {}

@@ -14,11 +14,14 @@ use std::time::{Duration, Instant};
 
 use self::outage::{Outage, is_refusal};
 use crate::config::limits::REMOVAL_NOTICE_EVERY_MS;
+use crate::node::context::Node;
+use crate::node::error::ServeError;
 use crate::node::links::{Link, Links};
-use crate::node::notifier::Wakeups;
+use crate::node::notifier::{Wakeups, notifier};
 use crate::node::peers::Peers;
 use crate::node::shared_server::SharedServer;
 use crate::node::snapshots::files::SnapshotFiles;
+use crate::node::spawner::Spawner;
 use crate::raft::types::ServerId;
 use crate::server::gateway::message::MessageBatch;
 use crate::transport::dial::{
@@ -36,23 +39,32 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(REMOVAL_NOTICE_EVERY_MS);
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 
 /// The sender to one peer.
-pub struct PeerSender {
-    /// The server.
-    pub server: Arc<SharedServer>,
-    /// All links.
-    pub links: Arc<Links>,
-    /// The one to `peer`.
-    pub link: Arc<Link>,
-    /// The peers' addresses.
-    pub peers: Arc<Peers>,
-    /// The source of InstallSnapshot chunks.
-    pub snapshot_files: Arc<SnapshotFiles>,
-    /// The destination.
-    pub peer: ServerId,
+struct PeerSender<'a> {
+    server: &'a SharedServer,
+    links: &'a Links,
+    peers: &'a Peers,
+    snapshot_files: &'a SnapshotFiles,
+    peer: ServerId,
+    link: Arc<Link>,
     /// Notified when the peer has messages waiting.
-    pub send: Wakeups,
+    send: Wakeups,
     /// Notified when the peer has connected to this server, and is therefore worth redialling.
-    pub redial: Wakeups,
+    redial: Wakeups,
+}
+
+/// Starts the sender to `peer`, and adds its link to `links`.
+pub fn start(threads: &Spawner<Node>, links: &Links, peer: ServerId) -> Result<(), ServeError> {
+    let ((notify_send, send), (notify_redial, redial)) = (notifier(), notifier());
+    let added = Link::new(notify_send, notify_redial);
+    let link = Arc::clone(&added);
+    // In this order: a link must have a sender, which must not miss a wakeup.
+    threads.spawn(&format!("peer-send-{}", peer.0), move |node| {
+        let Node { server, links, peers, snapshot_files, .. } = &**node;
+        PeerSender { server, links, peers, snapshot_files, peer, link, send, redial }.run();
+    })?;
+    links.add(peer, Arc::clone(&added));
+    added.check();
+    Ok(())
 }
 
 /// What earlier connections have shown about the peer.
@@ -73,9 +85,9 @@ struct Notices {
     is_sentinel_due: bool,
 }
 
-impl PeerSender {
+impl PeerSender<'_> {
     /// The body of the thread. It ends when the link is removed.
-    pub fn run(self) {
+    fn run(self) {
         self.redial.wait(); // the link is among the links from now on
         let backoff = Backoff::new(u64::from(self.peer.0));
         let mut history = DialHistory { backoff, last_address: None, is_slow: false };
@@ -234,7 +246,7 @@ impl PeerSender {
         last: Option<SocketAddr>,
         timeout: Duration,
     ) -> Result<(Dialled, Option<TlsSession>), DialError> {
-        let (peers, peer) = (&*self.peers, self.peer);
+        let (peers, peer) = (self.peers, self.peer);
         let dial = |name: &str, last| peers.dialler(peer, timeout).dial(name, last, peers);
         let mut result = dial(address, last);
         if let Err(DialError::Resolve { .. }) = result

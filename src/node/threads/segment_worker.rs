@@ -3,7 +3,9 @@
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use crate::node::error::ServeError;
 use crate::node::notifier::Notifier;
+use crate::node::spawner::spawn;
 use crate::storage::disk::{RealDisk, RealFile, Throttle};
 use crate::storage::journal::maintenance::{self, SegmentTask};
 use crate::storage::journal::reserve::Spare;
@@ -11,43 +13,31 @@ use crate::storage::journal::{Journal, JournalError};
 
 type TaskResult = Result<Option<Spare<RealFile>>, JournalError>;
 
-/// The worker's side.
-pub struct SegmentWorker {
-    disk: RealDisk,
-    throttle: Throttle,
-    tasks: Receiver<SegmentTask>,
-    results: Sender<TaskResult>,
-    log_writer: Notifier,
-}
-
-/// The log writer's side.
+/// The log writer's channels to the worker.
 pub struct SegmentTasks {
     tasks: Sender<SegmentTask>,
     results: Receiver<TaskResult>,
 }
 
-impl SegmentWorker {
-    /// A worker for the journal on `disk`, which notifies `log_writer` after each task.
-    pub fn new(disk: RealDisk, throttle: Throttle, log_writer: Notifier) -> (Self, SegmentTasks) {
-        let (task_sender, tasks) = bounded(1);
-        let (results, result_receiver) = bounded(1);
-        let worker = SegmentWorker { disk, throttle, tasks, results, log_writer };
-        (worker, SegmentTasks { tasks: task_sender, results: result_receiver })
-    }
-
-    /// The body of the thread.
-    pub fn run(self) {
-        for task in &self.tasks {
-            let result = maintenance::perform(&self.disk, &task, &self.throttle);
-            if self.results.send(result).is_err() {
-                return;
-            }
-            self.log_writer.notify();
-        }
-    }
-}
-
 impl SegmentTasks {
+    /// Starts a worker for the journal on `disk`, which notifies `log_writer` after each task.
+    pub fn start(
+        disk: RealDisk,
+        throttle: Throttle,
+        log_writer: Notifier,
+    ) -> Result<SegmentTasks, ServeError> {
+        let ((tasks, queue), (finished, results)) = (bounded(1), bounded(1));
+        spawn("segment-worker", move || {
+            for task in queue {
+                if finished.send(maintenance::perform(&disk, &task, &throttle)).is_err() {
+                    return;
+                }
+                log_writer.notify();
+            }
+        })?;
+        Ok(SegmentTasks { tasks, results })
+    }
+
     /// Passes a finished task's result to the journal, and the journal's next task to the worker.
     /// Never blocks. An error is fatal.
     pub fn exchange(&self, journal: &mut Journal<RealDisk>) -> Result<(), JournalError> {

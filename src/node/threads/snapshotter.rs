@@ -4,13 +4,12 @@
 //! disk or a damaged snapshot is not fatal here: without a new snapshot the log just stays longer.
 //! A failed write or sync ends the server, as it does everywhere (`storage/disk/failure.rs`).
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::kv::StateMachine;
 use crate::node::context::Node;
-use crate::node::notifier::{Notifier, Wakeups};
+use crate::node::notifier::Wakeups;
 use crate::node::snapshots::files::SnapshotFiles;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};
@@ -24,40 +23,34 @@ use crate::storage::state_file;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The only owner of the snapshot directory.
-pub struct Snapshotter {
-    /// The running server.
-    pub node: Arc<Node>,
-    /// The snapshot directory.
-    pub snapshots: Snapshots<RealDisk>,
-    /// Notified when there is a state to write or a chunk to store.
-    pub wakeups: Wakeups,
-    /// Notified of each new snapshot, so that the journal can be compacted.
-    pub log_writer: Notifier,
+struct Snapshotter<'a> {
+    node: &'a Node,
+    snapshots: Snapshots<RealDisk>,
 }
 
 /// A snapshot that is being received.
 type Incoming = Option<(SnapshotTransferId, Receiver<RealDisk>)>;
 
-impl Snapshotter {
-    /// The body of the thread.
-    pub fn run(self) {
-        let mut incoming: Incoming = None;
-        loop {
-            self.discard_if_abandoned(&mut incoming);
-            if let Some((id, state)) = self.node.snapshot_handoff.take_to_write() {
-                self.save(id, &state);
-            } else if let Some(work) = self.node.server.update(Server::take_snapshot_work) {
-                self.receive(work, &mut incoming);
-            } else if incoming.is_some() {
-                self.wakeups.wait_timeout(CHECK_INTERVAL);
-            } else {
-                self.wakeups.wait();
-            }
+/// `wakeups` reports a state to write or a chunk to store.
+pub fn run(node: &Node, snapshots: Snapshots<RealDisk>, wakeups: &Wakeups) {
+    let (snapshotter, mut incoming) = (Snapshotter { node, snapshots }, None);
+    loop {
+        snapshotter.discard_if_abandoned(&mut incoming);
+        if let Some((id, state)) = node.snapshot_handoff.take_to_write() {
+            snapshotter.save(id, &state);
+        } else if let Some(work) = node.server.update(Server::take_snapshot_work) {
+            snapshotter.receive(work, &mut incoming);
+        } else if incoming.is_some() {
+            wakeups.wait_timeout(CHECK_INTERVAL);
+        } else {
+            wakeups.wait();
         }
     }
+}
 
+impl Snapshotter<'_> {
     fn save(&self, id: SnapshotId, state: &StateMachine) {
-        let (node, start) = (&self.node, Instant::now());
+        let (node, start) = (self.node, Instant::now());
         let members = node.server.read(|server| {
             server.raft().snapshots().membership_being_written().servers().collect::<Vec<_>>()
         });
@@ -125,7 +118,7 @@ impl Snapshotter {
 
     /// Verifies the complete file, makes it durable, and builds the state that replaces ours.
     fn install(&self, transfer: SnapshotTransferId, file: Receiver<RealDisk>) {
-        let (node, id, start) = (&self.node, file.id(), Instant::now());
+        let (node, id, start) = (self.node, file.id(), Instant::now());
         let (file, state) = match state_file::install(file) {
             Ok(installed) => installed,
             Err(error) => {
@@ -164,7 +157,8 @@ impl Snapshotter {
 
     /// Frees what a new snapshot has made obsolete: journal segments and older snapshots.
     fn compact(&self, in_use: &[SnapshotId]) {
-        self.log_writer.notify(); // first, because removing snapshots is slow
+        // First, because removing snapshots is slow.
+        self.node.server.channels.log_writer.notify();
         remove_old_snapshots(&self.snapshots, &self.node.snapshot_files, in_use);
     }
 }

@@ -53,11 +53,16 @@ pub fn wait_until_all_are_polled(cluster: &Cluster, id: usize) {
 
 /// The number of threads named `client-ID`, or `None` without `/proc`.
 pub fn reader_threads(cluster: &Cluster, id: usize) -> Option<usize> {
+    let names = thread_names(cluster, id)?.into_iter();
+    let is_reader =
+        |name: &String| name.strip_prefix("client-").is_some_and(|id| id.parse::<u64>().is_ok());
+    Some(names.filter(is_reader).count())
+}
+
+/// The names of a server's threads, cut to 15 bytes, or `None` without `/proc`.
+pub fn thread_names(cluster: &Cluster, id: usize) -> Option<Vec<String>> {
     let pid = cluster.pid(id).as_raw_nonzero();
     let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
     let names = tasks.flatten().flat_map(|task| std::fs::read_to_string(task.path().join("comm")));
-    let is_reader = |name: &String| {
-        name.trim_end().strip_prefix("client-").is_some_and(|id| id.parse::<u64>().is_ok())
-    };
-    Some(names.filter(is_reader).count())
+    Some(names.map(|name| name.trim_end().to_owned()).collect())
 }

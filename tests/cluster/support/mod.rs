@@ -22,7 +22,9 @@ pub use certificates::{Authority, Identity, Subject, write_private};
 pub use client::{Answer, Client};
 pub use cluster::Cluster;
 pub use connection::{Connection, Protocol, REPLY_TIMEOUT};
-pub use driver::{Driver, open_idle_connections, reader_threads, wait_until_all_are_polled};
+pub use driver::{
+    Driver, open_idle_connections, reader_threads, thread_names, wait_until_all_are_polled,
+};
 pub use http::{HttpResponse, http_exchange, http_get};
 pub use load::{Load, StopOnDrop};
 pub use metrics::Metrics;

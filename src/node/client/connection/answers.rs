@@ -37,14 +37,14 @@ impl Connection {
             Purpose::LastIndex => self.complete_last_index(slot, answer), // ext::feed
             Purpose::Subscription => self.complete_subscription(slot, answer), // ext::pubsub
             Purpose::Wait => self.complete_wait(slot, answer),            // ext::blocking
-            Purpose::ConfirmingRead => self.complete_confirming_read(slot, answer), // ext::users
+            Purpose::ConfirmingRead => self.complete_confirming_read(slot, answer), // ext::auth
         }
     }
 
     /// Makes an answer the reply to its request.
     pub fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
-        if self.access.is_revoked {
-            answer = self.check_answer(slot, answer); // ext::users
+        if self.ext.auth.is_revoked {
+            answer = self.check_answer(slot, answer); // ext::auth
         }
         let reply = match answer {
             Answer::Deferred(query) => {
@@ -55,7 +55,7 @@ impl Connection {
             }
             Answer::Done(reply) => reply,
             Answer::Unknown => {
-                self.send_away_if_cut_off(); // ext::cut_off
+                self.send_away_if_cut_off(); // ext::sentinel
                 to_reply(Answer::Unknown)
             }
             failure => to_reply(failure),
@@ -66,11 +66,9 @@ impl Connection {
     /// Puts a reply in its place in the queue.
     pub fn reply(&mut self, slot: Slot, reply: Reply) {
         if matches!(reply, Reply::Error(_)) {
-            self.pipeline.observe_reply(&reply); // ext::pipeline
+            self.pipeline.observe_reply(&reply);
         }
-        if !self.pops.in_transit.is_empty() {
-            self.observe_pop_reply(slot, &reply); // ext::redelivery
-        }
+        self.on_reply(slot, &reply);
         self.replies.fill(slot, reply);
     }
 

@@ -95,7 +95,7 @@ impl Connection {
             return self.fail_to_learn_version(slot, reply);
         }
         // A feed that has started accepts no further commands, so this was its FEED.
-        if matches!(reply, Reply::Error(_)) && self.feed.take().is_some() {
+        if matches!(reply, Reply::Error(_)) && self.ext.feed.take().is_some() {
             self.session.cancel_feed();
         }
         self.reply(slot, reply);

@@ -41,18 +41,9 @@ use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::node::ext::auth::connection::AccessState;
-use crate::node::ext::blocking::connection::{HeldUp, WaitRequest};
-use crate::node::ext::feed::connection::Feed;
-use crate::node::ext::memory::budget::{CHARGE_UNIT_BYTES, MemoryBudget};
-use crate::node::ext::memory::connection::Memory;
-use crate::node::ext::memory::connection::read_ahead::ReadAhead;
-use crate::node::ext::monitor::connection::Monitoring;
-use crate::node::ext::pubsub::connection::Subscriber;
-use crate::node::ext::redelivery::connection::Pops;
-use crate::node::ext::stats::Activity;
+use crate::node::ext::blocking::connection::WaitRequest;
+use crate::node::ext::connection::{FeatureReport, Features};
 use crate::node::ext::stats::meter::RequestMeter;
-use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Protocol, Session};
@@ -97,12 +88,7 @@ pub struct TurnReport {
     /// The invalid input for which the connection is being closed; reported once.
     pub protocol_error: Option<String>,
     pub has_output: bool,
-    /// A PUBLISH or a PUBSUB has been parsed.
-    pub is_publishing: bool,
-    pub is_unauthenticated: bool,
-    pub is_blocked_on_keys: bool,
-    /// The client has probably received the reply to a pop.
-    pub has_pop_to_check: bool,
+    pub features: FeatureReport,
     /// An answer may yet arrive, and with it a refusal that needs a call to `advance`.
     pub may_be_refused: bool,
 }
@@ -120,14 +106,11 @@ pub struct LoginRequest {
 pub struct Connection {
     pub id: ClientId,
     pub session: Session,
-    pub access: AccessState,
     pub replies: ReplyQueue,
-    pub memory: Memory,
     pub phase: Phase,
     pub blocked: Option<Blocked>,
     pub pipeline: Pipeline,
-    pub feed: Option<Feed>,
-    pub monitoring: Monitoring,
+    pub ext: Features,
     pub settings: Arc<RuntimeSettings>,
     /// The generation of the settings that the session has; `None` if it must be given them again.
     followed_generation: Option<u64>,
@@ -136,8 +119,6 @@ pub struct Connection {
     /// The current command is [`ServerCommand::LearnVersion`].
     is_learning_version: bool,
     reply_bytes_max: usize,
-    pub subscriber: Subscriber,
-    pub tracker: Tracker,
     /// Queries too slow for the applier, each with its own view of the store.
     long_queries: VecDeque<LongQuery>,
     /// A thread is working through `long_queries`.
@@ -147,9 +128,6 @@ pub struct Connection {
     request_timeout: Duration,
     /// The last action was [`DriverAction::Wait`].
     pub is_waiting: bool,
-    pub held_up: HeldUp,
-    pub pops: Pops,
-    pub read_ahead: ReadAhead,
     requests_parsed: u64,
     /// Why the server is closing the connection, until the driver has logged it.
     pub protocol_error: Option<String>,
@@ -177,36 +155,28 @@ impl Connection {
         id: ClientId,
         session: Session,
         limits: &LimitsSection,
-        budget: &Arc<MemoryBudget>,
         settings: &Arc<RuntimeSettings>,
-        activity: &Arc<Activity>,
+        replies: ReplyQueue,
+        ext: Features,
     ) -> Connection {
         Connection {
             id,
             session,
-            access: AccessState::default(),
-            replies: ReplyQueue::new(limits, budget, activity),
-            memory: Memory::new(budget, id, limits),
+            replies,
+            ext,
             phase: Phase::Open,
             blocked: None,
             pipeline: Pipeline::default(),
-            feed: None,
-            monitoring: Monitoring::default(),
             settings: Arc::clone(settings),
             followed_generation: None,
             is_excluded: false,
             is_learning_version: false,
             reply_bytes_max: limits.reply_bytes,
-            subscriber: Subscriber::default(),
-            tracker: Tracker::default(),
             long_queries: VecDeque::new(),
             is_running_queries: false,
             request_deadline: None,
             request_timeout: Duration::from_millis(limits.request_arrival_ms),
             is_waiting: false,
-            held_up: HeldUp::default(),
-            pops: Pops::default(),
-            read_ahead: ReadAhead::default(),
             requests_parsed: 0,
             protocol_error: None,
         }
@@ -223,19 +193,19 @@ impl Connection {
         requests: &mut Vec<Submission>,
     ) -> DriverAction {
         self.meter().set_time(now);
-        let generation = self.settings.generation.0.load(Acquire);
+        let generation = self.settings.generation.load(Acquire);
         if self.followed_generation != Some(generation) {
-            self.follow_server(generation);
+            self.follow_server(generation, now);
         }
-        self.count_received(received.len());
+        self.ext.memory.count_received(received.len());
         let action = match &mut self.phase {
             Phase::Open => match self.take_requests(received, now, requests) {
                 read @ DriverAction::Read { .. }
-                    if !self.is_waiting && self.read_ahead.bytes == 0 =>
+                    if !self.is_waiting && self.ext.memory.read_ahead.bytes == 0 =>
                 {
                     read
                 }
-                action => self.after_wait(action, now), // ext::read_ahead
+                action => self.after_wait(action, now), // ext::memory
             },
             Phase::Draining { .. } => self.drain(now),
             Phase::Lingering { deadline, discarded_bytes } => {
@@ -261,29 +231,22 @@ impl Connection {
         action
     }
 
-    pub fn count_received(&mut self, bytes: usize) {
-        self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
-        self.memory.received_bytes = self.memory.received_bytes.saturating_add(bytes);
-    }
-
     /// Whether a read or write can go straight to the gateway: the connection's user is settled,
     /// and it has no feed, no refused pipeline and no request that holds up the next one.
     fn is_ordinary(&self) -> bool {
         self.phase == Phase::Open
-            && self.access.is_settled
+            && self.are_features_idle()
             && self.blocked.is_none()
-            && self.feed.is_none()
             && self.pipeline.refusal.is_none()
             && !(self.pipeline.has_ended || self.is_excluded)
     }
 
     /// Gives the session the server's current users, cluster version and settings.
-    fn follow_server(&mut self, generation: u64) {
-        self.follow_users();
-        self.session.set_cluster_version(self.settings.version.get());
+    fn follow_server(&mut self, generation: u64, now: Instant) {
+        self.on_settings_changed(now);
+        self.session.set_cluster_version(self.settings.version());
         self.session.set_at_max_memory(self.settings.is_at_max_memory());
-        self.monitoring.is_observed = !self.settings.monitors.queues.read().is_empty();
-        // With `maxmemory` set, every write can change the last of these.
+        // With `maxmemory` set, every write can change whether the store has reached it.
         self.followed_generation = (self.settings.max_memory_bytes() == 0).then_some(generation);
     }
 
@@ -322,11 +285,17 @@ impl Connection {
         self.phase = Phase::Draining { then_linger: true };
     }
 
+    /// Makes the current command the last one. Its reply is still sent.
+    pub fn close_after_reply(&mut self) {
+        if self.phase == Phase::Open {
+            self.phase = Phase::Draining { then_linger: true };
+        }
+    }
+
     /// The socket has failed. All replies are dropped.
     pub fn abort(&mut self) {
         self.phase = Phase::Closed;
-        self.access.registration = None;
-        self.forget_wait(None);
+        self.on_abort();
         self.replies.discard();
         self.long_queries = VecDeque::new();
     }
@@ -366,13 +335,8 @@ impl Connection {
 
     /// Whether no output may be sent now. No request can follow a FEED.
     fn is_withholding(&self) -> bool {
-        self.pipeline.is_withholding && self.phase == Phase::Open && self.feed.is_none()
-            || self.access.is_suspended && !self.is_closed()
-    }
-
-    /// Whether the driver should read the change buffer and call `push_changes`.
-    pub fn wants_changes(&self) -> bool {
-        self.feed.is_some() && self.is_feed_ready() // ext::feed
+        self.pipeline.is_withholding && self.phase == Phase::Open && self.ext.feed.is_none()
+            || self.ext.auth.is_suspended && !self.is_closed()
     }
 
     /// Whether there are bytes to send, or changes to pull.
@@ -386,19 +350,11 @@ impl Connection {
             return;
         }
         self.replies.consume(bytes);
-        if !self.pops.in_transit.is_empty() {
-            self.observe_pops_sent(bytes); // ext::redelivery
-        }
-        self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
-        if self.feed.is_some() {
-            self.retry_postponed_changes(); // ext::feed
-        }
+        self.on_bytes_sent(bytes);
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;
         }
     }
-
-    // ---- Accounting. ----
 
     /// Publishes the finished requests and the memory held. Call it after each change.
     pub fn publish(&mut self, address: SocketAddr) {
@@ -406,41 +362,6 @@ impl Connection {
             self.replies.meter.publish(address, self.session.name());
         }
         self.charge_memory();
-    }
-
-    /// Reports to the budget what the connection holds, unless that is too little to be charged.
-    pub fn charge_memory(&mut self) {
-        if self.memory.uses_budget
-            || self.phase != Phase::Open
-            || self.held_bytes() >= CHARGE_UNIT_BYTES
-        {
-            self.update_account(); // ext::memory
-        }
-    }
-
-    /// Whether most of the budget is free.
-    pub fn is_memory_plentiful(&self) -> bool {
-        self.replies.budget().is_plentiful(0)
-    }
-
-    /// Charges a buffer that the driver holds for this connection while a write blocks.
-    pub fn set_write_buffer_bytes(&mut self, bytes: usize) {
-        self.memory.write_buffer_bytes = bytes;
-    }
-
-    /// Charges the buffers of the connection's TLS layer.
-    pub fn set_tls_buffer_bytes(&mut self, bytes: usize) {
-        self.memory.tls_buffer_bytes = bytes;
-    }
-
-    pub fn held_bytes(&self) -> usize {
-        let paused_bytes = self.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
-        self.session.held_bytes()
-            + self.replies.held_bytes()
-            + paused_bytes
-            + self.read_ahead.bytes
-            + self.memory.write_buffer_bytes
-            + self.memory.tls_buffer_bytes
     }
 
     // ---- Queries. ----
@@ -458,10 +379,7 @@ impl Connection {
     /// Whether the server can stop without losing a reply. Unsent changes of a FEED and messages do
     /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
-        let listens = self.feed.is_some()
-            || self.is_monitor()
-            || self.has_subscribed() && self.session.has_replicated_subscriptions();
-        self.is_drained() || (listens && self.replies.is_answered())
+        self.is_drained() || (self.is_listening() && self.replies.is_answered())
     }
 
     /// Measures the requests. Give it the time before each batch of answers.
@@ -475,10 +393,7 @@ impl Connection {
             requests_parsed: std::mem::take(&mut self.requests_parsed),
             protocol_error: self.protocol_error.take(),
             has_output: self.has_output(),
-            is_publishing: self.subscriber.is_publishing,
-            is_unauthenticated: self.access.registration.is_some(),
-            is_blocked_on_keys: self.blocked.is_some() && self.is_blocked_on_keys(),
-            has_pop_to_check: !self.pops.in_transit.is_empty() && self.is_pop_check_due(),
+            features: self.feature_report(),
             may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
         }
     }

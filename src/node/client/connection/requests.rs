@@ -7,9 +7,8 @@
 use std::time::Instant;
 
 use super::{Connection, DriverAction, Phase, Submission};
-use crate::config::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Annotations, Cost, Proposal};
+use crate::kv::request::{Cost, Proposal};
 use crate::node::client::reply_queue::{Merged, PendingReply};
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::ClientRequest;
@@ -22,7 +21,7 @@ use crate::server::gateway::request::{Request, RequestKind};
 const TURN_BYTES_MAX: usize = 256 * 1024;
 
 /// The state of one call to `take_requests`.
-pub(super) struct Turn<'a> {
+pub struct Turn<'a> {
     pub(super) requests: &'a mut Vec<Submission>,
     /// The last read or write, held back so that the next can be merged into it.
     pub(super) last: Option<Unsubmitted>,
@@ -57,11 +56,9 @@ impl Connection {
         let mut turn = Turn { requests, last: None, reply_bytes: 0 };
         if !received.is_empty() {
             self.observe_input(now);
-            if !self.pops.in_transit.is_empty() {
-                self.observe_input_after_pops(); // ext::redelivery
-            }
         }
-        (self.subscriber.is_publishing, self.pipeline.is_timing_pause) = (false, false);
+        self.on_turn(!received.is_empty());
+        self.pipeline.is_timing_pause = false;
         self.session.lend_buffer(received);
         let action = loop {
             if let Some(action) = self.take_request(now, &mut turn) {
@@ -70,11 +67,11 @@ impl Connection {
         };
         self.session.reclaim_buffer(received);
         self.submit_last(&mut turn);
-        if self.memory.uses_budget && !self.wants_changes() {
+        if self.ext.memory.uses_budget && !self.wants_changes() {
             self.release_reservation(); // ext::memory
         }
         if self.pipeline.is_withholding {
-            return self.await_pause(action, now); // ext::pipeline
+            return self.await_pause(action, now);
         }
         action
     }
@@ -116,51 +113,6 @@ impl Connection {
             self.route(incoming, turn);
         }
         None
-    }
-
-    /// The next request. Its `bytes` include the estimate for its execution.
-    fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
-        if self.memory.uses_budget || !self.replies.budget().is_plentiful(0) {
-            return self.next_within_budget(now); // ext::memory
-        }
-        let (mut incoming, estimate) = self.parse_request().ok_or(NoRequest::NeedsInput)?;
-        if estimate > 0 && !self.replies.budget().is_plentiful(estimate) {
-            self.memory.paused = Some(Box::new((incoming, estimate)));
-            return self.next_within_budget(now); // ext::memory
-        }
-        incoming.bytes += estimate;
-        Ok(incoming)
-    }
-
-    /// The next request from the session, and the memory that its execution takes.
-    pub fn parse_request(&mut self) -> Option<(Incoming, usize)> {
-        let mut incoming = match self.monitoring.is_observed {
-            false => self.session.next_request(|words| self.replies.meter.observe(words))?,
-            true => self.next_monitored_request()?, // ext::monitor
-        };
-        let cost = &incoming.profile.cost;
-        if let Step::Execute(ClientRequest::Write(Proposal::Transaction { .. })) = incoming.step {
-            incoming.bytes += cost.bytes; // the queued commands have left the session
-        }
-        let estimate = self.estimate(cost);
-        Some((incoming, estimate))
-    }
-
-    /// The memory that a request takes when it is executed, so that it can be reserved first.
-    ///
-    /// A reply that only refers to stored values needs next to none, and is limited by the read
-    /// window instead. The exception is a value that the pipeline itself creates: in
-    /// `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy of a large value alive.
-    fn estimate(&mut self, cost: &Cost) -> usize {
-        let earlier = if self.replies.is_answered() { 0 } else { self.memory.derived_values };
-        // A transaction may derive a value before or after it returns one, so both are assumed.
-        let kept_alive = cost.values_returned.min(earlier + cost.values_derived);
-        self.memory.derived_values =
-            earlier.saturating_sub(cost.values_returned) + cost.values_derived;
-        let kept_bytes = kept_alive.saturating_mul(self.memory.value_bytes);
-        // With the limits themselves, a few ordinary requests would reserve the whole budget. What
-        // a reply takes beyond this is charged when it arrives.
-        cost.memory_bytes.saturating_add(kept_bytes).min(USUAL_REQUEST_BYTES_MAX)
     }
 
     /// All received bytes have been parsed. A client may idle between requests, but not within one.
@@ -221,20 +173,12 @@ impl Connection {
     /// Encodes the last read or write, into which nothing more will be merged.
     pub(super) fn submit_last(&mut self, turn: &mut Turn<'_>) {
         let Some(Unsubmitted { slot, request, cost }) = turn.last.take() else { return };
-        let revision = self.access.revision.expect("only a user's request is submitted");
+        let revision = self.ext.auth.revision.expect("only a user's request is submitted");
         let request = match request {
-            ClientRequest::Write(proposal) => {
-                let limit = proposal.drains().then(|| self.settings.store_limit()).flatten();
-                let mut annotations = Annotations { hold: None, limit };
-                // ext::redelivery
-                if self.pops.redelivery.is_some() && proposal.pops() {
-                    match self.begin_pop(slot, proposal.statements()) {
-                        Ok(hold) => annotations.hold = hold,
-                        Err(refusal) => return self.accept_answer(slot, Answer::Done(refusal)),
-                    }
-                }
-                Request::annotated(&proposal, revision, cost, &annotations)
-            }
+            ClientRequest::Write(proposal) => match self.on_write(slot, &proposal) {
+                Ok(annotations) => Request::annotated(&proposal, revision, cost, &annotations),
+                Err(refusal) => return self.accept_answer(slot, Answer::Done(refusal)),
+            },
             ClientRequest::Read(it) => Request { kind: RequestKind::Read(it), cost },
             ClientRequest::StaleRead(it) => Request { kind: RequestKind::StaleRead(it), cost },
             _ => unreachable!("only reads and writes are held back"),

@@ -12,7 +12,6 @@ use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::node::client::reply_queue::{ExecNotes, PendingReply, Purpose, Response};
 use crate::node::ext::blocking::connection::blocking_call;
 use crate::node::ext::feed::connection::Feed;
-use crate::protocol::Protocol;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 use crate::raft::types::Index;
@@ -30,14 +29,12 @@ impl Connection {
             return self.learn_version();
         }
         let mut pending = self.begin_request(&incoming);
-        self.access.is_settled = false; // the session may have logged out
-        self.report_denial();
-        self.count_unauthenticated_request();
+        self.on_request_routed();
         match incoming.step {
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), pending, turn),
                 None => {
-                    self.subscriber.is_publishing |= incoming.profile.is_publishing;
+                    self.ext.pubsub.is_publishing |= incoming.profile.is_publishing;
                     if let Some(filter) = incoming.filter {
                         pending.purpose = Purpose::Listing(filter);
                     } else if incoming.command.is_some_and(|it| it.spec().name == "PUBSUB") {
@@ -80,7 +77,7 @@ impl Connection {
         match request {
             ClientRequest::Write(proposal) => self.propose(proposal, cost, pending, turn),
             ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
-                if self.feed.is_some() {
+                if self.ext.feed.is_some() {
                     pending.purpose = Purpose::LastIndex; // a feed allows no other read
                 }
                 self.queue_request(request, cost, pending, turn);
@@ -105,7 +102,7 @@ impl Connection {
             }
             ClientRequest::Server(command) => {
                 if let ServerCommand::Feed { prefix, .. } = &command {
-                    self.feed = Some(Feed::new(prefix.clone(), pending.protocol, slot));
+                    self.ext.feed = Some(Feed::new(prefix.clone(), pending.protocol, slot));
                 }
                 self.schedule(command, pending);
             }
@@ -118,17 +115,8 @@ impl Connection {
         }
     }
 
-    /// Puts a linearizable read ahead of a write, if the connection's rights are in doubt.
-    fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
-        if self.needs_confirming_read() {
-            let silent = PendingReply::new(Protocol::Silence, 0, None);
-            let pending = PendingReply { purpose: Purpose::ConfirmingRead, ..silent };
-            self.submit_query(Database::FIRST, Query::AppliedIndex, pending, turn);
-        }
-    }
-
     /// A linearizable read on which the connection has decided.
-    fn submit_query(
+    pub fn submit_query(
         &mut self,
         database: Database,
         query: Query,
@@ -140,14 +128,14 @@ impl Connection {
         self.queue_request(ClientRequest::Read(statement), cost, pending, turn);
     }
 
-    fn propose(
+    pub fn propose(
         &mut self,
         mut proposal: Proposal,
         cost: Cost,
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
-        self.settings.prepare_scripts(&mut proposal);
+        self.prepare_scripts(&mut proposal);
         self.confirm_rights(turn);
         if let Proposal::Transaction { watches, .. } = &proposal {
             let (watches, usage_steps) = (watches.clone(), self.session.take_usage_steps());
@@ -157,31 +145,8 @@ impl Connection {
         self.queue_request(ClientRequest::Write(proposal), cost, pending, turn);
     }
 
-    /// A request that the session has answered. If it changes subscriptions, the response waits
-    /// until the cluster has recorded that.
-    fn respond_or_subscribe(
-        &mut self,
-        response: Response,
-        mut pending: PendingReply,
-        turn: &mut Turn<'_>,
-    ) {
-        let request = self.session.take_subscription_request();
-        let is_optional = request.as_ref().is_some_and(|it| it.is_for_sentinel);
-        let Some(proposal) = request.and_then(|it| self.subscription_write(it)) else {
-            return self.respond(response, pending, turn);
-        };
-        if let Some(refusal) = self.pipeline_refusal().or_else(|| self.session.exclusion_reply()) {
-            self.respond(Response::Reply(refusal), pending, turn);
-            return self.end_subscriptions_silently();
-        }
-        pending.purpose = Purpose::Subscription;
-        let cost = Cost::of(&proposal);
-        self.propose(proposal, cost, pending, turn);
-        self.await_confirmation(response, is_optional);
-    }
-
     /// A request whose reply is known at once.
-    fn respond(&mut self, response: Response, mut pending: PendingReply, turn: &mut Turn<'_>) {
+    pub fn respond(&mut self, response: Response, mut pending: PendingReply, turn: &mut Turn<'_>) {
         self.submit_last(turn); // only adjacent requests are merged
         if let Response::Reply(reply) = &response {
             self.pipeline.observe_reply(reply);

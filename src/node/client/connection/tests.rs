@@ -11,6 +11,8 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{self, Query, Statement};
 use crate::kv::store::Change;
 use crate::node::ext::feed::change_buffer::{Gone, Page};
+use crate::node::ext::memory::budget::MemoryBudget;
+use crate::node::ext::memory::connection::MemoryUse;
 use crate::node::ext::scripts::cache::Scripts;
 use crate::protocol::{self, Introspection};
 use crate::server::gateway::answer::Answer;
@@ -28,10 +30,15 @@ impl Driver {
     fn new(limits: &LimitsSection) -> Driver {
         let scripts = Arc::new(Scripts::default());
         let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
-        let (budget, settings) = (MemoryBudget::unlimited(), Arc::default());
+        let (budget, now) = (MemoryBudget::unlimited(), Instant::now());
+        let features = Features {
+            memory: MemoryUse::new(&budget, ClientId(1), limits),
+            ..Features::default()
+        };
+        let replies = ReplyQueue::new(limits, &budget, &Arc::default(), now);
         let connection =
-            Connection::new(ClientId(1), session, limits, &budget, &settings, &Arc::default());
-        Driver { connection, requests: Vec::new(), now: Instant::now() }
+            Connection::new(ClientId(1), session, limits, &Arc::default(), replies, features);
+        Driver { connection, requests: Vec::new(), now }
     }
 
     fn receive(&mut self, text: &str) -> DriverAction {
@@ -216,7 +223,7 @@ fn a_refused_feed_leaves_the_connection_usable() {
 /// A connection at the latest cluster version whose last request went straight to the gateway.
 fn ordinary() -> Driver {
     let mut driver = driver();
-    driver.connection.settings.version.raise(crate::kv::cluster::ClusterVersion::LATEST);
+    driver.connection.settings.raise_version(crate::kv::cluster::ClusterVersion::LATEST);
     driver.receive("INCR n\nINCR n\n");
     driver.answer(0, 1);
     driver.answer(1, 2);

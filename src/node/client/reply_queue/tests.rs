@@ -3,7 +3,7 @@ use super::*;
 use crate::kv::bytes::Bytes;
 
 fn queue(limits: &LimitsSection) -> ReplyQueue {
-    ReplyQueue::new(limits, &MemoryBudget::unlimited(), &Arc::default())
+    ReplyQueue::new(limits, &MemoryBudget::unlimited(), &Arc::default(), Instant::now())
 }
 
 fn reserve(queue: &mut ReplyQueue, merged: Merged) -> Slot {
@@ -60,7 +60,8 @@ fn unread_replies_stop_the_parsing_until_they_are_sent() {
 #[test]
 fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
     let budget = MemoryBudget::unlimited();
-    let mut queue = ReplyQueue::new(&LimitsSection::default(), &budget, &Arc::default());
+    let mut queue =
+        ReplyQueue::new(&LimitsSection::default(), &budget, &Arc::default(), Instant::now());
     let [first, second, _] = [No, No, Get].map(|it| reserve(&mut queue, it));
     let replies =
         vec![Reply::Lines(vec!["x".repeat(50_000)]), Reply::Value(vec![1; 70_000].into())];

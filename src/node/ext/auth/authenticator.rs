@@ -18,7 +18,6 @@ use crate::kv::reply::Reply;
 use crate::kv::users::PasswordHash;
 use crate::node::client::{Connection, LoginVerdict};
 use crate::node::context::Node;
-use crate::node::own_requests;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answer;
 
@@ -26,7 +25,7 @@ use crate::server::gateway::answer::Answer;
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The state of the thread.
-pub struct Authenticator {
+struct Authenticator {
     node: Arc<Node>,
     throttle: Throttle,
     /// The attempts that wait for each slow hash that is queued or running.
@@ -58,23 +57,23 @@ enum Check {
     Unknown(u64, Vec<PasswordHash>),
 }
 
-impl Authenticator {
-    /// An authenticator without attempts.
-    pub fn new(node: Arc<Node>) -> Authenticator {
-        Authenticator {
-            node,
-            throttle: Throttle::default(),
-            hashing: HashMap::new(),
-            hashed: bounded(2 * HASH_QUEUE_MAX),
-            verdicts: BTreeMap::new(),
-            unconfirmed: HashSet::new(),
-            has_read_failed: false,
-            is_comparing_password_file: false,
-        }
-    }
+pub fn run(node: &Arc<Node>, attempts: &Receiver<Attempt>) {
+    let authenticator = Authenticator {
+        node: Arc::clone(node),
+        throttle: Throttle::default(),
+        hashing: HashMap::new(),
+        hashed: bounded(2 * HASH_QUEUE_MAX),
+        verdicts: BTreeMap::new(),
+        unconfirmed: HashSet::new(),
+        has_read_failed: false,
+        is_comparing_password_file: false,
+    };
+    authenticator.run(attempts);
+}
 
+impl Authenticator {
     /// The body of the thread.
-    pub fn run(mut self, attempts: &Receiver<Attempt>) {
+    fn run(mut self, attempts: &Receiver<Attempt>) {
         let mut next_check = Instant::now();
         loop {
             let next_verdict = self.verdicts.keys().next().map_or(next_check, |(at, _)| *at);
@@ -110,11 +109,10 @@ impl Authenticator {
     }
 
     fn read_users(&mut self) -> bool {
-        if self.has_read_failed && !own_requests::has_leader(&self.node) {
+        if self.has_read_failed && !self.node.has_leader() {
             return false;
         }
-        let answer =
-            own_requests::catch_up(&self.node, Duration::from_millis(AUTHENTICATION_READ_MS_MAX));
+        let answer = self.node.catch_up(Duration::from_millis(AUTHENTICATION_READ_MS_MAX));
         self.has_read_failed = !matches!(answer, Answer::Done(_));
         if !self.has_read_failed {
             let clients = &self.node.clients;
@@ -178,7 +176,7 @@ impl Authenticator {
                 hashed.send(key).expect("the authenticator runs until the process ends");
             });
             let requester = Requester::Attempts { host: host(attempt), user_id, is_retry };
-            if !self.node.auth.hash_queue.push(requester, job) {
+            if !self.node.auth.hashers().is_some_and(|it| it.push(requester, job)) {
                 return self.refuse(attempt);
             }
         }
@@ -239,7 +237,7 @@ impl Authenticator {
         while let Some(entry) = self.verdicts.first_entry().filter(|entry| entry.key().0 <= now) {
             let ((_, id), mut verdict) = entry.remove_entry();
             let Some(client) = self.node.clients.get(id) else {
-                self.node.clients.own_logins().complete(id, verdict);
+                self.node.auth.own_logins.resolve(id, verdict);
                 continue;
             };
             if let LoginVerdict::Accepted { rights, is_confirmed, .. } = &verdict {
@@ -254,17 +252,14 @@ impl Authenticator {
                 }
             }
             client.with_connection(|connection| connection.complete_authentication(verdict, now));
-            if client.with_connection(|connection| connection.is_closed()) {
-                client.abort();
-            }
-            client.wake();
+            client.wake_or_abort();
         }
     }
 
     /// With authentication, the last few connections are for administrators, on any host.
     fn has_only_reserved_places(&self) -> bool {
         let (clients, auth) = (&self.node.clients, &self.node.auth);
-        let is_full = |users| users + CONNECTIONS_FOR_OPERATORS >= clients.connections_max();
+        let is_full = |users| users + CONNECTIONS_FOR_OPERATORS >= clients.connections_max;
         // The estimate is cheap, but includes evicted connections that their drivers have yet to
         // remove.
         let estimate = clients.count().saturating_sub(auth.unauthenticated.count());
@@ -311,13 +306,10 @@ impl Authenticator {
                 let auth = Arc::clone(&self.node.auth);
                 let job = Box::new(move || _ = auth.compare_password_file());
                 self.is_comparing_password_file =
-                    self.node.auth.hash_queue.push(Requester::Operator, job);
+                    self.node.auth.hashers().is_some_and(|it| it.push(Requester::Operator, job));
             }
-            client.with_connection(Connection::recheck_user);
-            match client.with_connection(|connection| connection.is_closed()) {
-                true => client.abort(),
-                false => client.wake(),
-            }
+            client.with_connection(|connection| connection.recheck_user(Instant::now()));
+            client.wake_or_abort();
         }
     }
 }

@@ -4,15 +4,14 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::Accounts;
 use super::passwords::file::PasswordFile;
 use super::passwords::{self, Digest, Parameters};
+use super::{Accounts, users};
 use crate::config::limits::{AUTHENTICATION_READ_MS_MAX, USER_PASSWORDS_MAX};
 use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Rule, UserChange, UsersError};
 use crate::node::client::{Client, Connection, to_reply};
 use crate::node::context::Node;
-use crate::node::own_requests;
 use crate::protocol::acl::{self, AclCommand, Credential, ParsedRule};
 use crate::server::gateway::Refusal;
 use crate::server::gateway::answer::Answer;
@@ -51,10 +50,10 @@ pub fn execute(node: &Node, client: &Client, command: &AclCommand) -> Reply {
 
 /// The users after a linearizable read. Without a leader, this server's own.
 fn current_users(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
-    if !own_requests::has_leader(node) {
-        own_requests::catch_up(node, Duration::from_millis(AUTHENTICATION_READ_MS_MAX));
+    if !node.has_leader() {
+        node.catch_up(Duration::from_millis(AUTHENTICATION_READ_MS_MAX));
     } else {
-        match own_requests::catch_up(node, own_requests::gateway_timeout(node)) {
+        match node.catch_up(node.gateway_timeout()) {
             Answer::Done(_) | Answer::Refused(Refusal::NoLeader { .. }) => {}
             answer => return Err(refusal(answer)),
         }
@@ -65,9 +64,9 @@ fn current_users(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
 /// The users in force, if the client still has the rights under which its command was parsed.
 fn authorize(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
     let (accounts, start) = (node.auth.directory.current(), Instant::now());
-    client.with_connection(Connection::follow_users);
+    client.with_connection(|connection| connection.follow_users(start));
     while client.with_connection(|connection| connection.is_suspended())
-        && start.elapsed() < own_requests::gateway_timeout(node)
+        && start.elapsed() < node.gateway_timeout()
     {
         thread::sleep(Duration::from_millis(1));
     }
@@ -88,13 +87,11 @@ fn prepare_change(node: &Node, client: &Client, subcommand: &str) -> Result<Arc<
     if let Some(exclusion) = node.server.exclusion() {
         return Err(Reply::no_leader(exclusion.explanation()));
     }
-    match own_requests::catch_up(node, own_requests::gateway_timeout(node)) {
+    match node.catch_up(node.gateway_timeout()) {
         Answer::Done(_) => {}
         answer => return Err(refusal(answer)),
     }
-    own_requests::wait_until(node, VERSION_TIMEOUT, |server| {
-        server.check_users_supported().is_ok()
-    });
+    node.wait_until(VERSION_TIMEOUT, |server| server.check_users_supported().is_ok());
     node.server.read(|server| server.check_users_supported()).map_err(|version| {
         Reply::err(format!(
             "ACL {subcommand} needs cluster version 6, and the cluster is at version {version}: \
@@ -105,7 +102,7 @@ fn prepare_change(node: &Node, client: &Client, subcommand: &str) -> Result<Arc<
     if node.auth.directory.current().awaits_first_password
         && let PasswordFile::Read { hash, .. } = node.auth.password_file
     {
-        match own_requests::submit(node, &UserChange::FirstPassword(hash), 0) {
+        match users::submit(node, &UserChange::FirstPassword(hash), 0) {
             Answer::Done(Reply::Ok | Reply::Nothing) => {}
             answer => return Err(refusal(answer)),
         }
@@ -148,9 +145,9 @@ fn set_user(
 /// Submits the change, and returns once the reachable servers have applied it.
 fn change(node: &Node, client: &Client, change: &UserChange) -> Result<Reply, Reply> {
     let revision = client.with_connection(Connection::begin_user_change)?;
-    match own_requests::submit(node, change, revision) {
+    match users::submit(node, change, revision) {
         Answer::Done(outcome) if outcome.as_error().is_none() => {
-            own_requests::wait_for_peers(node);
+            users::wait_for_peers(node);
             Ok(outcome)
         }
         answer => Err(to_reply(answer)),
@@ -187,7 +184,8 @@ impl RuleHasher<'_> {
     }
 
     fn hash(&self, password: Digest, parameters: Parameters) -> Result<PasswordHash, Reply> {
-        let hash = self.node.auth.hash_queue.run(move || parameters.hash(&password));
+        let hash =
+            self.node.auth.hashers().and_then(|it| it.run(move || parameters.hash(&password)));
         hash.ok_or_else(|| {
             Reply::busy("too many passwords are waiting to be hashed; nothing was changed")
         })

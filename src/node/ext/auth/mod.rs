@@ -37,28 +37,78 @@ pub(crate) mod commands;
 pub(crate) mod connection;
 mod denials;
 mod directory;
-pub(crate) mod own_logins;
 pub mod passwords;
 mod unauthenticated;
+pub mod users;
 
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::Sender;
+use crossbeam_channel::{Sender, bounded};
 
+use self::connection::login::LoginVerdict;
 use self::denials::Denials;
 pub use self::directory::{Accounts, Directory};
 pub use self::passwords::cache::{Fingerprint, Lookup, PasswordCache};
 use self::passwords::file::PasswordFile;
 pub use self::passwords::hash_queue::{HashQueue, Requester};
 pub use self::passwords::throttle::{ClientHost, Throttle};
+use self::passwords::{Digest, default_password};
 pub use self::unauthenticated::{Registration, Unauthenticated};
+use crate::config::limits::ATTEMPT_QUEUE_MAX;
+use crate::config::{ConfigError, Password};
 use crate::kv::bytes::Bytes;
+use crate::kv::reply::Reply;
 use crate::kv::users::{PasswordHash, User};
-use crate::node::notifier::Notifier;
+use crate::node::client::Client;
+use crate::node::client::callers::Callers;
+use crate::node::client::connection::LoginRequest;
+use crate::node::context::{Node, Setup};
+use crate::node::error::ServeError;
+use crate::node::lifecycle::inputs::unusable_password;
+use crate::node::notifier::{Notifier, notifier};
+use crate::node::spawner::{LazyThread, Spawner};
 use crate::server::RecoveredUsers;
 use crate::server::gateway::ClientId;
+
+/// `password` is what was read from `[auth] password_file`.
+pub fn start(
+    setup: &Setup,
+    password: Option<Result<Password, ConfigError>>,
+) -> Result<Arc<Auth>, ServeError> {
+    let recovered = setup.server.read(|server| server.recovered_users(setup.machine));
+    let file = PasswordFile::new(password, &recovered.users).map_err(unusable_password)?;
+    let timeout = Duration::from_millis(setup.config.auth.timeout_ms);
+    let auth = Auth::new(recovered, file, timeout, setup.threads);
+    if auth.directory.requires_authentication() {
+        // An operator must be able to log in even if the system refuses further threads by then.
+        auth.authenticator.start();
+        auth.hashers();
+    }
+    let has_file = matches!(file, PasswordFile::Read { .. });
+    auth.default_password
+        .start_if(|| has_file || passwords::reset::is_requested(&setup.config.data));
+    Ok(Arc::new(auth))
+}
+
+/// Passes an AUTH to the authenticator.
+pub fn authenticate(node: &Node, client: &Client, credentials: LoginRequest, now: Instant) {
+    let attempt = Attempt {
+        client: client.id,
+        address: client.address,
+        user: credentials.user,
+        password: Digest::of(credentials.password.as_bytes()),
+        is_retry: client.with_connection(|connection| connection.has_failed_attempt()),
+        received: now,
+    };
+    if !node.auth.submit(attempt) {
+        let verdict = LoginVerdict::Refused(Reply::busy("too many clients are authenticating"));
+        client.with_connection(|connection| connection.complete_authentication(verdict, now));
+    }
+}
 
 /// What the threads share for authentication. Each part has a lock of its own, and no other lock is
 /// taken while one of these is held.
@@ -73,15 +123,21 @@ pub struct Auth {
     /// The passwords that have been verified.
     pub cache: PasswordCache,
     /// The slow hashes that wait for a thread.
-    pub hash_queue: HashQueue,
+    hash_queue: HashQueue,
     /// The connections that have yet to authenticate.
     pub unauthenticated: Arc<Unauthenticated>,
     /// ACL LOG.
     pub denials: Denials,
-    /// The channel to the authenticator.
-    pub attempts: Sender<Attempt>,
-    /// Wakes the thread that looks for a [`reset`] file.
-    pub reset_check: Notifier,
+    /// The users of the recovered log are still in force, in place of the state machine's.
+    has_recovered_users: AtomicBool,
+    /// The attempts of HTTP requests, which have no connection.
+    own_logins: Callers<LoginVerdict>,
+    attempts: Sender<Attempt>,
+    authenticator: LazyThread,
+    hashers: Vec<LazyThread>,
+    default_password: LazyThread,
+    /// Makes `default_password` look for a [reset](passwords::reset) file.
+    reset_check: Notifier,
 }
 
 /// One AUTH, or HELLO with AUTH.
@@ -93,7 +149,7 @@ pub struct Attempt {
     /// The user's name, which may be anything.
     pub user: Bytes,
     /// The password's digest.
-    pub password: passwords::Digest,
+    pub password: Digest,
     /// An earlier attempt on this connection has failed.
     pub is_retry: bool,
     /// When it left the connection.
@@ -106,9 +162,10 @@ impl Auth {
         recovered: RecoveredUsers,
         password_file: PasswordFile,
         timeout: Duration,
-        attempts: Sender<Attempt>,
-        reset_check: Notifier,
+        threads: &Spawner<Node>,
     ) -> Auth {
+        let ((attempts, arrivals), (reset_check, sighups)) =
+            (bounded(ATTEMPT_QUEUE_MAX), notifier());
         let directory = Directory::new(recovered, password_file.hash_in_force());
         let cache = PasswordCache::new();
         if let PasswordFile::Read { password, hash } = &password_file {
@@ -122,9 +179,51 @@ impl Auth {
             hash_queue: HashQueue::default(),
             unauthenticated: Arc::new(Unauthenticated::new(timeout)),
             denials: Denials::default(),
+            has_recovered_users: AtomicBool::new(true),
+            own_logins: Callers::new(),
             attempts,
+            authenticator: threads
+                .lazy("authenticator", move |node| authenticator::run(node, &arrivals)),
+            hashers: passwords::hasher::prepare(threads),
+            default_password: threads
+                .lazy("default-password", move |node| default_password::run(node, &sighups)),
             reset_check,
         }
+    }
+
+    pub fn has_recovered_users(&self) -> bool {
+        self.has_recovered_users.load(Relaxed)
+    }
+
+    /// The authenticator closes the connections that do not authenticate in time.
+    pub fn tick(&self) {
+        self.authenticator.start_if(|| self.unauthenticated.count() > 0);
+    }
+
+    /// Returns `false` if the authenticator cannot take the attempt.
+    fn submit(&self, attempt: Attempt) -> bool {
+        self.authenticator.start() && self.attempts.try_send(attempt).is_ok()
+    }
+
+    /// The queue of slow hashes, unless no thread can be started to work on it.
+    fn hashers(&self) -> Option<&HashQueue> {
+        (self.hashers.iter().filter(|it| it.start()).count() > 0).then_some(&self.hash_queue)
+    }
+
+    /// Checks the password of a caller that has no client connection. It takes the same way as an
+    /// AUTH, with its cache and its throttle. `None` if there is no verdict in time.
+    pub fn check_login(
+        &self,
+        address: SocketAddr,
+        user: &[u8],
+        password: &[u8],
+        timeout: Duration,
+    ) -> Option<LoginVerdict> {
+        let caller = self.own_logins.register();
+        let (user, password, received) = (user.into(), Digest::of(password), Instant::now());
+        let attempt =
+            Attempt { client: caller.id, address, user, password, is_retry: false, received };
+        self.submit(attempt).then(|| caller.wait(timeout))?
     }
 
     /// Whether the replicated `default` has the password from this server's file. Another server

@@ -30,8 +30,8 @@ impl Unauthenticated {
     }
 
     /// Lists a connection. Its time starts now.
-    pub fn register(self: &Arc<Self>, client: ClientId) -> Registration {
-        let entry = (Instant::now() + self.timeout, client);
+    pub fn register(self: &Arc<Self>, client: ClientId, now: Instant) -> Registration {
+        let entry = (now + self.timeout, client);
         self.deadlines.lock().insert(entry);
         self.count.fetch_add(1, Ordering::Relaxed);
         Registration { list: Arc::clone(self), entry }

@@ -1,7 +1,6 @@
 //! What the log archiver shares with the other threads.
 
 use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -62,10 +61,5 @@ impl ArchiveStatus {
     /// Records that no entry that was executed before `time` is left to archive.
     pub fn record_complete(&self, time: Instant) {
         self.progress.lock().complete_at = time;
-    }
-
-    /// Adds one to `failures` or `gaps`.
-    pub fn count(counter: &AtomicU64) {
-        counter.fetch_add(1, Relaxed);
     }
 }

@@ -6,14 +6,14 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::space::{self, Volume};
-use super::{ArchiveStatus, BackupDirectory, Entry, Kind};
+use super::{BackupDirectory, Entry, Kind};
 use crate::node::context::Node;
 use crate::node::notifier::Wakeups;
-use crate::node::own_requests;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::raft::types::Index;
 use crate::server::gateway::answer::Answer;
@@ -67,7 +67,7 @@ pub fn run(node: &Node, path: &Path, wakeups: &Wakeups) {
             }
             Err(_) if node.server.read(Server::health) == Err(Unhealthy::Stopping) => return,
             Err(error) => {
-                node.backup_stats.record_failure();
+                node.backups.failures.fetch_add(1, Relaxed);
                 log::error!("no scheduled backup in {path:?}; retrying in {retry_s} s: {error}");
                 thread::sleep(Duration::from_secs(retry_s));
                 retry_s =
@@ -86,7 +86,7 @@ fn back_up_if_due(
 ) -> io::Result<u64> {
     let entries = directory.list(unix_time().as_secs())?;
     if let Some(backup) = entries.iter().rfind(|entry| entry.kind != Kind::Founded) {
-        node.backup_stats.record_success(backup.unix_s);
+        node.backups.last_success_unix_s.store(backup.unix_s, Relaxed);
     }
     // Also if no backup is due: a new cluster's log may soon be as long as the lost one's.
     let (now_unix_s, index) = read_index(node)?;
@@ -136,7 +136,7 @@ fn relation(node: &Node, directory: &BackupDirectory, newest: Entry, index: Inde
     if newest.kind.index() > Some(index.0) {
         return Relation::Foreign;
     }
-    let Some(chain) = node.archive.chain() else { return Relation::Continued };
+    let Some(chain) = node.backups.archive.chain() else { return Relation::Continued };
     match directory.id_of(newest) {
         Some(id) if id == chain.previous => Relation::Continued,
         Some(id) if id.last.index > chain.previous.last.index => {
@@ -160,9 +160,9 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
         NoSnapshot::TimedOut => io::Error::other("this server's snapshot is taking too long"),
     })?;
     let file = write(node, directory, unix_s, &snapshot)?;
-    node.backup_stats.record_success(unix_s);
+    node.backups.last_success_unix_s.store(unix_s, Relaxed);
     if let Err(error) = directory.prune(unix_s, &node.config.backup) {
-        node.backup_stats.record_failure();
+        node.backups.failures.fetch_add(1, Relaxed);
         log::error!("cannot remove the backups and the log before {file:?}: {error}");
     }
     let (index, keys) = (snapshot.id().last.index, snapshot.header().keys);
@@ -183,7 +183,7 @@ fn write(
     let attempt = |free_bytes| {
         let files = directory.make_space(free_bytes, bytes, servers, keep)?;
         if files > 0 {
-            ArchiveStatus::count(&node.archive.gaps);
+            node.backups.archive.gaps.fetch_add(1, Relaxed);
             log::warn!(
                 "removed the oldest files={files} of the archive in {path:?} to make space for a \
                  backup. Enlarge the volume, or lower [backup] keep or interval_s"
@@ -205,10 +205,9 @@ fn read_index(node: &Node) -> io::Result<(u64, Index)> {
     // A server that is still joining may be unable to take a snapshot.
     while Instant::now() < deadline {
         let unix_s = unix_time().as_secs();
-        if own_requests::has_leader(node)
+        if node.has_leader()
             && node.server.read(|server| server.has_joined() && server.health().is_ok())
-            && let Answer::Done(_) =
-                own_requests::catch_up(node, own_requests::gateway_timeout(node))
+            && let Answer::Done(_) = node.catch_up(node.gateway_timeout())
         {
             // The reply is an index as clients see it, which is no log index after a restore.
             return Ok((unix_s, node.server.read(Server::executed_index)));

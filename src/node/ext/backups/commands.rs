@@ -8,95 +8,81 @@
 //! of open backups is limited, so that abandoned connections cannot fill the disk with unlinked
 //! files.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-use parking_lot::Mutex;
 
 use crate::config::limits::{BACKUP_WAIT_MS_MAX, BACKUPS_MAX};
 use crate::kv::reply::Reply;
-use crate::node::shared_server::SharedServer;
-use crate::node::snapshots::files::{NoSnapshot, SnapshotFiles};
+use crate::node::client::Client;
+use crate::node::context::Node;
+use crate::node::snapshots::files::NoSnapshot;
 use crate::raft::types::Index;
+use crate::server::Server;
 use crate::server::gateway::ClientId;
-use crate::storage::disk::RealDisk;
-use crate::storage::snapshot::SnapshotFile;
 
-/// The backups in progress.
-#[derive(Default)]
-pub struct Backups {
-    /// `None` while the client waits for its snapshot.
-    open: Mutex<BTreeMap<ClientId, Option<SnapshotFile<RealDisk>>>>,
+/// BACKUP BEGIN: waits for a snapshot at `index` or later, and replies with its index, term and
+/// length in bytes.
+///
+/// After a timeout the reply is an empty list, and the client retries with the same index. With
+/// a newer index, the snapshot in progress would be too old every time.
+pub fn begin(node: &Node, client: ClientId, index: u64) -> Reply {
+    let index = index.saturating_sub(node.server.read(|server| server.cluster().index_offset()));
+    end(node, client);
+    {
+        let mut open = node.backups.downloads.lock();
+        if open.len() >= BACKUPS_MAX {
+            return Reply::try_again("backups being read from this server", BACKUPS_MAX);
+        }
+        open.insert(client, None);
+    }
+    let deadline = Instant::now() + Duration::from_millis(BACKUP_WAIT_MS_MAX);
+    let request_snapshot = || node.server.update(Server::request_snapshot);
+    match node.snapshot_files.wait_for(Index(index), deadline, request_snapshot) {
+        Ok(file) => {
+            let last = file.id().last;
+            let numbers = [last.index.0, last.term.0, file.length_bytes()];
+            node.backups.downloads.lock().insert(client, Some(file));
+            let integer = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+            Reply::List(numbers.into_iter().map(integer).map(Reply::Integer).collect())
+        }
+        Err(reason) => {
+            end(node, client);
+            match reason {
+                NoSnapshot::Failed => {
+                    Reply::busy("this server could not write a snapshot; its log says why")
+                }
+                NoSnapshot::TimedOut => Reply::List(Vec::new()),
+            }
+        }
+    }
 }
 
-impl Backups {
-    /// BACKUP BEGIN: waits for a snapshot at `index` or later, and replies with its index, term and
-    /// length in bytes.
-    ///
-    /// After a timeout the reply is an empty list, and the client retries with the same index. With
-    /// a newer index, the snapshot in progress would be too old every time.
-    pub fn begin(
-        &self,
-        client: ClientId,
-        index: u64,
-        server: &SharedServer,
-        files: &SnapshotFiles,
-    ) -> Reply {
-        self.end(client);
-        {
-            let mut open = self.open.lock();
-            if open.len() >= BACKUPS_MAX {
-                return Reply::try_again("backups being read from this server", BACKUPS_MAX);
-            }
-            open.insert(client, None);
-        }
-        let deadline = Instant::now() + Duration::from_millis(BACKUP_WAIT_MS_MAX);
-        let request_snapshot = || server.update(|server| server.request_snapshot());
-        match files.wait_for(Index(index), deadline, request_snapshot) {
-            Ok(file) => {
-                let last = file.id().last;
-                let numbers = [last.index.0, last.term.0, file.length_bytes()];
-                self.open.lock().insert(client, Some(file));
-                let integer = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-                Reply::List(numbers.into_iter().map(integer).map(Reply::Integer).collect())
-            }
-            Err(reason) => {
-                self.end(client);
-                match reason {
-                    NoSnapshot::Failed => {
-                        Reply::busy("this server could not write a snapshot; its log says why")
-                    }
-                    NoSnapshot::TimedOut => Reply::List(Vec::new()),
-                }
-            }
+/// BACKUP READ: a chunk of the connection's snapshot; empty past the end of the file.
+pub fn read(node: &Node, client: ClientId, index: u64, offset_bytes: u64, count: usize) -> Reply {
+    let file = node.backups.downloads.lock().get(&client).cloned().flatten();
+    let Some(file) = file.filter(|file| file.id().last.index == Index(index)) else {
+        return Reply::err(format!(
+            "BACKUP READ: no BACKUP BEGIN on this connection returned index {index}"
+        ));
+    };
+    match file.chunk(offset_bytes, count) {
+        Ok(bytes) => Reply::Value(bytes.into()),
+        Err(error) => {
+            log::error!("cannot read snapshot={} for a backup: {error}", file.id());
+            Reply::err(format!("BACKUP READ: the snapshot cannot be read: {error}"))
         }
     }
+}
 
-    /// BACKUP READ: a chunk of the connection's snapshot; empty past the end of the file.
-    pub fn read(&self, client: ClientId, index: u64, offset_bytes: u64, count: usize) -> Reply {
-        let file = self.open.lock().get(&client).cloned().flatten();
-        let Some(file) = file.filter(|file| file.id().last.index == Index(index)) else {
-            return Reply::err(format!(
-                "BACKUP READ: no BACKUP BEGIN on this connection returned index {index}"
-            ));
-        };
-        match file.chunk(offset_bytes, count) {
-            Ok(bytes) => Reply::Value(bytes.into()),
-            Err(error) => {
-                log::error!("cannot read snapshot={} for a backup: {error}", file.id());
-                Reply::err(format!("BACKUP READ: the snapshot cannot be read: {error}"))
-            }
-        }
+pub fn connection_closed(node: &Node, client: &Arc<Client>) {
+    let file = node.backups.downloads.lock().remove(&client.id);
+    if file.is_some() {
+        // Closing an unlinked snapshot frees its blocks, which is slow.
+        client.spawn("command", |_| drop(file));
     }
+}
 
-    /// Whether the connection has a snapshot open.
-    pub fn is_open(&self, client: ClientId) -> bool {
-        self.open.lock().contains_key(&client)
-    }
-
-    /// Closes the connection's snapshot, if it has one.
-    pub fn end(&self, client: ClientId) {
-        let file = self.open.lock().remove(&client);
-        drop(file); // outside the lock: freeing an unlinked file is slow
-    }
+fn end(node: &Node, client: ClientId) {
+    let file = node.backups.downloads.lock().remove(&client);
+    drop(file); // outside the lock: freeing an unlinked file is slow
 }

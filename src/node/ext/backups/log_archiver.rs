@@ -11,13 +11,13 @@
 //! operator will have to skip.
 
 use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use super::{ArchiveStatus, LogDirectory, space};
-use crate::node::context::Node;
+use super::{LogDirectory, space};
+use crate::node::context::{Node, Setup};
 use crate::node::notifier::Notifier;
-use crate::node::own_requests;
 use crate::raft::types::Entry;
 use crate::server::{Server, Unhealthy};
 use crate::storage::archive::Position;
@@ -67,9 +67,9 @@ struct NewestFile {
 
 impl LogArchiver {
     /// Call it before the server executes or compacts anything. Touches no file.
-    pub fn new(node: &Node, backups: &Path, backup_writer: Notifier) -> LogArchiver {
-        let directory = LogDirectory::new(backups, &node.config.cluster, node.config.id);
-        let position = node.server.update(skip_to_executed).expect("the log follows the snapshot");
+    pub fn new(setup: &Setup, backups: &Path, backup_writer: Notifier) -> LogArchiver {
+        let directory = LogDirectory::new(backups, &setup.config.cluster, setup.config.id);
+        let position = setup.server.update(skip_to_executed).expect("the log follows the snapshot");
         LogArchiver { directory, backup_writer, position, newest: None }
     }
 
@@ -80,7 +80,7 @@ impl LogArchiver {
         loop {
             let start = Instant::now();
             if let Err(error) = self.archive(node) {
-                ArchiveStatus::count(&node.archive.failures);
+                node.backups.archive.failures.fetch_add(1, Relaxed);
                 if logged_at.is_none_or(|time| time.elapsed() >= ERROR_LOG_INTERVAL) {
                     let (directory, index) = (self.directory.path(), self.position.index());
                     log::error!(
@@ -132,7 +132,7 @@ impl LogArchiver {
             }
             self.publish(node);
         }
-        node.archive.record_complete(start);
+        node.backups.archive.record_complete(start);
         Ok(())
     }
 
@@ -148,7 +148,7 @@ impl LogArchiver {
             }
             is_in_log
         };
-        let had_chain = self.newest.take().is_some() || node.archive.chain().is_none();
+        let had_chain = self.newest.take().is_some() || node.backups.archive.chain().is_none();
         match found {
             Some((name, header)) if node.server.update(|it| is_in_log(it, header.last)) => {
                 self.position = header.last;
@@ -207,13 +207,13 @@ impl LogArchiver {
     fn publish(&self, node: &Node) {
         let empty = Start { previous: self.position.id, stamp_min: self.position.id.stamp };
         let chain = self.newest.as_ref().map_or(empty, |it| it.header.chain);
-        if node.archive.record_progress(self.position.index(), chain) {
+        if node.backups.archive.record_progress(self.position.index(), chain) {
             self.backup_writer.notify();
         }
     }
 
     fn note_gap(&self, node: &Node, archived: Position, resumed: Position) {
-        ArchiveStatus::count(&node.archive.gaps);
+        node.backups.archive.gaps.fetch_add(1, Relaxed);
         log::warn!(
             "the archive in {:?} has a gap: this server no longer has the entries from index={} to \
              index={}; a new backup will make later points restorable",
@@ -237,6 +237,6 @@ fn skip_to_executed(server: &mut Server) -> Option<Position> {
 pub fn wait_until_archived(node: &Node) {
     if node.config.backup.is_archiving() {
         let index = node.server.read(Server::executed_index);
-        own_requests::wait_until(node, SHUTDOWN_TIMEOUT, |_| node.archive.last_index() >= index);
+        node.wait_until(SHUTDOWN_TIMEOUT, |_| node.backups.archive.last_index() >= index);
     }
 }

@@ -13,42 +13,50 @@ pub mod commands;
 mod directory;
 pub mod log_archiver;
 mod log_directory;
+pub mod metrics;
 mod names;
 pub(crate) mod space;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+
+use parking_lot::Mutex;
 
 pub use self::archive_status::ArchiveStatus;
 pub use self::directory::BackupDirectory;
+use self::log_archiver::LogArchiver;
 pub use self::log_directory::LogDirectory;
 pub use self::names::{Entry, Kind};
+use crate::node::context::Setup;
+use crate::node::error::ServeError;
+use crate::node::notifier::notifier;
+use crate::server::gateway::ClientId;
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::SnapshotFile;
 
-/// The results of the scheduled backups, for monitoring.
-#[derive(Debug, Default)]
-pub struct BackupStats {
-    /// 0 if there is none.
-    last_success_unix_s: AtomicU64,
-    failures: AtomicU64,
+pub fn start(setup: &Setup) -> Result<Backups, ServeError> {
+    let Some(directory) = setup.config.backup.directory.clone() else {
+        return Ok(Backups::default());
+    };
+    let (backup_writer, wakeups) = notifier();
+    if setup.config.backup.is_archiving() {
+        let archiver = LogArchiver::new(setup, &directory, backup_writer.clone());
+        setup.threads.spawn("log-archiver", |node| archiver.run(node))?;
+    }
+    setup.threads.spawn("backup-writer", move |node| {
+        let _keeps_the_channel_open = backup_writer;
+        backup_writer::run(node, &directory, &wakeups);
+    })?;
+    Ok(Backups::default())
 }
 
-impl BackupStats {
-    /// When the newest backup began, even if an earlier process wrote it.
-    pub fn last_success_unix_s(&self) -> Option<u64> {
-        Some(self.last_success_unix_s.load(Ordering::Relaxed)).filter(|&time| time > 0)
-    }
-
-    /// The attempts that have failed since the start.
-    pub fn failures(&self) -> u64 {
-        self.failures.load(Ordering::Relaxed)
-    }
-
-    /// Records the time of the newest backup.
-    pub fn record_success(&self, unix_s: u64) {
-        self.last_success_unix_s.store(unix_s, Ordering::Relaxed);
-    }
-
-    /// Counts a failed attempt.
-    pub fn record_failure(&self) {
-        self.failures.fetch_add(1, Ordering::Relaxed);
-    }
+#[derive(Default)]
+pub struct Backups {
+    /// The snapshot that each client is reading; `None` while the client waits for it.
+    downloads: Mutex<BTreeMap<ClientId, Option<SnapshotFile<RealDisk>>>>,
+    /// When the newest scheduled backup began, even if an earlier process wrote it; 0 if there is
+    /// none.
+    last_success_unix_s: AtomicU64,
+    failures: AtomicU64,
+    archive: ArchiveStatus,
 }

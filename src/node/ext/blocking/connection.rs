@@ -133,7 +133,7 @@ impl Connection {
         let slot = wait.slot;
         // The gateway's answer to a SUBSCRIBE can follow the confirmation, and the waiter would
         // take it for its own.
-        if !self.replies.has_reached(slot) || self.subscriber.has_pending() {
+        if !self.replies.has_reached(slot) || self.ext.pubsub.has_pending() {
             return Some(DriverAction::Wait);
         }
         let Some((database, call)) = wait.command.take() else {
@@ -147,8 +147,8 @@ impl Connection {
             });
         };
         let now = self.replies.meter.now();
-        self.held_up.observe(self.is_waiting, false, now);
-        wait.queued_for = self.held_up.until(now);
+        self.ext.blocking.observe(self.is_waiting, false, now);
+        wait.queued_for = self.ext.blocking.until(now);
         let authorized = match self.pipeline_refusal() {
             Some(refusal) => Err(refusal),
             None => self.authorize(&request::Action::Call(call.call().clone())),
@@ -175,11 +175,8 @@ impl Connection {
         let wait = self.wait_mut()?;
         wait.woken_at = Some(now);
         let slot = wait.slot;
-        let admitted = self.authorize(&request.action).and_then(|revision| {
-            let statements = std::slice::from_ref(request);
-            let hold = if request.pops() { self.begin_pop(slot, statements)? } else { None };
-            Ok((slot, revision, Annotations { hold, limit: self.settings.store_limit() }))
-        });
+        let authorized = self.authorize(&request.action);
+        let admitted = authorized.and_then(|it| Ok((slot, it, self.on_attempt(slot, request)?)));
         admitted.map_err(|it| self.end_wait_with(it)).ok()
     }
 
@@ -189,16 +186,16 @@ impl Connection {
         if matches!(action, request::Action::Query(_)) {
             return Ok(0); // its outcome is never shown
         }
-        if self.access.is_revoked {
+        if self.ext.auth.is_revoked {
             let rights = self.session.rights().ok_or_else(InvalidRequest::not_authenticated)?;
             rights.check_blocking_call(action)?;
-            (self.access.revision, self.access.is_revoked) = (Some(rights.revision()), false);
+            (self.ext.auth.revision, self.ext.auth.is_revoked) = (Some(rights.revision()), false);
         }
         self.authorized_revision()
     }
 
     /// The keys have nothing for the client.
-    pub fn block(&mut self) {
+    pub fn block_on_keys(&mut self) {
         if let Some(wait) = self.wait_mut() {
             wait.is_blocked = true;
         }
@@ -208,7 +205,7 @@ impl Connection {
     /// as an election. A client that has disconnected meanwhile must not pop what was pushed since.
     pub fn block_if_delayed(&mut self, now: Instant) {
         if self.wait().and_then(|wait| wait.woken_at).is_some_and(|at| now >= at + DELAY_MAX) {
-            self.block();
+            self.block_on_keys();
         }
     }
 
@@ -230,12 +227,12 @@ impl Connection {
     /// Ends the wait and the connection. Libraries answer a lost connection by connecting again,
     /// through Sentinel if they use it, but many workers exit on an error. So only a line client is
     /// told why.
-    pub fn dismiss(&mut self, unhealthy: Unhealthy) {
+    pub fn dismiss(&mut self, unhealthy: Unhealthy, now: Instant) {
         let Some(&Wait { slot, is_line_client, .. }) = self.wait() else { return };
         if !is_line_client {
             self.replies.set_protocol(slot, Protocol::Silence);
         }
-        self.meter().set_time(Instant::now());
+        self.meter().set_time(now);
         let error = format!("UNBLOCKED {unhealthy}; nothing was taken, wait at another server");
         self.end_wait_with(Reply::error(&error));
         self.phase = Phase::Draining { then_linger: self.session.has_partial_request() };
@@ -285,7 +282,8 @@ impl Connection {
     /// `None` unless the client counts as blocked and its input has ended. The connection knows
     /// that only if it has read everything, so the socket is asked too: `is_read_closed`.
     pub fn half_close(&mut self, is_read_closed: bool) -> Option<HalfClose> {
-        let has_ended = is_read_closed || self.read_ahead.has_ended || self.phase != Phase::Open;
+        let has_ended =
+            is_read_closed || self.ext.memory.read_ahead.has_ended || self.phase != Phase::Open;
         // The replies to a line client's earlier requests have probed its socket.
         let is_delayed = |wait: &Wait| !wait.is_line_client && wait.queued_for >= Some(DELAY_MAX);
         let wait = self.wait_mut().filter(|it| has_ended && (it.is_blocked || is_delayed(it)))?;

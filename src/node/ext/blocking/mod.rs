@@ -4,11 +4,13 @@
 //! else at the gateway meanwhile, so every answer for that client belongs to the wait.
 
 pub(crate) mod connection;
+pub mod disconnects;
 pub mod waiters;
 
 use std::sync::Arc;
 use std::time::Instant;
 
+pub use self::waiters::SharedWaiters;
 use crate::kv::request::Annotations;
 use crate::node::client::{Client, Connection, Submission, WaitRequest, wake_all};
 use crate::node::context::Node;
@@ -17,10 +19,14 @@ use crate::server::blocking::{Order, WaiterRequest, Waiters};
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answered;
 
+pub fn start() -> SharedWaiters {
+    SharedWaiters::new()
+}
+
 /// Begins a client's wait. Returns its first request, which is a read.
 pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
     let WaitRequest { slot, database, call, revision } = request;
-    let first = node.waiters.update(|it| it.join(client, database, call, node.waiters.now_ms()));
+    let first = node.blocking.update(|it| it.join(client, database, call, node.blocking.now_ms()));
     (client, slot, first.encode(revision, Annotations::default()))
 }
 
@@ -30,7 +36,7 @@ pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
 /// The attempts that a push has caused are submitted before that push is answered. They therefore
 /// precede the next write of the client that has pushed, as in Redis.
 pub fn intercept_answers(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Client>> {
-    let ended = node.waiters.update_if_any(|waiters| {
+    let ended = node.blocking.update_if_any(|waiters| {
         let own: Vec<Answered> = answers.extract_if(.., |it| waiters.contains(it.client)).collect();
         own.into_iter().for_each(|it| waiters.answered(it.client, it.answer));
         carry_out(node, waiters, &mut answers)
@@ -42,7 +48,7 @@ pub fn intercept_answers(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Cli
 
 /// CLIENT UNBLOCK. Returns whether the client was waiting.
 pub fn unblock(node: &Node, client: ClientId, with_error: bool) -> bool {
-    let was_waiting = node.waiters.update(|waiters| waiters.unblock(client, with_error));
+    let was_waiting = node.blocking.update(|waiters| waiters.unblock(client, with_error));
     proceed(node);
     was_waiting
 }
@@ -50,7 +56,7 @@ pub fn unblock(node: &Node, client: ClientId, with_error: bool) -> bool {
 /// Forgets a closed connection. Call it before the gateway does.
 pub fn leave(node: &Node, client: ClientId) {
     let leave = |waiters: &mut Waiters| waiters.contains(client).then(|| waiters.leave(client));
-    if node.waiters.update_if_any(leave).flatten().is_some() {
+    if node.blocking.update_if_any(leave).flatten().is_some() {
         proceed(node);
     }
 }
@@ -70,7 +76,7 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
         for (id, order) in orders {
             let Some(client) = node.clients.get(id) else { continue };
             match order {
-                Order::Submit(request) => match admit(node, &client, request) {
+                Order::Submit(request) => match admit(&client, request) {
                     Some(request) => requests.push(request),
                     None => {
                         waiters.leave(id);
@@ -78,7 +84,7 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
                     }
                 },
                 Order::Block => {
-                    client.with_connection(Connection::block);
+                    client.with_connection(Connection::block_on_keys);
                     client.abort_if_waiter_is_gone();
                     if client.with_connection(|connection| connection.is_waiting()) {
                         client.wake(); // it must read ahead from now on
@@ -103,11 +109,11 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
 }
 
 /// `None` if the client has disconnected or has lost its right. Its wait is then over.
-fn admit(node: &Node, client: &Client, request: WaiterRequest) -> Option<Submission> {
+fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
     let now = Instant::now();
     client.with_connection(|connection| connection.block_if_delayed(now));
     if request.writes() {
-        client.check_before_pop(&node.changes, now);
+        client.check_before_pop(now);
     }
     client.abort_if_waiter_is_gone();
     let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, now);
@@ -121,7 +127,7 @@ fn dismiss(node: &Node, client: &Client, unhealthy: Unhealthy) {
         let address = client.address;
         log::info!("closing the connection of blocked client {address} times={times}: {unhealthy}");
     }
-    client.with_connection(|connection| connection.dismiss(unhealthy));
+    client.with_connection(|connection| connection.dismiss(unhealthy, Instant::now()));
     if client.with_connection(|connection| connection.is_idle()) {
         client.socket.end_tls(); // no reply is lost, so this is an orderly end
         client.abort();

@@ -18,18 +18,20 @@ const TICK_WAIT_MAX: Duration = Duration::from_millis(1);
 pub struct SharedWaiters {
     waiters: Mutex<Waiters>,
     /// Nobody waits, so the lock need not be taken.
-    pub is_empty: AtomicBool,
+    is_empty: AtomicBool,
     started: Instant,
 }
 
-impl Default for SharedWaiters {
-    fn default() -> SharedWaiters {
+impl SharedWaiters {
+    pub fn new() -> SharedWaiters {
         let (waiters, is_empty) = (Mutex::default(), AtomicBool::new(true));
         SharedWaiters { waiters, is_empty, started: Instant::now() }
     }
-}
 
-impl SharedWaiters {
+    pub fn is_empty(&self) -> bool {
+        self.is_empty.load(Ordering::Acquire)
+    }
+
     /// The time in which timeouts are measured.
     pub fn now_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
@@ -46,13 +48,13 @@ impl SharedWaiters {
     /// Like `update`, unless nobody waits. A client joins before its first request is submitted, so
     /// the thread that executes that request cannot miss it.
     pub fn update_if_any<R>(&self, access: impl FnOnce(&mut Waiters) -> R) -> Option<R> {
-        (!self.is_empty.load(Ordering::Acquire)).then(|| self.update(access))
+        (!self.is_empty()).then(|| self.update(access))
     }
 
     /// See [`Waiters::tick`]. Heartbeats must not wait for this lock, so a tick that is skipped
     /// leaves its work to the next.
     pub fn tick(&self, health: Result<(), Unhealthy>) -> bool {
-        !self.is_empty.load(Ordering::Acquire)
+        !self.is_empty()
             && self
                 .waiters
                 .try_lock_for(TICK_WAIT_MAX)

@@ -1,4 +1,4 @@
-//! What CLIENT LIST shows of a [`Connection`], and how CLIENT KILL ends the caller's own.
+//! What CLIENT LIST shows of a [`Connection`].
 
 use std::time::Instant;
 
@@ -11,7 +11,7 @@ use crate::protocol::{ClientKind, SessionReport};
 pub struct ConnectionReport {
     pub session: SessionReport,
     pub kind: ClientKind,
-    pub is_monitor: bool,
+    pub role_flags: [(bool, char); 2],
     pub channels: usize,
     pub patterns: usize,
     pub shard_channels: usize,
@@ -29,16 +29,22 @@ pub struct ConnectionReport {
 }
 
 impl Connection {
+    pub fn kind(&self) -> ClientKind {
+        let is_subscriber = self.ext.feed.is_some()
+            || self.session.subscription_counts() != (0, 0)
+            || self.session.shard_subscription_count() > 0;
+        if is_subscriber { ClientKind::Subscriber } else { ClientKind::Normal }
+    }
+
     /// `None` if the connection has been closed.
     pub fn report(&self) -> Option<ConnectionReport> {
         let awaited = self.replies.awaited_command();
         let (channels, patterns) = self.session.subscription_counts();
         let shard_channels = self.session.shard_subscription_count();
-        let is_subscriber = self.feed.is_some() || channels + patterns + shard_channels > 0;
         (!self.is_closed()).then(|| ConnectionReport {
             session: self.session.report(),
-            kind: if is_subscriber { ClientKind::Subscriber } else { ClientKind::Normal },
-            is_monitor: self.is_monitor(),
+            kind: self.kind(),
+            role_flags: self.role_flags(),
             channels,
             patterns,
             shard_channels,
@@ -49,12 +55,5 @@ impl Connection {
             output: self.replies.output_buffer(),
             held_bytes: self.held_bytes() + self.replies.shared_bytes(),
         })
-    }
-
-    /// Makes the current command the last one. Its reply is still sent.
-    pub fn close_after_reply(&mut self) {
-        if self.phase == Phase::Open {
-            self.phase = Phase::Draining { then_linger: true };
-        }
     }
 }

@@ -9,9 +9,9 @@ use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, Connection, ConnectionReport};
 use crate::node::context::Node;
+use crate::protocol::ClientFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::TrackingMode;
-use crate::protocol::{ClientFilter, ClientKind};
 
 /// The open connections, ordered by id.
 pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionReport)> {
@@ -128,8 +128,8 @@ fn text(name: &[u8]) -> String {
 
 fn flags(report: &ConnectionReport) -> String {
     let flags = letters(&[
-        (report.is_monitor, 'O'),
-        (report.kind == ClientKind::Subscriber, 'P'),
+        report.role_flags[0],
+        report.role_flags[1],
         (report.session.queued_commands.is_some(), 'x'),
         (report.is_blocked, 'b'),
         (report.session.tracking.is_some(), 't'),

@@ -8,7 +8,11 @@ pub(crate) mod connection;
 mod local;
 pub mod remote;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 pub use self::local::{info, reports};
 use self::remote::ClientsRequest;
@@ -17,7 +21,17 @@ use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::node::ext::blocking;
 use crate::protocol::{ClientFilter, excerpt};
+use crate::raft::types::ServerId;
 use crate::server::gateway::ClientId;
+
+pub fn start() -> Inquiries {
+    Inquiries::default()
+}
+
+/// For each peer, what the inquiries about its clients have found out. That is locked throughout an
+/// inquiry, so that many callers cannot flood the peer's port.
+#[derive(Default)]
+pub struct Inquiries(Mutex<BTreeMap<ServerId, Arc<Mutex<remote::PeerState>>>>);
 
 /// CLIENT LIST, with this server's connections first.
 pub fn list(node: &Node, filter: &ClientFilter) -> Reply {

@@ -4,7 +4,8 @@
 //! sender has checked its client's rights, and the peer port is trusted, as it is for Raft.
 
 use std::collections::BTreeSet;
-use std::thread;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
@@ -19,7 +20,8 @@ use crate::kv::reply::Reply;
 use crate::node::client::ClientIds;
 use crate::node::context::Node;
 use crate::node::ext::blocking;
-use crate::node::ext::membership::commands::relay::{Relayed, encode};
+use crate::node::peers::inquiries::{Relayed, encode};
+use crate::node::spawner::in_parallel;
 use crate::protocol::ClientFilter;
 use crate::raft::types::ServerId;
 use crate::server::gateway::ClientId;
@@ -58,6 +60,14 @@ pub struct ClientsPage {
     /// Each line with its connection's id, in ascending order.
     lines: Vec<(u64, String)>,
     is_last: bool,
+}
+
+#[derive(Default)]
+pub struct PeerState {
+    /// Where the peer has last answered.
+    address: Option<SocketAddr>,
+    /// When the last inquiry ended, if it timed out.
+    timed_out_at: Option<Instant>,
 }
 
 enum Failure {
@@ -113,19 +123,7 @@ fn for_each_peer<T: Send>(
     ids: Option<&BTreeSet<u64>>,
     work: impl Fn(&Member) -> T + Sync,
 ) -> Vec<T> {
-    let (peers, work) = (reachable_peers(node, ids), &work);
-    thread::scope(|scope| {
-        let mut started = Vec::new();
-        for peer in &peers {
-            let thread = thread::Builder::new().name(format!("clients-of-{}", peer.id));
-            started.push((peer, thread.spawn_scoped(scope, move || work(peer))));
-        }
-        let results = started.into_iter().map(|(peer, thread)| match thread {
-            Ok(thread) => thread.join().expect("a panic ends the process"),
-            Err(_) => work(peer),
-        });
-        results.collect()
-    })
+    in_parallel("clients-of-peer", &reachable_peers(node, ids), work)
 }
 
 fn reachable_peers(node: &Node, ids: Option<&BTreeSet<u64>>) -> Vec<Member> {
@@ -154,12 +152,14 @@ fn inquire<T: DeserializeOwned>(
 ) -> Result<T, Failure> {
     let link = node.links.get(ServerId(peer.id)).ok_or(Failure::NotSent)?;
     let timeout = TIMEOUT + link.round_trip.lock().estimate().unwrap_or_default() * ROUND_TRIPS;
-    let mut state = link.client_inquiries.lock();
+    let state = Arc::clone(node.client_list.0.lock().entry(ServerId(peer.id)).or_default());
+    let mut state = state.lock();
     let is_listing = matches!(request, ClientsRequest::List { .. });
     if is_listing && state.timed_out_at.is_some_and(|at| at.elapsed() < BACKOFF) {
         return Err(Failure::NotSent);
     }
-    let (inquiry, start) = (Relayed::inquiry(node, peer, Topic::Clients, request), Instant::now());
+    let (inquiry, start) =
+        (Relayed::inquiry(&node.config, peer, Topic::Clients, request), Instant::now());
     let result = dial::inquire(&peer.peer, state.address, &inquiry, node.peers.tls(), timeout);
     state.timed_out_at = (result.is_err() && start.elapsed() >= timeout).then(Instant::now);
     match result {

@@ -12,7 +12,6 @@ use super::cluster::latest_times;
 use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::ext::stats::measurements::{Timed, Timing};
-use crate::node::own_requests;
 use crate::protocol::Route;
 use crate::protocol::commands::CommandId;
 use crate::protocol::introspect::{PeerReport, PeerState, StatusReport, voters_and_quorum};
@@ -151,7 +150,7 @@ impl Builder<'_> {
     /// A ReadIndex request changes nothing, so it can be timed on the spot.
     fn time_read_index(&mut self) {
         let start = Instant::now();
-        let answer = own_requests::catch_up(self.node, Duration::from_millis(EXPLAIN_READ_MS_MAX));
+        let answer = self.node.catch_up(Duration::from_millis(EXPLAIN_READ_MS_MAX));
         let duration_us = start.elapsed().as_micros() as u64;
         let duration_us = matches!(answer, Answer::Done(_)).then_some(duration_us);
         let measure = match duration_us {
@@ -188,7 +187,7 @@ impl Builder<'_> {
         let (own, command) = (self.report.server, self.command);
         self.add(&[own], &[CLIENT], "reply", format!("n{own} replies."));
         let id = CommandId::find(command.as_bytes());
-        let duration_us = id.and_then(|id| self.node.clients.stats().latest_us(id));
+        let duration_us = id.and_then(|id| self.node.stats.requests.latest_us(id));
         let time = Time { participant: own, duration_us, age_ms: None };
         self.measure(&format!("the last {command} on n{own}, from arrival to reply"), vec![time]);
     }

@@ -84,8 +84,9 @@ fn capture(node: &Node) -> Option<Arc<Described>> {
 }
 
 fn capture_store(node: &Node) -> Option<StoreCapture> {
-    let applied = node.applied.try_lock_for(Duration::from_millis(REPORT_STORE_LOCK_MS_MAX))?;
-    Some(StoreCapture::of(&applied.machine))
+    let machine =
+        node.state_machine.try_lock_for(Duration::from_millis(REPORT_STORE_LOCK_MS_MAX))?;
+    Some(StoreCapture::of(&machine))
 }
 
 /// Answers a peer's request, or says why not.

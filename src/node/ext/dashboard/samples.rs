@@ -37,7 +37,7 @@ impl Sampler {
     /// Reads the counters. Only commands that read or write keys count.
     pub fn new(node: &Node) -> Sampler {
         let (mut reads, mut writes, mut request) = (0, 0, Distribution::default());
-        for totals in node.clients.stats().totals() {
+        for totals in node.stats.requests.totals() {
             let rate = match totals.command {
                 Some(command) if command.spec().writes => &mut writes,
                 Some(command) if command.categories().contains(&AclCategory::Read) => &mut reads,

@@ -1,14 +1,26 @@
-//! What the scrubber shares with the log writer and the metrics.
+//! The data directory's disk: keeps it from filling up, and finds damage in its files.
+//!
+//! The [`space`] monitor belongs to the log writer, and runs on that thread. The [`scrubber`] has a
+//! thread of its own.
 
 pub mod scrubber;
 pub(crate) mod space;
 
 use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
+use crate::node::context::{Node, Setup};
+use crate::node::error::ServeError;
+use crate::node::ext::stats::metrics::scrape::Scrape;
 use crate::storage::journal::scrub::Extent;
 
+pub fn start(setup: &Setup) -> Result<Scrub, ServeError> {
+    setup.threads.spawn("scrubber", |node| scrubber::run(node)).map(|()| Scrub::default())
+}
+
+/// What the scrubber shares with the log writer and the metrics.
 #[derive(Debug, Default)]
 pub struct Scrub {
     /// The log writer sets it before it hands out a segment task.
@@ -19,4 +31,18 @@ pub struct Scrub {
     pub findings: AtomicU64,
     pub passes: AtomicU64,
     pub read_bytes: AtomicU64,
+}
+
+pub fn collect_metrics(node: &Node, out: &mut Scrape) {
+    let scrub = &node.disk;
+    let help = "How many of the journal, the snapshot and the metadata are damaged.";
+    out.gauge("scrub_damaged", help, scrub.damaged_parts.load(Relaxed));
+    let help = "How often the scrub has found new damage.";
+    out.counter("scrub_errors", help, scrub.findings.load(Relaxed));
+    out.counter("scrub_passes", "Passes over the data directory.", scrub.passes.load(Relaxed));
+    out.counter(
+        "scrub_read_bytes",
+        "Bytes that the scrub has read.",
+        scrub.read_bytes.load(Relaxed),
+    );
 }

@@ -42,7 +42,7 @@ const PARTS: [fn(&Node) -> Verdict; 3] = [check_metadata, check_journal, check_s
 
 /// The body of the thread.
 pub fn run(node: &Node) {
-    let (stats, mut pass_bytes) = (&node.scrub, 0);
+    let (stats, mut pass_bytes) = (&node.disk, 0);
     let mut damage: [Option<String>; 3] = Default::default();
     loop {
         let rest_s = pass_bytes * SCRUB_REST_FACTOR / SCRUB_BYTES_PER_SECOND;
@@ -107,7 +107,7 @@ fn check_metadata(node: &Node) -> Verdict {
 }
 
 fn check_journal(node: &Node) -> Verdict {
-    let extent = || *node.scrub.extent.lock();
+    let extent = || *node.disk.extent.lock();
     let (Some(before), journal) = (extent(), node.config.data.join(JOURNAL)) else {
         return Verdict::Unknown;
     };
@@ -197,7 +197,7 @@ impl<F: Fn() -> bool> DiskReader for ThrottledFile<'_, F> {
         }
         let length = bytes.len() as u64;
         thread::sleep(Duration::from_micros(length * 1_000_000 / SCRUB_BYTES_PER_SECOND));
-        self.node.scrub.read_bytes.fetch_add(length, Relaxed);
+        self.node.disk.read_bytes.fetch_add(length, Relaxed);
         self.file.read_exact_at(bytes, offset_bytes)
     }
 }

@@ -29,6 +29,7 @@ use crossbeam_channel::Receiver;
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use self::crash::Life;
+pub use self::pause::Pace;
 use self::recall::Recall;
 pub use self::state::FaultState;
 use crate::config::limits::{FAULT_OUTAGE_MS_MAX, TICK_MS};

@@ -1,9 +1,41 @@
-//! FAULT PAUSE. The ticker notices the request, takes the server mutex, and waits here.
+//! FAULT PAUSE and FAULT SLOW, on the ticker's thread.
+//!
+//! For a pause, the ticker takes the server mutex and waits here, which stops all other threads. In
+//! slow motion the timer keeps its pace, and the server gets only every nth tick.
 
 use std::time::{Duration, Instant};
 
 use super::Faults;
 use crate::config::limits::FAULT_MS_MAX;
+use crate::node::context::Node;
+
+/// Which ticks of the timer reach the server.
+#[derive(Default)]
+pub struct Pace {
+    is_slow: bool,
+    skipped_ticks: u32,
+}
+
+impl Pace {
+    /// Blocks for as long as the server is paused. Returns whether the server gets this tick.
+    pub fn wait_for_tick(&mut self, node: &Node) -> bool {
+        if node.faults.is_paused() {
+            node.faults.hold(|wait| {
+                node.server.update(|server| {
+                    node.dashboard.remember_state(server);
+                    wait();
+                });
+            });
+        }
+        let factor = node.faults.slow_factor();
+        if self.is_slow != (factor > 1) {
+            self.is_slow = factor > 1;
+            node.server.update(|server| server.allow_fast_retries(!self.is_slow));
+        }
+        self.skipped_ticks = (self.skipped_ticks + 1) % factor;
+        self.skipped_ticks == 0
+    }
+}
 
 impl Faults {
     /// Whether a pause has been requested and has not ended.

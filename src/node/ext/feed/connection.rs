@@ -4,8 +4,9 @@
 //! the changes up to that index have been sent, and names the index from which to resume.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use super::change_buffer::{Gone, Page};
+use super::change_buffer::{ChangeBuffer, Gone, Page};
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::store::{Change, Effect, Event};
@@ -20,6 +21,8 @@ const UNSENT_BYTES_MAX: usize = 256 * 1024;
 
 /// A connection's subscription.
 pub struct Feed {
+    /// Set once the subscription has succeeded.
+    buffer: Option<Arc<ChangeBuffer>>,
     prefix: Bytes,
     protocol: Protocol,
     /// The slot after the FEED request. Changes are sent only after that request's reply.
@@ -39,6 +42,7 @@ pub struct Feed {
 impl Feed {
     pub fn new(prefix: Bytes, protocol: Protocol, request_slot: Slot) -> Feed {
         Feed {
+            buffer: None,
             prefix,
             protocol,
             start_slot: Slot(request_slot.0 + 1),
@@ -52,9 +56,32 @@ impl Feed {
 }
 
 impl Connection {
+    /// Whether the driver should call `pull_changes`.
+    pub fn wants_changes(&self) -> bool {
+        self.ext.feed.is_some() && self.is_feed_ready()
+    }
+
+    /// Reads the next page of changes, if there is memory for it.
+    pub fn pull_changes(&mut self) {
+        let Some(buffer) = self.ext.feed.as_ref().and_then(|it| it.buffer.clone()) else { return };
+        let page = buffer.read_if(self.id, |bytes| self.may_grow(bytes));
+        if page.is_err() {
+            log::warn!("closing client {}: it has fallen behind its feed", self.session.peer());
+        }
+        self.push_changes(page);
+        self.release_reservation();
+        self.charge_memory();
+    }
+
+    pub(super) fn read_changes_from(&mut self, buffer: &Arc<ChangeBuffer>) {
+        if let Some(feed) = &mut self.ext.feed {
+            feed.buffer = Some(Arc::clone(buffer));
+        }
+    }
+
     /// The change buffer has something new for this connection.
     pub fn changes_available(&mut self) {
-        if let Some(feed) = &mut self.feed {
+        if let Some(feed) = &mut self.ext.feed {
             feed.has_changes = true;
         }
     }
@@ -63,11 +90,11 @@ impl Connection {
     pub fn is_feed_ready(&self) -> bool {
         let is_ready = |feed: &Feed| {
             (self.phase == Phase::Open || feed.is_half_closed || !feed.held_replies.is_empty())
-                && (feed.has_changes || feed.is_postponed && !self.memory.is_waiting())
+                && (feed.has_changes || feed.is_postponed && !self.ext.memory.is_waiting())
                 && feed.end.is_none()
                 && self.replies.has_reached(feed.start_slot)
         };
-        self.feed.as_ref().is_some_and(is_ready)
+        self.ext.feed.as_ref().is_some_and(is_ready)
             && !self.is_closed()
             && !self.is_suspended()
             && self.unsent_bytes() <= UNSENT_BYTES_MAX
@@ -75,15 +102,15 @@ impl Connection {
 
     /// With its output sent, a postponed feed needs a smaller reservation than it is waiting for.
     pub fn retry_postponed_changes(&mut self) {
-        if let Some(feed) = &mut self.feed {
+        if let Some(feed) = &mut self.ext.feed {
             feed.has_changes |= feed.is_postponed && self.replies.unsent_bytes() == 0;
         }
     }
 
-    /// Takes what the driver has read. A client that has fallen too far behind, or whose server
+    /// Takes a page of changes. A client that has fallen too far behind, or whose server
     /// has, gets an error and is disconnected, so that it never misses a change unknowingly.
     pub fn push_changes(&mut self, page: Result<Page, Gone>) {
-        let Some(feed) = &mut self.feed else { return };
+        let Some(feed) = &mut self.ext.feed else { return };
         let Page { changes, is_caught_up, is_postponed, resume_from, is_progress_due, end } =
             match page {
                 Ok(page) => page,
@@ -119,19 +146,19 @@ impl Connection {
 
     /// Whether the connection is open and has a feed, even one whose last error is still unsent.
     pub fn has_feed(&self) -> bool {
-        self.feed.is_some() && !self.is_closed()
+        self.ext.feed.is_some() && !self.is_closed()
     }
 
     /// Whether only a feed keeps the connection open. The driver no longer reads the socket, and
     /// must notice in another way that the client is gone.
     pub fn outlives_input(&self) -> bool {
         let is_running = |feed: &Feed| feed.is_half_closed && feed.end.is_none();
-        self.feed.as_ref().is_some_and(is_running) && !self.is_closed()
+        self.ext.feed.as_ref().is_some_and(is_running) && !self.is_closed()
     }
 
     /// The input has ended. A feed goes on unless the session has been closed.
     pub fn keep_feed_after_input(&mut self) {
-        if let Some(feed) = &mut self.feed {
+        if let Some(feed) = &mut self.ext.feed {
             feed.is_half_closed = !self.session.is_closed();
         }
     }
@@ -142,7 +169,7 @@ impl Connection {
             Answer::Done(Reply::Integer(index)) => index,
             failure => return self.answer(slot, failure, None),
         };
-        let Some(feed) = &mut self.feed else { return };
+        let Some(feed) = &mut self.ext.feed else { return };
         match &feed.end {
             Some(error) => self.replies.fill(slot, error.clone()),
             None => feed.held_replies.push_back((slot, index.unsigned_abs())),
@@ -152,7 +179,7 @@ impl Connection {
 
     /// Ends a feed that the user has no right to any more.
     pub fn check_feed(&mut self) {
-        let Some(feed) = self.feed.as_ref().filter(|feed| feed.end.is_none()) else { return };
+        let Some(feed) = self.ext.feed.as_ref().filter(|feed| feed.end.is_none()) else { return };
         let checked = match self.session.rights() {
             Some(rights) => rights.check_feed_prefix(&feed.prefix),
             None => Err(InvalidRequest::not_authenticated().into()),
@@ -168,7 +195,7 @@ impl Connection {
 
     /// The error follows all pending replies, so that the client does not take it for one of them.
     fn end_feed_with(&mut self, error: Reply) {
-        let Some(feed) = &mut self.feed else { return };
+        let Some(feed) = &mut self.ext.feed else { return };
         for (slot, _) in feed.held_replies.drain(..) {
             self.replies.fill(slot, error.clone());
         }

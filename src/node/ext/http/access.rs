@@ -75,8 +75,7 @@ impl Credentials {
     /// Has them checked like those of an AUTH, and returns the user's rights.
     pub fn check(&self, node: &Node, caller: Caller) -> Result<Arc<Rights>, Response> {
         let timeout = Duration::from_millis(HTTP_LOGIN_MS_MAX);
-        let login = (&self.user[..], &self.password[..]);
-        match node.clients.own_logins().check(&node.auth, caller.address, login, timeout) {
+        match node.auth.check_login(caller.address, &self.user, &self.password, timeout) {
             Some(LoginVerdict::Accepted { rights, .. }) => Ok(rights),
             Some(LoginVerdict::Wrong { .. }) => {
                 Err(unauthorized("the password is wrong, or the user is off or does not exist"))

@@ -33,7 +33,7 @@ const SIZE_RATIO_MAX: usize = 16;
 
 /// The body of the thread.
 pub fn run(node: &Node, wakeups: &Wakeups) {
-    let budget = node.clients.memory();
+    let budget = &node.memory.budget;
     let (mut sampled_at, mut evicted_at) = (Instant::now(), Instant::now());
     let mut timeout = STALL_TIMEOUT;
     loop {
@@ -54,7 +54,7 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
 }
 
 fn grant_reservations(node: &Node) {
-    let budget = node.clients.memory();
+    let budget = &node.memory.budget;
     // Only as many as wait now: a connection may be back in the queue at once.
     let serve = |next: fn(&MemoryBudget) -> Option<ClientId>,
                  grant: fn(&mut Connection) -> bool| {
@@ -72,7 +72,7 @@ fn grant_reservations(node: &Node) {
 /// Samples all connections, wakes those with an overdue request, and evicts as many as necessary.
 /// Returns whether it evicted any.
 fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
-    let budget = node.clients.memory();
+    let budget = &node.memory.budget;
     let sample = |client: Arc<Client>| {
         let (stall, is_overdue) =
             client.with_connection(|it| (it.observe_stall(now), it.is_overdue(now)));
@@ -96,7 +96,7 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
             continue;
         }
         let timeout = if stall.bytes >= largest_bytes / 2 { timeout } else { STALL_TIMEOUT };
-        if stall.duration >= timeout && is_caused_by_client(node, &client, stall, now) {
+        if stall.duration >= timeout && is_caused_by_client(&client, stall, now) {
             evict(node, &client, stall, now);
             grant_reservations(node);
         }
@@ -112,9 +112,9 @@ fn do_others_need_memory(budget: &MemoryBudget, stall: Stall) -> bool {
 }
 
 /// Checks the socket. On a busy server, a connection also stalls while it waits for its driver.
-fn is_caused_by_client(node: &Node, client: &Client, stall: Stall, now: Instant) -> bool {
+fn is_caused_by_client(client: &Client, stall: Stall, now: Instant) -> bool {
     if stall.has_unread_replies {
-        client.flush(&node.changes, &mut Vec::new(), ClientSocket::send_nonblocking);
+        client.flush(&mut Vec::new(), ClientSocket::send_nonblocking);
         client.wake();
     } else if client.socket.has_input() && !client.with_connection(|it| it.is_blocked_on_keys()) {
         return false;
@@ -124,7 +124,7 @@ fn is_caused_by_client(node: &Node, client: &Client, stall: Stall, now: Instant)
 }
 
 fn evict(node: &Node, client: &Client, stall: Stall, now: Instant) {
-    let budget = node.clients.memory();
+    let budget = &node.memory.budget;
     budget.count_eviction();
     let cause = match stall.has_unread_replies {
         true => "does not read its replies",

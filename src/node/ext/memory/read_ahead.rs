@@ -58,7 +58,7 @@ impl Client {
             let mut chunk = Vec::new();
             match self.socket.receive_nonblocking(&mut chunk, scratch) {
                 Ok(bytes) => {
-                    self.activity.input_bytes.fetch_add(bytes as u64, Relaxed);
+                    self.stats.input_bytes.fetch_add(bytes as u64, Relaxed);
                     connection.keep_input(chunk, now);
                     Ok(ReadAheadStatus::More)
                 }

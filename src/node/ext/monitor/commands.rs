@@ -1,12 +1,13 @@
 //! MONITOR, and the temporary thread `client-monitor-N` that serves it.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::MonitorQueue;
+use super::{MonitorQueue, Monitors};
 use crate::config::limits::MONITORS_MAX;
 use crate::kv::reply::Reply;
 use crate::node::client::Client;
+use crate::node::client::settings::RuntimeSettings;
 use crate::node::context::Node;
 use crate::node::notifier::{Wakeups, notifier};
 
@@ -19,34 +20,43 @@ pub fn begin(node: &Node, client: &Client) -> Reply {
     let Some(client) = client.filter(|it| !it.with_connection(|it| it.is_monitor())) else {
         return Reply::Ok;
     };
-    let (settings, (notifier, wakeups)) = (Arc::clone(&node.clients.settings), notifier());
-    let Some(queue) = settings.monitors.add(notifier) else {
+    let (notifier, wakeups) = notifier();
+    let Some(queue) = node.monitor.add(notifier) else {
         return Reply::too_big_because(format!(
             "this server already has {MONITORS_MAX} monitors; CLIENT LIST shows them with flags=O"
         ));
     };
-    settings.generation.advance();
+    node.settings.advance_generation();
     client.with_connection(|connection| connection.begin_monitoring(&queue));
-    let end = move |queue: &Arc<MonitorQueue>| {
-        settings.monitors.remove(queue);
-        settings.generation.advance();
+    let monitor = Monitor {
+        queue,
+        monitors: Arc::clone(&node.monitor),
+        settings: Arc::clone(&node.settings),
     };
-    let (own_queue, own_end) = (Arc::clone(&queue), end.clone());
-    let is_started = client.spawn("monitor", move |client| {
-        deliver(client, &own_queue, &wakeups);
-        own_end(&own_queue);
-    });
-    if !is_started {
-        end(&queue);
-        return Reply::busy("the system allows no more threads");
+    match client.spawn("monitor", move |client| deliver(client, &monitor, &wakeups)) {
+        true => Reply::Ok,
+        false => Reply::busy("the system allows no more threads"),
     }
-    Reply::Ok
 }
 
-fn deliver(client: &Client, queue: &Arc<MonitorQueue>, wakeups: &Wakeups) {
+/// Gets lines until it is dropped.
+struct Monitor {
+    queue: Arc<MonitorQueue>,
+    monitors: Arc<Monitors>,
+    settings: Arc<RuntimeSettings>,
+}
+
+impl Drop for Monitor {
+    fn drop(&mut self) {
+        self.monitors.queues.write().retain(|other| !Arc::ptr_eq(other, &self.queue));
+        self.settings.advance_generation();
+    }
+}
+
+fn deliver(client: &Client, monitor: &Monitor, wakeups: &Wakeups) {
     loop {
         wakeups.wait_timeout(CHECK_INTERVAL);
-        match client.with_connection(|connection| connection.take_monitor_lines(queue)) {
+        match client.with_connection(|it| it.take_monitor_lines(&monitor.queue, Instant::now())) {
             Ok(true) => client.wake(),
             Ok(false) => return client.wake(),
             Err(reason) => {

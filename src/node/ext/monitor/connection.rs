@@ -1,8 +1,9 @@
 //! MONITOR on a [`Connection`]: showing its requests to the monitors, and being a monitor.
 
 use std::sync::Arc;
+use std::time::Instant;
 
-use super::{MonitorQueue, excerpt};
+use super::{MonitorQueue, Monitors, excerpt};
 use crate::config::limits::MONITOR_BACKLOG_BYTES_MAX;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
@@ -15,6 +16,7 @@ use crate::protocol::types::request::{ClientRequest, ServerCommand};
 /// A connection's state with regard to MONITOR.
 #[derive(Default)]
 pub struct Monitoring {
+    monitors: Arc<Monitors>,
     /// The server has a monitor.
     pub is_observed: bool,
     /// The arguments of a request that waits for the cluster version.
@@ -23,17 +25,27 @@ pub struct Monitoring {
     queue: Option<Arc<MonitorQueue>>,
 }
 
+impl Monitoring {
+    pub fn new(monitors: &Arc<Monitors>) -> Monitoring {
+        Monitoring { monitors: Arc::clone(monitors), ..Monitoring::default() }
+    }
+
+    pub fn follow_server(&mut self) {
+        self.is_observed = !self.monitors.queues.read().is_empty();
+    }
+}
+
 impl Connection {
     /// Takes the next request from the session, and shows it to the monitors.
     pub fn next_monitored_request(&mut self) -> Option<Incoming> {
-        let mut arguments = self.monitoring.held.take();
+        let mut arguments = self.ext.monitor.held.take();
         let incoming = self.session.next_request(|words| {
             self.replies.meter.observe(words);
             arguments = Some(excerpt(words));
         })?;
         match (&incoming.step, incoming.command, arguments) {
             (Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)), _, arguments) => {
-                self.monitoring.held = arguments;
+                self.ext.monitor.held = arguments;
             }
             // Any word of an invalid or forbidden request may be a misplaced password.
             (Step::Reply(Reply::Error(_)), Some(command), _) if command.spec().name != "AUTH" => {}
@@ -41,13 +53,13 @@ impl Connection {
                 if !command.categories().contains(&AclCategory::Admin) =>
             {
                 if command.spec().name == "RESET" {
-                    self.monitoring.queue = None;
+                    self.ext.monitor.queue = None;
                 }
                 let database = match step {
                     Step::Execute(ClientRequest::Select(selected)) => *selected,
                     _ => self.session.queued_database(),
                 };
-                self.settings.monitors.publish(database, self.session.peer(), &arguments);
+                self.ext.monitor.monitors.publish(database, self.session.peer(), &arguments);
             }
             _ => {}
         }
@@ -55,21 +67,25 @@ impl Connection {
     }
 
     pub fn is_monitor(&self) -> bool {
-        self.monitoring.queue.is_some()
+        self.ext.monitor.queue.is_some()
     }
 
     /// Makes this connection the monitor that `queue` belongs to.
     pub fn begin_monitoring(&mut self, queue: &Arc<MonitorQueue>) {
-        self.monitoring.queue = Some(Arc::clone(queue));
+        self.ext.monitor.queue = Some(Arc::clone(queue));
     }
 
     /// Moves the lines in `queue` behind the pending replies. Returns whether the connection is
     /// still that queue's monitor, or why the caller must close it.
-    pub fn take_monitor_lines(&mut self, queue: &Arc<MonitorQueue>) -> Result<bool, &'static str> {
+    pub fn take_monitor_lines(
+        &mut self,
+        queue: &Arc<MonitorQueue>,
+        now: Instant,
+    ) -> Result<bool, &'static str> {
         // Taken first, so that no line is newer than the rights that are checked.
         let lines = queue.take();
-        self.follow_users();
-        let is_own = self.monitoring.queue.as_ref().is_some_and(|own| Arc::ptr_eq(own, queue));
+        self.follow_users(now);
+        let is_own = self.ext.monitor.queue.as_ref().is_some_and(|own| Arc::ptr_eq(own, queue));
         if !is_own || self.phase != Phase::Open {
             return Ok(false);
         }

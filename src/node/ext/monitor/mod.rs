@@ -23,6 +23,10 @@ use crate::node::notifier::Notifier;
 /// How much of an argument is shown once the earlier ones have used up the limit.
 const LATE_ARGUMENT_BYTES_MAX: usize = 128;
 
+pub fn start() -> Arc<Monitors> {
+    Arc::default()
+}
+
 /// The monitors of one server. Its locks are taken after a connection's, never before.
 #[derive(Default)]
 pub struct Monitors {
@@ -46,10 +50,6 @@ impl Monitors {
             queues.push(Arc::clone(&queue));
             queue
         })
-    }
-
-    pub fn remove(&self, queue: &Arc<MonitorQueue>) {
-        self.queues.write().retain(|other| !Arc::ptr_eq(other, queue));
     }
 
     /// Shows a request to every monitor. `arguments` come from [`excerpt`].

@@ -7,6 +7,8 @@
 //!
 //! This is best effort: the wait is short, and is skipped if there are many connections.
 
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -38,4 +40,22 @@ fn is_busy(client: &Client) -> bool {
     let is_held_up =
         |it: &mut Connection| it.is_closed() || it.is_waiting() || is_in_turn && it.is_publishing();
     (has_input || is_in_turn) && !client.is_polled() && !client.with_connection(is_held_up)
+}
+
+/// Counts a client thread's turns. It is odd between a read and the submission of its requests.
+#[derive(Default)]
+pub struct InputTurns(AtomicU64);
+
+impl InputTurns {
+    pub fn begin(&self) {
+        self.0.fetch_or(1, SeqCst);
+    }
+
+    pub fn end(&self) {
+        self.0.store(self.get().next_multiple_of(2), SeqCst);
+    }
+
+    fn get(&self) -> u64 {
+        self.0.load(SeqCst)
+    }
 }

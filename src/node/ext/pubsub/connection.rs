@@ -12,15 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::PubSubStatus;
-use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::{SubscriptionEdit, SubscriptionUpdate};
 use crate::kv::reply::Reply;
-use crate::kv::request::Proposal;
+use crate::kv::request::{Cost, Proposal};
 use crate::node::client::answer::to_reply;
+use crate::node::client::connection::requests::Turn;
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::client::reply_queue::{PendingReply, Purpose, Response};
-use crate::protocol::topology::Event;
 use crate::protocol::{Protocol, SubscriptionRequest};
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
@@ -53,48 +52,64 @@ struct PendingChange {
 }
 
 impl Connection {
-    /// Makes a new connection subscribe through this server.
-    pub fn with_pubsub(mut self, status: &Arc<PubSubStatus>) -> Connection {
-        self.subscriber.status = Arc::clone(status);
-        self
-    }
-
     // ---- Changes of subscriptions. ----
+
+    /// A request that the session has answered. If it changes subscriptions, the response waits
+    /// until the cluster has recorded that.
+    pub fn respond_or_subscribe(
+        &mut self,
+        response: Response,
+        mut pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
+        let request = self.session.take_subscription_request();
+        let is_optional = request.as_ref().is_some_and(|it| it.is_for_sentinel);
+        let Some(proposal) = request.and_then(|it| self.subscription_write(it)) else {
+            return self.respond(response, pending, turn);
+        };
+        if let Some(refusal) = self.pipeline_refusal().or_else(|| self.session.exclusion_reply()) {
+            self.respond(Response::Reply(refusal), pending, turn);
+            return self.end_subscriptions_silently();
+        }
+        pending.purpose = Purpose::Subscription;
+        let cost = Cost::of(&proposal);
+        self.propose(proposal, cost, pending, turn);
+        self.await_confirmation(response, is_optional);
+    }
 
     /// The write for a change that the session has made, or `None` if it is confirmed at once.
     pub fn subscription_write(&mut self, request: SubscriptionRequest) -> Option<Proposal> {
         let SubscriptionRequest { edit, is_for_sentinel } = request;
-        let is_recordable =
-            self.settings.version.get() >= ClusterVersion::V6 && !self.is_unavailable();
+        let is_recordable = self.settings.version() >= ClusterVersion::V6 && !self.is_unavailable();
         let is_added = matches!(edit, SubscriptionEdit::Add(..));
-        if is_for_sentinel && (self.subscriber.is_provisional || is_added && !is_recordable) {
-            self.subscriber.make_provisional();
+        if is_for_sentinel && (self.ext.pubsub.is_provisional || is_added && !is_recordable) {
+            self.ext.pubsub.make_provisional();
             return None;
         }
-        self.subscriber.number += 1;
-        let (client, number) = (self.id.0, self.subscriber.number);
+        self.ext.pubsub.number += 1;
+        let (client, number) = (self.id.0, self.ext.pubsub.number);
         let update = SubscriptionUpdate::Edit { client, number, edit };
-        Some(update.into_proposal(self.subscriber.status.host))
+        Some(update.into_proposal(self.ext.pubsub.status.host))
     }
 
     /// The last `subscription_write` has taken the last place in the reply queue.
     pub fn await_confirmation(&mut self, confirmation: Response, is_optional: bool) {
-        let (slot, number) = (Slot(self.replies.next_slot().0 - 1), self.subscriber.number);
+        let (slot, number) = (Slot(self.replies.next_slot().0 - 1), self.ext.pubsub.number);
         let confirmation = Some(confirmation);
         let pending = PendingChange { slot, number, confirmation, is_answered: false, is_optional };
-        self.subscriber.pending.push_back(pending);
+        self.ext.pubsub.pending.push_back(pending);
     }
 
     /// Takes the gateway's answer to a change of subscriptions.
     pub fn complete_subscription(&mut self, slot: Slot, answer: Answer) {
-        let at = self.subscriber.pending.binary_search_by_key(&slot, |it| it.slot);
+        let at = self.ext.pubsub.pending.binary_search_by_key(&slot, |it| it.slot);
         let at = at.expect("a request is answered only once");
-        let pending = &mut self.subscriber.pending[at];
+        let pending = &mut self.ext.pubsub.pending[at];
         pending.is_answered = true;
         let is_done = matches!(answer, Answer::Done(Reply::Ok));
         if let Some(confirmation) = pending.confirmation.take_if(|_| !is_done) {
             if pending.is_optional && !matches!(answer, Answer::Done(_)) {
-                self.subscriber.make_provisional();
+                self.ext.pubsub.make_provisional();
                 self.replies.respond(slot, confirmation);
             } else {
                 // Libraries resubscribe after a disconnection, but give up after an error.
@@ -104,19 +119,19 @@ impl Connection {
                 self.end_subscriptions_silently();
             }
         }
-        self.subscriber.drop_settled();
+        self.ext.pubsub.drop_settled();
     }
 
     /// The change with this number has been applied. Returns `false` if the connection has given up
     /// on it, in which case the caller must have its subscriptions removed.
-    pub fn confirm(&mut self, number: u64) -> bool {
-        let (is_closed, pending) = (self.is_closed(), &mut self.subscriber.pending);
+    pub fn confirm_subscription(&mut self, number: u64) -> bool {
+        let (is_closed, pending) = (self.is_closed(), &mut self.ext.pubsub.pending);
         let at = pending.binary_search_by_key(&number, |it| it.number).ok().filter(|_| !is_closed);
         let Some(pending) = at.map(|at| &mut pending[at]) else { return false };
         let Some(confirmation) = pending.confirmation.take() else { return false };
-        self.subscriber.confirmed = Some(pending.slot);
+        self.ext.pubsub.confirmed = Some(pending.slot);
         self.replies.respond(pending.slot, confirmation);
-        self.subscriber.drop_settled();
+        self.ext.pubsub.drop_settled();
         true
     }
 
@@ -132,7 +147,7 @@ impl Connection {
     }
 
     pub fn end_subscriptions_silently(&mut self) {
-        self.subscriber.has_ended = true;
+        self.ext.pubsub.has_ended = true;
         if self.phase == Phase::Open {
             self.phase = Phase::Draining { then_linger: false };
         }
@@ -141,8 +156,8 @@ impl Connection {
     // ---- Messages. ----
 
     /// Queues a published message, ahead of the replies that are pending. Returns whether it did.
-    pub fn push(&mut self, message: &Reply) -> bool {
-        let Subscriber { confirmed, is_provisional, has_ended, .. } = self.subscriber;
+    pub fn push_message(&mut self, message: &Reply) -> bool {
+        let Subscriber { confirmed, is_provisional, has_ended, .. } = self.ext.pubsub;
         // After QUIT, messages may still precede the last replies.
         let is_listening = self.phase == Phase::Open || !self.replies.is_answered();
         // A provisional subscriber may have unsubscribed without the cluster's knowledge.
@@ -154,42 +169,12 @@ impl Connection {
         true
     }
 
-    /// Whether the client has left too much unread. While the memory budget is exceeded, it may
-    /// keep only `share_bytes`.
-    pub fn is_too_slow_for_messages(&self, share_bytes: usize) -> bool {
-        let budget = self.replies.budget();
-        let is_exceeded = budget.used_bytes() > budget.limit_bytes();
-        let bytes_max = if is_exceeded { share_bytes } else { budget.limit_bytes() };
-        self.replies.backlog_bytes() > bytes_max.min(SUBSCRIBER_BACKLOG_BYTES_MAX)
-    }
-
-    /// Queues the events of Sentinel that the client has subscribed to, behind the pending replies.
-    /// Returns whether there were any, in which case the caller must wake the driver.
-    pub fn deliver(&mut self, events: &[Event]) -> bool {
-        let mut is_subscribed = false;
-        for Event { channel, message } in events {
-            let pushes = self.session.sentinel_pushes(channel.as_bytes(), message.as_bytes());
-            let Some((pushes, protocol)) = pushes.filter(|_| self.phase == Phase::Open) else {
-                continue;
-            };
-            if self.is_too_slow_for_messages(usize::MAX) {
-                self.protocol_error = Some("it does not read the messages of its channels".into());
-                self.abort();
-                return true;
-            }
-            let bytes = pushes.iter().map(Reply::heap_bytes).sum();
-            self.replies.push(PendingReply::new(protocol, bytes, Some(Response::Pushes(pushes))));
-            is_subscribed = true;
-        }
-        is_subscribed
-    }
-
     // ---- Queries. ----
 
     /// Takes the answer to PUBSUB. Some Cluster clients add up the counts of all nodes, and others
     /// ask only the masters. Both get the right total only if the master alone reports it.
     pub fn complete_counts(&mut self, slot: Slot, mut answer: Answer) {
-        if self.subscriber.status.is_cluster_replica.load(Relaxed) {
+        if self.ext.pubsub.status.is_cluster_replica.load(Relaxed) {
             match &mut answer {
                 Answer::Done(reply) => clear_counts(reply),
                 Answer::Deferred(_) => self.replies.set_purpose(slot, Purpose::SubscriberCounts),
@@ -213,21 +198,21 @@ impl Connection {
 
     /// Whether the cluster has ever recorded a change of its subscriptions.
     pub fn has_subscribed(&self) -> bool {
-        self.subscriber.confirmed.is_some()
+        self.ext.pubsub.confirmed.is_some()
     }
 
     /// Whether it has a pattern that the cluster has not recorded.
     pub fn is_provisional(&self) -> bool {
-        self.subscriber.is_provisional
+        self.ext.pubsub.is_provisional
     }
 
     /// Whether the last call to `advance` has parsed a PUBLISH or a PUBSUB.
     pub fn is_publishing(&self) -> bool {
-        self.subscriber.is_publishing
+        self.ext.pubsub.is_publishing
     }
 
     pub fn is_unavailable(&self) -> bool {
-        self.subscriber.status.is_unavailable.load(Relaxed)
+        self.ext.pubsub.status.is_unavailable.load(Relaxed)
     }
 
     fn is_subscribed_in_resp(&self) -> bool {
@@ -245,6 +230,10 @@ fn clear_counts(reply: &mut Reply) {
 }
 
 impl Subscriber {
+    pub fn new(status: &Arc<PubSubStatus>) -> Subscriber {
+        Subscriber { status: Arc::clone(status), ..Subscriber::default() }
+    }
+
     /// Whether a change lacks its confirmation or the gateway's answer.
     pub fn has_pending(&self) -> bool {
         !self.pending.is_empty()

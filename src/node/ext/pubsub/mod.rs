@@ -19,19 +19,60 @@ pub mod reporter;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::time::Duration;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64};
 
 use parking_lot::Mutex;
 
 pub use self::index::SubscriberIndex;
-use crate::config::limits::{
-    CLOSED_SUBSCRIBERS_PER_ENTRY_MAX, MESSAGE_OVERHEAD_BYTES, UNDELIVERED_BYTES_MAX,
-};
+use crate::config::limits::{MESSAGE_OVERHEAD_BYTES, UNDELIVERED_BYTES_MAX};
 use crate::kv::StateMachine;
 use crate::kv::store::{Channels, Effect, Event, Host};
-use crate::node::notifier::{Notifier, Wakeups, notifier};
+use crate::node::client::Client;
+use crate::node::context::{Node, Setup};
+use crate::node::notifier::{Notifier, notifier};
+use crate::node::spawner::LazyThread;
+use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
+
+pub fn start(setup: &Setup) -> PubSub {
+    let ((has_items, items), (has_closed, closed)) = (notifier(), notifier());
+    PubSub {
+        status: Arc::new(PubSubStatus { host: setup.host, ..PubSubStatus::default() }),
+        names: Default::default(),
+        delivered: AtomicU64::new(0),
+        disconnected: AtomicU64::new(0),
+        queue: Mutex::default(),
+        closed: Mutex::default(),
+        hosts: Mutex::new(setup.machine.channels().hosts()),
+        notifications: setup.machine.notifications().bits().into(),
+        publisher: setup.threads.lazy("publisher", move |node| publisher::run(node, &items)),
+        has_items,
+        reporter: setup
+            .threads
+            .lazy("subscription-reporter", move |node| reporter::run(node, &closed)),
+        has_closed,
+    }
+}
+
+/// Starts the threads once they have work.
+pub fn tick(node: &Node) {
+    let PubSub { status, queue, closed, hosts, publisher, reporter, .. } = &node.pubsub;
+    let must_disconnect = || match node.health() {
+        Ok(()) => false,
+        Err(Unhealthy::Excluded(_)) => true,
+        Err(_) => !node.tracking.is_idle(),
+    };
+    let has_items = || queue.try_lock().is_some_and(|queue| !queue.items.is_empty());
+    publisher.start_if(|| must_disconnect() || status.has_provisional.load(Relaxed) || has_items());
+    reporter.start_if(|| !hosts.lock().is_empty() || !closed.lock().is_empty());
+}
+
+pub fn connection_closed(node: &Node, client: &Client) {
+    if client.with_connection(|connection| connection.has_subscribed()) {
+        node.pubsub.report_closed(client.id);
+    }
+}
 
 /// The state that the threads share.
 pub struct PubSub {
@@ -47,8 +88,12 @@ pub struct PubSub {
     closed: Mutex<BTreeSet<u64>>,
     /// The servers with subscriptions in the applied state, and whether each is absent.
     hosts: Mutex<Vec<(Host, bool)>>,
-    publisher: (Notifier, Wakeups),
-    reporter: (Notifier, Wakeups),
+    /// `notify-keyspace-events`, as of the last batch of entries.
+    notifications: AtomicU16,
+    publisher: LazyThread,
+    has_items: Notifier,
+    reporter: LazyThread,
+    has_closed: Notifier,
 }
 
 /// The part that every connection refers to.
@@ -58,6 +103,8 @@ pub struct PubSubStatus {
     pub host: Host,
     /// The server has been without a leader for longer than an election takes.
     pub is_unavailable: AtomicBool,
+    /// There was a live leader at the last tick.
+    pub has_master: AtomicBool,
     /// Cluster mode is on, and another server is the master.
     pub is_cluster_replica: AtomicBool,
     /// A connection may have a pattern that the cluster has not recorded.
@@ -82,41 +129,45 @@ struct Queue {
 }
 
 impl PubSub {
-    pub fn new(host: Host, machine: &StateMachine) -> PubSub {
-        PubSub {
-            status: Arc::new(PubSubStatus { host, ..PubSubStatus::default() }),
-            names: Default::default(),
-            delivered: AtomicU64::new(0),
-            disconnected: AtomicU64::new(0),
-            queue: Mutex::default(),
-            closed: Mutex::default(),
-            hosts: Mutex::new(machine.channels().hosts()),
-            publisher: notifier(),
-            reporter: notifier(),
+    /// Call it before the next batch can start.
+    pub fn batch_applied(
+        &self,
+        machine: &StateMachine,
+        events: &mut Vec<Event>,
+        restored_at: Option<u64>,
+    ) {
+        self.notifications.store(machine.notifications().bits(), Relaxed);
+        if restored_at.is_some() || events.iter().any(Event::is_message) {
+            self.append(events, machine.channels(), restored_at);
         }
     }
 
     /// Moves the messages and the changes of subscriptions from `events` to the queue. `channels`
-    /// is the table after the events. Call it before the next batch can start.
-    pub fn append(&self, events: &mut Vec<Event>, channels: &Channels, restored_at: Option<u64>) {
-        let is_change = |event: &Event| matches!(event.effect, Effect::Subscriptions(_));
-        let is_unchanged = restored_at.is_none() && !events.iter().any(is_change);
-        if is_unchanged && channels.clients(self.status.host).next().is_none() {
-            return events.retain(|event| !event.is_message()); // nobody here subscribes
+    /// is the table after the events.
+    fn append(&self, events: &mut Vec<Event>, channels: &Channels, restored_at: Option<u64>) {
+        let host_of = |event: &Event| match &event.effect {
+            Effect::Subscriptions(change) => Some(change.host),
+            _ => None,
+        };
+        if restored_at.is_some() || events.iter().any(|event| host_of(event).is_some()) {
+            *self.hosts.lock() = channels.hosts();
+        }
+        let own = self.status.host;
+        let concerns_a_subscriber = channels.clients(own).next().is_some()
+            || events.iter().any(|event| host_of(event) == Some(own))
+            || restored_at.is_some() && self.publisher.is_started();
+        if !concerns_a_subscriber {
+            return events.retain(|event| !event.is_message());
         }
         let mut queue = self.queue.lock();
-        let (mut restore, mut has_changed) = (restored_at, restored_at.is_some());
+        let mut restore = restored_at;
         // A batch is admitted whole, so that one large entry does not overflow the queue.
         let is_full = queue.bytes > UNDELIVERED_BYTES_MAX;
         for event in events.extract_if(.., |event| event.is_message()) {
             queue.items.extend(restore.take_if(|at| *at < event.index).map(|_| Item::Restored));
             match &event.effect {
-                Effect::Subscriptions(change) => {
-                    has_changed = true;
-                    if change.host == self.status.host {
-                        queue.items.push(Item::Event(event));
-                    }
-                }
+                Effect::Subscriptions(change) if change.host != own => {}
+                Effect::Subscriptions(_) => queue.items.push(Item::Event(event)),
                 _ if is_full => queue.push_gap(event),
                 _ => {
                     queue.bytes += MESSAGE_OVERHEAD_BYTES + event.bytes();
@@ -126,44 +177,22 @@ impl PubSub {
         }
         queue.items.extend(restore.map(|_| Item::Restored));
         if restored_at.is_some() {
-            let mut clients: Vec<u64> = channels.clients(self.status.host).collect();
+            let mut clients: Vec<u64> = channels.clients(own).collect();
             clients.dedup();
             queue.items.push(Item::Recorded(clients));
         }
         let has_items = !queue.items.is_empty();
         drop(queue);
         if has_items {
-            self.publisher.0.notify();
+            self.publisher.start();
+            self.has_items.notify();
         }
-        if has_changed {
-            *self.hosts.lock() = channels.hosts();
-        }
-    }
-
-    /// Takes all items, after waiting for some for at most `timeout`.
-    pub fn take_items(&self, timeout: Duration) -> Vec<Item> {
-        self.publisher.1.wait_timeout(timeout);
-        std::mem::take(&mut *self.queue.lock()).items
     }
 
     /// Has the subscriptions of this connection removed from the replicated table.
     pub fn report_closed(&self, client: ClientId) {
         self.closed.lock().insert(client.0);
-        self.reporter.0.notify();
-    }
-
-    /// Takes as many closed connections as one entry reports, after waiting for at most `timeout`.
-    pub fn take_closed(&self, timeout: Duration) -> Vec<u64> {
-        if self.closed.lock().is_empty() {
-            self.reporter.1.wait_timeout(timeout);
-        }
-        let mut closed = self.closed.lock();
-        std::iter::from_fn(|| closed.pop_first()).take(CLOSED_SUBSCRIBERS_PER_ENTRY_MAX).collect()
-    }
-
-    /// The servers with subscriptions in the applied state, and whether each is absent.
-    pub fn hosts(&self) -> Vec<(Host, bool)> {
-        self.hosts.lock().clone()
+        self.has_closed.notify();
     }
 }
 

@@ -23,6 +23,7 @@ use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::context::Node;
 use crate::node::ext::blocking;
 use crate::node::ext::tracking::Invalidator;
+use crate::node::notifier::Wakeups;
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 
@@ -38,7 +39,7 @@ const ROUND_BYTES_MAX: usize = 256 * 1024;
 const ROUND_DELIVERIES_MAX: usize = 256 * 1024;
 
 /// The state of the thread.
-pub struct Publisher<'a> {
+struct Publisher<'a> {
     node: &'a Node,
     index: SubscriberIndex,
     round: Round,
@@ -75,30 +76,28 @@ impl Round {
     }
 }
 
-impl<'a> Publisher<'a> {
-    pub fn new(node: &'a Node) -> Publisher<'a> {
-        let (index, round, write_buffer) = Default::default();
-        let now = Instant::now();
-        Publisher { node, index, round, write_buffer, checked_at: now, leaderless_at: now }
-    }
-
-    /// The body of the thread.
-    pub fn run(mut self) {
-        let pubsub = &self.node.pubsub;
-        loop {
-            for item in pubsub.take_items(CHECK_INTERVAL) {
-                self.take(item);
-                if self.round.bytes >= ROUND_BYTES_MAX || self.round.count >= ROUND_DELIVERIES_MAX {
-                    self.finish_round();
-                }
-            }
-            self.finish_round();
-            if self.checked_at.elapsed() >= CHECK_INTERVAL {
-                self.check_health();
+pub fn run(node: &Node, wakeups: &Wakeups) {
+    let ((index, round, write_buffer), now) = (Default::default(), Instant::now());
+    let mut publisher =
+        Publisher { node, index, round, write_buffer, checked_at: now, leaderless_at: now };
+    loop {
+        wakeups.wait_timeout(CHECK_INTERVAL);
+        let items = mem::take(&mut *node.pubsub.queue.lock()).items;
+        for item in items {
+            publisher.take(item);
+            let Round { bytes, count, .. } = publisher.round;
+            if bytes >= ROUND_BYTES_MAX || count >= ROUND_DELIVERIES_MAX {
+                publisher.finish_round();
             }
         }
+        publisher.finish_round();
+        if publisher.checked_at.elapsed() >= CHECK_INTERVAL {
+            publisher.check_health();
+        }
     }
+}
 
+impl Publisher<'_> {
     fn take(&mut self, item: Item) {
         match item {
             Item::Event(Event { key, effect, .. }) => match effect {
@@ -166,22 +165,22 @@ impl<'a> Publisher<'a> {
         let (clients, pubsub) = (&self.node.clients, &self.node.pubsub);
         iter::zip(&pubsub.names, self.index.counts())
             .for_each(|(it, n)| it.store(n as u64, Relaxed));
-        let share_bytes = clients.memory_share_bytes();
+        let share_bytes = self.node.memory.share_bytes(&self.node.clients);
         for (id, deliveries) in deliveries {
             let client = clients.get(id);
             let (mut messages, mut is_abandoned) = (0, false);
             let mut deliver = |connection: &mut Connection| {
                 connection.meter().set_time(Instant::now());
                 let is_too_slow =
-                    !pushes.is_empty() && connection.is_too_slow_for_messages(share_bytes);
+                    !pushes.is_empty() && connection.replies.is_too_slow_for_messages(share_bytes);
                 for delivery in &deliveries {
                     match *delivery {
                         _ if is_too_slow => is_abandoned = true,
                         Delivery::Message(at) => {
-                            messages += u64::from(connection.push(&pushes[at]))
+                            messages += u64::from(connection.push_message(&pushes[at]))
                         }
                         Delivery::Confirmation(number) => {
-                            is_abandoned |= !connection.confirm(number)
+                            is_abandoned |= !connection.confirm_subscription(number)
                         }
                     }
                 }
@@ -205,7 +204,7 @@ impl<'a> Publisher<'a> {
     fn send(&mut self, client: &Client) {
         loop {
             let buffer = &mut self.write_buffer;
-            let flushed = client.flush(&self.node.changes, buffer, ClientSocket::send_nonblocking);
+            let flushed = client.flush(buffer, ClientSocket::send_nonblocking);
             let (has_output, is_waiting) =
                 client.with_connection(|it| (it.has_output(), it.is_waiting()));
             match flushed {
@@ -255,8 +254,8 @@ impl<'a> Publisher<'a> {
     fn check_health(&mut self) {
         let (node, status) = (self.node, &self.node.pubsub.status);
         self.checked_at = Instant::now();
-        let health = node.changes.health();
-        let has_master = node.master_watch.lock().has_live_master();
+        let health = node.health();
+        let has_master = status.has_master.load(Relaxed);
         if let Err(trouble) = health {
             self.end_tracking(&trouble.to_string());
             self.end(self.clients_where(Connection::is_subscribed), &trouble.to_string());
@@ -265,7 +264,7 @@ impl<'a> Publisher<'a> {
         if let Err(removal @ Unhealthy::Excluded(_)) = health {
             self.end(self.clients_where(Connection::awaits_messages), &removal.to_string());
         }
-        if health.is_err() || !has_master || node.clients.version().get() < ClusterVersion::V6 {
+        if health.is_err() || !has_master || node.settings.version() < ClusterVersion::V6 {
             self.leaderless_at = self.checked_at;
         } else if self.leaderless_at.elapsed() >= SETTLING_TIME
             && status.has_provisional.swap(false, Relaxed)
@@ -280,7 +279,7 @@ impl<'a> Publisher<'a> {
         let mut invalidator = Invalidator::new(self.node);
         invalidator.invalidate_all();
         invalidator.into_receivers().iter().for_each(|client| self.send(client));
-        self.end(self.clients_where(|it| it.tracking().is_some()), reason);
+        self.end(self.clients_where(|it| it.tracking_options().is_some()), reason);
     }
 
     fn clients_where(&self, holds: fn(&Connection) -> bool) -> BTreeSet<ClientId> {

@@ -13,11 +13,12 @@
 use std::thread;
 use std::time::Duration;
 
+use crate::config::limits::CLOSED_SUBSCRIBERS_PER_ENTRY_MAX;
 use crate::kv::commands::SubscriptionUpdate;
 use crate::kv::reply::Reply;
 use crate::kv::store::Host;
 use crate::node::context::Node;
-use crate::node::own_requests;
+use crate::node::notifier::Wakeups;
 use crate::raft::types::ServerId;
 use crate::server::Contact;
 use crate::server::gateway::ClientId;
@@ -27,20 +28,30 @@ use crate::server::gateway::answer::Answer;
 const INTERVAL: Duration = Duration::from_millis(200);
 
 /// The body of the thread.
-pub fn run(node: &Node) {
+pub fn run(node: &Node, wakeups: &Wakeups) {
     loop {
-        let closed = node.pubsub.take_closed(INTERVAL);
+        let closed = take_closed(node, wakeups);
         let (own, update) = (node.pubsub.status.host, SubscriptionUpdate::Close(closed.clone()));
         if !closed.is_empty() && !propose(node, own, update) {
             closed.into_iter().for_each(|client| node.pubsub.report_closed(ClientId(client)));
             thread::sleep(INTERVAL);
         }
-        for (host, is_absent) in node.pubsub.hosts() {
+        let hosts = node.pubsub.hosts.lock().clone();
+        for (host, is_absent) in hosts {
             if let Some((host, update)) = correction(node, host, is_absent) {
                 propose(node, host, update);
             }
         }
     }
+}
+
+/// Takes as many closed connections as one entry reports, after waiting a while for some.
+fn take_closed(node: &Node, wakeups: &Wakeups) -> Vec<u64> {
+    if node.pubsub.closed.lock().is_empty() {
+        wakeups.wait_timeout(INTERVAL);
+    }
+    let mut closed = node.pubsub.closed.lock();
+    std::iter::from_fn(|| closed.pop_first()).take(CLOSED_SUBSCRIBERS_PER_ENTRY_MAX).collect()
 }
 
 /// What is wrong about a server in the table, as far as this server can tell.
@@ -60,9 +71,9 @@ fn correction(node: &Node, host: Host, is_absent: bool) -> Option<(Host, Subscri
 
 /// Returns whether the update has been applied.
 fn propose(node: &Node, host: Host, update: SubscriptionUpdate) -> bool {
-    if !own_requests::has_leader(node) || node.changes.health().is_err() {
+    if !node.has_leader() || node.health().is_err() {
         return false;
     }
-    let answer = own_requests::write_as_server(node, &update.into_proposal(host));
+    let answer = node.write_as_server(&update.into_proposal(host));
     matches!(answer, Answer::Done(Reply::Ok))
 }

@@ -14,6 +14,7 @@
 //! ticker cannot get that mutex for many seconds is not *live*.
 
 use std::cmp::Reverse;
+use std::mem;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -21,8 +22,10 @@ use thiserror::Error;
 
 use crate::config::RaftSection;
 use crate::config::limits::TICK_MS;
+use crate::node::context::{Node, Setup};
 use crate::raft::types::Index;
 use crate::raft::{Raft, RoleName};
+use crate::server::divergence::StateHash;
 use crate::server::{Exclusion, Server};
 
 /// The least time for which a ready server may be without a leader, or behind it.
@@ -34,6 +37,38 @@ const LIVENESS_TIMEOUT_MS: u64 = 10_000;
 /// After the whole process was paused, a probe may run before the ticker does. It waits this long
 /// for a tick before it concludes that there is none.
 const TICK_WAIT: Duration = Duration::from_millis(500);
+
+/// The state machine counts as idle after this many ticks without an entry.
+const IDLE_TICKS: u32 = 25;
+
+pub fn start(setup: &Setup) -> Readiness {
+    Readiness::new(&setup.config.raft)
+}
+
+pub fn tick(node: &Node, has_ticked: bool) {
+    if !has_ticked {
+        return node.readiness.skip_tick(Instant::now());
+    }
+    let seen = node.server.read(Observation::of);
+    let keeps_pace = node.readiness.tick(&seen, Instant::now());
+    node.server.take(|server| server.set_keeps_pace(keeps_pace));
+    announce_state_if_idle(node, seen.applied);
+}
+
+/// Shows the peers where the state machine has stopped. The regular hashes cover only the first
+/// entry of each period, so a peer that is stuck at a later one would not know that it is behind.
+fn announce_state_if_idle(node: &Node, applied: Index) {
+    let (idle_at, ticks) = &mut *node.readiness.idle.lock();
+    *ticks = if mem::replace(idle_at, applied) == applied { ticks.saturating_add(1) } else { 0 };
+    if *ticks != IDLE_TICKS || node.server.read(Server::last_hashed_index) >= applied {
+        return;
+    }
+    // The ticker never waits for the applier.
+    let Some(machine) = node.state_machine.try_lock() else { return *ticks = 0 };
+    let (index, hash) = (Index(machine.applied_index()), machine.state_hash());
+    drop(machine);
+    node.server.update(|server| server.announce_state(StateHash { index, hash }));
+}
 
 /// Why a server is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -166,6 +201,8 @@ pub struct Readiness {
     state: Mutex<State>,
     ticked: Condvar,
     timeout: Duration,
+    /// The last applied entry, and for how many ticks it has been that. Only the ticker locks it.
+    idle: Mutex<(Index, u32)>,
 }
 
 struct State {
@@ -182,7 +219,12 @@ impl Readiness {
         let timeout = Duration::from_millis(READINESS_TIMEOUT_MS_MIN.max(2 * max_ms + min_ms));
         let (tracker, verdict) = (Tracker::default(), Err(Unready::NoLeader));
         let state = State { tracker, verdict, ticked_at: Instant::now(), is_stopping: false };
-        Readiness { state: Mutex::new(state), ticked: Condvar::new(), timeout }
+        Readiness {
+            state: Mutex::new(state),
+            ticked: Condvar::new(),
+            timeout,
+            idle: Mutex::default(),
+        }
     }
 
     /// Call after each tick of the server. Returns whether it keeps pace with the other servers.

@@ -15,7 +15,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::Redelivery;
+use super::SharedLedger;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
@@ -35,7 +35,7 @@ const POPS_PER_EARLY_CHECK: usize = 3;
 #[derive(Default)]
 pub struct Pops {
     /// `None` unless `redeliver_pops` is set.
-    pub redelivery: Option<Arc<Redelivery>>,
+    pub ledger: Option<Arc<SharedLedger>>,
     /// In the order of their slots, so no pop is at a later stage than the one before it.
     pub in_transit: VecDeque<Pop>,
     /// The bytes that the socket has taken while a pop was in transit.
@@ -88,12 +88,6 @@ pub enum Transmission {
 }
 
 impl Connection {
-    /// Makes the cluster hold what this connection pops, if `redelivery` is enabled.
-    pub fn with_redelivery(mut self, redelivery: &Arc<Redelivery>) -> Connection {
-        self.pops.redelivery = redelivery.is_enabled.then(|| Arc::clone(redelivery));
-        self
-    }
-
     /// Call it for a request that pops. Returns what its entry must carry, or its refusal.
     pub fn begin_pop(
         &mut self,
@@ -101,20 +95,23 @@ impl Connection {
         statements: &[Statement],
     ) -> Result<Option<PopHold>, Reply> {
         self.abandon_pop(slot); // an earlier attempt of a blocking pop, which has found nothing
-        let Some(redelivery) = &self.pops.redelivery else { return Ok(None) };
-        let has_version =
-            redelivery.log_had_version || self.settings.version.get() >= ClusterVersion::V7;
+        let Some(ledger) = &self.ext.redelivery.ledger else { return Ok(None) };
+        let has_version = ledger.log_had_version || self.settings.version() >= ClusterVersion::V7;
         if !has_version || self.replies.is_silent(slot) {
             return Ok(None);
         }
-        let hold = redelivery.ledger.lock().begin(self.id, statements).ok_or_else(|| {
+        let hold = ledger.pops.lock().begin(self.id, statements).ok_or_else(|| {
             Reply::error(&format!(
                 "OOM the pops whose replies this server's clients have not read take \
                  {IN_TRANSIT_BYTES_MAX} bytes (redis.redeliver_pops); nothing was executed, send \
                  shorter pipelines"
             ))
         })?;
-        self.pops.in_transit.push_back(Pop { number: hold.number, slot, stage: Stage::Pending });
+        self.ext.redelivery.in_transit.push_back(Pop {
+            number: hold.number,
+            slot,
+            stage: Stage::Pending,
+        });
         Ok(Some(hold))
     }
 
@@ -126,16 +123,18 @@ impl Connection {
     }
 
     fn abandon_pop(&mut self, slot: Slot) {
-        let Pops { redelivery: Some(redelivery), in_transit, .. } = &mut self.pops else { return };
+        let Pops { ledger: Some(ledger), in_transit, .. } = &mut self.ext.redelivery else {
+            return;
+        };
         let position = in_transit.binary_search_by_key(&slot, |pop| pop.slot);
         if let Some(pop) = position.ok().and_then(|at| in_transit.remove(at)) {
-            redelivery.ledger.lock().abandon(pop.number);
+            ledger.pops.lock().abandon(pop.number);
         }
     }
 
     /// The socket has taken `bytes` of the output.
     pub fn observe_pops_sent(&mut self, bytes: usize) {
-        let Pops { in_transit, sent_bytes, .. } = &mut self.pops;
+        let Pops { in_transit, sent_bytes, .. } = &mut self.ext.redelivery;
         *sent_bytes += bytes as u64;
         let unsent = self.replies.unsent_positions();
         let first_pending = in_transit.partition_point(|pop| pop.stage != Stage::Pending);
@@ -154,7 +153,7 @@ impl Connection {
 
     /// The client has sent more input.
     pub fn observe_input_after_pops(&mut self) {
-        let Pops { in_transit, followed_by_input, .. } = &mut self.pops;
+        let Pops { in_transit, followed_by_input, .. } = &mut self.ext.redelivery;
         let encoded = in_transit.partition_point(|pop| self.replies.has_encoded(pop.slot));
         *followed_by_input = encoded.checked_sub(1).map(|last| in_transit[last].slot);
     }
@@ -163,29 +162,33 @@ impl Connection {
     pub fn observe_socket_error(&mut self, kind: ErrorKind) {
         let is_close = kind == ErrorKind::ConnectionReset && !self.is_closed();
         let error = if is_close { SocketError::ClosedByReset } else { SocketError::Failed };
-        self.pops.socket_error.get_or_insert(error);
+        self.ext.redelivery.socket_error.get_or_insert(error);
     }
 
     pub fn has_pops_in_transit(&self) -> bool {
-        !self.pops.in_transit.is_empty()
+        !self.ext.redelivery.in_transit.is_empty()
     }
 
     /// Whether enough pops lack only their TCP acknowledgement. The settler checks the others.
     pub fn is_pop_check_due(&self) -> bool {
         let now = self.replies.meter.now();
-        let is_early = self.pops.checked_at.is_some_and(|at| now < at + CHECK_INTERVAL);
-        let needed = self.pops.in_transit.get(if is_early { POPS_PER_EARLY_CHECK - 1 } else { 0 });
-        needed.is_some_and(|pop| pop.is_sent() && Some(pop.slot) <= self.pops.followed_by_input)
+        let is_early = self.ext.redelivery.checked_at.is_some_and(|at| now < at + CHECK_INTERVAL);
+        let needed =
+            self.ext.redelivery.in_transit.get(if is_early { POPS_PER_EARLY_CHECK - 1 } else { 0 });
+        needed.is_some_and(|pop| {
+            pop.is_sent() && Some(pop.slot) <= self.ext.redelivery.followed_by_input
+        })
     }
 
     /// The number of bytes sent, if a pop waits for its acknowledgement.
     pub fn sent_bytes_to_check(&self) -> Option<u64> {
-        let oldest = self.pops.in_transit.get(self.pops.acknowledged_count())?;
-        oldest.is_sent().then_some(self.pops.sent_bytes)
+        let oldest =
+            self.ext.redelivery.in_transit.get(self.ext.redelivery.acknowledged_count())?;
+        oldest.is_sent().then_some(self.ext.redelivery.sent_bytes)
     }
 
     pub fn observe_transmission(&mut self, transmission: Transmission, now: Instant) {
-        let pops = &mut self.pops;
+        let pops = &mut self.ext.redelivery;
         pops.checked_at = Some(now);
         let acknowledged_bytes = match transmission {
             Transmission::Acknowledged(bytes) => bytes,
@@ -205,15 +208,15 @@ impl Connection {
         }
         let unchanged = pops.progress.filter(|(bytes, _)| *bytes >= acknowledged_bytes);
         pops.is_stalled = unchanged.is_some_and(|(_, since)| now >= since + STALL_MIN);
-        self.pops.progress =
+        self.ext.redelivery.progress =
             self.sent_bytes_to_check().map(|_| unchanged.unwrap_or((acknowledged_bytes, now)));
     }
 
     /// Reports the pops that count as received. Silence counts for those that were acknowledged
     /// before `silent_since`.
     pub fn report_received_pops(&mut self, silent_since: Option<Instant>) {
-        let pops = &mut self.pops;
-        let Some(redelivery) = &pops.redelivery else { return };
+        let pops = &mut self.ext.redelivery;
+        let Some(ledger) = &pops.ledger else { return };
         let is_received = |pop: &mut Pop| {
             let Stage::Acknowledged(at) = pop.stage else { return false };
             Some(pop.slot) <= pops.followed_by_input
@@ -221,7 +224,7 @@ impl Connection {
                 || Some(at) <= silent_since
         };
         while let Some(pop) = pops.in_transit.pop_front_if(is_received) {
-            redelivery.ledger.lock().mark_received(pop.number);
+            ledger.pops.lock().mark_received(pop.number);
         }
         pops.in_transit.shrink_to(4 * (pops.in_transit.len() + 1));
     }
@@ -229,7 +232,7 @@ impl Connection {
     /// The driver is done with the connection. Unless the server `is_serving`, the client has
     /// probably closed it after an error, and may have dropped its last job.
     pub fn close_pops(&mut self, is_serving: bool, now: Instant) {
-        let pops = &mut self.pops;
+        let pops = &mut self.ext.redelivery;
         pops.closed_at = Some(now);
         let may_be_received =
             |pop: &Pop| pop.is_sent() && (is_serving || Some(pop.slot) <= pops.followed_by_input);
@@ -239,18 +242,31 @@ impl Connection {
 
     /// Whether [`close_pops`](Self::close_pops) has been called.
     pub fn are_pops_closed(&self) -> bool {
-        self.pops.closed_at.is_some()
+        self.ext.redelivery.closed_at.is_some()
     }
 
     /// Stops waiting for the acknowledgements on a connection that was closed long ago.
     pub fn abandon_overdue_pops(&mut self, now: Instant) {
-        if self.pops.closed_at.is_some_and(|at| now > at + Duration::from_millis(HELD_MS_MAX)) {
-            self.pops.abandon_from(0);
+        if self
+            .ext
+            .redelivery
+            .closed_at
+            .is_some_and(|at| now > at + Duration::from_millis(HELD_MS_MAX))
+        {
+            self.ext.redelivery.abandon_from(0);
         }
     }
 }
 
 impl Pops {
+    pub fn new(ledger: Option<Arc<SharedLedger>>) -> Pops {
+        Pops { ledger, ..Pops::default() }
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.ledger.is_some()
+    }
+
     /// Whether a connection that has ended has lost what was not seen to be acknowledged.
     fn has_lost_output(&self) -> bool {
         self.socket_error.is_some_and(|error| error == SocketError::Failed || self.is_stalled)
@@ -261,8 +277,8 @@ impl Pops {
     }
 
     fn abandon_from(&mut self, first: usize) {
-        let Some(redelivery) = &self.redelivery else { return };
-        let mut ledger = redelivery.ledger.lock();
+        let Some(ledger) = &self.ledger else { return };
+        let mut ledger = ledger.pops.lock();
         self.in_transit.drain(first..).for_each(|pop| ledger.abandon(pop.number));
     }
 }

@@ -1,27 +1,69 @@
-//! What the connections and the pop settler share for `redeliver_pops`.
+//! `redis.redeliver_pops`: a popped element returns to its key unless its client has received it.
+//!
+//! The store holds each popped element until this server confirms or returns it, by the rules in
+//! [`server::redelivery`](crate::server::redelivery).
+//!
+//! | file | contents |
+//! |---|---|
+//! | [`connection`] | follows the reply to each pop, and decides when it counts as received |
+//! | [`receipts`] | asks the socket what TCP has acknowledged |
+//! | [`settler`] | the thread that proposes confirmations and returns |
 
 pub(crate) mod connection;
 pub(crate) mod receipts;
 pub mod settler;
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
+use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
-use crate::server::Server;
+use crate::kv::store::Host;
+use crate::node::context::{Node, Setup};
+use crate::node::ext::stats::metrics::scrape::Scrape;
+use crate::node::spawner::LazyThread;
 use crate::server::redelivery::PopLedger;
 use crate::transport::send_queue::SendQueues;
 
-/// The default has `redeliver_pops` off.
-#[derive(Default)]
+pub fn start(setup: &Setup) -> Redelivery {
+    let is_enabled = setup.config.redis.redeliver_pops;
+    let send_queues = is_enabled.then(SendQueues::open).transpose().inspect_err(|error| {
+        log::warn!(
+            "redis.redeliver_pops cannot see TCP acknowledgements on this system, so a reply \
+             that is lost in the network may count as received: {error}"
+        );
+    });
+    let log_had_version = setup.server.read(|it| it.log_has_version(ClusterVersion::V7));
+    Redelivery {
+        is_enabled,
+        host: setup.host,
+        ledger: Arc::new(SharedLedger { log_had_version, pops: Mutex::default() }),
+        settler: setup.threads.lazy("pop-settler", |node| settler::run(node)),
+        send_queues: send_queues.ok().flatten().unwrap_or_default(),
+        held_elements: AtomicU64::new(0),
+        returned_elements: AtomicU64::new(0),
+        dropped_elements: AtomicU64::new(0),
+    }
+}
+
+/// The ticker never waits for the applier. A batch that keeps the lock for long checks for itself.
+pub fn tick(node: &Node) {
+    if !node.redelivery.settler.is_started()
+        && let Some(machine) = node.state_machine.try_lock()
+    {
+        node.redelivery.start_settler_if_needed(&machine);
+    }
+}
+
 pub struct Redelivery {
     /// The setting. Without it, a server still returns the pops of other servers and incarnations.
     pub is_enabled: bool,
-    /// The recovered log allows held pops, even before the server has applied it.
-    pub log_had_version: bool,
-    /// No other lock is taken while this one is held.
-    pub(crate) ledger: Mutex<PopLedger>,
+    host: Host,
+    ledger: Arc<SharedLedger>,
+    settler: LazyThread,
     pub(crate) send_queues: SendQueues,
     /// The elements that the cluster held at the settler's last check.
     pub held_elements: AtomicU64,
@@ -31,19 +73,30 @@ pub struct Redelivery {
     pub dropped_elements: AtomicU64,
 }
 
+/// What the connections share.
+pub struct SharedLedger {
+    /// The recovered log allows held pops, even before the server has applied it.
+    log_had_version: bool,
+    /// No other lock is taken while this one is held.
+    pops: Mutex<PopLedger>,
+}
+
 impl Redelivery {
-    pub fn new(is_enabled: bool, server: &Server) -> Redelivery {
-        if !is_enabled {
-            return Redelivery::default();
-        }
-        let send_queues = SendQueues::open().unwrap_or_else(|error| {
-            log::warn!(
-                "redis.redeliver_pops cannot see TCP acknowledgements on this system, so a reply \
-                 that is lost in the network may count as received: {error}"
-            );
-            SendQueues::default()
-        });
-        let log_had_version = server.log_has_version(ClusterVersion::V7);
-        Redelivery { is_enabled, log_had_version, send_queues, ..Redelivery::default() }
+    pub fn ledger_if_enabled(&self) -> Option<Arc<SharedLedger>> {
+        self.is_enabled.then(|| Arc::clone(&self.ledger))
     }
+
+    pub fn start_settler_if_needed(&self, machine: &StateMachine) {
+        self.settler.start_if(|| self.is_enabled || !machine.held_pops().is_empty());
+    }
+}
+
+pub fn collect_metrics(node: &Node, out: &mut Scrape) {
+    let redelivery = &node.redelivery;
+    let help = "Popped elements that the cluster holds until their clients have them.";
+    out.gauge("pops_held", help, redelivery.held_elements.load(Relaxed));
+    let help = "Popped elements that this server has returned to their keys.";
+    out.counter("pops_returned", help, redelivery.returned_elements.load(Relaxed));
+    let help = "Popped elements that could not return: their key had expired or changed its type.";
+    out.counter("pops_dropped", help, redelivery.dropped_elements.load(Relaxed));
 }

@@ -7,11 +7,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::receipts;
 use crate::kv::commands::Settlement;
 use crate::kv::reply::Reply;
 use crate::kv::store::HeldPops;
 use crate::node::context::Node;
-use crate::node::own_requests;
 use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
 
@@ -28,19 +28,18 @@ const SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
 
 /// The body of the thread.
 pub fn run(node: &Node) {
-    let redelivery = &node.clients.redelivery;
+    let redelivery = &node.redelivery;
     let mut leader_since = None;
     loop {
         thread::sleep(if redelivery.is_enabled { INTERVAL } else { DISABLED_INTERVAL });
-        leader_since =
-            own_requests::has_leader(node).then(|| leader_since.unwrap_or_else(Instant::now));
+        leader_since = node.has_leader().then(|| leader_since.unwrap_or_else(Instant::now));
         check_clients(node, leader_since);
 
-        let held = node.applied.lock().machine.held_pops();
+        let held = node.state_machine.lock().held_pops();
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
         let context = node.server.read(Server::settlement_context);
-        let settlements = redelivery.ledger.lock().settle(&held, &context);
+        let settlements = redelivery.ledger.pops.lock().settle(&held, &context);
         if leader_since.is_some() {
             settlements.into_iter().for_each(|settlement| propose(node, settlement));
         }
@@ -50,32 +49,32 @@ pub fn run(node: &Node) {
 /// Whether a server that is stopping should wait, because a pop of its clients would otherwise be
 /// delivered again.
 pub fn has_unsettled_pops(node: &Node) -> bool {
-    let is_own = |table: &HeldPops| table.iter().any(|(id, _)| id.host == node.pubsub.status.host);
-    node.clients.redelivery.is_enabled
-        && own_requests::has_leader(node)
-        && node.applied.try_lock().is_none_or(|it| it.machine.held_pops().iter().any(is_own))
+    let is_own = |table: &HeldPops| table.iter().any(|(id, _)| id.host == node.redelivery.host);
+    node.redelivery.is_enabled
+        && node.has_leader()
+        && node.state_machine.try_lock().is_none_or(|it| it.held_pops().iter().any(is_own))
 }
 
 /// Silence counts only while there is a leader. Otherwise the client may be waiting, on another
 /// connection, for a write that is going to fail.
 fn check_clients(node: &Node, leader_since: Option<Instant>) {
-    let is_stopping = node.changes.health() == Err(Unhealthy::Stopping);
+    let is_stopping = node.health() == Err(Unhealthy::Stopping);
     let (now, silence) =
         (Instant::now(), if is_stopping { SILENCE_WHILE_STOPPING } else { SILENCE });
     let silent_since = leader_since.filter(|since| now - *since >= silence).map(|_| now - silence);
-    let clients = node.clients.redelivery.ledger.lock().clients();
+    let clients = node.redelivery.ledger.pops.lock().clients();
     for client in clients.into_iter().filter_map(|id| node.clients.get(id)) {
-        node.clients.check_pops(&client, silent_since, now);
+        receipts::check(node, &client, silent_since, now);
     }
 }
 
 /// After a failure, the next check proposes the settlement again.
 fn propose(node: &Node, settlement: Settlement) {
-    let answer = own_requests::write_as_server(node, &settlement.into_proposal());
+    let answer = node.write_as_server(&settlement.into_proposal());
     let Answer::Done(Reply::List(counts)) = answer else { return };
     let [Reply::Integer(returned), Reply::Integer(dropped)] = counts[..] else { return };
-    node.clients.redelivery.returned_elements.fetch_add(returned.unsigned_abs(), Relaxed);
-    node.clients.redelivery.dropped_elements.fetch_add(dropped.unsigned_abs(), Relaxed);
+    node.redelivery.returned_elements.fetch_add(returned.unsigned_abs(), Relaxed);
+    node.redelivery.dropped_elements.fetch_add(dropped.unsigned_abs(), Relaxed);
     let sample = |topic| node.client_warnings.count(topic, Instant::now());
     if returned > 0
         && let Some(times) = sample("pops are returned")

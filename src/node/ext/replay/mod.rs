@@ -1,4 +1,82 @@
-//! What it takes to apply the log again after a restart.
+//! The replay of the log after a restart: keeps it short ([`time`]), and finds out which entry
+//! kills the server during it ([`watch`]).
 
 pub mod time;
 pub mod watch;
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
+
+use parking_lot::{Mutex, MutexGuard};
+
+use self::time::ReplayTime;
+use self::watch::ReplayWatch;
+use crate::kv::StateMachine;
+use crate::node::context::{Node, Setup};
+use crate::raft::types::Index;
+use crate::server::Server;
+use crate::server::apply::{self, Task};
+
+pub fn start(setup: &Setup) -> Replay {
+    let watch = setup.server.read(|it| ReplayWatch::start(&setup.config.data, it.raft().log()));
+    Replay { time: ReplayTime::default(), watch: Mutex::new(watch), is_replaying: true.into() }
+}
+
+pub struct Replay {
+    time: ReplayTime,
+    watch: Mutex<ReplayWatch>,
+    /// The recovered log has not been applied yet.
+    is_replaying: AtomicBool,
+}
+
+/// Times a batch that may be slow.
+#[derive(Clone, Copy)]
+pub struct BatchTimer {
+    since: Instant,
+    /// If not, only its reads may be slow, which a restart does not repeat.
+    has_slow_entry: bool,
+}
+
+impl Replay {
+    pub fn time_batch(&self, tasks: &[Task]) -> BatchTimer {
+        BatchTimer { has_slow_entry: self.time.start(tasks), since: Instant::now() }
+    }
+
+    /// `None` once the recovered log has been applied.
+    pub fn lock_watch(&self) -> Option<MutexGuard<'_, ReplayWatch>> {
+        self.is_replaying.load(Relaxed).then(|| self.watch.lock())
+    }
+
+    pub fn pause_watch(&self, watch: &mut ReplayWatch, machine: &StateMachine) {
+        self.is_replaying.store(!watch.pause(Index(machine.applied_index())), Relaxed);
+    }
+}
+
+impl BatchTimer {
+    /// Requests a snapshot if the slow entries since the last one have taken too long.
+    pub fn finish(self, node: &Node) {
+        let store_bytes = || node.server.read(Server::store_memory_bytes);
+        if self.has_slow_entry && node.replay.time.add(self.since.elapsed(), store_bytes()) {
+            node.server.update(Server::request_snapshot);
+        }
+    }
+}
+
+/// Records the progress of a replay, and gives the applier a clock for its entries.
+pub struct Observer<'a> {
+    pub watch: Option<&'a mut ReplayWatch>,
+    pub timer: Option<BatchTimer>,
+}
+
+impl apply::Observer for Observer<'_> {
+    fn before(&mut self, _: &mut StateMachine, task: &Task) {
+        if let Some(watch) = &mut self.watch {
+            watch.before(task);
+        }
+    }
+
+    fn now_us(&self) -> u64 {
+        self.timer.map_or(0, |timer| timer.since.elapsed().as_micros() as u64)
+    }
+}

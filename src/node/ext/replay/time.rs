@@ -3,7 +3,7 @@
 //! The size of the log bounds that time only while entries are cheap. A script of a few bytes can
 //! run for a second, so slow entries are timed, and enough of them cause a snapshot.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -20,13 +20,13 @@ const STORE_BYTES_PER_REPLAY_SECOND: u64 = 10 << 20;
 pub struct ReplayTime(Mutex<Duration>);
 
 impl ReplayTime {
-    /// Starts a batch. Returns the time if the batch has an entry that may be slow.
-    pub fn start(&self, tasks: &[Task]) -> Option<Instant> {
+    /// Starts a batch. Returns whether it has an entry that may be slow.
+    pub fn start(&self, tasks: &[Task]) -> bool {
         if tasks.iter().any(|task| matches!(task, Task::Freeze(_) | Task::Restore(_))) {
             *self.0.lock() = Duration::ZERO;
         }
         let may_be_slow = |task: &Task| matches!(task, Task::Apply(_)) && !task.is_short();
-        tasks.iter().any(may_be_slow).then(Instant::now)
+        tasks.iter().any(may_be_slow)
     }
 
     /// Adds the duration of such a batch. Returns whether a snapshot is due. A large store allows
@@ -54,7 +54,7 @@ mod tests {
     fn slow_entries_make_a_snapshot_due_once() {
         let time = ReplayTime::default();
         assert_eq!([(); 3].map(|()| time.add(HALF, 0)), [false, true, false]);
-        assert_eq!(time.start(&[Task::Freeze(SnapshotId::default())]), None);
+        assert!(!time.start(&[Task::Freeze(SnapshotId::default())]));
         assert!(!time.add(HALF, 0), "any snapshot resets the time");
         assert!(!time.add(HALF, 2 * REPLAY_SECONDS_MAX * STORE_BYTES_PER_REPLAY_SECOND));
     }

@@ -7,24 +7,43 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::Sender;
+use parking_lot::Mutex;
 
 use crate::config::limits::TICK_MS;
-use crate::node::context::Node;
-use crate::node::error::{RolledBack, ShutdownReason};
-use crate::node::notifier::Wakeups;
-use crate::raft::types::Index;
-use crate::storage::directory::write_rollback;
+use crate::node::context::{Node, Setup};
+use crate::node::error::{RolledBack, ServeError, ShutdownReason};
+use crate::node::notifier::{Notifier, notifier};
+use crate::raft::types::{EntryId, Index};
+use crate::storage::directory::{CommittedFile, write_rollback};
 
 /// How long a server whose state has diverged waits for a leader to confirm its log.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The body of the thread.
-pub fn run(node: &Node, wakeups: &Wakeups, shutdown: &Sender<ShutdownReason>) {
-    while wakeups.wait() {
-        if let Err(error) = record(node) {
-            return drop(shutdown.send(ShutdownReason::RolledBack(error)));
+pub fn start(setup: &Setup) -> Result<CommitRecord, ServeError> {
+    let (recorder, wakeups) = notifier();
+    setup.threads.spawn("commit-recorder", move |node| {
+        while wakeups.wait() {
+            if let Err(error) = record(node) {
+                return drop(node.server.channels.shutdown.send(ShutdownReason::RolledBack(error)));
+            }
         }
+    })?;
+    let file = Mutex::new(CommittedFile::in_directory(&setup.config.data));
+    Ok(CommitRecord { file, seen: Mutex::default(), recorder })
+}
+
+pub struct CommitRecord {
+    /// What the next start will know to be committed.
+    pub file: Mutex<CommittedFile>,
+    /// At the last tick: the last durable committed entry, and whether the leader lacked entries.
+    seen: Mutex<Option<(EntryId, bool)>>,
+    recorder: Notifier,
+}
+
+pub fn tick(node: &Node) {
+    let state = node.server.read(|it| (it.last_durable_commit(), it.lost_entries().is_some()));
+    if node.rollback.seen.lock().replace(state) != Some(state) {
+        node.rollback.recorder.notify();
     }
 }
 
@@ -49,7 +68,7 @@ pub fn rule_out_rollback(node: &Node, index: Index) -> Result<(), RolledBack> {
 /// Brings the files up to date. Fails if the server must stop.
 pub fn record(node: &Node) -> Result<(), RolledBack> {
     let (entry, lost) = node.server.read(|it| (it.last_durable_commit(), it.lost_entries()));
-    let mut committed = node.committed.lock();
+    let mut committed = node.rollback.file.lock();
     committed.record(entry);
     let Some(evidence) = lost.map(|lost| lost.to_string()) else { return Ok(()) };
     let file = write_rollback(&node.config.data, &evidence).unwrap_or_else(|error| {

@@ -4,7 +4,9 @@
 //! need: which scripts are stored, and how full the store is.
 
 pub(crate) mod cache;
+pub mod connection;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 use std::time::Instant;
@@ -15,6 +17,7 @@ use parking_lot::RwLock;
 use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
+use crate::node::context::Setup;
 use crate::node::logging::sampler::LogSampler;
 use crate::server::gateway::Gateway;
 
@@ -26,12 +29,20 @@ const SMALL_RESERVE_DIVISOR: u64 = 4;
 const RESERVE_BYTES_MIN: u64 = 64 * 1024;
 const SMALL_RESERVE_BYTES: u64 = 1024 * 1024;
 
+pub fn start(setup: &Setup) -> Arc<AppliedScripts> {
+    let table = RwLock::new(setup.machine.scripts().clone());
+    let scripts = AppliedScripts { table, ..AppliedScripts::default() };
+    scripts.observe_store(setup.machine);
+    Arc::new(scripts)
+}
+
 /// The scripts and the size of the store, as of the last batch of entries.
 #[derive(Default)]
 pub struct AppliedScripts {
     table: RwLock<ScriptTable>,
+    pub cache: Arc<cache::Scripts>,
     /// The nominal size of the store minus its memory, to convert a limit on one to the other.
-    pub nominal_excess_bytes: AtomicI64,
+    nominal_excess_bytes: AtomicI64,
     /// The limit on the memory of the store, or 0 before the first tick.
     store_bytes_max: AtomicU64,
     is_disk_full: AtomicBool,
@@ -75,6 +86,12 @@ impl AppliedScripts {
                 log::log!(level, "a script logs: {message}");
             }
         }
+    }
+
+    /// Call after each batch of entries.
+    pub fn observe_store(&self, machine: &StateMachine) {
+        let excess_bytes = machine.nominal_bytes().wrapping_sub(machine.memory_bytes());
+        self.nominal_excess_bytes.store(excess_bytes.cast_signed(), Relaxed);
     }
 
     /// Call at each tick.

@@ -10,18 +10,43 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::kv::reply::Reply;
 use crate::node::client::connection::blocked::Blocked;
 use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::Protocol;
+use crate::protocol::topology::Event;
 
 /// A connection counts as an operator's while its last command is one of these.
 const OPERATOR_COMMANDS: [&str; 7] = ["STATUS", "WHY", "LOG", "EXPLAIN", "RAFT", "BACKUP", "FAULT"];
 
 impl Connection {
+    /// Queues the events of Sentinel that the client has subscribed to, behind the pending replies.
+    /// Returns whether there were any, in which case the caller must wake the driver.
+    pub fn push_sentinel_events(&mut self, events: &[Event]) -> bool {
+        let mut is_subscribed = false;
+        for Event { channel, message } in events {
+            let pushes = self.session.sentinel_pushes(channel.as_bytes(), message.as_bytes());
+            let Some((pushes, protocol)) = pushes.filter(|_| self.phase == Phase::Open) else {
+                continue;
+            };
+            if self.replies.is_too_slow_for_messages(usize::MAX) {
+                self.protocol_error = Some("it does not read the messages of its channels".into());
+                self.abort();
+                return true;
+            }
+            let bytes = pushes.iter().map(Reply::heap_bytes).sum();
+            self.replies.push(PendingReply::new(protocol, bytes, Some(Response::Pushes(pushes))));
+            is_subscribed = true;
+        }
+        is_subscribed
+    }
+
     /// The server has found itself cut off. Returns whether the connection has begun to close.
     pub fn send_away(&mut self) -> bool {
         // These end by their own rules, which tell the client where to resume.
-        let listens = self.feed.is_some() || self.is_subscribed() || self.waiting_slot().is_some();
+        let listens =
+            self.ext.feed.is_some() || self.is_subscribed() || self.waiting_slot().is_some();
         // The next command will show whether this is an operator.
         let is_logging_in = matches!(self.blocked, Some(Blocked::Authentication(_)));
         if listens || is_logging_in || !self.is_application() {
@@ -36,7 +61,7 @@ impl Connection {
     /// A write has timed out. Its connection may have been too young or in a blocking command when
     /// the server found itself cut off.
     pub fn send_away_if_cut_off(&mut self) {
-        if self.settings.is_cut_off.load(Relaxed) {
+        if self.ext.sentinel.is_cut_off.load(Relaxed) {
             self.send_away();
         }
     }
@@ -44,7 +69,7 @@ impl Connection {
     /// A refused pipeline has ended. A removed server refuses even PING, with which tools begin.
     pub fn close_if_cut_off(&mut self) {
         let is_probe = self.is_excluded && self.last_command() == Some("PING");
-        if self.settings.is_cut_off.load(Relaxed) && self.is_application() && !is_probe {
+        if self.ext.sentinel.is_cut_off.load(Relaxed) && self.is_application() && !is_probe {
             self.close_after_reply();
         }
     }

@@ -15,12 +15,12 @@ const AGE_MIN: Duration = Duration::from_secs(1);
 
 /// Call it at each tick, after the master watch.
 pub fn tick(node: &Node) {
-    let leaderless_ticks = node.master_watch.lock().leaderless_ticks();
+    let leaderless_ticks = node.sentinel.watch.lock().leaderless_ticks();
     let reason = node.server.read(|server| match server.exclusion() {
         Some(exclusion) => Some(Unhealthy::Excluded(exclusion)),
         None => (leaderless_ticks > timeout_ticks(server)).then_some(Unhealthy::CutOff),
     });
-    let was_cut_off = node.clients.settings.is_cut_off.swap(reason.is_some(), Relaxed);
+    let was_cut_off = node.sentinel.is_cut_off.swap(reason.is_some(), Relaxed);
     if let Some(reason) = reason.filter(|_| !was_cut_off) {
         close_connections(node, reason);
     }

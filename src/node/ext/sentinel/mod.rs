@@ -1,6 +1,40 @@
-//! How Redis clients find the leader.
+//! How Redis clients find the leader, which they call the master: SENTINEL, CLUSTER and ROLE.
+//!
+//! | file | contents |
+//! |---|---|
+//! | [`topology`] | the commands, and the announcement of a new master |
+//! | [`master_watch`] | which server is named, and the queries that wait for an election |
+//! | [`cut_off`], [`connection`] | sending Redis clients away from a server that has no leader |
 
 pub(crate) mod connection;
 pub(crate) mod cut_off;
 pub mod master_watch;
 pub mod topology;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use parking_lot::Mutex;
+
+use self::master_watch::MasterWatch;
+use crate::node::context::Node;
+
+pub fn start() -> Arc<Sentinel> {
+    Arc::default()
+}
+
+#[derive(Default)]
+pub struct Sentinel {
+    watch: Mutex<MasterWatch>,
+    /// The server is cut off from the majority or has been removed, and sends Redis clients away.
+    pub is_cut_off: AtomicBool,
+}
+
+pub fn tick(node: &Node) {
+    topology::tick(node);
+    cut_off::tick(node);
+    let is_replica =
+        node.config.redis.cluster_mode && !node.server.read(|it| it.raft().is_leader());
+    node.pubsub.status.is_cluster_replica.store(is_replica, Relaxed);
+}

@@ -35,10 +35,10 @@ pub fn take_query(node: &Node, client: &Client, command: &ServerCommand) -> bool
         return false;
     }
     let leader = live_master(node);
-    let mut watch = node.master_watch.lock();
+    let mut watch = node.sentinel.watch.lock();
     if watch.is_settled(leader.as_ref()) {
         drop(watch);
-        complete(node, client, query, &mut topology(node));
+        answer_now(node, client, query, &mut topology(node));
     } else {
         watch.add_waiting(client.id, query.clone());
     }
@@ -47,12 +47,12 @@ pub fn take_query(node: &Node, client: &Client, command: &ServerCommand) -> bool
 
 /// Only a lost connection makes every client ask its next sentinel. On the client port, where the
 /// connection may also carry data, that waits until the server turns all its clients away.
-fn complete(node: &Node, client: &Client, query: &TopologyQuery, view: &mut Topology) {
+fn answer_now(node: &Node, client: &Client, query: &TopologyQuery, view: &mut Topology) {
     view.is_sentinel_port = client.socket.is_sentinel;
     let must_ask_another =
         matches!(query, TopologyQuery::Sentinel { query: SentinelQuery::MasterAddress, .. })
             && view.live_master().is_none()
-            && (view.is_sentinel_port || node.clients.settings.is_cut_off.load(Ordering::Relaxed));
+            && (view.is_sentinel_port || node.sentinel.is_cut_off.load(Ordering::Relaxed));
     let reply = view.answer(query);
     client.with_connection(|connection| {
         connection.meter().set_time(Instant::now());
@@ -68,23 +68,26 @@ pub fn tick(node: &Node) {
     let leader = live_master(node);
     let wait_ticks = node.server.read(wait_ticks);
     let (change, queries) = {
-        let mut watch = node.master_watch.lock();
+        let mut watch = node.sentinel.watch.lock();
         let change = watch.tick(leader, wait_ticks);
         node.pubsub.status.is_unavailable.store(watch.is_settled(None), Ordering::Relaxed);
+        node.pubsub.status.has_master.store(watch.has_live_master(), Ordering::Relaxed);
         (change, watch.take_settled())
     };
     let mut clients = Vec::new();
     if let Some(change) = change {
         clients = node.clients.all();
         let events = change.events(&node.config.redis.sentinel_name);
-        clients.retain(|client| client.with_connection(|connection| connection.deliver(&events)));
+        clients.retain(|client| {
+            client.with_connection(|connection| connection.push_sentinel_events(&events))
+        });
         let overflowed = clients.iter().filter(|it| it.with_connection(|it| it.is_closed()));
         overflowed.for_each(|client| client.abort());
     }
     let mut view = None;
     for (client, query) in queries {
         let Some(client) = node.clients.get(client) else { continue };
-        complete(node, &client, &query, view.get_or_insert_with(|| topology(node)));
+        answer_now(node, &client, &query, view.get_or_insert_with(|| topology(node)));
         clients.push(client);
     }
     wake_all(clients.iter().map(Arc::as_ref));
@@ -100,7 +103,7 @@ fn wait_ticks(server: &Server) -> u64 {
 
 fn live_master(node: &Node) -> Option<Master> {
     let id = node.server.read(live_leader)?;
-    Some((id, Endpoint::of(&member(node, id)?.client)))
+    Some((id, Endpoint::of(&node.peers.member(id)?.client)))
 }
 
 /// The leader, unless it may have been replaced. No election starts before the shortest election
@@ -130,7 +133,7 @@ struct Sighting {
 
 /// This server's view of the cluster, as the client port shows it.
 pub fn topology(node: &Node) -> Topology {
-    let last_master = node.master_watch.lock().master().map(|(id, _)| *id);
+    let last_master = node.sentinel.watch.lock().master().map(|(id, _)| *id);
     let (myself, master, voters, epoch) = node.server.read(|server| {
         let (raft, leader) = (server.raft(), live_leader(server));
         let status = raft.status();
@@ -170,7 +173,7 @@ pub fn topology(node: &Node) -> Topology {
 
 /// `None` if the server's addresses are not known here.
 fn instance(node: &Node, &Sighting { id, is_up, offset }: &Sighting) -> Option<Instance> {
-    let Member { client, peer, .. } = member(node, id)?;
+    let Member { client, peer, .. } = node.peers.member(id)?;
     let (endpoint, peer_port) = (Endpoint::of(&client), Endpoint::of(&peer).port);
     let sentinel = node.peers.sentinel_address(id).as_deref().map(Endpoint::of);
     Some(Instance {
@@ -181,8 +184,4 @@ fn instance(node: &Node, &Sighting { id, is_up, offset }: &Sighting) -> Option<I
         is_up,
         offset,
     })
-}
-
-fn member(node: &Node, id: ServerId) -> Option<Member> {
-    node.peers.member(id).or_else(|| (id.0 == node.config.id).then(|| node.config.member().clone()))
 }

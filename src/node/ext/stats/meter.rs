@@ -2,7 +2,7 @@
 //!
 //! The meter reads no clock. It is given the time once for each batch of input and once for each
 //! batch of answers. The requests of a pipeline therefore have few distinct arrival times, and
-//! those that are alike are added to the shared [`Activity`] together. A request that is not slow
+//! those that are alike are added to the shared [`Stats`] together. A request that is not slow
 //! and does not fail needs no allocation and no lock.
 
 use std::mem::take;
@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::requests::{Counters, RequestStats};
-use super::{Activity, SlowEntry, slow_log};
+use super::{SlowEntry, Stats, slow_log};
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{Error, Reply};
 use crate::protocol::commands::CommandId;
@@ -67,7 +67,7 @@ impl RequestOutcome {
 
 /// One connection's measurements that have not been published yet.
 pub struct RequestMeter {
-    activity: Arc<Activity>,
+    stats: Arc<Stats>,
     now: Instant,
     /// A request has ended since the last call to `publish`.
     pub has_news: bool,
@@ -92,10 +92,10 @@ struct Group {
 }
 
 impl RequestMeter {
-    pub fn new(activity: &Arc<Activity>) -> RequestMeter {
+    pub fn new(stats: &Arc<Stats>, now: Instant) -> RequestMeter {
         RequestMeter {
-            activity: Arc::clone(activity),
-            now: Instant::now(),
+            stats: Arc::clone(stats),
+            now,
             has_news: false,
             groups: Vec::new(),
             hits: 0,
@@ -123,7 +123,7 @@ impl RequestMeter {
 
     /// Takes the words of the request that is about to be parsed.
     pub fn observe(&mut self, words: &[Bytes]) {
-        let slow_log = &self.activity.slow_log;
+        let slow_log = &self.stats.slow_log;
         if slow_log.threshold_us.load(Relaxed) >= 0 && slow_log.entries_max.load(Relaxed) > 0 {
             self.newest_bytes = self.arguments.push(words);
         }
@@ -148,7 +148,7 @@ impl RequestMeter {
         self.has_news = true;
         let mut latency = self.add_to_group((arrival.command, arrival.at, outcome));
         let record = self.arguments.pop_front(arrival.record_bytes.into());
-        let threshold_us = u64::try_from(self.activity.slow_log.threshold_us.load(Relaxed));
+        let threshold_us = u64::try_from(self.stats.slow_log.threshold_us.load(Relaxed));
         let Ok(threshold) = threshold_us.map(Duration::from_micros) else { return };
         if latency < threshold || record.is_empty() {
             return;
@@ -182,7 +182,7 @@ impl RequestMeter {
     pub fn count_error(&self, error: &Error) {
         let message = error.resp_message();
         let code = message.split(' ').next().unwrap_or_default().to_owned();
-        *self.activity.errors.lock().entry(code).or_default() += 1;
+        *self.stats.errors.lock().entry(code).or_default() += 1;
     }
 
     /// Counts the keys that are present and absent in the reply to GET, GETV or MGET.
@@ -201,7 +201,7 @@ impl RequestMeter {
         self.has_news = false;
         self.publish_groups();
         self.arguments.compact();
-        let Activity { hits, misses, slow_log, .. } = &*self.activity;
+        let Stats { hits, misses, slow_log, .. } = &*self.stats;
         for (count, total) in [(take(&mut self.hits), hits), (take(&mut self.misses), misses)] {
             if count > 0 {
                 total.fetch_add(count, Relaxed);
@@ -216,7 +216,7 @@ impl RequestMeter {
 
     fn publish_groups(&mut self) {
         for &Group { key: (command, _, outcome), latency, count } in &self.groups {
-            let counters = self.activity.requests.counters(command);
+            let counters = self.stats.requests.counters(command);
             counters.outcomes[outcome as usize].fetch_add(count, Relaxed);
             counters.latency.record(latency, count);
             if outcome == RequestOutcome::Ok {

@@ -1,7 +1,13 @@
-//! What the clients of this server have done, for INFO and SLOWLOG.
+//! What a server counts and times, and where it shows that: INFO, SLOWLOG and the metrics.
 //!
-//! Each connection follows its own requests with a [meter](self::meter), and adds to the shared
-//! [`Activity`] once per batch. The counters only grow, because they are also metrics.
+//! Each connection follows its own requests with a [`meter`], and adds to the shared [`Stats`] once
+//! per batch. The counters only grow, because they are also metrics.
+//!
+//! | file | contents |
+//! |---|---|
+//! | [`meter`], [`requests`], `rates`, [`slow_log`] | the clients' requests |
+//! | [`measurements`], [`process`] | the server's own work, and its process |
+//! | [`info`], [`metrics`] | INFO, and the page for Prometheus |
 
 pub(crate) mod info;
 pub mod measurements;
@@ -13,19 +19,33 @@ pub(crate) mod requests;
 pub mod slow_log;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::AtomicU64;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 
 pub use self::rates::Rates;
 use self::requests::RequestStats;
 pub use self::slow_log::{SlowEntry, SlowLog};
+use crate::config::limits::DATABASES;
+use crate::kv::StateMachine;
+use crate::node::context::Setup;
+
+pub fn start(setup: &Setup) -> Arc<Stats> {
+    let stats = Stats { expirations: setup.machine.expirations().into(), ..Stats::default() };
+    stats.slow_log.configure(&setup.config.log);
+    stats.batch_applied(setup.machine, false);
+    Arc::new(stats)
+}
 
 /// The totals of all connections since the start.
 #[derive(Default)]
-pub struct Activity {
+pub struct Stats {
     /// The finished requests, by command.
     pub requests: RequestStats,
+    parsed_requests: AtomicU64,
     /// Bytes of requests, after decryption.
     pub input_bytes: AtomicU64,
     /// Bytes of replies, before encryption.
@@ -42,4 +62,37 @@ pub struct Activity {
     pub slow_log: SlowLog,
     /// The counters of INFO at the last CONFIG RESETSTAT, by name.
     pub baseline: Mutex<HashMap<String, u64>>,
+    /// The keys that have expired in the entries applied since the start.
+    pub expired_keys: AtomicU64,
+    /// The state machine's own count of them, after the last batch.
+    expirations: AtomicU64,
+    /// For each database, its keys and those among them that have a deadline.
+    key_counts: [(AtomicUsize, AtomicUsize); DATABASES],
+}
+
+impl Stats {
+    pub fn count_requests(&self, parsed: u64) {
+        if parsed > 0 {
+            self.parsed_requests.fetch_add(parsed, Relaxed);
+        }
+    }
+
+    /// Copies the numbers that INFO reads, since it may not access the store.
+    pub fn batch_applied(&self, machine: &StateMachine, is_restored: bool) {
+        let earlier = if is_restored { 0 } else { self.expirations.load(Relaxed) };
+        self.expirations.store(machine.expirations(), Relaxed);
+        self.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
+        // A database stays in use once it is, also in a later snapshot, so no count is left behind.
+        for (database, store) in machine.databases() {
+            let (keys, expiring) = &self.key_counts[usize::from(database.number())];
+            keys.store(store.len(), Relaxed);
+            expiring.store(store.expiring() - (store.len_with_expired() - store.len()), Relaxed);
+        }
+    }
+
+    /// Samples the totals from which INFO derives its rates.
+    pub fn tick(&self, now: Instant) {
+        let totals = [&self.parsed_requests, &self.input_bytes, &self.output_bytes];
+        self.rates.lock().sample(now, totals.map(|total| total.load(Relaxed)));
+    }
 }

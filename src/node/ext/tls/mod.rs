@@ -1,5 +1,9 @@
-//! Loads the certificates at the start, and again at each SIGHUP. Between those,
-//! `threads/certificate_watcher.rs` notices new files.
+//! TLS on a running server: its certificates, and the handshakes of its clients.
+//!
+//! The certificates are loaded at the start, and again at each SIGHUP or when the
+//! [`certificate_watcher`] finds new files. A new client goes to the [`handshaker`] thread. After
+//! that, TLS ends in its [socket](crate::node::client::ClientSocket). The peers' connections are
+//! secured in [`transport`](crate::transport).
 
 pub mod certificate_watcher;
 pub(crate) mod eviction;
@@ -9,20 +13,26 @@ pub mod handshaker;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crossbeam_channel::{Receiver, select};
 use log::Level;
 
 use crate::config::limits::CERTIFICATE_WARNING_DAYS;
 use crate::config::naming::{configured_cluster, place};
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::context::Node;
-use crate::node::error::ShutdownReason;
+use crate::node::error::ServeError;
+use crate::node::ext::stats::metrics::operations::timestamp;
+use crate::node::ext::stats::metrics::scrape::Scrape;
+use crate::node::spawner::spawn;
 use crate::transport::tls::{PeerName, Settings, TlsCredentials, TlsError};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// How often the warning about a certificate that expires soon is repeated.
-const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+/// Watches the files of the certificates, if the server has any.
+pub fn start(credentials: Option<&Arc<TlsCredentials>>) -> Result<(), ServeError> {
+    let Some(credentials) = credentials.cloned() else { return Ok(()) };
+    describe("certificates loaded", &credentials);
+    spawn("certificate-watcher", move || certificate_watcher::run(&credentials))
+}
 
 /// Reads and checks the server's certificates. `None` if neither port uses TLS.
 pub fn credentials(config: &ServerConfig) -> Result<Option<TlsCredentials>, TlsError> {
@@ -42,29 +52,11 @@ fn advise_if_missing(mut error: TlsError) -> TlsError {
     error
 }
 
-/// What the main thread does while the server runs: handles each SIGHUP, until it must stop.
-pub fn run(
-    node: &Arc<Node>,
-    sighups: &Receiver<()>,
-    reasons: &Receiver<ShutdownReason>,
-) -> ShutdownReason {
-    loop {
-        select! {
-            recv(reasons) -> reason => return reason.expect("the signal thread keeps its sender"),
-            recv(sighups) -> _ => reload(node),
-            default(EXPIRY_CHECK_INTERVAL) => node.tls.iter().for_each(|it| warn_of_expiry(it)),
-        }
-    }
-}
-
-/// Open connections are not affected.
-fn reload(node: &Arc<Node>) {
-    node.auth.reset_check.notify();
-    if let Some(credentials) = &node.tls {
-        match credentials.reload() {
-            Ok(()) => describe("certificates reloaded", credentials),
-            Err(error) => log::error!("certificates not reloaded, the old ones stay: {error}"),
-        }
+/// SIGHUP.
+pub fn reload(credentials: &TlsCredentials) {
+    match credentials.reload() {
+        Ok(()) => describe("certificates reloaded", credentials),
+        Err(error) => log::error!("certificates not reloaded, the old ones stay: {error}"),
     }
 }
 
@@ -94,4 +86,14 @@ pub fn expiry_warning(credentials: &TlsCredentials) -> Option<(Level, String)> {
     };
     let command = format!("raft-server certs --renew --id {}", credentials.name().server);
     Some((level, format!("this server's certificate {state}: renew it with `{command}`")))
+}
+
+pub fn collect_metrics(node: &Node, out: &mut Scrape) {
+    let Some(tls) = &node.tls else { return };
+    let help = "When this server's certificate, or the CA that has issued it, expires.";
+    let expiry = out.family("certificate_expiry_timestamp_seconds", help);
+    expiry.add(&[("certificate", "server")], timestamp(tls.certificate().not_after));
+    if let Some(not_after) = tls.issuer_expiry() {
+        expiry.add(&[("certificate", "ca")], timestamp(not_after));
+    }
 }

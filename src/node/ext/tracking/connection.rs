@@ -40,14 +40,14 @@ pub struct RequestTracking {
 
 impl Connection {
     /// `None` while tracking is off.
-    pub(crate) fn tracking(&self) -> Option<&TrackingOptions> {
+    pub(crate) fn tracking_options(&self) -> Option<&TrackingOptions> {
         self.session.tracking()
     }
 
     /// Completes a CLIENT TRACKING.
     pub(crate) fn set_tracking(&mut self, options: Option<TrackingOptions>) {
         self.compare_rights();
-        self.tracker.may_hold_forbidden_keys &= self.tracking().is_some();
+        self.ext.tracking.may_hold_forbidden_keys &= self.tracking_options().is_some();
         self.session.set_tracking(options);
     }
 
@@ -59,14 +59,14 @@ impl Connection {
 
     /// The last request in the reply queue has followed a CLIENT CACHING.
     pub fn note_caching_override(&mut self) {
-        let overrides = &mut self.tracker.overrides;
+        let overrides = &mut self.ext.tracking.overrides;
         while overrides.pop_front_if(|slot| self.replies.has_encoded(*slot)).is_some() {}
         overrides.extend(self.replies.last_slot());
     }
 
     /// The state machine is about to execute the request in `slot`. `None` if tracking is off.
     pub fn begin_execution(&mut self, slot: Slot) -> Option<RequestTracking> {
-        let &TrackingOptions { mode, skips_own_writes, .. } = self.tracking()?;
+        let &TrackingOptions { mode, skips_own_writes, .. } = self.tracking_options()?;
         self.compare_rights();
         // After a timeout, the client cannot know when its own write takes effect.
         if self.replies.has_encoded(slot) {
@@ -77,8 +77,8 @@ impl Connection {
             return Some(RequestTracking { remembers_reads: false, skips_own_writes });
         }
         let last = Some(self.replies.last_merged_into(slot));
-        self.tracker.last_executed = self.tracker.last_executed.max(last);
-        let has_override = self.tracker.overrides.binary_search(&slot).is_ok();
+        self.ext.tracking.last_executed = self.ext.tracking.last_executed.max(last);
+        let has_override = self.ext.tracking.overrides.binary_search(&slot).is_ok();
         let remembers_reads = match mode {
             TrackingMode::Reads => true,
             TrackingMode::OptIn => has_override,
@@ -95,9 +95,9 @@ impl Connection {
         let count = keys.len();
         keys.retain(|key: &Bytes| self.session.rights().is_some_and(|it| it.may_read_key(key)));
         // Some reads, such as EXISTS, need only the right to write the key.
-        let has_read_keys = self.tracking()?.mode != TrackingMode::Broadcast;
+        let has_read_keys = self.tracking_options()?.mode != TrackingMode::Broadcast;
         if keys.len() < count
-            && (has_read_keys || std::mem::take(&mut self.tracker.may_hold_forbidden_keys))
+            && (has_read_keys || std::mem::take(&mut self.ext.tracking.may_hold_forbidden_keys))
         {
             return Some(Invalidation::All);
         }
@@ -106,15 +106,15 @@ impl Connection {
 
     fn compare_rights(&mut self) {
         let user = self.session.rights().map(|rights| (rights.id(), rights.revision()));
-        self.tracker.may_hold_forbidden_keys |= user != self.tracker.user;
-        self.tracker.user = user;
+        self.ext.tracking.may_hold_forbidden_keys |= user != self.ext.tracking.user;
+        self.ext.tracking.user = user;
     }
 
     /// Queues an invalidation, if the protocol can express it.
     pub(crate) fn push_invalidation(&mut self, invalidation: Invalidation, share_bytes: usize) {
         let Some(protocol) = self.session.invalidation_protocol() else { return };
         let (after, message) = match protocol {
-            Protocol::Resp3 => (self.tracker.last_executed, invalidation.into_push()),
+            Protocol::Resp3 => (self.ext.tracking.last_executed, invalidation.into_push()),
             // The confirmation of SUBSCRIBE may be pending.
             _ => (self.replies.last_slot(), invalidation.into_channel_message()),
         };
@@ -124,7 +124,7 @@ impl Connection {
     /// Tells the client that an invalidation could not be redirected.
     pub fn report_broken_redirect(&mut self, share_bytes: usize) {
         if let Some(push) = self.session.break_redirect() {
-            let after = self.tracker.last_executed;
+            let after = self.ext.tracking.last_executed;
             self.push_tracking_message(after, Protocol::Resp3, &push, share_bytes);
         }
     }
@@ -139,12 +139,12 @@ impl Connection {
         if self.phase != Phase::Open && self.replies.is_answered() {
             return;
         }
-        if self.is_too_slow_for_messages(share_bytes) {
-            self.tracker.excess_bytes += MESSAGE_OVERHEAD_BYTES + message.heap_bytes();
+        if self.replies.is_too_slow_for_messages(share_bytes) {
+            self.ext.tracking.excess_bytes += MESSAGE_OVERHEAD_BYTES + message.heap_bytes();
         } else {
-            self.tracker.excess_bytes = 0;
+            self.ext.tracking.excess_bytes = 0;
         }
-        if self.tracker.excess_bytes > EXCESS_BYTES_MAX {
+        if self.ext.tracking.excess_bytes > EXCESS_BYTES_MAX {
             self.protocol_error = Some("it does not read its invalidations".into());
             return self.abort();
         }

@@ -16,15 +16,29 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use self::observer::TrackingObserver;
+pub use self::table::SharedTracking;
 use self::table::TooManyPrefixes;
 use crate::kv::reply::{InvalidRequest, Reply};
+use crate::node::client::answer::refuse_listener;
 use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
 use crate::protocol::types::{Invalidation, TrackingOptions};
 use crate::server::gateway::ClientId;
 
-/// CLIENT TRACKING ON
-pub(crate) fn turn_on(node: &Node, client: &Client, options: &TrackingOptions) -> Reply {
+pub fn start(client_memory_bytes: usize) -> SharedTracking {
+    SharedTracking::new(client_memory_bytes)
+}
+
+/// CLIENT TRACKING: on with these options, or else off.
+pub fn set(node: &Node, client: &Client, options: Option<&TrackingOptions>) -> Reply {
+    let Some(options) = options else {
+        client.with_connection(|connection| connection.set_tracking(None));
+        leave_if_off(node, client);
+        return Reply::Ok;
+    };
+    if let Err(unhealthy) = node.health() {
+        return refuse_listener(unhealthy);
+    }
     if options.redirect.is_some_and(|id| redirect_target(node, client, id).is_none()) {
         return Reply::err(
             "The client ID you want redirect to does not exist on this server, or belongs to \
@@ -44,17 +58,10 @@ pub(crate) fn turn_on(node: &Node, client: &Client, options: &TrackingOptions) -
     }
 }
 
-/// CLIENT TRACKING OFF
-pub fn turn_off(node: &Node, client: &Client) -> Reply {
-    client.with_connection(|connection| connection.set_tracking(None));
-    leave_if_off(node, client);
-    Reply::Ok
-}
-
 /// RESET turns tracking off in the session alone. The client stays in the table, and gets nothing,
 /// until its next CLIENT TRACKING or the end of its connection.
 fn leave_if_off(node: &Node, client: &Client) {
-    if client.with_connection(|connection| connection.tracking().is_none()) {
+    if client.with_connection(|connection| connection.tracking_options().is_none()) {
         node.tracking.update(|table| table.leave(client.id));
     }
 }
@@ -83,11 +90,11 @@ impl<'a> Invalidator<'a> {
     pub(crate) fn invalidate(&mut self, id: ClientId, invalidation: Invalidation) {
         let Some(client) = self.node.clients.get(id) else { return };
         let Some((redirect, invalidation)) = client.with_connection(|connection| {
-            Some((connection.tracking()?.redirect, connection.restrict(invalidation)?))
+            Some((connection.tracking_options()?.redirect, connection.restrict(invalidation)?))
         }) else {
             return;
         };
-        let share_bytes = self.node.clients.memory_share_bytes();
+        let share_bytes = self.node.memory.share_bytes(&self.node.clients);
         let push = |it: &mut Connection| it.push_invalidation(invalidation, share_bytes);
         match redirect.map(|id| redirect_target(self.node, &client, id)) {
             None => self.deliver(client, push),

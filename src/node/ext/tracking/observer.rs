@@ -10,7 +10,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::store::{Effect, Event};
 use crate::node::client::RequestTracking;
 use crate::node::context::Node;
-use crate::node::own_requests;
+use crate::node::ext::auth::users;
 use crate::protocol::types::Invalidation;
 use crate::raft::types::Index;
 use crate::server::apply::{Observer, Task};
@@ -148,14 +148,14 @@ impl<O: Observer> Observer for TrackingObserver<'_, '_, O> {
             self.invalidator.invalidate(client, Invalidation::All);
         }
         if self.is_restoring {
-            own_requests::publish(self.node, machine);
+            users::publish(self.node, machine);
             return self.invalidator.invalidate_all();
         }
         let Some(flushes_before) = self.flushes_before else { return };
         // The state is hashed after every change to the users. A revocation must be in force
         // before the names of the next entry's keys are sent.
         if executed.hash.is_some_and(|it| it.index.0 == machine.applied_index()) {
-            own_requests::publish(self.node, machine);
+            users::publish(self.node, machine);
         }
         if machine.flushes() == flushes_before {
             self.invalidate_changes(events, machine.expired_by_last_entry());

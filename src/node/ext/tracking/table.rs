@@ -18,7 +18,7 @@ use crate::server::gateway::ClientId;
 pub struct SharedTracking {
     table: Mutex<TrackingTable>,
     /// No client has turned tracking on, so the lock need not be taken.
-    pub is_idle: AtomicBool,
+    is_idle: AtomicBool,
 }
 
 impl SharedTracking {
@@ -32,7 +32,10 @@ impl SharedTracking {
         SharedTracking { table: Mutex::new(table), is_idle: AtomicBool::new(true) }
     }
 
-    /// Locks the table.
+    pub fn is_idle(&self) -> bool {
+        self.is_idle.load(Ordering::Acquire)
+    }
+
     pub fn update<R>(&self, access: impl FnOnce(&mut TrackingTable) -> R) -> R {
         let mut table = self.table.lock();
         let result = access(&mut table);

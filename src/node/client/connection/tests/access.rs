@@ -11,7 +11,7 @@ use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersErr
 use crate::node::ext::auth::Auth;
 use crate::node::ext::auth::connection::login::LoginVerdict;
 use crate::node::ext::auth::passwords::file::PasswordFile;
-use crate::node::notifier::notifier;
+use crate::node::spawner::Spawner;
 use crate::raft::types::{EntryId, Index, Term};
 use crate::server::RecoveredUsers;
 
@@ -44,8 +44,7 @@ impl Server {
     fn restarted(users: Users, password_file: PasswordFile) -> Server {
         let (last, is_provisional) = (EntryId::new(Term(0), Index(0)), users != Users::default());
         let recovered = RecoveredUsers { users: users.clone(), last, is_provisional };
-        let (attempts, reset_check) = (crossbeam_channel::bounded(0).0, notifier().0);
-        let auth = Auth::new(recovered, password_file, TIMEOUT, attempts, reset_check);
+        let auth = Auth::new(recovered, password_file, TIMEOUT, &Spawner::new());
         Server { auth: Arc::new(auth), settings: Arc::default(), users, index: 0 }
     }
 
@@ -72,7 +71,7 @@ impl Server {
         self.index += 1;
         self.users.apply(self.index, change).expect("a valid change");
         self.auth.directory.publish(self.users.clone(), |_| true);
-        self.settings.generation.advance();
+        self.settings.advance_generation();
     }
 
     fn connect(&self) -> Driver {
@@ -158,7 +157,7 @@ fn a_read_under_a_revoked_revision_gets_no_value() {
     let mut driver = server.log_in(true);
     driver.receive("STRLEN a\nINCR n\nSTRLEN a\n");
     server.set("alice", deny("strlen"));
-    driver.connection.follow_users();
+    driver.connection.follow_users(Instant::now());
     (1..=3).for_each(|slot| driver.answer(slot, 7));
     assert!(driver.pause());
     // The write was executed, so the read before it must not invite a retry.
@@ -184,7 +183,7 @@ fn a_revoked_exec_keeps_its_watches() {
     driver.watch(1);
     driver.receive("MULTI\nINCR a\nEXEC\n");
     server.set("alice", deny("del"));
-    driver.connection.follow_users();
+    driver.connection.follow_users(Instant::now());
     driver.revoke(4);
     assert!(driver.pause());
     driver.receive("MULTI\nINCR a\nEXEC\n");
@@ -198,7 +197,7 @@ fn only_deletion_closes_a_connection_even_if_the_name_is_used_again() {
     driver.receive("STRLEN a\n");
     server.set("alice", Rule::ResetPasswords);
     server.set("alice", Rule::Off);
-    driver.connection.follow_users();
+    driver.connection.follow_users(Instant::now());
     driver.answer(1, 7);
     assert_eq!(driver.send(), ":7\n");
     server.delete_alice();
@@ -213,7 +212,7 @@ fn a_user_deleted_while_its_verdict_waited_is_not_let_in() {
     driver.receive("AUTH alice secret\n");
     let verdict = server.accept_alice(true);
     server.delete_alice();
-    driver.connection.follow_users();
+    driver.connection.follow_users(Instant::now());
     driver.connection.complete_authentication(verdict, driver.now);
     assert_eq!(driver.receive("PING\n"), DriverAction::Close);
 }
@@ -242,7 +241,7 @@ fn being_local_matters_only_to_a_client_without_a_password_in_an_open_cluster() 
 
     assert!(matches!(anonymous.receive("RAFT SNAPSHOT\n"), DriverAction::Execute(_)));
     server.set("default", Rule::AddPassword(hash()));
-    anonymous.connection.follow_users();
+    anonymous.connection.follow_users(Instant::now());
     assert!(anonymous.connection.authorized_revision().is_err(), "it was parsed too early");
 }
 

@@ -6,7 +6,7 @@ use crate::kv::request::{RequestId, encoding};
 
 fn upgraded() -> Driver {
     let driver = driver();
-    driver.connection.settings.version.raise(ClusterVersion::V6);
+    driver.connection.settings.raise_version(ClusterVersion::V6);
     driver
 }
 
@@ -82,7 +82,7 @@ fn a_call_waits_until_the_cluster_version_is_known() {
             driver.run("HSET h f v\n"),
             DriverAction::Execute(Box::new(ServerCommand::LearnVersion))
         );
-        driver.connection.settings.version.raise(version);
+        driver.connection.settings.raise_version(version);
         driver.connection.complete_command(Reply::Ok);
         assert_eq!(driver.run(""), READ);
         assert_eq!(driver.requests.len(), requests);

@@ -9,7 +9,9 @@ use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
 
 fn publish(driver: &mut Driver, message: &str) -> bool {
-    driver.connection.deliver(&[Event { channel: "+sdown", message: message.to_owned() }])
+    driver
+        .connection
+        .push_sentinel_events(&[Event { channel: "+sdown", message: message.to_owned() }])
 }
 
 #[test]
@@ -29,12 +31,12 @@ fn a_message_lies_between_the_confirmations_even_if_an_earlier_reply_is_pending(
 
 fn at_version_6() -> Driver {
     let driver = driver();
-    driver.connection.settings.version.raise(ClusterVersion::V6);
+    driver.connection.settings.raise_version(ClusterVersion::V6);
     driver
 }
 
 fn push(driver: &mut Driver, message: &str) -> bool {
-    driver.connection.push(&Reply::List(vec![Reply::Value(message.into())]))
+    driver.connection.push_message(&Reply::List(vec![Reply::Value(message.into())]))
 }
 
 #[test]
@@ -43,11 +45,11 @@ fn confirmations_and_messages_are_sent_in_log_order() {
     driver.receive("INCR a\nSUBSCRIBE c\nUNSUBSCRIBE\n");
     assert_eq!(driver.slots(), [0, 1, 2]);
     driver.connection.accept_answer(Slot(1), Answer::Done(Reply::Ok));
-    assert!(driver.connection.confirm(1) && push(&mut driver, "first"));
+    assert!(driver.connection.confirm_subscription(1) && push(&mut driver, "first"));
     assert_eq!(driver.send(), "");
     driver.answer(0, 1);
     driver.connection.accept_answer(Slot(2), Answer::Done(Reply::Ok));
-    assert!(push(&mut driver, "second") && driver.connection.confirm(2));
+    assert!(push(&mut driver, "second") && driver.connection.confirm_subscription(2));
     assert_eq!(
         driver.send().replace('\n', " "),
         ":1 *3 +subscribe +c :1 *1 +first *1 +second *3 +unsubscribe +c :0 "
@@ -59,7 +61,10 @@ fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
     let mut driver = at_version_6();
     driver.receive("SUBSCRIBE c\n");
     driver.connection.accept_answer(Slot(0), Answer::Unknown);
-    assert!(!driver.connection.confirm(1), "it must be removed if it is applied after all");
+    assert!(
+        !driver.connection.confirm_subscription(1),
+        "it must be removed if it is applied after all"
+    );
     assert!(driver.send().starts_with("-UNKNOWN") && driver.connection.is_closed());
 }
 
@@ -77,14 +82,14 @@ fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
 fn only_a_subscriber_that_does_not_read_is_too_slow() {
     let mut driver = at_version_6();
     driver.receive("SUBSCRIBE c\n");
-    driver.connection.confirm(1);
+    driver.connection.confirm_subscription(1);
     driver.send();
     let message = Reply::List(vec![Reply::Value(vec![0; 1 << 20].into())]);
     for _ in 0..SUBSCRIBER_BACKLOG_BYTES_MAX >> 20 {
-        assert!(!driver.connection.is_too_slow_for_messages(0));
-        driver.connection.push(&message);
+        assert!(!driver.connection.replies.is_too_slow_for_messages(0));
+        driver.connection.push_message(&message);
     }
-    assert!(driver.connection.is_too_slow_for_messages(0));
+    assert!(driver.connection.replies.is_too_slow_for_messages(0));
 }
 
 /// A RESP3 client that has sent SUBSCRIBE, in slot 1, and these requests.
@@ -103,7 +108,7 @@ fn subscribing_before(requests: &[&str]) -> Driver {
 #[test]
 fn a_wait_begins_only_when_the_gateway_has_answered_an_earlier_subscription() {
     let mut driver = subscribing_before(&["BLPOP q 0"]);
-    assert!(driver.connection.confirm(1));
+    assert!(driver.connection.confirm_subscription(1));
     assert_eq!(driver.receive(""), DriverAction::Wait);
     driver.connection.accept_answer(Slot(1), Answer::Done(Reply::Ok));
     assert!(matches!(driver.receive(""), DriverAction::Join(_)));
@@ -128,7 +133,7 @@ fn a_failed_subscription_closes_the_connection_whatever_waits_behind_it() {
 #[test]
 fn a_stopping_server_sends_the_replies_of_a_former_subscriber() {
     let mut driver = subscribing_before(&["UNSUBSCRIBE", "INCR n"]);
-    assert!(driver.connection.confirm(1) && driver.connection.confirm(2));
+    assert!(driver.connection.confirm_subscription(1) && driver.connection.confirm_subscription(2));
     driver.answer(3, 1);
     assert!(!driver.connection.is_idle());
 }

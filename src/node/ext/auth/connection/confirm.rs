@@ -12,9 +12,14 @@
 //! does not write, the authenticator's. From then on a password change does not close it.
 
 use super::Proof;
+use crate::kv::database::Database;
+use crate::kv::request::Query;
 use crate::kv::users::User;
 use crate::node::client::connection::Connection;
+use crate::node::client::connection::requests::Turn;
+use crate::node::client::reply_queue::{PendingReply, Purpose};
 use crate::node::ext::auth::{Accounts, Auth};
+use crate::protocol::Protocol;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
 
@@ -32,12 +37,12 @@ pub(super) enum Standing {
 
 impl Connection {
     pub(super) fn standing(&self, auth: &Auth, accounts: &Accounts) -> Standing {
-        let is_unconfirmed = matches!(self.access.proof, Proof::Unconfirmed { .. });
+        let is_unconfirmed = matches!(self.ext.auth.proof, Proof::Unconfirmed { .. });
         if is_unconfirmed && !self.session.has_logged_in() && !self.replies.is_answered() {
             return Standing::Invalid; // RESET has dropped the user of the requests in flight
         }
         let Some(rights) = self.session.rights() else { return Standing::Valid };
-        let provisional = self.access.accounts.as_ref().filter(|old| old.is_provisional);
+        let provisional = self.ext.auth.accounts.as_ref().filter(|old| old.is_provisional);
         let is_contradicted = provisional.is_some_and(|old| {
             old.generation != accounts.generation
                 && !accounts.users.confirms(&old.users, rights.name())
@@ -64,15 +69,15 @@ impl Connection {
 
     /// Whether the connection waits for [`Auth::compare_password_file`].
     pub fn is_suspended(&self) -> bool {
-        self.access.is_suspended && !self.is_closed()
+        self.ext.auth.is_suspended && !self.is_closed()
     }
 
     /// This server has caught up since the login. Returns whether that settles the login.
     pub fn confirm_login(&mut self) -> bool {
-        if let Proof::Unconfirmed { password } = self.access.proof
+        if let Proof::Unconfirmed { password } = self.ext.auth.proof
             && !self.is_suspended()
         {
-            self.access.proof = Proof::confirmed(password);
+            self.ext.auth.proof = Proof::confirmed(password);
         }
         !self.is_suspended()
     }
@@ -80,17 +85,21 @@ impl Connection {
     /// Whether the rights may come from users that are not the committed ones.
     pub(super) fn is_in_doubt(&self) -> bool {
         matches!(self.proof(), Proof::Unconfirmed { .. })
-            || self.access.accounts.as_ref().is_some_and(|accounts| accounts.is_provisional)
+            || self.ext.auth.accounts.as_ref().is_some_and(|accounts| accounts.is_provisional)
     }
 
-    /// Whether a linearizable read must take the next slot, ahead of a write.
-    pub fn needs_confirming_read(&mut self) -> bool {
-        self.is_in_doubt() && !std::mem::replace(&mut self.access.is_confirming, true)
+    /// Puts a linearizable read ahead of a write, if the connection's rights are in doubt.
+    pub fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
+        if self.is_in_doubt() && !std::mem::replace(&mut self.ext.auth.is_confirming, true) {
+            let silent = PendingReply::new(Protocol::Silence, 0, None);
+            let pending = PendingReply { purpose: Purpose::ConfirmingRead, ..silent };
+            self.submit_query(Database::FIRST, Query::AppliedIndex, pending, turn);
+        }
     }
 
     /// Takes the answer to that read.
     pub fn complete_confirming_read(&mut self, slot: Slot, answer: Answer) {
-        self.access.is_confirming = false;
+        self.ext.auth.is_confirming = false;
         if matches!(answer, Answer::Done(_)) {
             self.confirm_login();
         }

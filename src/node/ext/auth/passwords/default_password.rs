@@ -10,8 +10,8 @@ use super::reset;
 use crate::kv::reply::Reply;
 use crate::kv::users::UserChange;
 use crate::node::context::Node;
+use crate::node::ext::auth::users;
 use crate::node::notifier::Wakeups;
-use crate::node::own_requests::{self, has_leader};
 use crate::server::gateway::answer::Answer;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,9 +23,7 @@ pub fn run(node: &Node, sighups: &Wakeups) {
     reset_if_requested(node);
     if let PasswordFile::Read { hash, .. } = node.auth.password_file {
         // The recovered log may end in a first password that was never committed.
-        while !(has_leader(node)
-            && matches!(own_requests::catch_up(node, READ_TIMEOUT), Answer::Done(_)))
-        {
+        while !(node.has_leader() && matches!(node.catch_up(READ_TIMEOUT), Answer::Done(_))) {
             thread::sleep(RETRY_INTERVAL);
         }
         if node.auth.directory.current().awaits_first_password
@@ -40,6 +38,14 @@ pub fn run(node: &Node, sighups: &Wakeups) {
     }
 }
 
+/// SIGHUP. A thread that starts now looks for the file anyway.
+pub fn reload(node: &Node) {
+    if node.auth.default_password.is_started() {
+        node.auth.reset_check.notify();
+    }
+    node.auth.default_password.start_if(|| reset::is_requested(&node.config.data));
+}
+
 /// Tells an operator who has edited the file that it has no effect.
 fn warn_if_ignored(node: &Node) {
     let accounts = node.auth.directory.current();
@@ -50,7 +56,9 @@ fn warn_if_ignored(node: &Node) {
         );
     }
     let auth = Arc::clone(&node.auth);
-    if node.auth.hash_queue.run(move || auth.compare_password_file()) == Some(false) {
+    if node.auth.hashers().and_then(|it| it.run(move || auth.compare_password_file()))
+        == Some(false)
+    {
         log::warn!(
             "[auth] password_file is ignored: the user default has another password. Change it \
              with ACL SETUSER, or with `raft-server reset-password` if it is lost"
@@ -77,16 +85,16 @@ fn reset_if_requested(node: &Node) {
     if outcome == Reply::Nothing {
         return log::info!("the reset in {file} was already done");
     }
-    own_requests::wait_for_peers(node);
+    users::wait_for_peers(node);
     log::warn!("the user default has been reset: it has all rights, and only the new password");
 }
 
 /// Retries until the change is done. Executing it twice does no harm.
 fn submit(node: &Node, change: &UserChange) -> Reply {
     loop {
-        if has_leader(node)
+        if node.has_leader()
             && node.server.read(|server| server.check_users_supported().is_ok())
-            && let Answer::Done(outcome) = own_requests::submit(node, change, 0)
+            && let Answer::Done(outcome) = users::submit(node, change, 0)
         {
             return outcome;
         }

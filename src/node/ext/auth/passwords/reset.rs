@@ -49,3 +49,8 @@ pub fn remove(data: &Path, done: &PasswordHash) -> io::Result<()> {
     }
     Ok(())
 }
+
+/// Whether the data directory may have a request.
+pub fn is_requested(data: &Path) -> bool {
+    !matches!(read(data), Ok(None))
+}

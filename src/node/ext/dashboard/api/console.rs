@@ -17,6 +17,7 @@ use crate::node::context::Node;
 use crate::node::ext::dashboard::diagram;
 use crate::node::ext::http::Response;
 use crate::node::ext::http::access::Credentials;
+use crate::node::threads::client_acceptor;
 use crate::protocol::Introspection;
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
@@ -81,7 +82,8 @@ impl Console {
         let mut result = self.run(node, call, script)?;
         if result["reply"]["type"] != "error" {
             // The connection has checked the user's rights. This session only finds the route.
-            let mut session = node.clients.session(ClientId(0), call.caller.address, true);
+            let mut session =
+                client_acceptor::new_session(node, ClientId(0), call.caller.address, true);
             session.push(line.as_bytes());
             if let Some(Step::Execute(ClientRequest::Server(ServerCommand::Introspect(query)))) =
                 session.next_request(|_| ()).map(|incoming| incoming.step)

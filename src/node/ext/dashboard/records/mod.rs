@@ -33,7 +33,7 @@ use crate::server::Server;
 use crate::server::gateway::message::PeerMessage;
 
 /// No thread waits for the server mutex while it holds one of these locks.
-pub struct Dashboard {
+pub struct Records {
     /// Tells this process from all earlier ones, whose sequence numbers mean something else.
     pub run: u32,
     pub timeline: Arc<Timeline>,
@@ -44,10 +44,10 @@ pub struct Dashboard {
     pub mirrors: Mutex<BTreeMap<u32, Arc<Mirror>>>,
 }
 
-impl Dashboard {
-    pub fn new(timeline: Arc<Timeline>) -> Dashboard {
+impl Records {
+    pub fn new(timeline: Arc<Timeline>) -> Records {
         let (captures, store, samples, mirrors) = Default::default();
-        Dashboard { run: fastrand::u32(1..), timeline, captures, store, samples, mirrors }
+        Records { run: fastrand::u32(1..), timeline, captures, store, samples, mirrors }
     }
 
     /// Adds a sentence about a fault to the timeline.

@@ -227,13 +227,13 @@ fn class(message: &Message) -> Option<Class> {
 mod tests {
     use super::*;
     use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
-    use crate::node::ext::dashboard::records::Dashboard;
+    use crate::node::ext::dashboard::records::Records;
     use crate::raft::event::VoteRefusal;
     use crate::raft::types::{Index, Term};
     use crate::server::gateway::message::ReadRequestId;
 
-    fn dashboard() -> Dashboard {
-        Dashboard::new(Timeline::new(ServerId(1)).into())
+    fn dashboard() -> Records {
+        Records::new(Timeline::new(ServerId(1)).into())
     }
 
     fn record(timeline: &Timeline, event: Event) {
@@ -241,7 +241,7 @@ mod tests {
     }
 
     /// Receives `count` ReadIndex requests from a peer, and commits as often.
-    fn serve(dashboard: &Dashboard, from: u32, count: usize) {
+    fn serve(dashboard: &Records, from: u32, count: usize) {
         let question = ReadRequestId { incarnation: 1, serial: 1 };
         let requests = vec![PeerMessage::ReadQuestion { question }; count];
         dashboard.record_messages(ServerId(from), &[], &requests, Duration::ZERO, false);

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 pub use self::policy::CHECK_INTERVAL;
 use self::policy::{Free, Needs};
 use self::usage::Usage;
-use crate::config::limits;
+use crate::config::{ServerConfig, limits};
 use crate::node::logging::sampler::LogSampler;
 use crate::node::shared_server::SharedServer;
 use crate::server::Server;
@@ -80,6 +80,17 @@ struct PartialSnapshot {
 }
 
 impl DiskMonitor {
+    /// The monitor for this server's data directory.
+    pub fn of(config: &ServerConfig, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
+        let (quota_bytes, segment_bytes) =
+            (config.storage.quota_bytes, config.storage.segment_bytes);
+        let request_bytes = config.limits.request_bytes.max(config.limits.transaction_bytes);
+        // Space for a larger entry is reserved when one arrives.
+        let request_bytes = request_bytes.min(limits::USUAL_REQUEST_BYTES_MAX) as u64;
+        let entry_bytes = request_bytes + request_bytes / 4; // encoding adds at most a quarter
+        Self::new(&config.data, quota_bytes, segment_bytes, entry_bytes, recycled_max, urgency)
+    }
+
     /// `recycled_max` is how many obsolete segments may be kept for reuse.
     pub fn new(
         data: &Path,

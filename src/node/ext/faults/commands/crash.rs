@@ -7,6 +7,7 @@
 use super::{forward, narration};
 use crate::node::context::Node;
 use crate::node::ext::faults::crash::check_possible;
+use crate::node::spawner::in_parallel;
 use crate::raft::types::ServerId;
 use crate::transport::handshake::ClusterFault;
 
@@ -21,7 +22,7 @@ pub(super) fn crash(node: &Node, ms: Option<u64>) -> Result<String, &'static str
     let announce = |member: &_, narrate| {
         matches!(forward::request(node, member, &ClusterFault::Crashing { narrate }), Ok(Some(_)))
     };
-    let answers = forward::in_parallel(&members, |member| announce(member, false));
+    let answers = in_parallel("fault-forward", &members, |member| announce(member, false));
     let survivor = members.iter().zip(answers).find_map(|(member, runs)| runs.then_some(member));
     // This server's own timeline is about to be lost.
     survivor.inspect(|member| _ = announce(member, true));

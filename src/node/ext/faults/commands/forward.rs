@@ -12,6 +12,7 @@ use crate::config::Member;
 use crate::node::context::Node;
 use crate::node::ext::faults;
 use crate::node::ext::faults::crash::{CRASHING, RESTARTS};
+use crate::node::spawner::in_parallel;
 use crate::protocol::FaultAction;
 use crate::raft::types::ServerId;
 use crate::transport::dial::DialError;
@@ -30,7 +31,7 @@ const REPLY_BYTES_MAX: u64 = 4096;
 /// within much less than an election timeout.
 pub(super) fn to_all(node: &Node, action: &FaultAction) -> Vec<String> {
     let tell = |member: &Member| forward(node, member, action).unwrap_or_else(|error| error);
-    in_parallel(&node.peers.members(), tell)
+    in_parallel("fault-forward", &node.peers.members(), tell)
 }
 
 /// Returns the other server's reply, or why there is none.
@@ -105,26 +106,6 @@ fn request_past_crash(
         }
         thread::sleep(RETRY_INTERVAL);
     }
-}
-
-/// Calls `work` for each member on a thread of its own, or on this one if there are no threads.
-pub(super) fn in_parallel<R: Send>(
-    members: &[Member],
-    work: impl Fn(&Member) -> R + Sync,
-) -> Vec<R> {
-    let work = &work;
-    thread::scope(|scope| {
-        let mut threads = Vec::new();
-        for member in members {
-            let thread = thread::Builder::new().name(format!("fault-forward-{}", member.id));
-            threads.push((member, thread.spawn_scoped(scope, move || work(member))));
-        }
-        let results = threads.into_iter().map(|(member, thread)| match thread {
-            Ok(thread) => thread.join().expect("a panic ends the process"),
-            Err(_) => work(member),
-        });
-        results.collect()
-    })
 }
 
 /// Sends one line to a client port, and returns the text of the first line of the reply.

@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
-use super::inquiries::{self, InquiryReply};
+use super::inquiries::InquiryReply;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
 use crate::kv::roster::Record;
+use crate::node::peers::inquiries::encode;
 use crate::server::bootstrap::{Answer, Former, Inquiry, Target};
 use crate::transport::dial::{self, DialError};
 use crate::transport::handshake::HandshakeError;
@@ -83,8 +84,8 @@ impl Inquirers {
         results: Sender<(Target, Result<InquiryReply, String>)>,
     ) {
         let last_address = Arc::clone(self.last_addresses.entry(target.clone()).or_default());
-        let (sender, mut body) = (self.ours.clone(), inquiries::encode(inquiry));
-        body.extend(self.former.iter().flat_map(inquiries::encode));
+        let (sender, mut body) = (self.ours.clone(), encode(inquiry));
+        body.extend(self.former.iter().flat_map(encode));
         let request = Request { sender, receiver: target.place, topic: Topic::Bootstrap, body };
         let tls = self.tls.clone();
         let thread = thread::Builder::new().name(format!("inquirer-{}", target.place));

@@ -1,5 +1,4 @@
-//! How a running server answers an inquiry on its peer port, and the encoding of the inquiries of
-//! empty servers.
+//! The inquiries of empty servers: their encoding, and how a running server answers them.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,11 +6,10 @@ use crate::config::naming::place;
 use crate::config::{Member, check_address};
 use crate::kv::roster::{Addresses, Record, State};
 use crate::node::context::Node;
-use crate::node::ext::membership::commands::relay;
-use crate::node::ext::{client_list, dashboard};
+use crate::node::peers::inquiries::encode;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, Former, FoundingRecord, Inquiry, Profile};
-use crate::transport::handshake::inquiry::{Origin, PAUSED, Request, Topic};
+use crate::transport::handshake::inquiry::{Request, Topic};
 
 /// What an empty server receives. The field order is the wire format.
 #[derive(Serialize, Deserialize)]
@@ -22,23 +20,9 @@ pub struct InquiryReply {
     pub records: Vec<Record>,
 }
 
-/// The answer, or the reason for refusing.
-pub fn answer(node: &Node, request: Request, origin: Origin) -> Result<Vec<u8>, String> {
-    match request.topic {
-        // The sender keeps asking, and each inquiry would leave a blocked thread.
-        Topic::Bootstrap | Topic::Clients if node.faults.is_paused() => Err(PAUSED.to_owned()),
-        Topic::Bootstrap => {
-            Ok(encode(&answer_empty_server(node, &decode(&request)?, decode_former(&request))))
-        }
-        Topic::Relay => relay::answer(node, &request),
-        Topic::Clients => client_list::remote::answer(node, &request),
-        Topic::Report => dashboard::answer_peer(node, &request, origin),
-    }
-}
-
-/// Encodes an [`Inquiry`] or a [`InquiryReply`].
-pub fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(message).expect("writing to memory cannot fail")
+/// The answer of a running server, or the reason for refusing.
+pub fn answer(node: &Node, request: &Request) -> Result<Vec<u8>, String> {
+    Ok(encode(&answer_empty_server(node, &decode(request)?, decode_former(request))))
 }
 
 /// The inquiry of an empty server. It may speak only for the place that TLS has authenticated.
@@ -100,6 +84,7 @@ fn known_servers(node: &Node) -> Vec<Record> {
 
 #[cfg(test)]
 mod tests {
+    use crate::node::ext::client_list;
     use serde::de::DeserializeOwned;
 
     use super::*;

@@ -20,8 +20,10 @@ pub fn report(node: &Node) -> String {
         node.server.read(|server| (server.cluster().clone(), server.raft().status().peers));
     for member in &mut report.members {
         let (id, record) = (ServerId(member.id), cluster.roster().of_server(member.id));
-        let in_force = commands::member(node, id).map(|config::Member { client, peer, .. }| {
-            Addresses { client, peer, http: node.peers.http_address(id) }
+        let in_force = node.peers.member(id).map(|config::Member { client, peer, .. }| Addresses {
+            client,
+            peer,
+            http: node.peers.http_address(id),
         });
         // A server keeps its own old addresses until it restarts.
         let pinned = record.filter(|it| it.is_pinned).map(|it| it.addresses.clone());

@@ -1,4 +1,4 @@
-//! Admin commands: RAFT, BACKUP and FAULT.
+//! The RAFT commands, and the requests behind `raft-server member`.
 //!
 //! A RAFT command only starts an operation; STATUS shows its progress.
 
@@ -8,71 +8,25 @@ pub mod relay;
 use crate::config::Member;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::State;
-use crate::node::client::Client;
-use crate::node::commands::{saving, settings};
 use crate::node::context::Node;
-use crate::node::ext::stats::{info, slow_log};
-use crate::node::ext::{client_list, faults};
 use crate::protocol::topology::unknown_master;
-use crate::protocol::{AdminCommand, FaultAction, FaultScope};
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;
-
-/// Executes an admin command.
-pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
-    match *command {
-        AdminCommand::Transfer { to } => transfer(node, to),
-        AdminCommand::Failover { ref name } => failover(node, name),
-        AdminCommand::StepDown => {
-            let text = "this server leads no more; an election will follow";
-            reply(node, node.server.update(Server::request_step_down).map(|()| text))
-        }
-        AdminCommand::Add { server } => add(node, resolve(node, server)),
-        AdminCommand::Remove { server } => remove(node, resolve(node, server)),
-        AdminCommand::Members => Reply::Value(members::report(node).into_bytes().into()),
-        AdminCommand::Member(ref request) => relay::execute(node, request),
-        AdminCommand::Snapshot => {
-            node.server.update(Server::request_snapshot);
-            Reply::Text("a snapshot will be taken")
-        }
-        AdminCommand::Save { waits } => saving::save(node, waits),
-        AdminCommand::BackupBegin { index } => {
-            let offset = node.server.read(|server| server.cluster().index_offset());
-            let index = index.saturating_sub(offset);
-            node.backups.begin(client.id, index, &node.server, &node.snapshot_files)
-        }
-        AdminCommand::BackupRead { index, offset_bytes, count_bytes } => {
-            node.backups.read(client.id, index, offset_bytes, count_bytes)
-        }
-        AdminCommand::KillClients { ref filter, returns_count } => {
-            client_list::kill(node, client, filter, returns_count)
-        }
-        AdminCommand::UnblockClient { id, with_error } => {
-            client_list::unblock(node, id, with_error)
-        }
-        AdminCommand::ResetSlowLog => slow_log::commands::reset(node),
-        AdminCommand::Configure(ref changes) => settings::set(node, client, changes),
-        AdminCommand::ResetStatistics => info::reset_statistics(node),
-        AdminCommand::Fault { ref fault, local_only } => {
-            let is_everywhere = fault.is_cluster_wide() && !local_only;
-            let scope = if is_everywhere { FaultScope::Cluster } else { FaultScope::Here };
-            faults::commands::execute(node, &FaultAction::Basic(fault.clone()), scope)
-        }
-        AdminCommand::FaultAction { ref action, scope } => {
-            faults::commands::execute(node, action, scope)
-        }
-    }
-}
 
 /// A place stands for its current server, and the id of a replacement for itself.
 pub fn resolve(node: &Node, id: u32) -> ServerId {
     node.server.read(|server| server.occupant(id)).unwrap_or_else(|| node.peers.resolve(id))
 }
 
+pub fn step_down(node: &Node) -> Reply {
+    let text = "this server leads no more; an election will follow";
+    reply(node, node.server.update(Server::request_step_down).map(|()| text))
+}
+
 pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
     let to = to.map(|id| resolve(node, id));
-    if let Some(id) = to.filter(|id| member(node, *id).is_none()) {
+    if let Some(id) = to.filter(|id| node.peers.member(*id).is_none()) {
         return Reply::err(format!("there is no server {}", id.0));
     }
     if let Some(id) = to.filter(|id| node.server.read(|server| server.is_read_replica(*id))) {
@@ -88,7 +42,7 @@ pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
 }
 
 /// Sentinel clients expect the reply OK.
-fn failover(node: &Node, name: &[u8]) -> Reply {
+pub fn failover(node: &Node, name: &[u8]) -> Reply {
     if name != node.config.redis.sentinel_name.as_bytes() {
         return unknown_master();
     }
@@ -98,9 +52,9 @@ fn failover(node: &Node, name: &[u8]) -> Reply {
     }
 }
 
-fn add(node: &Node, id: ServerId) -> Reply {
+pub fn add(node: &Node, id: ServerId) -> Reply {
     if id.0 != node.config.id
-        && let Err(reason) = node.discovery.look_up(id)
+        && let Err(reason) = node.membership.look_up(id)
     {
         return Reply::err(reason);
     }
@@ -168,7 +122,7 @@ fn reply(node: &Node, result: Result<&'static str, raft::Refused>) -> Reply {
 }
 
 pub fn redirect(node: &Node, leader: ServerId) -> Reply {
-    match member(node, leader) {
+    match node.peers.member(leader) {
         Some(Member { id, client, .. }) => {
             Reply::from(Refused::NotLeader { server: id, address: client })
         }
@@ -177,8 +131,4 @@ pub fn redirect(node: &Node, leader: ServerId) -> Reply {
             leader.0
         )),
     }
-}
-
-pub fn member(node: &Node, id: ServerId) -> Option<Member> {
-    if id.0 == node.config.id { Some(node.config.member().clone()) } else { node.peers.member(id) }
 }

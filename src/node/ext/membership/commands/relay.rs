@@ -6,42 +6,18 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::members;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
-use crate::config::{Member, naming};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
 use crate::node::ext::membership::commands;
+use crate::node::peers::inquiries::{Relayed, encode};
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest, WAITING};
 use crate::raft::types::ServerId;
 use crate::server::{AdmissionError, Server};
 use crate::transport::dial::{self, DialError};
-use crate::transport::handshake::inquiry::{Party, Request, Topic};
-
-/// The inquiry itself names only the place and the configured cluster, which a replaced server, or
-/// one from before a restore, has too.
-#[derive(Serialize, Deserialize)]
-pub struct Relayed<T> {
-    pub cluster: String,
-    pub sender: u32,
-    pub request: T,
-}
-
-impl<T: Serialize> Relayed<T> {
-    /// The inquiry that takes `request` from this server to `peer`.
-    pub fn inquiry(node: &Node, peer: &Member, topic: Topic, request: T) -> Request {
-        let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
-        Request {
-            sender: Party::new(&cluster, sender),
-            receiver: naming::place(peer.id),
-            topic,
-            body: encode(&Relayed { cluster, sender, request }),
-        }
-    }
-}
+use crate::transport::handshake::inquiry::{Request, Topic};
 
 /// Executes a client's request here, or has the leader execute it.
 pub fn execute(node: &Node, request: &MemberRequest) -> Reply {
@@ -72,7 +48,7 @@ fn ask_leader(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
     {
         return Ok(Outcome::Refused(AdmissionError::NoReadReplicas(version).to_string()));
     }
-    let inquiry = Relayed::inquiry(node, &leader, Topic::Relay, request);
+    let inquiry = Relayed::inquiry(&node.config, &leader, Topic::Relay, request);
     let timeout = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
     let problem = match dial::inquire(&leader.peer, None, &inquiry, node.peers.tls(), timeout) {
         Ok((_, answer)) => match postcard::from_bytes(&answer) {
@@ -97,8 +73,4 @@ pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
         return Err(format!("n{sender} is not a member of this cluster"));
     }
     Ok(encode(&if is_leader { members::execute(node, request) } else { Outcome::NotLeader }))
-}
-
-pub fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(message).expect("writing to memory cannot fail")
 }

@@ -25,13 +25,16 @@ use crate::config::naming::{configured_cluster, place};
 use crate::config::{Addresses, ClusterConfig, ServerConfig};
 use crate::kv::cluster::IdUse;
 use crate::kv::roster::{self, Roster};
+use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
-use crate::node::links::{Link, Links};
+use crate::node::links::Links;
 use crate::node::logging::sampler::LogSampler;
-use crate::node::notifier::{Notifier, Wakeups, notifier};
+use crate::node::notifier::Notifier;
 use crate::node::peers::Peers;
 use crate::node::peers::addresses::{AddressBook, Cache, Listing};
 use crate::node::shared_server::SharedServer;
+use crate::node::spawner::Spawner;
+use crate::node::threads::peer_sender;
 use crate::raft::types::ServerId;
 use crate::server::Server;
 
@@ -42,17 +45,13 @@ const ADDRESS_CACHE_RETRY_MS: u64 = 1000;
 /// would block one more thread at each connection from an unknown server.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Starts a peer's sender thread, given its link and the wakeups to send and to redial.
-pub type StartSender =
-    Box<dyn Fn(ServerId, Arc<Link>, Wakeups, Wakeups) -> Result<(), ServeError> + Send + Sync>;
-
 /// Adds and removes peers.
 pub struct Discovery {
     config: ServerConfig,
     server: Arc<SharedServer>,
     links: Arc<Links>,
     peers: Arc<Peers>,
-    start_sender: StartSender,
+    threads: Arc<Spawner<Node>>,
     /// Makes the discovery thread read the file.
     read_again: Notifier,
     /// Lets one thread at a time read the file.
@@ -107,21 +106,14 @@ impl View {
 
 impl Discovery {
     /// There are no links until the first `refresh`.
-    pub fn new(
-        config: &ServerConfig,
-        server: Arc<SharedServer>,
-        links: Arc<Links>,
-        peers: Arc<Peers>,
-        start_sender: StartSender,
-        read_again: Notifier,
-    ) -> Discovery {
+    pub fn new(setup: &Setup, peers: &Arc<Peers>, read_again: Notifier) -> Discovery {
         let stored = Mutex::new((peers.book.read().cache().clone(), None));
         Discovery {
-            config: config.clone(),
-            server,
-            links,
-            peers,
-            start_sender,
+            config: setup.config.clone(),
+            server: Arc::clone(setup.server),
+            links: Arc::clone(&setup.server.channels.links),
+            peers: Arc::clone(peers),
+            threads: Arc::clone(setup.threads),
             read_again,
             reading: Mutex::default(),
             state: Mutex::default(),
@@ -237,19 +229,9 @@ impl Discovery {
                 if !before.is_empty() {
                     log::info!("a new server={id} peer={}", addresses.peer);
                 }
-                self.add_link(id)?;
+                peer_sender::start(&self.threads, &self.links, id)?;
             }
         }
-        Ok(())
-    }
-
-    fn add_link(&self, peer: ServerId) -> Result<(), ServeError> {
-        let ((send, send_wakeups), (redial, redial_wakeups)) = (notifier(), notifier());
-        let link = Link::new(send, redial);
-        // In this order: a link must have a sender, which must not miss a wakeup.
-        (self.start_sender)(peer, Arc::clone(&link), send_wakeups, redial_wakeups)?;
-        self.links.add(peer, Arc::clone(&link));
-        link.check();
         Ok(())
     }
 

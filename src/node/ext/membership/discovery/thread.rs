@@ -17,13 +17,13 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
     let mut has_failed = false;
     loop {
         let must_read = wakeups.wait_timeout(POLL_INTERVAL) || has_failed;
-        let result = node.discovery.poll(must_read);
+        let result = node.membership.poll(must_read);
         if let Err(error) = &result
             && !has_failed
         {
             log::warn!("cannot add a peer, and will keep trying: {error}");
         }
         has_failed = result.is_err();
-        node.discovery.store();
+        node.membership.store();
     }
 }

@@ -91,7 +91,7 @@ impl Account {
         }
         self.wanted = Some((ticket, total_bytes));
         if budget.waiting.swap(waiters.len(), Relaxed) == 0 {
-            budget.monitor.notify();
+            budget.enforcer.notify();
         }
         false
     }

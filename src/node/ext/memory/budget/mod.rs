@@ -19,7 +19,7 @@
 //!
 //! A request that gets no memory before its deadline is refused.
 
-mod account;
+pub mod account;
 #[cfg(test)]
 mod tests;
 mod waiters;
@@ -32,7 +32,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
 use parking_lot::Mutex;
 
-pub use self::account::{Account, CHARGE_UNIT_BYTES};
+pub use self::account::Account;
 use self::waiters::Waiters;
 use crate::kv::bytes::Bytes;
 use crate::node::notifier::Notifier;
@@ -58,12 +58,12 @@ pub struct MemoryBudget {
     values: Mutex<HashMap<(usize, usize), usize>>,
     evictions: AtomicU64,
     /// Wakes the thread `client-memory`.
-    monitor: Notifier,
+    enforcer: Notifier,
 }
 
 impl MemoryBudget {
-    /// An unused budget. `monitor` is notified when a connection begins to wait.
-    pub fn new(limit_bytes: usize, monitor: Notifier) -> Arc<MemoryBudget> {
+    /// An unused budget. `enforcer` is notified when a connection begins to wait.
+    pub fn new(limit_bytes: usize, enforcer: Notifier) -> Arc<MemoryBudget> {
         Arc::new(MemoryBudget {
             limit_bytes,
             used_bytes: AtomicUsize::new(0),
@@ -73,7 +73,7 @@ impl MemoryBudget {
             is_overdrawn: AtomicBool::new(false),
             values: Mutex::default(),
             evictions: AtomicU64::new(0),
-            monitor,
+            enforcer,
         })
     }
 

@@ -78,7 +78,7 @@ fn select(node: &Node, sections: &[Section], requested: &[Bytes]) -> Vec<String>
 /// The memory limit for keys and values. As in Redis, 0 means none.
 pub fn store_bytes_max(node: &Node) -> u64 {
     let bytes = node.server.read(|server| server.gateway().options().store_bytes_max);
-    match node.clients.settings.max_memory_bytes() {
+    match node.settings.max_memory_bytes() {
         0 if bytes == u64::MAX => 0,
         0 => bytes,
         max_memory_bytes => bytes.min(max_memory_bytes),
@@ -120,7 +120,8 @@ fn persistence_section(node: &Node, status: &StatusReport) -> Vec<String> {
 
 /// One line for database 0, and one for each other that has keys.
 fn keyspace_section(node: &Node) -> Vec<String> {
-    let counts = node.key_counts.iter().map(|(keys, due)| (keys.load(Relaxed), due.load(Relaxed)));
+    let counts =
+        node.stats.key_counts.iter().map(|(keys, due)| (keys.load(Relaxed), due.load(Relaxed)));
     let shown = counts.enumerate().filter(|(number, (keys, _))| *number == 0 || *keys > 0);
     let line = |(number, (keys, due))| format!("db{number}:keys={keys},expires={due},avg_ttl=0");
     shown.map(line).collect()

@@ -23,10 +23,10 @@ pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
         input_bytes_max = input_bytes_max.max(input.unparsed_bytes + input.arguments_bytes);
         output_bytes_max = output_bytes_max.max(report.output.unsent_bytes);
     }
-    let memory = node.clients.memory();
+    let memory = &node.memory.budget;
     vec![
         format!("connected_clients:{connected}"),
-        format!("maxclients:{}", node.clients.connections_max()),
+        format!("maxclients:{}", node.clients.connections_max),
         format!("client_recent_max_input_buffer:{input_bytes_max}"),
         format!("client_recent_max_output_buffer:{output_bytes_max}"),
         format!("blocked_clients:{blocked}"),
@@ -58,7 +58,7 @@ pub fn memory(node: &Node) -> Vec<String> {
     let (used, dataset) =
         (process.resident_bytes.unwrap_or(0), node.server.read(Server::store_memory_bytes));
     let percent = |part: u64, whole: u64| 100.0 * part.min(whole) as f64 / whole.max(1) as f64;
-    let (scripts, script_bytes) = node.clients.settings.scripts.usage();
+    let (scripts, script_bytes) = node.scripts.usage();
     lines.extend([
         "maxmemory_policy:noeviction".to_owned(),
         format!("number_of_cached_scripts:{scripts}"),
@@ -78,7 +78,7 @@ pub fn memory(node: &Node) -> Vec<String> {
         "number_of_functions:0".to_owned(),
         "number_of_libraries:0".to_owned(),
         "mem_clients_slaves:0".to_owned(),
-        format!("mem_clients_normal:{}", node.clients.memory().used_bytes()),
+        format!("mem_clients_normal:{}", node.memory.budget.used_bytes()),
     ]);
     lines
 }
@@ -98,7 +98,7 @@ pub fn memory_stats(node: &Node) -> Reply {
     let figures = [
         ("peak.allocated", process.peak_resident_bytes),
         ("total.allocated", process.resident_bytes),
-        ("clients.normal", Some(node.clients.memory().used_bytes() as u64)),
+        ("clients.normal", Some(node.memory.budget.used_bytes() as u64)),
         ("keys.count", Some(store.keys)),
         ("dataset.bytes", Some(node.server.read(Server::store_memory_bytes))),
     ];

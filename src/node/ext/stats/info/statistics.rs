@@ -35,7 +35,7 @@ pub fn stats(node: &Node) -> Vec<String> {
     lines.extend(counts.map(|(name, count)| format!("{name}:{}", count.load(Relaxed))));
     let tracked = node.tracking.update(|table| table.totals());
     lines.extend(tracked.map(|(name, count)| format!("{name}:{count}")));
-    let [requests, input, output] = node.clients.activity().rates.lock().per_second();
+    let [requests, input, output] = node.stats.rates.lock().per_second();
     lines.extend([
         format!("instantaneous_ops_per_sec:{requests:.0}"),
         format!("instantaneous_input_kbps:{:.2}", input / 1024.0),
@@ -102,7 +102,7 @@ pub fn reset(node: &Node) -> Reply {
     let commands =
         used_commands(node).flat_map(|it| of_command(&it).into_iter().chain(buckets(&it)));
     let counters = general(node).into_iter().chain(errors(node)).chain(commands).collect();
-    *node.clients.activity().baseline.lock() = counters;
+    *node.stats.baseline.lock() = counters;
     Reply::Ok
 }
 
@@ -111,37 +111,37 @@ fn line(node: &Node, counter: &Counter) -> String {
 }
 
 fn since_reset(node: &Node, (name, total): &Counter) -> u64 {
-    total.saturating_sub(node.clients.activity().baseline.lock().get(name).copied().unwrap_or(0))
+    total.saturating_sub(node.stats.baseline.lock().get(name).copied().unwrap_or(0))
 }
 
 fn general(node: &Node) -> Vec<Counter> {
-    let (activity, (connections, requests)) = (node.clients.activity(), node.clients.totals());
-    let errors = activity.errors.lock().values().sum();
+    let stats = &node.stats;
+    let errors = stats.errors.lock().values().sum();
     let counters = [
-        ("total_connections_received", connections),
-        ("total_commands_processed", requests),
-        ("total_net_input_bytes", activity.input_bytes.load(Relaxed)),
-        ("total_net_output_bytes", activity.output_bytes.load(Relaxed)),
-        ("rejected_connections", activity.rejected_connections.load(Relaxed)),
-        ("expired_keys", node.expired_keys.load(Relaxed)),
+        ("total_connections_received", node.clients.accepted.load(Relaxed)),
+        ("total_commands_processed", stats.parsed_requests.load(Relaxed)),
+        ("total_net_input_bytes", stats.input_bytes.load(Relaxed)),
+        ("total_net_output_bytes", stats.output_bytes.load(Relaxed)),
+        ("rejected_connections", stats.rejected_connections.load(Relaxed)),
+        ("expired_keys", node.stats.expired_keys.load(Relaxed)),
         ("evicted_keys", 0),
-        ("evicted_clients", node.clients.memory().evictions()),
+        ("evicted_clients", node.memory.budget.evictions()),
         ("pubsub_messages_delivered", node.pubsub.delivered.load(Relaxed)),
         ("pubsub_clients_disconnected", node.pubsub.disconnected.load(Relaxed)),
-        ("keyspace_hits", activity.hits.load(Relaxed)),
-        ("keyspace_misses", activity.misses.load(Relaxed)),
+        ("keyspace_hits", stats.hits.load(Relaxed)),
+        ("keyspace_misses", stats.misses.load(Relaxed)),
         ("total_error_replies", errors),
     ];
     counters.map(|(name, total)| (name.to_owned(), total)).into()
 }
 
 fn errors(node: &Node) -> Vec<Counter> {
-    let errors = node.clients.activity().errors.lock();
+    let errors = node.stats.errors.lock();
     errors.iter().map(|(code, total)| (format!("errorstat_{code}"), *total)).collect()
 }
 
 fn used_commands(node: &Node) -> impl Iterator<Item = CommandTotals> {
-    node.clients.stats().totals().filter(|it| it.command.is_some() && it.latency.count() > 0)
+    node.stats.requests.totals().filter(|it| it.command.is_some() && it.latency.count() > 0)
 }
 
 /// Calls, microseconds, rejected calls and failed calls. A rejected call is one that may be

@@ -9,18 +9,21 @@
 //! | `scrape.rs` | the values of one scrape |
 //! | `consensus.rs` | role, elections, log, peers and snapshots |
 //! | `resources.rs` | requests, and connections, memory and disk against their limits |
-//! | `operations.rs` | the process, certificates and backups |
+//! | `operations.rs` | the process |
+//!
+//! Other features add theirs in [`ext::collect_metrics`].
 
 mod consensus;
-mod operations;
+pub mod operations;
 mod resources;
-mod scrape;
+pub mod scrape;
 
 use prometheus_client::encoding::{prometheus_text, text};
 use prometheus_client::registry::Registry;
 
 use self::scrape::Scrape;
 use crate::node::context::Node;
+use crate::node::ext;
 
 /// The exposition format.
 #[derive(Clone, Copy)]
@@ -51,6 +54,7 @@ pub fn encode(node: &Node, format: Format) -> String {
     consensus::collect(node, &mut scrape);
     resources::collect(node, &mut scrape);
     operations::collect(node, &mut scrape);
+    ext::collect_metrics(node, &mut scrape);
     let (mut registry, mut out) = (Registry::with_prefix("raft_server"), String::new());
     registry.register_collector(Box::new(scrape));
     let encoded = match format {

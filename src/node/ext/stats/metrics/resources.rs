@@ -28,7 +28,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("pending_limit_bytes", "The size at which requests are refused.", limit);
 
     out.gauge("keys", "The keys in the store.", store.keys);
-    out.counter("expired_keys", "Keys that have expired.", node.expired_keys.load(Relaxed));
+    out.counter("expired_keys", "Keys that have expired.", node.stats.expired_keys.load(Relaxed));
     let memory_bytes = node.server.read(|server| server.store_memory_bytes());
     out.gauge("store_memory_bytes", "The memory of keys and values.", memory_bytes);
     out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
@@ -45,13 +45,13 @@ pub fn collect(node: &Node, out: &mut Scrape) {
 fn scripts(node: &Node, out: &mut Scrape) {
     let stopped = out.family("scripts_stopped", "Scripts that were undone at a limit.");
     for reason in StopReason::ALL {
-        let count = node.clients.settings.scripts.stopped(reason);
+        let count = node.scripts.stopped(reason);
         stopped.add(&[("reason", reason.name())], Value::Counter(count));
     }
 }
 
 fn requests(node: &Node, out: &mut Scrape) {
-    let commands: Vec<(String, CommandTotals)> = (node.clients.stats().totals())
+    let commands: Vec<(String, CommandTotals)> = (node.stats.requests.totals())
         .map(|totals| (totals.name(), totals))
         .filter(|(name, it)| it.latency.count() > 0 || ALWAYS_LISTED.contains(&name.as_str()))
         .collect();
@@ -90,18 +90,22 @@ fn pubsub(node: &Node, out: &mut Scrape) {
 }
 
 fn connections(node: &Node, out: &mut Scrape) {
-    let (clients, memory) = (&node.clients, node.clients.memory());
+    let (clients, memory) = (&node.clients, &node.memory.budget);
     out.gauge("connections", "Open client connections.", clients.count() as u64);
-    let limit = clients.connections_max() as u64;
+    let limit = clients.connections_max as u64;
     out.gauge("connections_limit", "How many client connections may be open.", limit);
-    let blocked = node.waiters.update_if_any(|waiters| waiters.blocked_count()).unwrap_or(0);
+    let blocked = node.blocking.update_if_any(|waiters| waiters.blocked_count()).unwrap_or(0);
     out.gauge("blocked_clients", "Clients that wait for a key, as in BLPOP.", blocked as u64);
-    out.counter("connections_received", "Client connections received.", clients.totals().0);
-    let activity = clients.activity();
+    out.counter(
+        "connections_received",
+        "Client connections received.",
+        clients.accepted.load(Relaxed),
+    );
+    let stats = &node.stats;
     for (name, help, counter) in [
-        ("connections_rejected", "Clients refused at the limit.", &activity.rejected_connections),
-        ("network_received_bytes", "Bytes received from clients.", &activity.input_bytes),
-        ("network_sent_bytes", "Bytes sent to clients.", &activity.output_bytes),
+        ("connections_rejected", "Clients refused at the limit.", &stats.rejected_connections),
+        ("network_received_bytes", "Bytes received from clients.", &stats.input_bytes),
+        ("network_sent_bytes", "Bytes sent to clients.", &stats.output_bytes),
     ] {
         out.counter(name, help, counter.load(Relaxed));
     }

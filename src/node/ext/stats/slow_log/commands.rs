@@ -8,7 +8,7 @@ use crate::protocol::SlowLogSettings;
 /// SLOWLOG GET
 pub fn entries(node: &Node, count: usize) -> Reply {
     let (mut replies, mut bytes) = (Vec::new(), 0);
-    for (id, entry) in node.clients.activity().slow_log.newest(count) {
+    for (id, entry) in node.stats.slow_log.newest(count) {
         let reply = entry_reply(id, &entry);
         bytes += reply.heap_bytes();
         if bytes > node.config.limits.reply_bytes {
@@ -24,18 +24,18 @@ pub fn entries(node: &Node, count: usize) -> Reply {
 
 /// SLOWLOG LEN
 pub fn length(node: &Node) -> Reply {
-    integer(node.clients.activity().slow_log.count() as u128)
+    integer(node.stats.slow_log.count() as u128)
 }
 
 /// SLOWLOG RESET
 pub fn reset(node: &Node) -> Reply {
-    node.clients.activity().slow_log.clear();
+    node.stats.slow_log.clear();
     Reply::Ok
 }
 
 /// The names and values for CONFIG GET.
 pub fn settings(node: &Node) -> [(String, String); 2] {
-    let slow_log = &node.clients.activity().slow_log;
+    let slow_log = &node.stats.slow_log;
     [
         (SlowLogSettings::THRESHOLD.to_owned(), slow_log.threshold_us().to_string()),
         (SlowLogSettings::ENTRIES_MAX.to_owned(), slow_log.entries_max().to_string()),
@@ -44,7 +44,7 @@ pub fn settings(node: &Node) -> [(String, String); 2] {
 
 /// CONFIG SET. The change concerns this server, and lasts until it restarts.
 pub fn configure(node: &Node, settings: SlowLogSettings) -> Reply {
-    let slow_log = &node.clients.activity().slow_log;
+    let slow_log = &node.stats.slow_log;
     if let Some(threshold_us) = settings.threshold_us {
         slow_log.set_threshold_us(threshold_us);
     }

@@ -39,7 +39,7 @@ fn an_unconfirmed_login_gets_nothing_until_the_password_file_has_been_compared()
         let (mut server, mut driver) = with_password_file(false);
         driver.receive("STRLEN a\n");
         server.apply(UserChange::FirstPassword(hash_of(stored, 2)));
-        driver.connection.follow_users();
+        driver.connection.follow_users(Instant::now());
         driver.answer(1, 7);
         assert!(!driver.connection.confirm_login());
         assert_eq!(
@@ -49,7 +49,7 @@ fn an_unconfirmed_login_gets_nothing_until_the_password_file_has_been_compared()
         assert!(driver.connection.begin_user_change().is_err());
 
         server.auth.compare_password_file();
-        driver.connection.recheck_user();
+        driver.connection.recheck_user(Instant::now());
         let expected = if stored == "secret" { (READ, ":7\n") } else { (DriverAction::Close, "") };
         assert_eq!((driver.receive(""), &*driver.send()), expected);
     }
@@ -73,7 +73,7 @@ fn a_recovered_grant_is_used_only_if_the_applied_users_confirm_it() {
 
             let applied = if is_committed { before.users } else { without_grant };
             server.auth.directory.publish(applied, |_| true);
-            driver.connection.follow_users();
+            driver.connection.follow_users(Instant::now());
             assert_eq!(driver.connection.is_closed(), !is_committed, "{grant:?}");
             (0..=1).for_each(|slot| driver.answer(slot, 7));
             driver.receive("INCR n\n");

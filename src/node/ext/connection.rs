@@ -1,0 +1,164 @@
+//! The features' parts of a [`Connection`], and the events through which a request reaches them.
+//!
+//! Like the connection itself, these parts do no I/O, read no monotonic clock and know no `Node`.
+//! What a part shares with the rest of its feature is given to it when the connection is opened.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::kv::reply::Reply;
+use crate::kv::request::{Annotations, Proposal, Statement};
+use crate::node::client::Connection;
+use crate::node::ext::auth::connection::AccessState;
+use crate::node::ext::blocking::connection::HeldUp;
+use crate::node::ext::feed::connection::Feed;
+use crate::node::ext::memory::connection::MemoryUse;
+use crate::node::ext::monitor::connection::Monitoring;
+use crate::node::ext::pubsub::connection::Subscriber;
+use crate::node::ext::redelivery::connection::Pops;
+use crate::node::ext::scripts::AppliedScripts;
+use crate::node::ext::sentinel::Sentinel;
+use crate::node::ext::tracking::connection::Tracker;
+use crate::protocol::ClientKind;
+use crate::protocol::session::Incoming;
+use crate::server::gateway::Slot;
+
+/// Each field has the name of its feature's folder.
+#[cfg_attr(test, derive(Default))]
+pub struct Features {
+    pub auth: AccessState,
+    pub blocking: HeldUp,
+    pub feed: Option<Feed>,
+    pub memory: MemoryUse,
+    pub monitor: Monitoring,
+    pub pubsub: Subscriber,
+    pub redelivery: Pops,
+    pub scripts: Arc<AppliedScripts>,
+    pub sentinel: Arc<Sentinel>,
+    pub tracking: Tracker,
+}
+
+/// What the driver must know about the features after a call to `advance`.
+pub struct FeatureReport {
+    /// A PUBLISH or a PUBSUB has been parsed.
+    pub is_publishing: bool,
+    pub is_unauthenticated: bool,
+    pub is_blocked_on_keys: bool,
+    /// The client has probably received the reply to a pop.
+    pub(super) has_pop_to_check: bool,
+}
+
+impl Connection {
+    // ---- Events. ----
+
+    /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
+    pub fn on_settings_changed(&mut self, now: Instant) {
+        self.follow_users(now);
+        self.ext.monitor.follow_server();
+    }
+
+    /// The driver begins a turn, in which it may have received input.
+    pub fn on_turn(&mut self, has_input: bool) {
+        self.ext.pubsub.is_publishing = false;
+        if has_input && self.has_pops_in_transit() {
+            self.observe_input_after_pops();
+        }
+    }
+
+    /// Parses the next request, and shows its words to the features.
+    pub fn parse_and_observe(&mut self) -> Option<Incoming> {
+        match self.ext.monitor.is_observed {
+            false => self.session.next_request(|words| self.replies.meter.observe(words)),
+            true => self.next_monitored_request(),
+        }
+    }
+
+    /// A request has been parsed that cannot go straight to the gateway.
+    pub fn on_request_routed(&mut self) {
+        self.ext.auth.is_settled = false; // the session may have logged out
+        self.report_denial();
+        self.count_unauthenticated_request();
+    }
+
+    /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
+    pub fn on_write(&mut self, slot: Slot, proposal: &Proposal) -> Result<Annotations, Reply> {
+        let limit = proposal.drains().then(|| self.store_limit()).flatten();
+        let is_held = self.ext.redelivery.is_enabled() && proposal.pops();
+        let hold = if is_held { self.begin_pop(slot, proposal.statements())? } else { None };
+        Ok(Annotations { hold, limit })
+    }
+
+    /// The same for each attempt of a blocking command.
+    pub(super) fn on_attempt(
+        &mut self,
+        slot: Slot,
+        attempt: &Statement,
+    ) -> Result<Annotations, Reply> {
+        let statements = std::slice::from_ref(attempt);
+        let hold = if attempt.pops() { self.begin_pop(slot, statements)? } else { None };
+        Ok(Annotations { hold, limit: self.store_limit() })
+    }
+
+    /// The request in `slot` is about to get this reply.
+    pub fn on_reply(&mut self, slot: Slot, reply: &Reply) {
+        if self.has_pops_in_transit() {
+            self.observe_pop_reply(slot, reply);
+        }
+    }
+
+    /// The socket has taken `bytes` of the output.
+    pub fn on_bytes_sent(&mut self, bytes: usize) {
+        if self.has_pops_in_transit() {
+            self.observe_pops_sent(bytes);
+        }
+        self.ext.memory.count_sent(bytes);
+        if self.ext.feed.is_some() {
+            self.retry_postponed_changes();
+        }
+    }
+
+    /// A write to the socket has failed.
+    pub fn on_socket_error(&mut self, kind: ErrorKind) {
+        self.observe_socket_error(kind);
+    }
+
+    /// The connection has been closed without its remaining replies.
+    pub fn on_abort(&mut self) {
+        self.ext.auth.registration = None;
+        self.forget_wait(None);
+    }
+
+    // ---- Queries. ----
+
+    /// Whether no feature keeps a read or write from going straight to the gateway.
+    pub fn are_features_idle(&self) -> bool {
+        self.ext.auth.is_settled && self.ext.feed.is_none()
+    }
+
+    /// Whether the client gets messages without asking. It can resume that at another server.
+    pub fn is_listening(&self) -> bool {
+        self.ext.feed.is_some()
+            || self.is_monitor()
+            || self.has_subscribed() && self.session.has_replicated_subscriptions()
+    }
+
+    /// Whether a feature needs to know if the client receives the replies so far.
+    pub fn awaits_receipt(&self) -> bool {
+        self.has_pops_in_transit()
+    }
+
+    /// The flags in CLIENT LIST that come before those of the session.
+    pub(super) fn role_flags(&self) -> [(bool, char); 2] {
+        [(self.is_monitor(), 'O'), (self.kind() == ClientKind::Subscriber, 'P')]
+    }
+
+    pub fn feature_report(&self) -> FeatureReport {
+        FeatureReport {
+            is_publishing: self.ext.pubsub.is_publishing,
+            is_unauthenticated: self.is_unauthenticated(),
+            is_blocked_on_keys: self.is_blocked_on_keys(),
+            has_pop_to_check: self.has_pops_in_transit() && self.is_pop_check_due(),
+        }
+    }
+}

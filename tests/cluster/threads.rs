@@ -1,0 +1,48 @@
+//! A feature that is off or unused has no thread.
+
+use crate::support::{Cluster, Connection, REPLY_TIMEOUT, thread_names, wait_for};
+
+/// The threads that start when they are first needed, as far as Linux keeps their names.
+const LAZY: [&str; 9] = [
+    "authenticator",
+    "client-memory",
+    "client-poller",
+    "client-timer",
+    "default-passwor",
+    "password-hasher",
+    "pop-settler",
+    "publisher",
+    "subscription-re",
+];
+
+fn lazy_threads(cluster: &Cluster, id: usize) -> Vec<&'static str> {
+    let names = thread_names(cluster, id).expect("Linux has /proc");
+    LAZY.into_iter().filter(|lazy| names.iter().any(|name| name == lazy)).collect()
+}
+
+#[test]
+fn an_idle_server_has_at_most_twenty_threads() {
+    let cluster = Cluster::prepare(3);
+    cluster.enable_http();
+    cluster.start_all();
+    cluster.wait_until_settled();
+    for id in 1..=3 {
+        assert_eq!(lazy_threads(&cluster, id), [""; 0], "server {id}");
+        // The threads of the start and of the test's own connections end by themselves.
+        wait_for("at most 20 threads", REPLY_TIMEOUT, || (cluster.threads(id) <= 20).then_some(()));
+    }
+}
+
+#[test]
+fn a_feature_starts_its_threads_only_where_it_is_used() {
+    let cluster = Cluster::start_with_stable_leader(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let mut subscriber = Connection::open(&cluster.address(follower));
+    assert!(subscriber.request("SUBSCRIBE news").contains(&"+news".to_owned()));
+    assert_eq!(Connection::open(&cluster.address(leader)).call("PUBLISH news hello"), ":1");
+    assert!(lazy_threads(&cluster, follower).contains(&"publisher"));
+    // The leader only watches whether the subscriber's server goes silent.
+    wait_for("the leader follows the subscriptions", REPLY_TIMEOUT, || {
+        (lazy_threads(&cluster, leader) == ["subscription-re"]).then_some(())
+    });
+}
