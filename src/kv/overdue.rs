@@ -13,7 +13,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
-use crate::kv::store::{Store, is_time_of_day};
+use crate::kv::store::{Store, StoredDeadline};
 
 /// Why a state is too old for a read. See [`TooOld`] for the fields.
 pub(in crate::kv) struct Staleness {
@@ -74,9 +74,9 @@ impl Store {
             Action::Query(Query::TimeToLive {
                 key,
                 format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
-            }) => self.find(key).is_some_and(|found| found.deadline_ms.is_some()),
+            }) => self.find(key).is_some_and(|found| found.deadline.is_some()),
             Action::Query(Query::Time) => true,
-            _ => self.reads_any(read, outcome, self.due_by_time_of_day(), is_time_of_day),
+            _ => self.reads_any(read, outcome, self.due_by_time_of_day(), StoredDeadline::is_time_of_day),
         }
     }
 
@@ -87,10 +87,10 @@ impl Store {
         read: &Action,
         outcome: &ReadResult,
         mut affected: impl Iterator<Item = Slice<'a>>,
-        is_affected: impl Fn(u64) -> bool,
+        is_affected: impl Fn(StoredDeadline) -> bool,
     ) -> bool {
         let is_affected = |key: &Bytes| {
-            self.find(key).and_then(|found| found.deadline_ms).is_some_and(&is_affected)
+            self.find(key).and_then(|found| found.deadline).is_some_and(&is_affected)
         };
         let query = match read {
             Action::Query(query) => query,

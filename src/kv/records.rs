@@ -14,7 +14,7 @@ impl StateMachine {
                 Some(Record {
                     database: database.number().into(),
                     key: key.to_vec(),
-                    expires_at_ms: found.deadline_ms.map(unix_ms),
+                    expires_at_ms: found.deadline.map(unix_ms),
                     value: found.value.to_rdb(),
                 })
             })

@@ -136,9 +136,9 @@ fn restore(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     }
     let lifetime = lifetime(writer.reader(), ttl, is_absolute)?;
     let value = decode(writer.budget, payload)?;
-    let deadline_ms = match lifetime {
+    let deadline = match lifetime {
         Lifetime::Persistent => None,
-        Lifetime::Until(deadline_ms) => Some(deadline_ms),
+        Lifetime::Until(deadline) => Some(deadline),
         Lifetime::Expired => {
             writer.delete(key);
             return Ok(Reply::Ok);
@@ -148,8 +148,8 @@ fn restore(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     let (store, entry) = writer.select(writer.database);
     store.notify_replaced(entry, key);
     match built {
-        Built::String(string) => store.put(entry, key.clone(), string, deadline_ms),
-        Built::Collection(it) => store.put_collection(entry, key, it, deadline_ms),
+        Built::String(string) => store.put(entry, key.clone(), string, deadline),
+        Built::Collection(it) => store.put_collection(entry, key, it, deadline),
     }
     writer.notify(Class::Generic, "restore", key);
     Ok(Reply::Ok)

@@ -13,7 +13,7 @@ use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{
     Action, Command, Deadline, DeadlineFormat, ExpireCondition, Expiry, Query,
 };
-use crate::kv::store::{EntryContext, Store};
+use crate::kv::store::{EntryContext, Store, StoredDeadline};
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Expiry;
@@ -76,7 +76,7 @@ pub(super) enum Lifetime {
     /// The key does not expire.
     Persistent,
     /// The key expires at this time, in the future.
-    Until(u64),
+    Until(StoredDeadline),
     /// The deadline has passed, so the key must be removed.
     Expired,
 }
@@ -162,7 +162,7 @@ impl Store {
         let stored = match deadline {
             Deadline::In(span_ms) => {
                 let at_ms = i64::try_from(clock.log_ms).ok()?.checked_add(span_ms)?;
-                at_ms.max(0).cast_unsigned()
+                StoredDeadline::LogTime(at_ms.max(0).cast_unsigned())
             }
             Deadline::At(at_ms) => clock.deadline_at(at_ms.max(0).cast_unsigned()),
         };
@@ -178,19 +178,19 @@ impl Store {
     ) -> Reply {
         let Some(lifetime) = self.lifetime(deadline) else { return Reply::bad_deadline() };
         let Some(found) = self.find(key) else { return Reply::Integer(0) };
-        let current_ms = found.deadline_ms.map_or(u64::MAX, |at| self.clock().ms_until(at));
+        let current_ms = found.deadline.map_or(u64::MAX, |at| self.clock().ms_until(at));
         // A deadline in the past compares as now, which is earlier than that of any existing key.
         let new_ms = match lifetime {
-            Lifetime::Until(deadline_ms) => self.clock().ms_until(deadline_ms),
+            Lifetime::Until(deadline) => self.clock().ms_until(deadline),
             Lifetime::Expired | Lifetime::Persistent => 0,
         };
         let holds = match condition {
             ExpireCondition::Always => true,
-            ExpireCondition::IfNone => found.deadline_ms.is_none(),
-            ExpireCondition::IfSome => found.deadline_ms.is_some(),
+            ExpireCondition::IfNone => found.deadline.is_none(),
+            ExpireCondition::IfSome => found.deadline.is_some(),
             ExpireCondition::IfLater => new_ms > current_ms,
             ExpireCondition::IfSooner => new_ms < current_ms,
-            ExpireCondition::IfSomeAndSooner => found.deadline_ms.is_some() && new_ms < current_ms,
+            ExpireCondition::IfSomeAndSooner => found.deadline.is_some() && new_ms < current_ms,
         };
         if holds {
             self.set_lifetime(entry, key, lifetime);
@@ -199,7 +199,7 @@ impl Store {
     }
 
     pub(super) fn persist(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Reply {
-        let had_one = self.find(key).is_some_and(|found| found.deadline_ms.is_some());
+        let had_one = self.find(key).is_some_and(|found| found.deadline.is_some());
         if had_one {
             self.set_lifetime(entry, key, Lifetime::Persistent);
         }
@@ -217,8 +217,8 @@ impl Store {
                 self.set_deadline(entry, key, None);
                 entry.notify(Class::Generic, "persist", key);
             }
-            Lifetime::Until(deadline_ms) => {
-                self.set_deadline(entry, key, Some(deadline_ms));
+            Lifetime::Until(deadline) => {
+                self.set_deadline(entry, key, Some(deadline));
                 entry.notify(Class::Generic, "expire", key);
             }
             Lifetime::Expired => self.delete_existing(entry, key),
@@ -241,10 +241,10 @@ impl Store {
     /// 0.
     pub(super) fn time_to_live(&self, key: &Bytes, format: DeadlineFormat, now_ms: u64) -> Reply {
         let Some(found) = self.find(key) else { return Reply::Integer(-2) };
-        let Some(deadline_ms) = found.deadline_ms else { return Reply::Integer(-1) };
+        let Some(deadline) = found.deadline else { return Reply::Integer(-1) };
         let clock = self.clock().advanced_to(now_ms);
-        let left_ms = clock.ms_until(deadline_ms);
-        let unix_ms = clock.expire_time_ms(deadline_ms, found.version);
+        let left_ms = clock.ms_until(deadline);
+        let unix_ms = clock.expire_time_ms(deadline, found.version);
         let seconds = |ms: u64| ms / 1000 + u64::from(ms % 1000 >= 500);
         let number = match format {
             DeadlineFormat::Seconds => seconds(left_ms),

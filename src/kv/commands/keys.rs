@@ -11,7 +11,7 @@ use crate::kv::collections::Collection;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
-use crate::kv::store::{EntryContext, Found, PatchedString, Store, StoredString, Value};
+use crate::kv::store::{EntryContext, Found, PatchedString, Store, StoredDeadline, StoredString, Value};
 
 /// The memory of the event for a flushed key, besides its name. Part of the log format.
 const LISTED_KEY_BYTES: usize = 320;
@@ -147,7 +147,7 @@ impl Store {
 /// A key's value and deadline, detached from the store so that they can be written to another key.
 struct Detached {
     value: OwnedValue,
-    deadline_ms: Option<u64>,
+    deadline: Option<StoredDeadline>,
 }
 
 enum OwnedValue {
@@ -164,7 +164,7 @@ impl From<Found<'_>> for Detached {
             Value::String(string) => OwnedValue::String(string.to_bytes()),
             Value::Collection(collection) => OwnedValue::Collection(collection.clone()),
         };
-        Detached { value, deadline_ms: found.deadline_ms }
+        Detached { value, deadline: found.deadline }
     }
 }
 
@@ -247,16 +247,16 @@ impl Store {
         &mut self,
         entry: &mut EntryContext<'_>,
         key: Bytes,
-        Detached { value, deadline_ms }: Detached,
+        Detached { value, deadline }: Detached,
     ) {
         match value {
             // A plain string is hashed together with its key, so each move would read all of it.
             OwnedValue::String(it) if entry.patches(it.len()) => {
-                self.put_patched(entry, key, PatchedString::new(it), deadline_ms);
+                self.put_patched(entry, key, PatchedString::new(it), deadline);
             }
-            OwnedValue::String(string) => self.put(entry, key, string, deadline_ms),
-            OwnedValue::Patched(it) => self.put_patched(entry, key, it, deadline_ms),
-            OwnedValue::Collection(it) => self.put_collection(entry, &key, it, deadline_ms),
+            OwnedValue::String(string) => self.put(entry, key, string, deadline),
+            OwnedValue::Patched(it) => self.put_patched(entry, key, it, deadline),
+            OwnedValue::Collection(it) => self.put_collection(entry, &key, it, deadline),
         }
     }
 
@@ -268,9 +268,9 @@ impl Store {
     fn put_copied(&mut self, entry: &mut EntryContext<'_>, key: Bytes, copied: Detached) {
         self.notify_replaced(entry, &key);
         match copied.value {
-            OwnedValue::String(it) => self.put_copy(entry, key.clone(), it, copied.deadline_ms),
+            OwnedValue::String(it) => self.put_copy(entry, key.clone(), it, copied.deadline),
             OwnedValue::Patched(it) => {
-                self.put_copy(entry, key.clone(), it.joined().clone(), copied.deadline_ms);
+                self.put_copy(entry, key.clone(), it.joined().clone(), copied.deadline);
             }
             OwnedValue::Collection(_) => self.put_moved(entry, key.clone(), copied),
         }

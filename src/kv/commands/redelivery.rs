@@ -69,9 +69,9 @@ impl Writer<'_, '_> {
             return;
         }
         let (store, entry) = self.select(self.database);
-        let deadline_ms = store.find(key).and_then(|found| found.deadline_ms);
+        let deadline = store.find(key).and_then(|found| found.deadline);
         let (index, popped_ms) = (entry.index, store.clock_ms());
-        let pop = HeldPop { index, popped_ms, key: key.into(), deadline_ms, elements };
+        let pop = HeldPop { index, popped_ms, key: key.into(), deadline, elements };
         store.held_pops.push(id, pop);
     }
 }
@@ -136,8 +136,8 @@ fn return_pops(writer: &mut Writer<'_, '_>, ids: &[PopId]) -> Reply {
 /// created again, because popping the last element deletes a key.
 fn put_back(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> bool {
     let store = writer.reader().store;
-    let lost_deadline_ms = pop.deadline_ms.filter(|_| store.find(&pop.key).is_none());
-    if lost_deadline_ms.is_some_and(|it| store.clock().has_reached(it)) {
+    let lost_deadline = pop.deadline.filter(|_| store.find(&pop.key).is_none());
+    if lost_deadline.is_some_and(|it| store.clock().has_reached(it)) {
         return false;
     }
     let written = match pop.elements[0].0 {
@@ -145,9 +145,9 @@ fn put_back(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> bool {
         PopOrigin::Right => push_elements(writer, pop, End::Right),
         PopOrigin::Score(_) => add_members(writer, pop),
     };
-    if lost_deadline_ms.is_some() {
+    if lost_deadline.is_some() {
         let (store, entry) = writer.select(writer.database);
-        store.set_deadline(entry, &pop.key, lost_deadline_ms);
+        store.set_deadline(entry, &pop.key, lost_deadline);
     }
     written.is_ok()
 }

@@ -378,8 +378,8 @@ impl Store {
     fn lifetime_after_set(&self, key: &Bytes, expiry: Expiry) -> Option<Lifetime> {
         match expiry {
             Expiry::Never => Some(Lifetime::Persistent),
-            Expiry::Keep => Some(match self.find(key).and_then(|found| found.deadline_ms) {
-                Some(deadline_ms) => Lifetime::Until(deadline_ms),
+            Expiry::Keep => Some(match self.find(key).and_then(|found| found.deadline) {
+                Some(deadline) => Lifetime::Until(deadline),
                 None => Lifetime::Persistent,
             }),
             Expiry::Set(deadline) => self.lifetime(deadline),
@@ -399,7 +399,7 @@ impl Store {
         let notified = entry.is_notifying().then(|| key.clone());
         match lifetime {
             Lifetime::Persistent => self.put_copy(entry, key, value, None),
-            Lifetime::Until(deadline_ms) => self.put_copy(entry, key, value, Some(deadline_ms)),
+            Lifetime::Until(deadline) => self.put_copy(entry, key, value, Some(deadline)),
             Lifetime::Expired => {
                 let is_new = self.find(&key).is_none();
                 // Copy the key, so that the reported change does not keep the whole entry alive.

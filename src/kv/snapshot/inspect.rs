@@ -4,12 +4,12 @@
 //! Items are only decoded. Validating their order and the hash is left to
 //! [`Restore`](super::Restore).
 
-use super::record::{ByteSlice, Record, is_supported};
+use super::record::{Record, is_supported};
 use super::restore::RestoreError;
 use crate::kv::collections::Element;
 use crate::kv::database::Database;
 use crate::kv::roster;
-use crate::kv::store::without_mark;
+use crate::kv::store::StoredDeadline;
 
 /// A key-value pair, borrowed from its item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,21 +94,17 @@ pub fn contents<E: From<RestoreError>>(
 fn content_of(record: Record<'_>) -> Option<Content<'_>> {
     Some(match record {
         Record::Database { database, .. } => Content::Database(database),
-        Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms }
-        | Record::PatchedPair {
-            key: ByteSlice(key),
-            value: ByteSlice(value),
-            version,
-            deadline_ms,
-        } => {
-            Content::Pair(Pair { key, value, version, deadline_ms: deadline_ms.map(without_mark) })
+        Record::Pair { key, value, version, deadline }
+        | Record::PatchedPair { key, value, version, deadline } => {
+            let deadline_ms = deadline.map(StoredDeadline::ms);
+            Content::Pair(Pair { key: key.0, value: value.0, version, deadline_ms })
         }
         Record::Collection(head) => Content::Collection(CollectionKey {
             key: head.key.0,
             type_name: head.form.type_name(),
             len: head.len,
             version: head.version,
-            deadline_ms: head.deadline_ms.map(without_mark),
+            deadline_ms: head.deadline.map(StoredDeadline::ms),
         }),
         other => Content::Element(other.as_element()?),
     })

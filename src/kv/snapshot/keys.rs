@@ -7,7 +7,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterState;
 use crate::kv::collections::{Builder, Collection, Element, Form, StreamBuilder, StreamPart};
 use crate::kv::database::Database;
-use crate::kv::store::{Databases, Loader};
+use crate::kv::store::{Databases, Loader, StoredDeadline};
 use crate::kv::validate::{Validation, ensure};
 
 /// The databases so far.
@@ -26,7 +26,7 @@ pub(super) struct Keys {
 struct OpenCollection {
     key: Bytes,
     version: u64,
-    deadline_ms: Option<u64>,
+    deadline: Option<StoredDeadline>,
     /// The number of elements or entries that it must have.
     len: u64,
     contents: Contents,
@@ -59,13 +59,13 @@ impl Keys {
     }
 
     pub(super) fn start_collection(&mut self, head: CollectionHead<'_>) -> Validation {
-        let CollectionHead { key, form, len, version, deadline_ms } = head;
+        let CollectionHead { key, form, len, version, deadline } = head;
         ensure(len > 0 || form == Form::Stream, "a collection is empty")?;
         let contents = match form {
             Form::Stream => Contents::Stream(StreamBuilder::default()),
             _ => Contents::Elements(Builder::new(form), 0),
         };
-        self.open = Some(OpenCollection { key: key.0.into(), version, deadline_ms, len, contents });
+        self.open = Some(OpenCollection { key: key.0.into(), version, deadline, len, contents });
         Ok(())
     }
 
@@ -89,7 +89,7 @@ impl Keys {
             Contents::Stream(builder) => builder.finish().into(),
         };
         ensure(collection.len() as u64 == full.len, "a stream has a wrong number of entries")?;
-        self.store.collection(&full.key, collection, full.version, full.deadline_ms)
+        self.store.collection(&full.key, collection, full.version, full.deadline)
     }
 
     pub(super) fn finish(mut self) -> Result<Databases, &'static str> {

@@ -8,7 +8,7 @@ use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
-use crate::kv::store::{HeldPop, Host, PopId, PopOrigin, Reserve, ScriptStatus, Subscription};
+use crate::kv::store::{HeldPop, Host, PopId, PopOrigin, Reserve, ScriptStatus, StoredDeadline, Subscription};
 use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
@@ -34,7 +34,7 @@ pub(in crate::kv) enum Record<'a> {
         key: ByteSlice<'a>,
         value: ByteSlice<'a>,
         version: u64,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     },
     Tombstone {
         key: ByteSlice<'a>,
@@ -126,7 +126,7 @@ pub(in crate::kv) enum Record<'a> {
         key: ByteSlice<'a>,
         value: ByteSlice<'a>,
         version: u64,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     },
 }
 
@@ -138,7 +138,7 @@ pub(in crate::kv) struct CollectionHead<'a> {
     pub(in crate::kv) form: Form,
     pub(in crate::kv) len: u64,
     pub(in crate::kv) version: u64,
-    pub(in crate::kv) deadline_ms: Option<u64>,
+    pub(in crate::kv) deadline: Option<StoredDeadline>,
 }
 
 impl<'a> Record<'a> {

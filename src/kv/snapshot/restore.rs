@@ -178,14 +178,14 @@ impl Restore {
     /// Handles the records of the databases, and passes the others on.
     fn key_record(&mut self, record: Record<'_>) -> Validation {
         match record {
-            Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
+            Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline } => {
                 self.advance(Stage::Pairs)?;
-                self.keys.store.pair(key, value, version, deadline_ms)
+                self.keys.store.pair(key, value, version, deadline)
             }
-            Record::PatchedPair { key, value, version, deadline_ms } => {
+            Record::PatchedPair { key, value, version, deadline } => {
                 self.advance(Stage::Pairs)?;
                 ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")?;
-                self.keys.store.patched_pair(key.0, value.0, version, deadline_ms)
+                self.keys.store.patched_pair(key.0, value.0, version, deadline)
             }
             Record::Tombstone { key: ByteSlice(key), index } => {
                 self.advance(Stage::Tombstones)?;

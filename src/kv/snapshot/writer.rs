@@ -103,18 +103,18 @@ fn put_keys<E>(
 ) -> Result<Sum, E> {
     let mut sum = Sum::default();
     for (name, found) in store.contents() {
-        let (key, version, deadline_ms) = (ByteSlice(name), found.version, found.deadline_ms);
+        let (key, version, deadline) = (ByteSlice(name), found.version, found.deadline);
         match found.value {
             Value::String(string) => {
                 let value = ByteSlice(string.joined().get());
                 put(&match string.is_patched() {
-                    true => Record::PatchedPair { key, value, version, deadline_ms },
-                    false => Record::Pair { key, value, version, deadline_ms },
+                    true => Record::PatchedPair { key, value, version, deadline },
+                    false => Record::Pair { key, value, version, deadline },
                 })?;
             }
             Value::Collection(collection) => {
                 let (form, len) = (collection.form(), collection.len() as u64);
-                put(&Record::Collection(CollectionHead { key, form, len, version, deadline_ms }))?;
+                put(&Record::Collection(CollectionHead { key, form, len, version, deadline }))?;
                 collection.each_element(&mut |element| put(&Record::of_element(element)))?;
             }
         }

@@ -83,6 +83,6 @@ impl Store {
         };
         let row = self.table.insert(key, header, value);
         self.totals.add(&self.table.get(row));
-        self.expired += usize::from(self.has_passed(header.deadline_ms));
+        self.expired += usize::from(self.has_passed(header.deadline));
     }
 }

@@ -4,13 +4,58 @@
 //! deadline (`EXAT`, `EXPIREAT`) stays a *time of day*: log time plus an offset, which the leader
 //! adjusts whenever the sum differs from its wall clock. Correcting a wall clock therefore moves
 //! the absolute deadlines, and only those. Until an offset is set, all deadlines are in log time.
-//!
-//! Times have 63 bits, and the top bit of a stored deadline marks a time of day. In the store's
-//! ordered index of deadlines, each clock thus has a range of its own.
 
 use std::ops::RangeInclusive;
 
-const TIME_OF_DAY: u64 = 1 << 63;
+use serde::{Deserialize, Serialize};
+
+use self::StoredDeadline::{LogTime, TimeOfDay};
+
+/// Times have 63 bits.
+const MS_MAX: u64 = i64::MAX.cast_unsigned();
+
+/// Marks a time of day in an encoded deadline.
+const TIME_OF_DAY_BIT: u64 = 1 << 63;
+
+/// When a key expires, in milliseconds on one of the two clocks.
+///
+/// Rows, snapshots, the state hash and the index of deadlines hold it as a `u64`. That number sorts
+/// like this type, so each clock has a range of its own in the index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(from = "u64", into = "u64")]
+pub(in crate::kv) enum StoredDeadline {
+    LogTime(u64),
+    TimeOfDay(u64),
+}
+
+impl StoredDeadline {
+    /// The time on its own clock.
+    pub(in crate::kv) fn ms(self) -> u64 {
+        let (LogTime(ms) | TimeOfDay(ms)) = self;
+        ms
+    }
+
+    pub(in crate::kv) fn is_time_of_day(self) -> bool {
+        matches!(self, TimeOfDay(_))
+    }
+}
+
+impl From<StoredDeadline> for u64 {
+    #[inline]
+    fn from(deadline: StoredDeadline) -> u64 {
+        match deadline {
+            LogTime(ms) => ms,
+            TimeOfDay(ms) => ms | TIME_OF_DAY_BIT,
+        }
+    }
+}
+
+impl From<u64> for StoredDeadline {
+    #[inline]
+    fn from(bits: u64) -> StoredDeadline {
+        if bits & TIME_OF_DAY_BIT == 0 { LogTime(bits) } else { TimeOfDay(bits & MS_MAX) }
+    }
+}
 
 /// A reading of both clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -31,72 +76,75 @@ impl Clock {
 
     /// The time of day, in milliseconds since the Unix epoch.
     pub(in crate::kv) fn unix_ms(self) -> u64 {
-        self.to_unix_ms(self.log_ms)
+        self.to_unix_ms(LogTime(self.log_ms))
     }
 
     /// The deadline to store for this time of day.
-    pub(in crate::kv) fn deadline_at(self, unix_ms: u64) -> u64 {
-        if self.offset_ms.is_some() { unix_ms | TIME_OF_DAY } else { unix_ms }
+    pub(in crate::kv) fn deadline_at(self, unix_ms: u64) -> StoredDeadline {
+        if self.offset_ms.is_some() { TimeOfDay(unix_ms) } else { LogTime(unix_ms) }
     }
 
     /// Whether a key with this deadline has expired.
-    pub(in crate::kv) fn has_reached(self, deadline: u64) -> bool {
-        match is_time_of_day(deadline) {
-            true => without_mark(deadline) <= self.unix_ms(),
-            false => deadline <= self.log_ms,
-        }
+    pub(in crate::kv) fn has_reached(self, deadline: StoredDeadline) -> bool {
+        self.ms_until(deadline) == 0
     }
 
     /// The time until the deadline, or 0 if it has been reached.
-    pub(in crate::kv) fn ms_until(self, deadline: u64) -> u64 {
-        let now_ms = if is_time_of_day(deadline) { self.unix_ms() } else { self.log_ms };
-        without_mark(deadline).saturating_sub(now_ms)
+    pub(in crate::kv) fn ms_until(self, deadline: StoredDeadline) -> u64 {
+        match deadline {
+            LogTime(ms) => ms.saturating_sub(self.log_ms),
+            TimeOfDay(ms) => ms.saturating_sub(self.unix_ms()),
+        }
     }
 
     /// What EXPIRETIME returns for a key of this version. Before there was an offset, log time
     /// stood for the time of day, and a key from then keeps the deadline that its writer gave it.
-    pub(in crate::kv) fn expire_time_ms(self, deadline: u64, version: u64) -> u64 {
+    pub(in crate::kv) fn expire_time_ms(self, deadline: StoredDeadline, version: u64) -> u64 {
         let is_older = self.offset_since.is_some_and(|since| version < since);
-        if is_older { without_mark(deadline) } else { self.to_unix_ms(deadline) }
+        if is_older { deadline.ms() } else { self.to_unix_ms(deadline) }
     }
 
-    /// The deadline as a time of day.
-    fn to_unix_ms(self, deadline: u64) -> u64 {
-        match is_time_of_day(deadline) {
-            true => without_mark(deadline),
-            false => clamp(deadline.saturating_add_signed(self.offset_ms.unwrap_or(0))),
+    fn to_unix_ms(self, deadline: StoredDeadline) -> u64 {
+        match deadline {
+            LogTime(ms) => ms.saturating_add_signed(self.offset_ms.unwrap_or(0)).min(MS_MAX),
+            TimeOfDay(ms) => ms,
         }
     }
 
-    /// The deadline in log time.
-    pub(super) fn to_log_ms(self, deadline: u64) -> u64 {
-        match is_time_of_day(deadline) {
-            true => without_mark(deadline).saturating_sub_signed(self.offset_ms.unwrap_or(0)),
-            false => deadline,
+    pub(super) fn to_log_ms(self, deadline: StoredDeadline) -> u64 {
+        match deadline {
+            LogTime(ms) => ms,
+            TimeOfDay(ms) => ms.saturating_sub_signed(self.offset_ms.unwrap_or(0)),
         }
     }
 
     /// The deadlines of each clock that `later` has reached and this reading has not.
-    pub(super) fn due_until(self, later: Clock) -> impl Iterator<Item = RangeInclusive<u64>> {
-        let log_time = self.log_ms + 1..=clamp(later.log_ms);
-        let time_of_day = (self.unix_ms() < later.unix_ms())
-            .then(|| (TIME_OF_DAY | (self.unix_ms() + 1))..=(TIME_OF_DAY | later.unix_ms()));
-        [log_time].into_iter().filter(|range| !range.is_empty()).chain(time_of_day)
+    pub(super) fn due_until(
+        self,
+        later: Clock,
+    ) -> impl Iterator<Item = RangeInclusive<StoredDeadline>> {
+        let log_time = LogTime(self.log_ms + 1)..=LogTime(later.log_ms.min(MS_MAX));
+        let time_of_day = TimeOfDay(self.unix_ms() + 1)..=TimeOfDay(later.unix_ms());
+        [log_time, time_of_day].into_iter().filter(|range| !range.is_empty())
+    }
+
+    /// The times of day that this reading has not reached.
+    pub(super) fn future_times_of_day(self) -> RangeInclusive<StoredDeadline> {
+        TimeOfDay(self.unix_ms() + 1)..=TimeOfDay(MS_MAX)
     }
 }
 
-/// The lowest stored deadline that is a time of day.
-pub(super) const FIRST_TIME_OF_DAY: u64 = TIME_OF_DAY;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-pub(in crate::kv) fn is_time_of_day(deadline: u64) -> bool {
-    deadline >= TIME_OF_DAY
-}
-
-/// A stored deadline in milliseconds on its own clock.
-pub(in crate::kv) fn without_mark(deadline: u64) -> u64 {
-    deadline & !TIME_OF_DAY
-}
-
-fn clamp(ms: u64) -> u64 {
-    ms.min(TIME_OF_DAY - 1)
+    #[test]
+    fn a_deadline_is_stored_as_a_number_that_sorts_like_it() {
+        let deadlines = [LogTime(1), LogTime(MS_MAX), TimeOfDay(1), TimeOfDay(MS_MAX)];
+        let numbers = [1, (1 << 63) - 1, (1 << 63) + 1, u64::MAX];
+        assert!(deadlines.is_sorted());
+        assert_eq!(deadlines.map(u64::from), numbers);
+        assert_eq!(numbers.map(StoredDeadline::from), deadlines);
+        assert_eq!(postcard::to_stdvec(&deadlines), postcard::to_stdvec(&numbers));
+    }
 }

@@ -1,6 +1,9 @@
 //! Advances the store's [`Clock`], and finds and removes the keys that expire as a result.
 
-use super::clock::{Clock, FIRST_TIME_OF_DAY};
+use std::ops::RangeInclusive;
+
+use super::clock::Clock;
+use super::clock::StoredDeadline::{self, LogTime, TimeOfDay};
 use super::key::Key;
 use super::table::RowNumber;
 use super::{Class, EntryContext, Store};
@@ -14,17 +17,17 @@ impl Store {
 
     /// The keys that exist, but will have expired at the clock reading `later`.
     pub(in crate::kv) fn due_until(&self, later: Clock) -> impl Iterator<Item = Slice<'_>> {
-        let rows = self.clock.due_until(later).flat_map(|due| {
-            let from = self.table.in_deadline_order(*due.start());
-            from.take_while(move |(deadline, _)| deadline <= due.end())
-        });
-        rows.map(|(_, row)| self.table.get(row).key)
+        self.clock.due_until(later).flat_map(|due| self.keys_due_in(due))
     }
 
     /// The keys that exist and have an absolute deadline.
     pub(in crate::kv) fn due_by_time_of_day(&self) -> impl Iterator<Item = Slice<'_>> {
-        let first = (FIRST_TIME_OF_DAY + self.clock.unix_ms()).saturating_add(1);
-        self.table.in_deadline_order(first).map(|(_, row)| self.table.get(row).key)
+        self.keys_due_in(self.clock.future_times_of_day())
+    }
+
+    fn keys_due_in(&self, due: RangeInclusive<StoredDeadline>) -> impl Iterator<Item = Slice<'_>> {
+        let rows = self.table.in_deadline_order(*due.start());
+        rows.take_while(move |(at, _)| due.contains(at)).map(|(_, row)| self.table.get(row).key)
     }
 
     /// Advances log time, and removes up to `removed_max` expired keys. Returns how many.
@@ -52,7 +55,7 @@ impl Store {
         let offset_since = self.clock.offset_since.or(Some(entry.index));
         let clock = Clock { offset_ms: Some(offset_ms), offset_since, ..self.clock };
         while clock.unix_ms() < self.clock.unix_ms()
-            && let Some((deadline, row)) = self.first_deadline_from(FIRST_TIME_OF_DAY)
+            && let Some((deadline, row)) = self.first_deadline_from(TimeOfDay(0))
             && self.clock.has_reached(deadline)
         {
             self.remove_expired(entry, row);
@@ -63,22 +66,20 @@ impl Store {
     /// Counts the keys that expire without visiting them.
     fn set_clock(&mut self, clock: Clock) {
         if self.expiring() > 0 {
-            let before = |deadline| self.table.deadlines_before(deadline);
-            let up_to = |last: u64| last.checked_add(1).map_or(self.expiring(), before);
             let ranges = self.clock.due_until(clock);
-            let due: usize = ranges.map(|due| up_to(*due.end()) - before(*due.start())).sum();
+            let due: usize = ranges.map(|due| self.table.count_deadlines(due)).sum();
             self.expired += due;
             self.expirations.0 += due as u64;
         }
         self.clock = clock;
     }
 
-    /// The earliest deadline of each clock. That of the time of day may come twice.
-    fn first_deadlines(&self) -> impl Iterator<Item = (u64, RowNumber)> {
-        [0, FIRST_TIME_OF_DAY].into_iter().filter_map(|from| self.first_deadline_from(from))
+    /// The earliest deadline on each clock. If none is in log time, the other comes twice.
+    fn first_deadlines(&self) -> impl Iterator<Item = (StoredDeadline, RowNumber)> {
+        [LogTime(0), TimeOfDay(0)].into_iter().filter_map(|from| self.first_deadline_from(from))
     }
 
-    fn first_deadline_from(&self, deadline: u64) -> Option<(u64, RowNumber)> {
+    fn first_deadline_from(&self, deadline: StoredDeadline) -> Option<(StoredDeadline, RowNumber)> {
         self.table.in_deadline_order(deadline).next()
     }
 

@@ -8,7 +8,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
-use super::Host;
+use super::{Host, StoredDeadline};
 use crate::kv::bytes::Bytes;
 use crate::kv::digest::{Digest, Kind, Sum};
 
@@ -38,7 +38,7 @@ pub(crate) struct HeldPop {
     pub(crate) popped_ms: u64,
     pub(in crate::kv) key: Bytes,
     /// The deadline that the key had.
-    pub(in crate::kv) deadline_ms: Option<u64>,
+    pub(in crate::kv) deadline: Option<StoredDeadline>,
     /// A list's are in the order in which they were popped. Each has a snapshot record of its own.
     #[serde(skip)]
     pub(in crate::kv) elements: Vec<(PopOrigin, Bytes)>,
@@ -76,7 +76,7 @@ impl HeldPop {
 
     fn hash_at(&self, PopId { host, number }: PopId, position: usize) -> u64 {
         let id = [host.server.into(), host.incarnation, number, position as u64];
-        let numbers = id.into_iter().chain([self.index, self.popped_ms]).chain(self.deadline_ms);
+        let numbers = id.into_iter().chain([self.index, self.popped_ms]).chain(self.deadline.map(u64::from));
         let mut digest = numbers.fold(Digest::of(Kind::Element), Digest::number).bytes(&self.key);
         for (origin, element) in &self.elements {
             digest = match origin {

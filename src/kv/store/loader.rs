@@ -7,7 +7,7 @@
 //! surviving value would keep the whole buffer alive after its neighbours were overwritten, and
 //! memory use would creep up to many times the size of the data.
 
-use super::clock::{Clock, is_time_of_day, without_mark};
+use super::clock::{Clock, StoredDeadline};
 use super::table::{Header, Large, NewValue, RowNumber};
 use super::{COPIED_STRING_BYTES_MAX, HeldPop, PatchedString, PopId, PopOrigin, Store, Tombstones};
 use crate::kv::bytes::Bytes;
@@ -44,9 +44,9 @@ impl Loader {
         key: &[u8],
         value: &[u8],
         version: u64,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) -> Validation {
-        self.add(key, NewValue::string(value, || Bytes::from(value)), version, deadline_ms)
+        self.add(key, NewValue::string(value, || Bytes::from(value)), version, deadline)
     }
 
     /// Validates and adds the next key, which holds a patched string.
@@ -55,11 +55,11 @@ impl Loader {
         key: &[u8],
         value: &[u8],
         version: u64,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) -> Validation {
         ensure(value.len() > COPIED_STRING_BYTES_MAX, "a patched string is too short")?;
         let value = Large::Patched(PatchedString::new(value.into()));
-        self.add(key, NewValue::Large(value), version, deadline_ms)
+        self.add(key, NewValue::Large(value), version, deadline)
     }
 
     /// Validates and adds the next key, which holds a collection.
@@ -68,10 +68,10 @@ impl Loader {
         key: &[u8],
         collection: Collection,
         version: u64,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) -> Validation {
         ensure(!collection.is_void(), "a collection is empty")?;
-        self.add(key, NewValue::Large(Large::Collection(collection)), version, deadline_ms)
+        self.add(key, NewValue::Large(Large::Collection(collection)), version, deadline)
     }
 
     fn add(
@@ -79,17 +79,17 @@ impl Loader {
         key: &[u8],
         value: NewValue<'_>,
         version: u64,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) -> Validation {
         ensure(self.is_applied(version), "a key's version is out of range")?;
-        self.check_deadline(deadline_ms)?;
+        self.check_deadline(deadline)?;
         let store = &mut self.store;
         let is_next = self.last_row.is_none_or(|last| *store.table.get(last).key < *key);
         ensure(is_next, "keys are not in order")?;
 
-        let row = store.table.load(key, Header::of(key, &value, version, deadline_ms), value);
+        let row = store.table.load(key, Header::of(key, &value, version, deadline), value);
         store.totals.add(&store.table.get(row));
-        store.expired += usize::from(store.has_passed(deadline_ms));
+        store.expired += usize::from(store.has_passed(deadline));
         self.last_row = Some(row);
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Loader {
         let is_next = self.open_pop.as_ref().is_none_or(|(last, _)| *last <= id);
         ensure(is_next, "held pops are not in order")?;
         ensure(self.is_applied(pop.index), "a held pop's index is out of range")?;
-        self.check_deadline(pop.deadline_ms)?;
+        self.check_deadline(pop.deadline)?;
         self.finish_pop()?;
         self.open_pop = Some((id, pop));
         Ok(())
@@ -136,11 +136,11 @@ impl Loader {
         Ok(store)
     }
 
-    fn check_deadline(&self, deadline_ms: Option<u64>) -> Validation {
+    fn check_deadline(&self, deadline: Option<StoredDeadline>) -> Validation {
+        let has_offset = self.store.clock.offset_ms.is_some();
         // 0 was never in the future.
-        let has_clock = |at_ms| !is_time_of_day(at_ms) || self.store.clock.offset_ms.is_some();
-        let is_time = |at_ms| without_mark(at_ms) > 0 && has_clock(at_ms);
-        ensure(deadline_ms.is_none_or(is_time), "a deadline is out of range")
+        let is_time = |at: StoredDeadline| at.ms() > 0 && (has_offset || !at.is_time_of_day());
+        ensure(deadline.is_none_or(is_time), "a deadline is out of range")
     }
 
     fn is_applied(&self, index: u64) -> bool {

@@ -54,7 +54,7 @@ pub(super) use channels::Subscribers;
 pub use channels::SubscriptionChange;
 pub(crate) use channels::{Channels, Host, Subscription, SubscriptionKind};
 pub(super) use checkpoint::Checkpoint;
-pub(super) use clock::{Clock, is_time_of_day, without_mark};
+pub(super) use clock::{Clock, StoredDeadline};
 pub(super) use databases::Databases;
 pub use garbage::Garbage;
 pub(super) use held_pops::PopOrigin;
@@ -118,10 +118,10 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: Bytes,
         value: Bytes,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) {
         let row = self.table.row_to_set(&key);
-        self.write(entry, row, &key, NewValue::string(&value, || value.clone()), deadline_ms);
+        self.write(entry, row, &key, NewValue::string(&value, || value.clone()), deadline);
         entry.record_change(key, Some(value));
     }
 
@@ -132,7 +132,7 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: Bytes,
         value: Bytes,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) {
         let row = self.table.row_to_set(&key);
         if value.len() > PACKED_STRING_BYTES_MAX
@@ -140,15 +140,15 @@ impl Store {
             && let Some(Large::String(_)) = self.table.large_mut(row)
         {
             // Reuse the allocation of the old string, if possible.
-            self.begin_update(entry, row, deadline_ms);
+            self.begin_update(entry, row, deadline);
             if let Some(Large::String(string)) = self.table.large_mut(row) {
                 string.copy_from(&value);
             }
             let digest = Some(pair_digest(&key, &value));
-            self.finish_update(row, Header { version: entry.index, deadline_ms, digest }, None);
+            self.finish_update(row, Header { version: entry.index, deadline, digest }, None);
         } else {
             let copy = NewValue::string(&value, || Bytes::from(&value[..]));
-            self.write(entry, row, &key, copy, deadline_ms);
+            self.write(entry, row, &key, copy, deadline);
         }
         entry.record_change(key, Some(value));
     }
@@ -159,10 +159,10 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: &Bytes,
         collection: Collection,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) {
         let value = NewValue::Large(Large::Collection(collection));
-        let row = self.write(entry, self.table.row_of(key), key, value, deadline_ms);
+        let row = self.write(entry, self.table.row_of(key), key, value, deadline);
         entry.record_value(key.clone(), self.table.get(row).found.value);
     }
 
@@ -271,15 +271,15 @@ impl Store {
         row: Option<RowNumber>,
         key: &[u8],
         value: NewValue<'_>,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) -> RowNumber {
-        let header = Header::of(key, &value, entry.index, deadline_ms);
+        let header = Header::of(key, &value, entry.index, deadline);
         if let Some(row) = row {
-            self.begin_update(entry, row, deadline_ms);
+            self.begin_update(entry, row, deadline);
             self.finish_update(row, header, Some(value));
             return row;
         }
-        assert!(!self.has_passed(deadline_ms), "a key never gets a deadline in the past");
+        assert!(!self.has_passed(deadline), "a key never gets a deadline in the past");
         if !self.tombstones.by_index.is_empty() {
             self.tombstones.remove(&Key::new(key)); // ext::watch
         }
@@ -295,12 +295,12 @@ impl Store {
         &mut self,
         entry: &mut EntryContext<'_>,
         row: RowNumber,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) -> Header {
-        assert!(!self.has_passed(deadline_ms), "a key never gets a deadline in the past");
+        assert!(!self.has_passed(deadline), "a key never gets a deadline in the past");
         let old = self.table.get(row);
         self.totals.subtract(&old);
-        if self.has_passed(old.found.deadline_ms) {
+        if self.has_passed(old.found.deadline) {
             self.expired -= 1;
             entry.record_change(old.key.to_bytes(), None); // expired, and not yet removed
             entry.notify(Class::Expired, "expired", &old.key);
@@ -325,11 +325,11 @@ impl Store {
     }
 
     fn unless_expired<'a>(&self, found: Found<'a>) -> Option<Found<'a>> {
-        (!self.has_passed(found.deadline_ms)).then_some(found)
+        (!self.has_passed(found.deadline)).then_some(found)
     }
 
-    fn has_passed(&self, deadline_ms: Option<u64>) -> bool {
-        deadline_ms.is_some_and(|deadline_ms| self.clock.has_reached(deadline_ms))
+    fn has_passed(&self, deadline: Option<StoredDeadline>) -> bool {
+        deadline.is_some_and(|deadline| self.clock.has_reached(deadline))
     }
 }
 

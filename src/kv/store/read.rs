@@ -64,7 +64,7 @@ impl Store {
     /// and keeps them until one of these keys is written. Commands use `find` instead.
     pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
         let (_, found) = self.table.unpacked(self.table.row_of(key)?);
-        Some(found).filter(|found| !self.has_passed(found.deadline_ms))
+        Some(found).filter(|found| !self.has_passed(found.deadline_ms.map(Into::into)))
     }
 
     /// Iterates in key order, starting at `from`. Expired keys are yielded with `None`. What
@@ -72,7 +72,7 @@ impl Store {
     pub fn iter_from(&self, from: &[u8]) -> impl Iterator<Item = (&Bytes, Option<&Versioned>)> {
         self.table.in_key_order(from).map(|row| {
             let (key, found) = self.table.unpacked(row);
-            (key, Some(found).filter(|found| !self.has_passed(found.deadline_ms)))
+            (key, Some(found).filter(|found| !self.has_passed(found.deadline_ms.map(Into::into))))
         })
     }
 
@@ -124,7 +124,7 @@ impl Store {
     #[cfg(test)]
     pub(in crate::kv) fn check(&self) {
         self.table.check();
-        let expired = self.table.rows().filter(|row| self.has_passed(row.found.deadline_ms));
+        let expired = self.table.rows().filter(|row| self.has_passed(row.found.deadline));
         assert_eq!(expired.count(), self.expired);
         let mut totals = super::Totals::default();
         self.table.rows().for_each(|row| totals.add(&row));

@@ -1,5 +1,6 @@
 //! Tests of what the store does with many keys and large values.
 
+use super::StoredDeadline::LogTime;
 use super::*;
 use crate::config::limits::FLUSH_TOMBSTONES_MAX;
 use crate::kv::cluster::ClusterVersion;
@@ -31,9 +32,10 @@ impl Applier {
     }
 
     fn fill(&mut self, keys: usize, deadline_ms: Option<u64>) {
+ let deadline = deadline_ms.map(LogTime);
         self.apply(0, |store, entry| {
             for key in 0..keys {
-                store.put(entry, key.to_string().into(), Bytes::from("value"), deadline_ms);
+                store.put(entry, key.to_string().into(), Bytes::from("value"), deadline);
             }
         });
     }
@@ -53,14 +55,15 @@ fn the_hash_and_the_sizes_follow_every_write() {
     let lengths = [None, Some(0), Some(33), Some(600), Some(700)];
     for length in lengths.iter().flat_map(|old| lengths.iter().flat_map(move |new| [old, new])) {
         let deadline_ms = applier.index.is_multiple_of(2).then_some(9);
+ let deadline = deadline_ms.map(LogTime);
         let value = length.map(|length| Bytes::from(vec![applier.index as u8; length]));
         applier.apply(0, |store, entry| match value.clone() {
-            Some(value) => store.put_copy(entry, key.clone(), value, deadline_ms),
-            None => store.put_collection(entry, &key, list(2), deadline_ms),
+            Some(value) => store.put_copy(entry, key.clone(), value, deadline),
+            None => store.put_collection(entry, &key, list(2), deadline),
         });
         let found = applier.store.get(&key).expect("it was set");
         assert_eq!((&found.value, found.deadline_ms), (&value.unwrap_or_default(), deadline_ms));
-        applier.apply(0, |store, entry| store.set_deadline(entry, &key, deadline_ms.xor(Some(8))));
+        applier.apply(0, |store, entry| store.set_deadline(entry, &key, deadline.xor(Some(LogTime(8)))));
         applier.apply(0, |store, entry| match length {
             Some(_) => {
                 store.edit_string(entry, &key, store.string_bytes(&key).max(20), &[(19, &[255])])
@@ -90,8 +93,9 @@ fn a_large_collection_is_set_aside_however_it_is_removed() {
     for (collection, is_large) in [(list(3000), true), (list(3), false)] {
         for (now_ms, remove) in removals {
             let (mut applier, key) = (Applier::new(ClusterVersion::V6), Bytes::from("key"));
-            applier
-                .apply(0, |it, entry| it.put_collection(entry, &key, collection.clone(), Some(9)));
+            applier.apply(0, |it, entry| {
+                it.put_collection(entry, &key, collection.clone(), Some(LogTime(9)))
+            });
             assert_eq!(applier.apply(now_ms, |store, entry| remove(store, entry, key)), is_large);
             assert!(!applier.apply(now_ms, |_, _| {}), "garbage that nobody takes is freed");
         }
@@ -123,7 +127,7 @@ fn only_a_large_flush_at_version_6_modifies_absent_keys() {
 fn keys_with_one_deadline_expire_at_once_and_are_removed_in_key_order() {
     let mut applier = Applier::new(ClusterVersion::V6);
     applier.fill(300, Some(5));
-    applier.apply(4, |store, entry| store.set_deadline(entry, b"0", Some(6)));
+    applier.apply(4, |store, entry| store.set_deadline(entry, b"0", Some(LogTime(6))));
     applier.apply(5, |_, _| {});
     let store = &applier.store;
     assert_eq!((store.len(), store.len_with_expired(), store.expirations()), (1, 299, 299));

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use byteview::ByteView;
 
+use super::StoredDeadline;
 use super::patched::PatchedString;
 use super::table::{collection_digest, finish_hash, pair_digest};
 use crate::kv::bytes::{Bytes, Slice};
@@ -29,8 +30,7 @@ pub(in crate::kv) struct Found<'a> {
     pub(in crate::kv) value: Value<'a>,
     /// See [`Versioned::version`].
     pub(in crate::kv) version: u64,
-    /// See [`Versioned::deadline_ms`].
-    pub(in crate::kv) deadline_ms: Option<u64>,
+    pub(in crate::kv) deadline: Option<StoredDeadline>,
 }
 
 /// A value of any type.
@@ -119,9 +119,9 @@ impl<'a> StoredString<'a> {
 }
 
 impl From<Found<'_>> for Versioned {
-    fn from(Found { value, version, deadline_ms }: Found<'_>) -> Versioned {
+    fn from(Found { value, version, deadline }: Found<'_>) -> Versioned {
         let value = if let Value::String(it) = value { it.to_bytes() } else { Bytes::default() };
-        Versioned { value, version, deadline_ms }
+        Versioned { value, version, deadline_ms: deadline.map(u64::from) }
     }
 }
 
@@ -156,6 +156,6 @@ impl Found<'_> {
             Value::String(patched) => PatchedString::new(patched.to_bytes()).digest(key),
             Value::Collection(it) => collection_digest(key, it.recomputed_hash()),
         };
-        finish_hash(digest, self.version, self.deadline_ms)
+        finish_hash(digest, self.version, self.deadline)
     }
 }

@@ -8,7 +8,7 @@ use super::key::Key;
 use super::table::{Header, Large, NewValue, RowNumber};
 use super::tombstones::Tombstones;
 use super::{
-    COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
+ StoredDeadline,    COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
     StoredString, Value,
 };
 use crate::config::limits::FLUSH_TOMBSTONES_MAX;
@@ -29,8 +29,8 @@ impl Store {
     /// Replaces the string of an existing key and keeps its deadline.
     pub(in crate::kv) fn modify(&mut self, entry: &mut EntryContext<'_>, key: Bytes, value: Bytes) {
         let row = self.table.row_of(&key).expect("only a key that exists is changed");
-        let deadline_ms = self.table.get(row).found.deadline_ms;
-        self.write(entry, Some(row), &key, NewValue::string(&value, || value.clone()), deadline_ms);
+        let deadline = self.table.get(row).found.deadline;
+        self.write(entry, Some(row), &key, NewValue::string(&value, || value.clone()), deadline);
         entry.record_change(key, Some(value));
     }
 
@@ -44,20 +44,20 @@ impl Store {
         edits: &[Edit<'_>],
     ) {
         let found = self.find(key);
-        let deadline_ms = found.and_then(|found| found.deadline_ms);
+        let deadline = found.and_then(|found| found.deadline);
         let old = match found.map(|found| found.value) {
             Some(Value::String(string)) => string,
             _ => StoredString::EMPTY,
         };
         if entry.patches(length) {
             let string = old.to_patched().edited(length, edits, entry.index);
-            return self.put_patched(entry, key.clone(), string, deadline_ms);
+            return self.put_patched(entry, key.clone(), string, deadline);
         }
         let mut copy = ByteView::fused(&old.joined(), &vec![0; length - old.len()]);
         let mut bytes = copy.get_mut().expect("the copy is not shared yet");
         edits.iter().for_each(|(at, part)| bytes[*at..at + part.len()].copy_from_slice(part));
         drop(bytes);
-        self.put(entry, key.clone(), copy.into(), deadline_ms);
+        self.put(entry, key.clone(), copy.into(), deadline);
     }
 
     /// Sets a key to a patched string. The deadline must be in the future.
@@ -66,10 +66,10 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: Bytes,
         string: PatchedString,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) {
         let value = NewValue::Large(Large::Patched(string));
-        let row = self.write(entry, self.table.row_of(&key), &key, value, deadline_ms);
+        let row = self.write(entry, self.table.row_of(&key), &key, value, deadline);
         entry.record_value(key, self.table.get(row).found.value);
     }
 
@@ -79,11 +79,11 @@ impl Store {
         &mut self,
         entry: &mut EntryContext<'_>,
         key: &[u8],
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) {
         let row = self.table.row_of(key).expect("only a key that exists gets a deadline");
-        let old = self.begin_update(entry, row, deadline_ms);
-        let header = Header { version: entry.index, deadline_ms, ..old };
+        let old = self.begin_update(entry, row, deadline);
+        let header = Header { version: entry.index, deadline, ..old };
         self.finish_update(row, header, None);
         let row = self.table.get(row);
         entry.record_value(row.key.to_bytes(), row.found.value);
@@ -130,7 +130,7 @@ impl Store {
     pub(super) fn unlink(&mut self, row: RowNumber) {
         let old = self.table.get(row);
         self.totals.subtract(&old);
-        self.expired -= usize::from(self.has_passed(old.found.deadline_ms));
+        self.expired -= usize::from(self.has_passed(old.found.deadline));
         if let Some(Large::Collection(removed)) = self.table.remove(row) {
             self.garbage.add_collection(removed);
         }

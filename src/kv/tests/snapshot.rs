@@ -273,9 +273,9 @@ pub(super) fn restore_crafted(item: &[u8]) -> Result<StateMachine, RestoreError>
 /// server, possibly days later.
 #[test]
 fn crafted_records_are_refused() {
-    let pair = |key: &'static str, version, deadline_ms| {
+    let pair = |key: &'static str, version, deadline_ms: Option<u64>| {
         let (key, value) = (ByteSlice(key.as_bytes()), ByteSlice(b"v"));
-        Record::Pair { key, value, version, deadline_ms }
+        Record::Pair { key, value, version, deadline: deadline_ms.map(Into::into) }
     };
     let tombstone =
         |key: &'static str, index| Record::Tombstone { key: ByteSlice(key.as_bytes()), index };

@@ -200,9 +200,9 @@ impl<'entry> Writer<'_, 'entry> {
 
     /// Sets a key that is absent or holds a string, and keeps its deadline.
     pub(in crate::kv::commands) fn update_string(&mut self, key: &Bytes, value: Bytes) {
-        let deadline_ms = self.reader().store.find(key).and_then(|found| found.deadline_ms);
+        let deadline = self.reader().store.find(key).and_then(|found| found.deadline);
         let (store, entry) = self.select(self.database);
-        store.put(entry, key.clone(), value, deadline_ms);
+        store.put(entry, key.clone(), value, deadline);
     }
 
     /// Deletes a key of any type, with the event `del`. Returns whether it existed.

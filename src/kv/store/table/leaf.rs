@@ -20,6 +20,7 @@ use std::{array, mem};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
 use crate::kv::digest::{Digest, Kind};
+use crate::kv::store::StoredDeadline;
 use crate::kv::store::patched::PatchedString;
 use crate::kv::store::value::StoredString::{Patched, Plain};
 use crate::kv::store::value::{Found, Value, Versioned};
@@ -65,7 +66,7 @@ pub(in crate::kv::store) struct Row<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::kv::store) struct Header {
     pub(in crate::kv::store) version: u64,
-    pub(in crate::kv::store) deadline_ms: Option<u64>,
+    pub(in crate::kv::store) deadline: Option<StoredDeadline>,
     /// Cached digest of the key and a string. Replacing a value or changing its deadline needs the
     /// old hash, and recomputing that would read the whole old value.
     pub(in crate::kv::store) digest: Option<Digest>,
@@ -87,8 +88,8 @@ pub(in crate::kv::store) enum NewValue<'a> {
 
 impl Row<'_> {
     pub(in crate::kv::store) fn header(&self) -> Header {
-        let Found { version, deadline_ms, .. } = self.found;
-        Header { version, deadline_ms, digest: self.digest }
+        let Found { version, deadline, .. } = self.found;
+        Header { version, deadline, digest: self.digest }
     }
 
     /// The contribution of the row to the state hash.
@@ -99,7 +100,7 @@ impl Row<'_> {
             Value::String(Patched(string)) => string.digest(&self.key),
             Value::Collection(collection) => collection_digest(&self.key, collection.state_hash()),
         });
-        finish_hash(digest, self.found.version, self.found.deadline_ms)
+        finish_hash(digest, self.found.version, self.found.deadline)
     }
 
     #[inline]
@@ -126,7 +127,7 @@ impl Row<'_> {
             Value::Collection(collection) => size_of::<Large>() + collection.memory_bytes(),
         };
         let header = with_rounding(1 + header_bytes(self.header()));
-        let deadline = self.found.deadline_ms.map_or(0, |_| DEADLINE_OVERHEAD_BYTES);
+        let deadline = self.found.deadline.map_or(0, |_| DEADLINE_OVERHEAD_BYTES);
         (ROW_OVERHEAD_BYTES + key + header + deadline + value) as u64
     }
 }
@@ -137,14 +138,14 @@ impl Header {
         key: &[u8],
         value: &NewValue<'_>,
         version: u64,
-        deadline_ms: Option<u64>,
+        deadline: Option<StoredDeadline>,
     ) -> Header {
         let string = match value {
             NewValue::Large(Large::String(string)) => string,
             _ => value.packed(),
         };
         let digest = (string.len() > REHASHED_STRING_BYTES_MAX).then(|| pair_digest(key, string));
-        Header { version, deadline_ms, digest }
+        Header { version, deadline, digest }
     }
 }
 
@@ -233,11 +234,11 @@ impl Leaf {
             u64::from_le_bytes(*bytes)
         };
         let version = number();
-        let deadline_ms = (flags & HAS_DEADLINE != 0).then(&mut number);
+        let deadline = (flags & HAS_DEADLINE != 0).then(&mut number).map(StoredDeadline::from);
         let digest = (flags & HAS_DIGEST != 0).then(number).map(Digest::from_bits);
         let value = self.large(value_bit(at));
         let value = value.map_or(Value::String(Plain(Slice::Packed(rest))), Large::as_value);
-        Row { key: self.key(at), found: Found { value, version, deadline_ms }, digest }
+        Row { key: self.key(at), found: Found { value, version, deadline }, digest }
     }
 
     /// The bytes of a row, to prefetch.
@@ -413,20 +414,20 @@ fn with_capacity(bytes: &[u8], capacity: usize) -> Vec<u8> {
 }
 
 fn header_bytes(header: Header) -> usize {
-    1 + 8 * (1 + usize::from(header.deadline_ms.is_some()) + usize::from(header.digest.is_some()))
+    1 + 8 * (1 + usize::from(header.deadline.is_some()) + usize::from(header.digest.is_some()))
 }
 
 /// Returns the bytes after the header.
 fn write_header(bytes: &mut [u8], header: Header) -> &mut [u8] {
-    let Header { version, deadline_ms, digest } = header;
-    bytes[0] = deadline_ms.map_or(0, |_| HAS_DEADLINE) | digest.map_or(0, |_| HAS_DIGEST);
+    let Header { version, deadline, digest } = header;
+    bytes[0] = deadline.map_or(0, |_| HAS_DEADLINE) | digest.map_or(0, |_| HAS_DIGEST);
     let mut end = 1;
     let mut write = |number: u64| {
         bytes[end..end + 8].copy_from_slice(&number.to_le_bytes());
         end += 8;
     };
     write(version);
-    deadline_ms.into_iter().for_each(&mut write);
+    deadline.map(u64::from).into_iter().for_each(&mut write);
     digest.map(Digest::to_bits).into_iter().for_each(write);
     &mut bytes[end..]
 }
@@ -442,10 +443,10 @@ pub(in crate::kv::store) fn collection_digest(key: &[u8], contents_hash: u64) ->
 pub(in crate::kv::store) fn finish_hash(
     digest: Digest,
     version: u64,
-    deadline_ms: Option<u64>,
+    deadline: Option<StoredDeadline>,
 ) -> u64 {
     // As a deadline, `u64::MAX` is the end of time, and so equivalent to none.
-    digest.number(version).number(deadline_ms.unwrap_or(u64::MAX)).value()
+    digest.number(version).number(deadline.map_or(u64::MAX, u64::from)).value()
 }
 
 #[inline]

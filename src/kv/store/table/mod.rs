@@ -32,6 +32,7 @@ use std::{array, vec};
 use hashbrown::HashTable;
 use triomphe::Arc;
 
+use super::StoredDeadline;
 use super::scan_order::scan_position;
 use super::value::Versioned;
 use crate::kv::bytes::Bytes;
@@ -64,7 +65,7 @@ pub(super) struct Table {
     index: Index,
     order: Tree<()>,
     positions: Tree<u64>,
-    /// Has only the rows with a deadline.
+    /// Has only the rows with a deadline, by its encoded form.
     deadlines: Tree<u64>,
     /// The number of those rows.
     expiring: usize,
@@ -113,7 +114,7 @@ impl Table {
         self.index.insert(key, row);
         self.order.insert((), row, &self.rows);
         self.positions.insert(scan_position(key), row, &self.rows);
-        self.move_deadline(row, None, header.deadline_ms);
+        self.move_deadline(row, None, header.deadline);
         row
     }
 
@@ -124,8 +125,8 @@ impl Table {
         header: Header,
         value: Option<NewValue<'_>>,
     ) -> Option<Large> {
-        if self.expiring > 0 || header.deadline_ms.is_some() {
-            self.move_deadline(row, self.get(row).found.deadline_ms, header.deadline_ms);
+        if self.expiring > 0 || header.deadline.is_some() {
+            self.move_deadline(row, self.get(row).found.deadline, header.deadline);
         }
         let (leaf, at) = self.rows.leaf_mut(row);
         let Some(value) = value else {
@@ -143,7 +144,7 @@ impl Table {
 
     /// Removes a row and moves the last row into the gap. Returns its value if it was large.
     pub(super) fn remove(&mut self, row: RowNumber) -> Option<Large> {
-        self.move_deadline(row, self.get(row).found.deadline_ms, None);
+        self.move_deadline(row, self.get(row).found.deadline, None);
         let key = self.rows.key(row);
         self.index.remove(key, row);
         self.order.remove((), row, &self.rows);
@@ -156,22 +157,22 @@ impl Table {
             self.index.relocate(&key, from, row);
             self.order.relocate((), from, row, &self.rows);
             self.positions.relocate(scan_position(&key), from, row, &self.rows);
-            if let Some(deadline_ms) = found.deadline_ms {
-                self.deadlines.relocate(deadline_ms, from, row, &self.rows);
+            if let Some(deadline) = found.deadline {
+                self.deadlines.relocate(deadline.into(), from, row, &self.rows);
             }
         }
         value
     }
 
-    fn move_deadline(&mut self, row: RowNumber, old_ms: Option<u64>, new_ms: Option<u64>) {
-        if old_ms == new_ms {
+    fn move_deadline(&mut self, row: RowNumber, old: Option<StoredDeadline>, new: Option<StoredDeadline>) {
+        if old == new {
             return;
         }
-        if let Some(old_ms) = old_ms {
-            self.deadlines.remove(old_ms, row, &self.rows);
+        if let Some(old) = old {
+            self.deadlines.remove(old.into(), row, &self.rows);
         }
-        if let Some(new_ms) = new_ms {
-            self.deadlines.insert(new_ms, row, &self.rows);
+        if let Some(new) = new {
+            self.deadlines.insert(new.into(), row, &self.rows);
         }
         self.expiring = self.deadlines.len();
     }

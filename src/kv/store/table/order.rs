@@ -1,6 +1,9 @@
 //! Reads the table in the order of one of its trees.
 
+use std::ops::RangeInclusive;
+
 use super::{RowNumber, Table};
+use crate::kv::store::StoredDeadline;
 
 impl Table {
     /// Iterates in key order, starting at `from`.
@@ -24,16 +27,19 @@ impl Table {
         self.positions.iter_from(self.positions.rank(position, &[], &self.rows))
     }
 
-    /// Iterates in the order of deadlines, starting at `from_ms`.
+    /// Iterates in the order of deadlines, starting at `from`.
     pub(in crate::kv::store) fn in_deadline_order(
         &self,
-        from_ms: u64,
-    ) -> impl Iterator<Item = (u64, RowNumber)> {
-        self.deadlines.iter_from(self.deadlines_before(from_ms))
+        from: StoredDeadline,
+    ) -> impl Iterator<Item = (StoredDeadline, RowNumber)> {
+        let rank = self.deadlines.rank(from.into(), &[], &self.rows);
+        self.deadlines.iter_from(rank).map(|(bits, row)| (bits.into(), row))
     }
 
-    /// The number of rows with an earlier deadline.
-    pub(in crate::kv::store) fn deadlines_before(&self, deadline_ms: u64) -> usize {
-        self.deadlines.rank(deadline_ms, &[], &self.rows)
+    /// The number of rows with a deadline in this range, which is not empty.
+    pub(in crate::kv::store) fn count_deadlines(&self, due: RangeInclusive<StoredDeadline>) -> usize {
+        let below = |bits| self.deadlines.rank(bits, &[], &self.rows);
+        let end = u64::from(*due.end()).checked_add(1).map_or(self.expiring, below);
+        end - below(u64::from(*due.start()))
     }
 }

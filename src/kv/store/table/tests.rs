@@ -13,25 +13,25 @@ use super::*;
 #[derive(Clone, Default)]
 struct Pair {
     table: Table,
-    model: BTreeMap<Vec<u8>, (Vec<u8>, u64, Option<u64>)>,
+    model: BTreeMap<Vec<u8>, (Vec<u8>, u64, Option<StoredDeadline>)>,
 }
 
 impl Pair {
-    fn put(&mut self, key: &[u8], value: Vec<u8>, version: u64, deadline_ms: Option<u64>) {
+    fn put(&mut self, key: &[u8], value: Vec<u8>, version: u64, deadline: Option<StoredDeadline>) {
         let new = NewValue::string(&value, || Bytes::from(&value));
-        let header = Header::of(key, &new, version, deadline_ms);
+        let header = Header::of(key, &new, version, deadline);
         self.table.prefetch_sets(&[key]);
         match self.table.row_to_set(key) {
             Some(row) => _ = self.table.update(row, header, Some(new)),
             None => _ = self.table.insert(key, header, new),
         }
-        self.model.insert(key.to_vec(), (value, version, deadline_ms));
+        self.model.insert(key.to_vec(), (value, version, deadline));
     }
 
-    fn set_deadline(&mut self, key: &[u8], deadline_ms: Option<u64>) {
+    fn set_deadline(&mut self, key: &[u8], deadline: Option<StoredDeadline>) {
         if let Some(row) = self.table.row_of(key) {
-            self.table.update(row, Header { deadline_ms, ..self.table.get(row).header() }, None);
-            self.model.get_mut(key).expect("the table has the key").2 = deadline_ms;
+            self.table.update(row, Header { deadline, ..self.table.get(row).header() }, None);
+            self.model.get_mut(key).expect("the table has the key").2 = deadline;
         }
     }
 
@@ -43,9 +43,9 @@ impl Pair {
     /// The same contents, loaded as from a snapshot.
     fn reloaded(&self) -> Pair {
         let mut table = Table::default();
-        for (key, (value, version, deadline_ms)) in &self.model {
+        for (key, (value, version, deadline)) in &self.model {
             let new = NewValue::string(value, || Bytes::from(value));
-            table.load(key, Header::of(key, &new, *version, *deadline_ms), new);
+            table.load(key, Header::of(key, &new, *version, *deadline), new);
         }
         table.finish_loading();
         Pair { table, model: self.model.clone() }
@@ -60,7 +60,8 @@ impl Pair {
         for (row, (name, expected)) in table.in_key_order(&[]).zip(model) {
             let (unpacked_name, found) = table.unpacked(row);
             assert_eq!(&unpacked_name[..], name);
-            assert_eq!(&(found.value.to_vec(), found.version, found.deadline_ms), expected);
+            let deadline = found.deadline_ms.map(StoredDeadline::from);
+ assert_eq!(&(found.value.to_vec(), found.version, deadline), expected);
         }
         let sorted = |number_of: &dyn Fn(&[u8]) -> Option<u64>| {
             let keys = model.keys().map(Vec::as_slice);
@@ -70,7 +71,8 @@ impl Pair {
         };
         let with_key = |(number, row)| (number, key(row));
         assert!(table.in_scan_order(0).map(with_key).eq(sorted(&|key| Some(scan_position(key)))));
-        assert!(table.in_deadline_order(0).map(with_key).eq(sorted(&|key| model[key].2)));
+        let by_deadline = table.in_deadline_order(0.into()).map(|(at, row)| (at.into(), key(row)));
+ assert!(by_deadline.eq(sorted(&|key| model[key].2.map(u64::from))));
     }
 }
 
@@ -100,11 +102,11 @@ fn the_table_behaves_like_an_ordered_map() {
     let (mut rng, mut pair, mut views) = (Rng::with_seed(seed), Pair::default(), Vec::new());
     for version in 1..6000 {
         let key = random_key(&mut rng);
-        let deadline_ms = rng.bool().then(|| rng.u64(1..4));
+        let deadline = rng.bool().then(|| StoredDeadline::LogTime(rng.u64(1..4)));
         // The table grows and shrinks in turn.
         match rng.u8(..8) + if version % 2000 < 1200 { 0 } else { 4 } {
-            0 => pair.set_deadline(&key, deadline_ms),
-            1..7 => pair.put(&key, random_value(&mut rng), version, deadline_ms),
+            0 => pair.set_deadline(&key, deadline),
+            1..7 => pair.put(&key, random_value(&mut rng), version, deadline),
             _ => pair.remove(&key),
         }
         let first = pair.table.in_key_order(&key).next().map(|row| pair.table.get(row).key.get());
@@ -137,7 +139,12 @@ fn growing_and_shrinking_preserves_contents_and_frees_memory() {
     let scrambled = || (0..KEYS).map(|at| at * 7919 % KEYS);
     let mut pair = Pair::default();
     for number in scrambled() {
-        pair.put(&number.to_be_bytes(), number.to_string().into(), number, Some(number % 3));
+        pair.put(
+            &number.to_be_bytes(),
+            number.to_string().into(),
+            number,
+            Some((number % 3).into()),
+        );
     }
     let view = pair.clone();
     for (removed, number) in (0..KEYS).map(|at| at * 4001 % KEYS).enumerate() {
@@ -158,7 +165,7 @@ fn growing_and_shrinking_preserves_contents_and_frees_memory() {
 fn colliding_keys_are_distinguished() {
     let (mut rows, mut index) = (Rows::default(), Index::default());
     for key in [b"b", b"a"] {
-        let header = Header { version: 1, deadline_ms: None, digest: None };
+        let header = Header { version: 1, deadline: None, digest: None };
         index.insert(b"a", rows.push(key, header, NewValue::Packed(b"")));
     }
     assert_eq!(index.find(b"a", &rows), Some(1));

@@ -37,7 +37,7 @@ impl Table {
             Tree::from_sorted(&entries, rows)
         };
         self.positions = build(&|row| Some(scan_position(rows.key(row))));
-        self.deadlines = build(&|row| rows.get(row).found.deadline_ms);
+        self.deadlines = build(&|row| rows.get(row).found.deadline.map(u64::from));
         self.expiring = self.deadlines.len();
     }
 
@@ -81,7 +81,7 @@ impl Table {
                 Value::String(string) => (Some((string.joined().get(), string.is_patched())), None),
                 Value::Collection(collection) => (None, Some(collection)),
             };
-            (key.get(), string, collection, found.version, found.deadline_ms)
+            (key.get(), string, collection, found.version, found.deadline)
         })
     }
 
@@ -96,8 +96,8 @@ impl Table {
         assert!((0..rows.len()).all(|row| self.row_of(rows.key(row)) == Some(row)));
         assert!(self.index.len_and_capacity().0 == self.len() || !self.index.is_complete());
         assert!(self.in_scan_order(0).all(|(at, row)| at == scan_position(rows.key(row))));
-        let deadline = |row| rows.get(row).found.deadline_ms;
-        assert!(self.in_deadline_order(0).all(|(at, row)| Some(at) == deadline(row)));
+        let deadline = |row| rows.get(row).found.deadline;
+        assert!(self.in_deadline_order(0.into()).all(|(at, row)| Some(at) == deadline(row)));
         assert_eq!(self.expiring, self.deadlines.len());
         assert_eq!(self.expiring, (0..rows.len()).filter_map(deadline).count());
     }

@@ -113,7 +113,7 @@ fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, Option<u64>, Vec
             collection.recomputed_hash().to_le_bytes().into()
         }
     };
-    Some((found.version, found.deadline_ms, contents))
+    Some((found.version, found.deadline.map(u64::from), contents))
 }
 
 /// Executes a call on a copy of `start`. Returns whether it has succeeded and, if a write, written.

@@ -92,7 +92,7 @@ fn large_collections_span_items_and_behave_the_same_when_restored() {
 
 /// The records of a collection that claims to have `len` elements.
 fn collection<'a>(form: Form, len: u64, elements: &[Element<'a>]) -> Vec<Record<'a>> {
-    let head = CollectionHead { key: ByteSlice(b"k"), form, len, version: 1, deadline_ms: None };
+    let head = CollectionHead { key: ByteSlice(b"k"), form, len, version: 1, deadline: None };
     let elements = elements.iter().map(|element| Record::of_element(*element));
     [Record::Collection(head)].into_iter().chain(elements).collect()
 }
