@@ -9,7 +9,7 @@
 use std::cell::Cell;
 
 use super::cluster::ClusterVersion;
-use super::commands::{BLOCK_BYTES, Budget, Failure, Random, Step};
+use super::commands::{BLOCK_BYTES, Budget, Failure, Random, Step, finished};
 use super::database::Database;
 use super::read_context::QueryContext;
 use super::reply::{InvalidRequest, Reply};
@@ -87,10 +87,9 @@ impl Exceeded {
         ))
     }
 
-    /// Recognizes the failures of a [`Budget`].
+    /// Recognizes the errors of a [`Budget`] that limit memory.
     fn check(outcome: Reply) -> Result<Reply, Exceeded> {
         match outcome.as_invalid() {
-            Some(InvalidRequest::OutOfWork { .. }) => Err(Exceeded::Work),
             Some(InvalidRequest::CreatesTooMuch { .. }) => Err(Exceeded::CreatedBytes),
             Some(InvalidRequest::ReplyTooBig { .. }) => Err(Exceeded::ReplyBytes),
             _ => Ok(outcome),
@@ -154,15 +153,6 @@ impl Execution {
     /// If the reply to a command or a query exceeds the size of a reply, that is its outcome and
     /// not an error here: the rest of a transaction goes on, as it does below version 6.
     pub(super) fn run(
-        &mut self,
-        databases: &mut Databases,
-        entry: &mut EntryContext<'_>,
-        statement: Statement,
-    ) -> Result<Reply, Exceeded> {
-        self.execute(databases, entry, statement)
-    }
-
-    fn execute(
         &self,
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
@@ -173,7 +163,9 @@ impl Execution {
         let Statement { database, action } = statement;
         let outcome = match action {
             Action::Call(call) => {
-                call.execute(databases, database, entry, &self.budget, &self.random)
+                let executed = call.execute(databases, database, entry, &self.budget, &self.random);
+                self.budget.end_command();
+                return Exceeded::check(finished(executed).ok_or(Exceeded::Work)?);
             }
             Action::Query(query) => {
                 let reply = self.evaluate(store, &query, entry)?;
@@ -217,7 +209,7 @@ impl Execution {
     ) -> Result<Reply, Exceeded> {
         // What a script pops is not held, because the script may store it elsewhere.
         let pop_id = entry.pop_id.take();
-        let run = || self.execute(databases, entry, statement).and_then(Exceeded::check);
+        let run = || self.run(databases, entry, statement).and_then(Exceeded::check);
         let (outcome, reply_bytes) = self.budget.with_separate_reply(run);
         entry.pop_id = pop_id;
         self.charge_work(0, reply_bytes)?;
@@ -265,15 +257,14 @@ impl Execution {
             reply_bytes_max: ENTRY_REPLY_BYTES_MAX.min(memory_left),
             version: entry.version,
         };
-        let outcome = store.evaluate(query, &mut context);
-        // A RANGE has a limit of its own, which is an ordinary error.
-        let is_out_of_work = context.work_left == 0 || !matches!(query, Query::Range { .. });
-        if is_out_of_work && outcome.is_too_many_keys() {
-            return Err(if keys_max < keys_in_time {
-                Exceeded::CreatedBytes
-            } else {
-                Exceeded::Work
-            });
+        let exceeded =
+            if keys_max < keys_in_time { Exceeded::CreatedBytes } else { Exceeded::Work };
+        let outcome = finished(store.evaluate(query, &mut context)).ok_or(exceeded)?;
+        // A RANGE that has too many pairs is an ordinary error, unless it has also used all work.
+        if context.work_left == 0
+            && let Some(InvalidRequest::TooManyKeys { .. }) = outcome.as_invalid()
+        {
+            return Err(exceeded);
         }
         let is_too_big = matches!(outcome.as_invalid(), Some(InvalidRequest::ReplyTooBig { .. }));
         if is_too_big && memory_left < ENTRY_REPLY_BYTES_MAX {
@@ -351,7 +342,10 @@ impl Execution {
 /// For the failures of a [`Budget`], which has no others.
 impl From<Failure> for Exceeded {
     fn from(failure: Failure) -> Exceeded {
-        Exceeded::check(failure.into()).err().unwrap_or(Exceeded::Work)
+        match failure {
+            Failure::Error(error) => Exceeded::check(error).err().unwrap_or(Exceeded::Work),
+            Failure::OutOfWork { .. } => Exceeded::Work,
+        }
     }
 }
 

@@ -76,7 +76,12 @@ impl Store {
                 format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
             }) => self.find(key).is_some_and(|found| found.deadline.is_some()),
             Action::Query(Query::Time) => true,
-            _ => self.reads_any(read, outcome, self.due_by_time_of_day(), StoredDeadline::is_time_of_day),
+            _ => self.reads_any(
+                read,
+                outcome,
+                self.due_by_time_of_day(),
+                StoredDeadline::is_time_of_day,
+            ),
         }
     }
 
@@ -89,9 +94,8 @@ impl Store {
         mut affected: impl Iterator<Item = Slice<'a>>,
         is_affected: impl Fn(StoredDeadline) -> bool,
     ) -> bool {
-        let is_affected = |key: &Bytes| {
-            self.find(key).and_then(|found| found.deadline).is_some_and(&is_affected)
-        };
+        let is_affected =
+            |key: &Bytes| self.find(key).and_then(|found| found.deadline).is_some_and(&is_affected);
         let query = match read {
             Action::Query(query) => query,
             Action::Call(call) if call.reads_unnamed_keys() => return affected.next().is_some(),
@@ -150,7 +154,8 @@ impl Store {
                     reply_bytes_max,
                     version,
                 };
-                let outcome = ReadResult::Reply(self.evaluate(query, &mut context));
+                let Ok(reply) = self.evaluate(query, &mut context) else { return true };
+                let outcome = ReadResult::Reply(reply);
                 return context.work_left == 0 || self.may_return(query, &outcome, is_affected);
             }
             ReadResult::Reply(Reply::List(list)) => match &list[..] {

@@ -5,7 +5,7 @@
 //! it is returned with a copy-on-write view of its database, for another thread to run.
 
 use super::cluster::ClusterVersion;
-use super::commands::{Budget, Random};
+use super::commands::{Budget, Executed, Random, finished};
 use super::database::Database;
 use super::digest::mix;
 use super::machine::StateMachine;
@@ -65,9 +65,9 @@ impl StateMachine {
             },
             Action::Call(call) => {
                 let seed = mix(mix(self.applied_index) ^ now_ms) ^ self.databases.next_read();
-                match read_call(call, &self.databases, database, &context, seed) {
-                    reply if reply.is_too_many_keys() => (Action::Call(call.clone()), seed),
-                    reply => return ReadResult::Reply(reply),
+                match finished(read_call(call, &self.databases, database, &context, seed)) {
+                    Some(reply) => return ReadResult::Reply(reply),
+                    None => (Action::Call(call.clone()), seed),
                 }
             }
             Action::Command(_) | Action::Script(_) => unreachable!("a write goes through the log"),
@@ -87,7 +87,7 @@ fn read_call(
     database: Database,
     context: &QueryContext,
     seed: u64,
-) -> Reply {
+) -> Executed {
     if !call.inspects() {
         return evaluate(call, databases.get(database), None, context, seed);
     }
@@ -101,7 +101,7 @@ fn evaluate(
     subset: Option<&KeySubset<'_>>,
     context: &QueryContext,
     seed: u64,
-) -> Reply {
+) -> Executed {
     let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
     call.evaluate_at(context.now_ms, context.version, store, subset, &budget, &Random::new(seed))
 }
@@ -121,28 +121,30 @@ impl SlowQuery {
     /// Runs the query to completion.
     pub(crate) fn run(&self) -> Reply {
         let SlowQuery { store, databases, action, context, seed } = self;
-        match (action, databases) {
+        let executed = match (action, databases) {
             (Action::Query(query), _) => {
-                context.bounded(store.evaluate(query, &mut context.clone()))
+                store.evaluate(query, &mut context.clone()).map(|it| context.bounded(it))
             }
             (Action::Call(call), Some(databases)) => {
                 read_call(call, databases, Database::FIRST, context, *seed)
             }
             (Action::Call(call), None) => evaluate(call, store, None, context, *seed),
             _ => unreachable!("only reads are deferred"),
-        }
+        };
+        executed.unwrap_or_else(Reply::from)
     }
 
     /// Runs a SCAN, KEYS or RANDOMKEY on a subset of the keys, in place of the KEYS that was
     /// deferred, on its view.
     pub(crate) fn list(&self, listing: &Action, subset: &KeySubset<'_>) -> Reply {
         let SlowQuery { store, context, seed, .. } = self;
-        match listing {
+        let executed = match listing {
             Action::Query(query) => {
-                context.bounded(store.list(query, subset, &mut context.clone()))
+                store.list(query, subset, &mut context.clone()).map(|it| context.bounded(it))
             }
             Action::Call(call) => evaluate(call, store, Some(subset), context, *seed),
             Action::Command(_) | Action::Script(_) => unreachable!("a listing only reads"),
-        }
+        };
+        executed.unwrap_or_else(Reply::from)
     }
 }

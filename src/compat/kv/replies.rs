@@ -195,9 +195,7 @@ fn outcome_of(error: &Error) -> Outcome {
                 Outcome::TooBig { bytes, bytes_max }
             }
             InvalidRequest::ReplyTooBig { bytes_max } => Outcome::ReplyTooBig { bytes_max },
-            InvalidRequest::TooManyKeys { keys_max } | InvalidRequest::OutOfWork { keys_max } => {
-                Outcome::TooMany { keys_max }
-            }
+            InvalidRequest::TooManyKeys { keys_max } => Outcome::TooMany { keys_max },
             InvalidRequest::NoTimeOfDay => Outcome::NO_TIME_OF_DAY,
             InvalidRequest::OnceGap { expected } => Outcome::OnceGap { expected },
             InvalidRequest::Users(error) => error.into(),

@@ -421,7 +421,7 @@ impl Changes {
         if length == old.len() && self.bytes.is_empty() {
             return Ok(());
         } else if length > old.len().max(bytes_max) {
-            return Err(Failure(Reply::value_too_big(length, bytes_max)));
+            return Err(Failure::Error(Reply::value_too_big(length, bytes_max)));
         }
         let found = writer.reader().store.find(key);
         writer.budget.edit(writer.entry, found, length, self.bytes.len())?;

@@ -6,7 +6,7 @@
 
 use super::scan;
 use super::string::get;
-use super::support::{Arguments, Budget, Random, Reader, Run, Writer};
+use super::support::{Arguments, Budget, Executed, Failure, Random, Reader, Run, Writer, finished};
 use crate::config::limits::QUERY_WORK_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
@@ -56,7 +56,6 @@ impl Store {
 
     /// Runs a query, unless it is too slow for the applier.
     pub(in crate::kv) fn query(&mut self, query: &Query, context: &QueryContext) -> Option<Reply> {
-        let is_complete = |outcome: &Reply| !outcome.is_too_many_keys();
         let outcome = match query {
             Query::Get { key } => get(self.find_prefetched(key)),
             // The reply limit applies to each GET separately.
@@ -71,38 +70,36 @@ impl Store {
             // A RANGE applies the reply limit itself, but not to the cursor, or a pair that just
             // fits could never be paged past.
             Query::Range { .. } | Query::Time => {
-                return Some(self.evaluate(query, &mut context.clone())).filter(is_complete);
+                return finished(self.evaluate(query, &mut context.clone()));
             }
-            _ => self.evaluate(query, &mut context.clone()),
+            _ => finished(self.evaluate(query, &mut context.clone()))?,
         };
-        Some(context.bounded(outcome)).filter(is_complete)
+        Some(context.bounded(outcome))
     }
 
-    /// Evaluates a query. Returns `TooManyKeys` if it exhausts its work budget.
-    pub(in crate::kv) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Reply {
-        match query {
+    /// Evaluates a query, and deducts the keys that it visits from `context.work_left`.
+    pub(in crate::kv) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Executed {
+        Ok(match query {
             Query::Get { key } => get(self.find(key)),
-            Query::GetVersioned { key } => self.get_versioned(key).unwrap_or_else(Reply::from),
-            Query::GetRange { key, start, end } => {
-                self.get_range(key, *start, *end).unwrap_or_else(Reply::from)
-            }
+            Query::GetVersioned { key } => self.get_versioned(key)?,
+            Query::GetRange { key, start, end } => self.get_range(key, *start, *end)?,
             Query::Exists { keys } => {
                 integer(keys.iter().filter(|key| self.find(key).is_some()).count())
             }
             Query::Type { key } => {
                 Reply::Text(self.find(key).map_or("none", |found| found.value.type_name()))
             }
-            Query::Length { key } => self.length(key).map_or_else(Reply::from, integer),
+            Query::Length { key } => integer(self.length(key)?),
             Query::GetMany { keys } => self.get_many(keys, context),
             Query::GetEach { keys } => {
                 Reply::List(keys.iter().map(|key| get(self.find(key))).collect())
             }
             Query::Time => self.time(context.now_ms),
-            Query::Range { from, to, limit } => self.range(from, to.as_ref(), *limit, context),
+            Query::Range { from, to, limit } => self.range(from, to.as_ref(), *limit, context)?,
             Query::Scan { cursor, pattern, count } => {
-                scan::page(self.keys_from(*cursor), pattern.as_ref(), *count, context)
+                scan::page(self.keys_from(*cursor), pattern.as_ref(), *count, context)?
             }
-            Query::Keys { pattern } => self.keys(pattern, context),
+            Query::Keys { pattern } => self.keys(pattern, context)?,
             Query::Count => integer(self.len()),
             Query::TimeToLive { key, format } => self.time_to_live(key, *format, context.now_ms),
             Query::AppliedIndex => {
@@ -116,7 +113,7 @@ impl Store {
                 existed: keys.iter().map(|key| self.find(key).is_some()).collect(),
             },
             Query::Acknowledge => Reply::Ok,
-        }
+        })
     }
 }
 
@@ -140,13 +137,13 @@ impl Call {
         entry: &mut EntryContext<'_>,
         budget: &Budget,
         random: &Random,
-    ) -> Reply {
+    ) -> Executed {
         let (Run::Grow(run) | Run::Shrink(run)) = self.run() else {
             return self.read(entry.version, databases, database, budget, random);
         };
         let value_bytes_max = usize::try_from(self.value_bytes_max).unwrap_or(usize::MAX);
         let mut writer = Writer { databases, database, entry, budget, random, value_bytes_max };
-        run(&mut writer, Arguments::new(self.spec(), &self.arguments)).unwrap_or_else(Reply::from)
+        run(&mut writer, Arguments::new(self.spec(), &self.arguments))
     }
 
     /// Evaluates a call that does not write.
@@ -157,13 +154,12 @@ impl Call {
         database: Database,
         budget: &Budget,
         random: &Random,
-    ) -> Reply {
+    ) -> Executed {
         let Run::Inspect(run) = self.run() else {
             let store = databases.get(database);
             return self.evaluate_at(store.clock_ms(), version, store, None, budget, random);
         };
         run(databases, budget, Arguments::new(self.spec(), &self.arguments))
-            .unwrap_or_else(Reply::from)
     }
 
     /// Evaluates a call that only reads keys, at a log time that may be ahead of the store's. A
@@ -176,15 +172,12 @@ impl Call {
         subset: Option<&KeySubset<'_>>,
         budget: &Budget,
         random: &Random,
-    ) -> Reply {
+    ) -> Executed {
         let Run::Read(run) = self.run() else {
-            return Reply::error("ERR a write must go through the log");
+            return Err(Failure::new("a write must go through the log"));
         };
-        run(
-            Reader { store, subset, budget, random, now_ms, version },
-            Arguments::new(self.spec(), &self.arguments),
-        )
-        .unwrap_or_else(Reply::from)
+        let reader = Reader { store, subset, budget, random, now_ms, version };
+        run(reader, Arguments::new(self.spec(), &self.arguments))
     }
 }
 

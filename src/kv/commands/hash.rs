@@ -137,7 +137,7 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let (key, field, delta) = (arguments.word()?, arguments.word()?, arguments.integer()?);
     let current = value_of(writer.reader(), key, field)?.map_or(Some(0), |it| parse_integer(&it));
     let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
-    let sum = current.checked_add(delta).ok_or(Failure(Reply::overflow()))?;
+    let sum = current.checked_add(delta).ok_or(Failure::Error(Reply::overflow()))?;
     set_field(writer, arguments.command(), key, field, sum.to_string().as_bytes())?;
     Ok(Reply::Integer(sum))
 }

@@ -11,7 +11,9 @@ use crate::kv::collections::Collection;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
-use crate::kv::store::{EntryContext, Found, PatchedString, Store, StoredDeadline, StoredString, Value};
+use crate::kv::store::{
+    EntryContext, Found, PatchedString, Store, StoredDeadline, StoredString, Value,
+};
 
 /// The memory of the event for a flushed key, besides its name. Part of the log format.
 const LISTED_KEY_BYTES: usize = 320;

@@ -287,7 +287,7 @@ fn parse_rank(arguments: &mut Arguments<'_>) -> Result<i64, Failure> {
 
 fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let key = arguments.word()?;
-    let list = writer.get::<List>(key)?.ok_or(Failure(Reply::no_such_key()))?;
+    let list = writer.get::<List>(key)?.ok_or(Failure::Error(Reply::no_such_key()))?;
     let at = position(list, arguments.integer()?);
     let (at, element) = (at.ok_or_else(|| Failure::new("index out of range"))?, arguments.word()?);
     writer.update_as("lset", key, |list: &mut List| {

@@ -65,5 +65,7 @@ pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{
     Arguments, Keys, ParseLimits, Positions, Row, Run, Section, Spec, Subcommand, commands, is,
 };
-pub(super) use support::{BLOCK_BYTES, Budget, Failure, Random, Step, VISITS_PER_MS};
+pub(super) use support::{
+    BLOCK_BYTES, Budget, Executed, Failure, Random, Step, VISITS_PER_MS, finished,
+};
 pub(crate) use table::{TABLE, find, form, parse};

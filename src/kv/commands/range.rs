@@ -3,8 +3,8 @@
 //! A client must be able to tell a complete reply from one that a limit has cut short. So a reply
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
-use super::support::{Arguments, ParseLimits, Parsed, Row, commands, is};
-use crate::config::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
+use super::support::{Arguments, Executed, Failure, ParseLimits, Parsed, Row, commands, is};
+use crate::config::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -119,7 +119,7 @@ impl Store {
         to: Option<&Bytes>,
         limit: RangeLimit,
         context: &mut QueryContext,
-    ) -> Reply {
+    ) -> Executed {
         let (pairs_max, reply_bytes_max) = (limit.returned_max(), context.reply_bytes_max);
         let collected = match limit {
             RangeLimit::First(_) => self.collect(from, to, pairs_max, reply_bytes_max, context),
@@ -130,9 +130,9 @@ impl Store {
             }
         };
         if collected.list.len() > 2 * pairs_max {
-            Reply::too_many_keys(pairs_max)
+            Ok(Reply::too_many_keys(pairs_max))
         } else if collected.bytes() > reply_bytes_max {
-            Reply::reply_too_big(reply_bytes_max)
+            Ok(Reply::reply_too_big(reply_bytes_max))
         } else {
             collected.into_outcome(limit)
         }
@@ -155,11 +155,11 @@ impl Store {
         };
         let mut collected = self.collect(from, to, pairs_max, RANGE_BYTES_MAX, context);
         if collected.cut == Some(Cut::Work) {
-            return (Reply::too_many_keys(TRANSACTION_WORK_MAX), 0);
+            return (Failure::QUERY_OUT_OF_WORK.into(), 0);
         }
         let bytes = collected.bytes();
         collected.truncate(limit.returned_max());
-        (collected.into_outcome(limit), bytes)
+        (collected.into_outcome(limit).unwrap_or_else(Reply::from), bytes)
     }
 
     /// Collects pairs until a limit is reached. The first pair is exempt from `bytes_max`, so that
@@ -213,10 +213,10 @@ impl Collected<'_> {
         }
     }
 
-    fn into_outcome(self, limit: RangeLimit) -> Reply {
+    fn into_outcome(self, limit: RangeLimit) -> Executed {
         let Collected { list, last_visited, cut } = self;
         let replies = || Reply::List(list.iter().map(|it| Reply::Value(it.to_bytes())).collect());
-        match (limit, cut) {
+        Ok(match (limit, cut) {
             (RangeLimit::Page(_), _) if cut.is_none() || last_visited.is_some() => {
                 let cursor = cursor_after(cut.and(last_visited.as_ref()));
                 Reply::List(vec![Reply::Value(cursor), replies()])
@@ -225,8 +225,7 @@ impl Collected<'_> {
             (RangeLimit::First(pairs), _) if list.len() == 2 * pairs => replies(),
             (_, Some(Cut::Pairs(keys_max))) => Reply::too_many_keys(keys_max),
             (_, Some(Cut::Bytes(bytes_max))) => Reply::reply_too_big(bytes_max),
-            // Outside a transaction the query is then deferred, and runs without a work budget.
-            (_, Some(Cut::Work)) => Reply::too_many_keys(TRANSACTION_WORK_MAX),
-        }
+            (_, Some(Cut::Work)) => return Err(Failure::QUERY_OUT_OF_WORK),
+        })
     }
 }

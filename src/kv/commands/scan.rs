@@ -6,7 +6,7 @@
 use super::support::{
     self, Arguments, Executed, Failure, ParseLimits, Parsed, Reader, Row, Step, commands, form, is,
 };
-use crate::config::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX};
+use crate::config::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::glob;
@@ -104,7 +104,7 @@ fn work(key: &[u8], pattern: Option<&Bytes>) -> usize {
 
 impl Store {
     /// KEYS. Visits only the keys that start with the pattern's literal prefix.
-    pub(super) fn keys(&self, pattern: &Bytes, context: &mut QueryContext) -> Reply {
+    pub(super) fn keys(&self, pattern: &Bytes, context: &mut QueryContext) -> Executed {
         matching(self.keys_with_prefix(&glob::literal_prefix(pattern)), pattern, context)
     }
 
@@ -129,33 +129,30 @@ pub(super) fn page<'a>(
     pattern: Option<&Bytes>,
     count: usize,
     context: &mut QueryContext,
-) -> Reply {
-    let too_many = || Reply::too_many_keys(TRANSACTION_WORK_MAX);
+) -> Executed {
     let QueryContext { work_left, reply_bytes_max, version, .. } = *context;
     if work_left == 0 {
-        return too_many();
+        return Err(Failure::QUERY_OUT_OF_WORK);
     }
     let is_old = version < ClusterVersion::V6;
     let work_max = count.clamp(1, if is_old { SCAN_KEYS_MAX } else { SCAN_COUNT_MAX });
     let (mut work_done, mut bytes) = (0, 0);
     let mut charge = |cost: PageCharge| {
         match cost {
-            PageCharge::Work(work) if work > work_left && !is_old => return Err(too_many()),
+            PageCharge::Work(work) if work > work_left && !is_old => {
+                return Err(Failure::QUERY_OUT_OF_WORK);
+            }
             PageCharge::Work(work) => work_done += work,
             PageCharge::Reply(key_bytes) => bytes += key_bytes,
         }
         match bytes > reply_bytes_max {
-            true => Err(Reply::reply_too_big(reply_bytes_max)),
+            true => Err(Failure::Error(Reply::reply_too_big(reply_bytes_max))),
             false => Ok(()),
         }
     };
-    match collect_page(&mut candidates, pattern, work_max.min(work_left), &mut charge) {
-        Ok(page) => {
-            context.work_left = work_left.saturating_sub(work_done);
-            page
-        }
-        Err(error) => error,
-    }
+    let page = collect_page(&mut candidates, pattern, work_max.min(work_left), &mut charge)?;
+    context.work_left = work_left.saturating_sub(work_done);
+    Ok(page)
 }
 
 /// What a page is about to spend on one key.
@@ -173,8 +170,8 @@ fn collect_page(
     candidates: &mut dyn Iterator<Item = (u64, Slice<'_>, bool)>,
     pattern: Option<&Bytes>,
     work_max: usize,
-    charge: &mut dyn FnMut(PageCharge) -> Result<(), Reply>,
-) -> Result<Reply, Reply> {
+    charge: &mut dyn FnMut(PageCharge) -> Result<(), Failure>,
+) -> Executed {
     let glob = pattern.map(|pattern| glob::Pattern::new(pattern));
     let (mut work_done, mut last, mut next_cursor) = (0, None, 0);
     let mut keys = Vec::new();
@@ -201,27 +198,25 @@ fn matching<'a>(
     candidates: impl Iterator<Item = (Slice<'a>, bool)>,
     pattern: &Bytes,
     context: &mut QueryContext,
-) -> Reply {
+) -> Executed {
     let is_old = context.version < ClusterVersion::V6;
     let glob = glob::Pattern::new(pattern);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     for (key, exists) in candidates {
-        let Some(left) = context.work_left.checked_sub(work(&key, Some(pattern))) else {
-            return Reply::too_many_keys(TRANSACTION_WORK_MAX);
-        };
-        context.work_left = left;
+        let work_left = context.work_left.checked_sub(work(&key, Some(pattern)));
+        context.work_left = work_left.ok_or(Failure::QUERY_OUT_OF_WORK)?;
         if exists && glob.matches(&key) {
             if is_old && keys.len() == RANGE_PAIRS_MAX {
-                return Reply::too_many_keys(RANGE_PAIRS_MAX);
+                return Ok(Reply::too_many_keys(RANGE_PAIRS_MAX));
             }
             bytes += key.len();
             if bytes > context.reply_bytes_max {
-                return Reply::reply_too_big(context.reply_bytes_max);
+                return Ok(Reply::reply_too_big(context.reply_bytes_max));
             }
             keys.push(Reply::Value(key.to_bytes()));
         }
     }
-    Reply::List(keys)
+    Ok(Reply::List(keys))
 }
 
 /// SCAN cursor TYPE type COUNT n [MATCH glob]
@@ -241,10 +236,10 @@ fn scan_type(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let matching = pattern.map_or(0, |_| reader.budget.visits_of(Step::MatchGlob));
     let visits = 1 + reader.budget.visits_of(Step::NextKey) + matching;
     let mut charge = |cost| match cost {
-        PageCharge::Work(work) => Ok(reader.budget.visit(work * visits)?),
-        PageCharge::Reply(bytes) => Ok(reader.budget.reply(1, bytes)?),
+        PageCharge::Work(work) => reader.budget.visit(work * visits),
+        PageCharge::Reply(bytes) => reader.budget.reply(1, bytes),
     };
-    collect_page(&mut candidates, pattern, count, &mut charge).map_err(Failure)
+    collect_page(&mut candidates, pattern, count, &mut charge)
 }
 
 impl Store {
@@ -257,7 +252,7 @@ impl Store {
         listing: &Query,
         subset: &KeySubset<'_>,
         context: &mut QueryContext,
-    ) -> Reply {
+    ) -> Executed {
         let contains = subset.contains;
         match listing {
             Query::Scan { cursor, pattern, count } => {

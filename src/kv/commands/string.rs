@@ -158,6 +158,12 @@ impl From<WrongType> for Reply {
     }
 }
 
+impl From<WrongType> for Failure {
+    fn from(_: WrongType) -> Failure {
+        Failure::wrong_type()
+    }
+}
+
 /// GET key. The protocol removes STALE, which has no meaning in the log.
 fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let key = arguments.key(limits)?;
@@ -436,7 +442,7 @@ fn set_if_different(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
     let (store, entry) = writer.select(writer.database);
     store
         .set(entry, key, value, &Condition::Always, expiry, answer)
-        .map_err(|error| Failure(error.into()))
+        .map_err(|error| Failure::Error(error.into()))
 }
 
 /// Reads what `expiry_words` has written.
@@ -675,7 +681,7 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     let sum = parse(arguments.word()?)?.add_to(current, writer.budget)?;
     if sum.len() > writer.value_bytes_max {
         let (bytes, bytes_max) = (sum.len(), writer.value_bytes_max);
-        return Err(Failure(Reply::value_too_big(bytes, bytes_max)));
+        return Err(Failure::Error(Reply::value_too_big(bytes, bytes_max)));
     }
     writer.update_string(key, sum.clone());
     writer.notify(Class::String, "incrbyfloat", key);

@@ -88,8 +88,6 @@ pub(crate) enum InvalidRequest {
     ReplyTooBig { bytes_max: usize },
     /// TOOBIG: the request involves too many keys.
     TooManyKeys { keys_max: usize },
-    /// TOOBIG: a command would visit more keys or elements than its `Budget` has left.
-    OutOfWork { keys_max: usize },
     /// TOOBIG: a command would store more than its `Budget` has left.
     CreatesTooMuch { bytes: usize, bytes_max: usize },
     /// NOTINT: not an integer.
@@ -295,14 +293,6 @@ impl Reply {
     /// UNKNOWN: see [`Unknown::Other`].
     pub(crate) fn unknown(text: impl Into<String>) -> Reply {
         Unknown::Other(text.into()).into()
-    }
-
-    /// Whether the request has stopped at a limit on the keys that it may visit or return.
-    pub(crate) fn is_too_many_keys(&self) -> bool {
-        matches!(
-            self.as_invalid(),
-            Some(InvalidRequest::TooManyKeys { .. } | InvalidRequest::OutOfWork { .. })
-        )
     }
 }
 

@@ -99,7 +99,6 @@ impl InvalidRequest {
             | InvalidRequest::ValueTooBig { .. }
             | InvalidRequest::ReplyTooBig { .. }
             | InvalidRequest::TooManyKeys { .. }
-            | InvalidRequest::OutOfWork { .. }
             | InvalidRequest::CreatesTooMuch { .. } => "TOOBIG",
             InvalidRequest::NotInteger | InvalidRequest::Overflow => "NOTINT",
             InvalidRequest::ProtocolVersion => "NOPROTO",
@@ -223,7 +222,7 @@ impl fmt::Display for InvalidRequest {
                 "the reply would exceed {bytes_max} bytes; ask for fewer keys at once, or page \
                  through a collection, or PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
             ),
-            InvalidRequest::TooManyKeys { keys_max } | InvalidRequest::OutOfWork { keys_max } => {
+            InvalidRequest::TooManyKeys { keys_max } => {
                 write!(
                     formatter,
                     "more than {keys_max} keys at once; nothing was executed, process them in \

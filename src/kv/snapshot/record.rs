@@ -8,7 +8,9 @@ use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
-use crate::kv::store::{HeldPop, Host, PopId, PopOrigin, Reserve, ScriptStatus, StoredDeadline, Subscription};
+use crate::kv::store::{
+    HeldPop, Host, PopId, PopOrigin, Reserve, ScriptStatus, StoredDeadline, Subscription,
+};
 use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the

@@ -76,7 +76,8 @@ impl HeldPop {
 
     fn hash_at(&self, PopId { host, number }: PopId, position: usize) -> u64 {
         let id = [host.server.into(), host.incarnation, number, position as u64];
-        let numbers = id.into_iter().chain([self.index, self.popped_ms]).chain(self.deadline.map(u64::from));
+        let numbers =
+            id.into_iter().chain([self.index, self.popped_ms]).chain(self.deadline.map(u64::from));
         let mut digest = numbers.fold(Digest::of(Kind::Element), Digest::number).bytes(&self.key);
         for (origin, element) in &self.elements {
             digest = match origin {

@@ -32,7 +32,7 @@ impl Applier {
     }
 
     fn fill(&mut self, keys: usize, deadline_ms: Option<u64>) {
- let deadline = deadline_ms.map(LogTime);
+        let deadline = deadline_ms.map(LogTime);
         self.apply(0, |store, entry| {
             for key in 0..keys {
                 store.put(entry, key.to_string().into(), Bytes::from("value"), deadline);
@@ -55,7 +55,7 @@ fn the_hash_and_the_sizes_follow_every_write() {
     let lengths = [None, Some(0), Some(33), Some(600), Some(700)];
     for length in lengths.iter().flat_map(|old| lengths.iter().flat_map(move |new| [old, new])) {
         let deadline_ms = applier.index.is_multiple_of(2).then_some(9);
- let deadline = deadline_ms.map(LogTime);
+        let deadline = deadline_ms.map(LogTime);
         let value = length.map(|length| Bytes::from(vec![applier.index as u8; length]));
         applier.apply(0, |store, entry| match value.clone() {
             Some(value) => store.put_copy(entry, key.clone(), value, deadline),
@@ -63,7 +63,9 @@ fn the_hash_and_the_sizes_follow_every_write() {
         });
         let found = applier.store.get(&key).expect("it was set");
         assert_eq!((&found.value, found.deadline_ms), (&value.unwrap_or_default(), deadline_ms));
-        applier.apply(0, |store, entry| store.set_deadline(entry, &key, deadline.xor(Some(LogTime(8)))));
+        applier.apply(0, |store, entry| {
+            store.set_deadline(entry, &key, deadline.xor(Some(LogTime(8))))
+        });
         applier.apply(0, |store, entry| match length {
             Some(_) => {
                 store.edit_string(entry, &key, store.string_bytes(&key).max(20), &[(19, &[255])])

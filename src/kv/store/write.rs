@@ -8,8 +8,8 @@ use super::key::Key;
 use super::table::{Header, Large, NewValue, RowNumber};
 use super::tombstones::Tombstones;
 use super::{
- StoredDeadline,    COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
-    StoredString, Value,
+    COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
+    StoredDeadline, StoredString, Value,
 };
 use crate::config::limits::FLUSH_TOMBSTONES_MAX;
 use crate::kv::bytes::Bytes;

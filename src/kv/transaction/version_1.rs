@@ -42,7 +42,9 @@ impl Store {
                     reply_bytes = Some(0);
                     InvalidRequest::NoTimeOfDay.into()
                 }
-                Action::Query(query) => self.evaluate(&query, &mut context),
+                Action::Query(query) => {
+                    self.evaluate(&query, &mut context).unwrap_or_else(Reply::from)
+                }
                 Action::Call(_) | Action::Script(_) => unreachable!("the entry was refused"),
             };
             // The outcome only references its values, so nothing large has been allocated yet.

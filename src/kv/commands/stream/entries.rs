@@ -234,7 +234,7 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
             return Err(Failure::syntax());
         }
     }
-    let stream = writer.get::<Stream>(key)?.ok_or(Failure(Reply::no_such_key()))?;
+    let stream = writer.get::<Stream>(key)?.ok_or(Failure::Error(Reply::no_such_key()))?;
     let entries_added = entries_added.unwrap_or(stream.counters().entries_added);
     if last_id < stream.counters().max_deleted_id && writer.entry.version >= ClusterVersion::V7 {
         return Err(Failure::new(

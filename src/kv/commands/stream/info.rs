@@ -30,7 +30,7 @@ pub(super) fn describe(reader: Reader<'_>, all: Arguments<'_>) -> Executed {
     let (mut arguments, budget, version) = (all, reader.budget, reader.version);
     let subcommand = words::subcommand(&mut arguments)?;
     let Some(key) = arguments.optional() else { return Ok(words::help(HELP)) };
-    let stream = reader.get::<Stream>(key)?.ok_or(Failure(Reply::no_such_key()))?;
+    let stream = reader.get::<Stream>(key)?.ok_or(Failure::Error(Reply::no_such_key()))?;
     match (subcommand, arguments.rest()) {
         ("GROUPS", _) => {
             list(&mut stream.groups().map(|(name, it)| group(reader, stream, name, it)))

@@ -127,12 +127,13 @@ impl Budget {
         self.work.max - self.work.used.get()
     }
 
-    /// Charges for visiting this many stored elements. A read that runs out of work on the applier
-    /// starts again on another thread.
+    /// Charges for visiting this many stored elements.
     #[inline]
     pub(in crate::kv) fn visit(&self, elements: usize) -> Result<(), Failure> {
-        let failure = || Failure(InvalidRequest::OutOfWork { keys_max: self.work.max }.into());
-        self.work.take(elements).then_some(()).ok_or_else(failure)
+        match self.work.take(elements) {
+            true => Ok(()),
+            false => Err(Failure::OutOfWork { keys_max: self.work.max }),
+        }
     }
 
     /// Charges for reading, copying or hashing this many stored bytes.
@@ -189,7 +190,7 @@ impl Budget {
         let Some(memory) = &self.memory else { return Ok(()) };
         if bytes > memory.left() {
             let bytes_max = memory.bytes_max;
-            return Err(Failure(InvalidRequest::CreatesTooMuch { bytes, bytes_max }.into()));
+            return Err(Failure::Error(InvalidRequest::CreatesTooMuch { bytes, bytes_max }.into()));
         }
         part(memory).set(part(memory).get() + bytes);
         Ok(())
@@ -267,7 +268,7 @@ impl Budget {
     }
 
     fn reply_except(&self, items: usize, bytes: usize, exempt_bytes: usize) -> Result<(), Failure> {
-        let failure = || Failure(Reply::reply_too_big(self.reply_bytes.max));
+        let failure = || Failure::Error(Reply::reply_too_big(self.reply_bytes.max));
         let with_items = |item_bytes| items.saturating_mul(item_bytes).saturating_add(bytes);
         self.reply_bytes.take(with_items(ITEM_BYTES)).then_some(()).ok_or_else(failure)?;
         self.surcharge(items)?;
@@ -282,7 +283,7 @@ impl Budget {
     /// Charges for a value or an element that a command stores and that is not among its arguments.
     pub(in crate::kv) fn create(&self, bytes: usize) -> Result<(), Failure> {
         let failure = || {
-            Failure(
+            Failure::Error(
                 InvalidRequest::CreatesTooMuch { bytes, bytes_max: self.created_bytes.max }.into(),
             )
         };

@@ -1,22 +1,42 @@
 //! The errors of commands, worded as in Redis because clients compare them.
 
+use crate::config::limits::TRANSACTION_WORK_MAX;
 use crate::kv::reply::{InvalidRequest, Reply};
 
 /// The result of a command's function.
 pub(crate) type Executed = Result<Reply, Failure>;
 
-/// The outcome of a command that has changed nothing.
+/// Why a command has stopped without changing anything.
 #[derive(Debug)]
-pub(crate) struct Failure(pub(in crate::kv) Reply);
+pub(crate) enum Failure {
+    /// The client gets this error.
+    Error(Reply),
+    /// The command would visit more keys or elements than it may. That is an error only if the
+    /// command cannot get more time: a read on the applier starts again on another thread.
+    OutOfWork { keys_max: usize },
+}
+
+/// The reply to a command, or `None` if it has run out of work.
+pub(in crate::kv) fn finished(executed: Executed) -> Option<Reply> {
+    match executed {
+        Ok(reply) | Err(Failure::Error(reply)) => Some(reply),
+        Err(Failure::OutOfWork { .. }) => None,
+    }
+}
 
 impl Failure {
+    /// For a [`Query`](crate::kv::request::Query). Its error names the limit of a transaction at
+    /// cluster version 1, which is part of the log format.
+    pub(in crate::kv::commands) const QUERY_OUT_OF_WORK: Failure =
+        Failure::OutOfWork { keys_max: TRANSACTION_WORK_MAX };
+
     /// An error with the code `ERR`.
     pub(in crate::kv::commands) fn new(message: &str) -> Failure {
-        Failure(Reply::error(&format!("ERR {message}")))
+        Failure::Error(Reply::error(&format!("ERR {message}")))
     }
 
     pub(in crate::kv::commands) fn wrong_type() -> Failure {
-        Failure(Reply::wrong_type())
+        Failure::Error(Reply::wrong_type())
     }
 
     pub(in crate::kv::commands) fn syntax() -> Failure {
@@ -24,7 +44,7 @@ impl Failure {
     }
 
     pub(in crate::kv::commands) fn not_integer() -> Failure {
-        Failure(Reply::not_integer())
+        Failure::Error(Reply::not_integer())
     }
 
     /// For `i64::MIN` where the sign of a number is an option.
@@ -44,13 +64,16 @@ impl From<InvalidRequest> for Failure {
     fn from(error: InvalidRequest) -> Failure {
         match error {
             InvalidRequest::NotInteger => Failure::not_integer(),
-            error => Failure(Reply::error(&error.resp_message())),
+            error => Failure::Error(Reply::error(&error.resp_message())),
         }
     }
 }
 
 impl From<Failure> for Reply {
     fn from(failure: Failure) -> Reply {
-        failure.0
+        match failure {
+            Failure::Error(reply) => reply,
+            Failure::OutOfWork { keys_max } => Reply::too_many_keys(keys_max),
+        }
     }
 }

@@ -164,7 +164,12 @@ impl Table {
         value
     }
 
-    fn move_deadline(&mut self, row: RowNumber, old: Option<StoredDeadline>, new: Option<StoredDeadline>) {
+    fn move_deadline(
+        &mut self,
+        row: RowNumber,
+        old: Option<StoredDeadline>,
+        new: Option<StoredDeadline>,
+    ) {
         if old == new {
             return;
         }

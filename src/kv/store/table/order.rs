@@ -37,7 +37,10 @@ impl Table {
     }
 
     /// The number of rows with a deadline in this range, which is not empty.
-    pub(in crate::kv::store) fn count_deadlines(&self, due: RangeInclusive<StoredDeadline>) -> usize {
+    pub(in crate::kv::store) fn count_deadlines(
+        &self,
+        due: RangeInclusive<StoredDeadline>,
+    ) -> usize {
         let below = |bits| self.deadlines.rank(bits, &[], &self.rows);
         let end = u64::from(*due.end()).checked_add(1).map_or(self.expiring, below);
         end - below(u64::from(*due.start()))

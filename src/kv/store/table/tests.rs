@@ -61,7 +61,7 @@ impl Pair {
             let (unpacked_name, found) = table.unpacked(row);
             assert_eq!(&unpacked_name[..], name);
             let deadline = found.deadline_ms.map(StoredDeadline::from);
- assert_eq!(&(found.value.to_vec(), found.version, deadline), expected);
+            assert_eq!(&(found.value.to_vec(), found.version, deadline), expected);
         }
         let sorted = |number_of: &dyn Fn(&[u8]) -> Option<u64>| {
             let keys = model.keys().map(Vec::as_slice);
@@ -72,7 +72,7 @@ impl Pair {
         let with_key = |(number, row)| (number, key(row));
         assert!(table.in_scan_order(0).map(with_key).eq(sorted(&|key| Some(scan_position(key)))));
         let by_deadline = table.in_deadline_order(0.into()).map(|(at, row)| (at.into(), key(row)));
- assert!(by_deadline.eq(sorted(&|key| model[key].2.map(u64::from))));
+        assert!(by_deadline.eq(sorted(&|key| model[key].2.map(u64::from))));
     }
 }
 

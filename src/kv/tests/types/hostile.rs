@@ -124,6 +124,7 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
     let mut entry = after.advance_to(index, start.clock_ms(), 0, &mut events);
     let before = after.clone();
     let outcome = call.execute(&mut after.databases, Database::FIRST, &mut entry, &budget, random);
+    let outcome = outcome.unwrap_or_else(crate::kv::reply::Reply::from);
 
     let has_failed = render(&outcome).starts_with('-');
     let has_changed = after.state_hash() != before.state_hash() || !events.is_empty();

@@ -91,7 +91,9 @@ impl Client {
         let Server { machine, now_ms, .. } = &mut self.server;
         let mut entry =
             machine.advance_to(machine.applied_index() + 1, *now_ms, 0, &mut self.events);
-        render(&call.execute(&mut machine.databases, self.database, &mut entry, &budget, &random))
+        let executed =
+            call.execute(&mut machine.databases, self.database, &mut entry, &budget, &random);
+        render(&executed.unwrap_or_else(Into::into))
     }
 
     /// Whether a command line counts as a write to any key, for WATCH and FEED.
