@@ -11,7 +11,9 @@ use crate::kv::commands::{Section, Spec};
 use crate::protocol::types::Limits;
 
 use crate::protocol::commands::table::LISTED;
-use crate::protocol::commands::{Context, Hello, Invocation, ScriptCache, SessionCommand};
+use crate::protocol::commands::{
+    Context, Hello, Invocation, ReplyMode, ScriptCache, SessionCommand,
+};
 pub use crate::protocol::commands::{ScriptCache as ScriptNames, ScriptKind as Purpose};
 pub use CommandSpec as Entry;
 
@@ -178,7 +180,14 @@ fn session_action(
             return Ok(Action::Answer(Reply::Ok));
         }
         SessionCommand::SetName(name) => Session::SetName(name),
-        SessionCommand::SuppressReplies { count } => Session::Replies { unwanted: count },
+        SessionCommand::SetReplyMode(mode) => Session::Replies {
+            unwanted: match mode {
+                ReplyMode::On => 0,
+                ReplyMode::Skipping => 1,
+                ReplyMode::Skip => 2,
+                ReplyMode::Off => u64::MAX,
+            },
+        },
         SessionCommand::GetName => Session::GetName,
         SessionCommand::Id => Session::Id,
         SessionCommand::Info => Session::Info,

@@ -12,6 +12,9 @@ use crate::protocol::wire::{CloseReason, Framing, LineEnd, Parser, parser};
 use crate::protocol::{Protocol, Session, commands};
 
 impl Protocol {
+    /// For an error sent before any request was read: the line protocol with CR LF.
+    pub const UNKNOWN: Protocol = Protocol::FALLBACK;
+
     /// Appends the encoded reply to `out`.
     #[doc(hidden)]
     pub fn encode(self, reply: &Reply, out: &mut Vec<u8>) {

@@ -137,7 +137,7 @@ impl StartupGate {
         let seconds = (now - self.progress.started).as_secs();
         let reply = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
         let mut bytes = Vec::new();
-        Protocol::UNKNOWN.encode_into(&reply, &mut bytes);
+        Protocol::FALLBACK.encode_into(&reply, &mut bytes);
         client.refused_at = Some(now);
         let is_open = looks_for_master(&client.socket, input)
             || client.socket.send_nonblocking(&bytes).is_ok();

@@ -1,7 +1,8 @@
 //! The commands about a connection.
 
 use super::{
-    Context, Invocation, Parsed, Server, SessionCommand, docs, inspection, tracking, unknown,
+    Context, Invocation, Parsed, ReplyMode, Server, SessionCommand, docs, inspection, tracking,
+    unknown,
 };
 use crate::config::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
@@ -278,9 +279,9 @@ fn choice(arguments: &mut Arguments<'_>, yes: &str, no: &str) -> Result<bool, In
 /// reply to the wrong command.
 fn reply_mode(mut arguments: Arguments<'_>) -> Parsed {
     let word = arguments.word()?;
-    let modes = [("ON", 0), ("SKIP", 2), ("OFF", u64::MAX)];
+    let modes = [("ON", ReplyMode::On), ("SKIP", ReplyMode::Skip), ("OFF", ReplyMode::Off)];
     match modes.into_iter().find(|(name, _)| is(word, name)) {
-        Some((_, count)) => Ok(Invocation::Session(SessionCommand::SuppressReplies { count })),
+        Some((_, mode)) => Ok(Invocation::Session(SessionCommand::SetReplyMode(mode))),
         None => Err(arguments.unexpected("ON, OFF or SKIP", word)),
     }
 }

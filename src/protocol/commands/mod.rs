@@ -96,6 +96,17 @@ impl Invocation {
     }
 }
 
+/// Which requests of a connection get a reply (CLIENT REPLY).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplyMode {
+    On,
+    Off,
+    /// Neither CLIENT REPLY SKIP itself nor the request after it gets one.
+    Skip,
+    /// The current request is the one after CLIENT REPLY SKIP.
+    Skipping,
+}
+
 /// A command that the session executes without the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SessionCommand {
@@ -129,10 +140,8 @@ pub(crate) enum SessionCommand {
     Id,
     /// CLIENT INFO
     Info,
-    /// CLIENT REPLY. `count` includes the reply to this command.
-    SuppressReplies {
-        count: u64,
-    },
+    /// CLIENT REPLY
+    SetReplyMode(ReplyMode),
     /// CLIENT TRACKING ON with these options, or OFF.
     Track(Option<TrackingOptions>),
     /// CLIENT CACHING

@@ -5,7 +5,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
-use crate::protocol::commands::{CommandId, Hello, Invocation, SessionCommand, help};
+use crate::protocol::commands::{CommandId, Hello, Invocation, ReplyMode, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{Framing, Protocol};
@@ -88,8 +88,12 @@ impl Session {
             step,
             Step::Execute(ClientRequest::Server(ServerCommand::Feed { .. })) | Step::Push(_)
         );
-        let is_suppressed = self.suppressed_replies > 0 && !is_pushed;
-        self.suppressed_replies = self.suppressed_replies.saturating_sub(1);
+        let is_suppressed = self.reply_mode != ReplyMode::On && !is_pushed;
+        self.reply_mode = match self.reply_mode {
+            ReplyMode::Skip => ReplyMode::Skipping,
+            ReplyMode::Skipping | ReplyMode::On => ReplyMode::On,
+            ReplyMode::Off => ReplyMode::Off,
+        };
         if is_suppressed { Protocol::Silence } else { protocol }
     }
 
@@ -204,7 +208,7 @@ impl Session {
                 (self.inspection.is_no_evict, self.inspection.is_no_touch) = (false, false);
                 self.transaction = Transaction::default();
                 (self.version, self.name, self.database) = (1, Bytes::default(), Database::FIRST);
-                (self.select_failed, self.suppressed_replies) = (false, 0);
+                (self.select_failed, self.reply_mode) = (false, ReplyMode::On);
                 self.log_out();
                 Reply::Text("RESET")
             }
@@ -231,11 +235,11 @@ impl Session {
             }
             SessionCommand::SetLibraryName(name) => self.set_library_name(name),
             SessionCommand::SetLibraryVersion(version) => self.set_library_version(version),
-            SessionCommand::SuppressReplies { count } => {
-                self.suppressed_replies = match count {
-                    0 => 0,
-                    _ => count.max(self.suppressed_replies), // SKIP does not end OFF
-                };
+            SessionCommand::SetReplyMode(ReplyMode::Skip) if self.reply_mode == ReplyMode::Off => {
+                Reply::Ok
+            }
+            SessionCommand::SetReplyMode(mode) => {
+                self.reply_mode = mode;
                 Reply::Ok
             }
             SessionCommand::Track(options) => return self.track(options),

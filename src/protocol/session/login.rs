@@ -14,7 +14,7 @@ use crate::kv::users::{DEFAULT_USER, Users};
 use crate::protocol::acl::{Checker, Denial, Forbidden, Rights};
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::commands::{self, Context, Credentials, Hello, Invocation};
-use crate::protocol::commands::{ScriptCache, ScriptKind};
+use crate::protocol::commands::{ReplyMode, ScriptCache, ScriptKind};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply, Secret};
 use crate::protocol::wire::{Framing, Protocol};
 
@@ -128,7 +128,7 @@ impl Session {
     /// the reply and its protocol, which a successful HELLO may have changed.
     pub(crate) fn complete_login(&mut self, rights: Option<Arc<Rights>>) -> (Reply, Protocol) {
         let Some(attempt) = self.login.attempt.take() else {
-            return (InvalidRequest::Password.into(), Protocol::UNKNOWN);
+            return (InvalidRequest::Password.into(), Protocol::FALLBACK);
         };
         let Attempt { user, hello, framing, is_silent } = *attempt;
         let reply = if rights.is_some() {
@@ -232,7 +232,7 @@ impl Session {
         }
         let Credentials { user, password } = credentials;
         let user = user.unwrap_or_else(|| DEFAULT_USER.into());
-        let is_silent = self.suppressed_replies > 0;
+        let is_silent = self.reply_mode != ReplyMode::On;
         let attempt = Attempt { user: user.clone(), hello, framing, is_silent };
         self.login.attempt = Some(Box::new(attempt));
         Ok(Step::Execute(ClientRequest::Authenticate { user, password }))

@@ -26,7 +26,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::Watch;
-use crate::protocol::commands::{self, Invocation, ScriptCache};
+use crate::protocol::commands::{self, Invocation, ReplyMode, ScriptCache};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{CloseReason, Framing, Parser};
@@ -77,8 +77,7 @@ pub struct Session {
     mode: Mode,
     /// The last SELECT was refused. Some clients carry on as if they had switched databases.
     select_failed: bool,
-    /// How many of the next replies to suppress (CLIENT REPLY).
-    suppressed_replies: u64,
+    reply_mode: ReplyMode,
     /// Why the server is not part of the cluster, if it is not.
     exclusion: Option<&'static str>,
     /// The store has reached the limit from CONFIG SET maxmemory.
@@ -133,7 +132,7 @@ impl Session {
             has_feed: false,
             mode: Mode::Standalone,
             select_failed: false,
-            suppressed_replies: 0,
+            reply_mode: ReplyMode::On,
             exclusion: None,
             is_at_max_memory: false,
             inspection: Inspection::default(),
@@ -223,7 +222,7 @@ impl Session {
             && self.held.is_none()
             && !self.transaction.is_open()
             && self.transaction.held_bytes() + self.subscriptions.held_bytes() == 0
-            && self.suppressed_replies == 0
+            && self.reply_mode == ReplyMode::On
             && !self.tracking.has_override
             && !(self.has_feed || self.select_failed || self.is_at_max_memory)
     }

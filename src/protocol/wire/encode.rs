@@ -44,9 +44,9 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// For an error sent before any request was read. Errors have the same form in all protocols as
-    /// long as they end in CR LF, which Redis clients require.
-    pub const UNKNOWN: Protocol = Protocol::Line(LineEnd::CrLf);
+    /// For an error to a client whose protocol is not known. The line protocol will do, because an
+    /// error has the same form in RESP, as long as it ends in CR LF.
+    pub(crate) const FALLBACK: Protocol = Protocol::Line(LineEnd::CrLf);
 
     /// Appends the encoded reply to `sink`, which may defer large values.
     pub(crate) fn encode_into(self, reply: &Reply, sink: &mut dyn Sink) {

@@ -281,7 +281,7 @@ impl Connection {
 
     /// Answers the request that has not been handled yet. Nothing is parsed after it.
     pub fn close_with(&mut self, error: Reply) {
-        self.replies.push(PendingReply::new(Protocol::UNKNOWN, 0, Some(Response::Reply(error))));
+        self.replies.push(PendingReply::new(Protocol::FALLBACK, 0, Some(Response::Reply(error))));
         self.phase = Phase::Draining { then_linger: true };
     }
 

@@ -7,7 +7,7 @@ fn queue(limits: &LimitsSection) -> ReplyQueue {
 }
 
 fn reserve(queue: &mut ReplyQueue, merged: Merged) -> Slot {
-    queue.push(PendingReply { merged, ..PendingReply::new(Protocol::UNKNOWN, 1, None) })
+    queue.push(PendingReply { merged, ..PendingReply::new(Protocol::FALLBACK, 1, None) })
 }
 
 fn take_output(queue: &mut ReplyQueue) -> String {
