@@ -16,7 +16,7 @@ impl Action {
             Action::Query(query) if let Target::Keys(keys) = query_target(query) => {
                 keys.iter().for_each(visit);
             }
-            Action::Call(call) if !call.spec().categories.contains(&AclCategory::Write) => {
+            Action::Call(call) if !call.spec().is_in(AclCategory::Write) => {
                 call.keys().map(|(key, _)| key).for_each(visit);
             }
             _ => {}

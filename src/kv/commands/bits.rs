@@ -24,7 +24,7 @@ const BIT_OFFSET_MAX: u64 = (1 << 32) - 1;
 pub(super) const COMMANDS: &[Row] = commands! {
     since V6 in Bitmap;
     "SETBIT" "key offset bit", exactly(3), Grow(set),
-        [Write Bitmap Slow] [At(0): ReadAndWrite],
+        [Write Bitmap Slow] [At(0): ReadAndWrite] + WritesAtOffset,
         "sets one bit of the value and returns its old state";
     "GETBIT" "key offset", exactly(2), Read(get),
         [Read Bitmap Fast] [At(0): Read] Arguments,
@@ -40,7 +40,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         "stores the result of a bitwise operation and returns its length in bytes";
     "BITFIELD" "key [GET type offset] [SET|INCRBY type offset n] [OVERFLOW WRAP|SAT|FAIL]",
         at_least(1), Grow(edit_fields),
-        [Write Bitmap Slow] [At(0): Read, Found(key_if_edited): Write],
+        [Write Bitmap Slow] [At(0): Read, Found(key_if_edited): Write] + WritesAtOffset,
         "reads and writes integers of types such as i5 or u16 at bit offsets, in order";
     "BITFIELD_RO" "key [GET type offset]", at_least(1), Read(read_fields),
         [Read Bitmap Fast] [At(0): Read],

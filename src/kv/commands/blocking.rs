@@ -14,7 +14,8 @@ pub(crate) use self::wait::BlockingCall;
 use super::list::{self, End};
 use super::sorted_set;
 use super::support::float::parse_double;
-use super::support::{Arguments, Executed, Failure, Row, Writer, commands};
+use super::support::{Arguments, Executed, Failure, Positions, Row, Writer, commands};
+use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{List, SortedSet};
 use crate::kv::reply::Reply;
@@ -22,34 +23,34 @@ use crate::kv::reply::Reply;
 pub(super) const COMMANDS: &[Row] = commands! {
     since V6 in List;
     "BLPOP" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_element(w, a, End::Left)),
-        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
+        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element + Pops,
         "waits for one of the lists, and returns its key and its leftmost element";
     "BRPOP" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_element(w, a, End::Right)),
-        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
+        [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element + Pops,
         "waits for one of the lists, and returns its key and its rightmost element";
     "BLMPOP" "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]", at_least(4),
         Shrink(|w, a| list::pop_first(w, after_timeout(a)?)),
-        [Write List Slow Blocking] [Counted(1): ReadAndWrite] + pops,
+        [Write List Slow Blocking] [Counted(1): ReadAndWrite] + Pops,
         "like LMPOP, but waits for an element";
     "BLMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT timeout", exactly(5),
         Grow(|w, a| list::move_element(w, checked(a)?)),
-        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + moves_data,
+        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "like LMOVE, but waits for an element";
     "BRPOPLPUSH" "key newkey timeout", exactly(3),
         Grow(|w, a| list::move_right_to_left(w, checked(a)?)),
-        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + moves_data,
+        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "the same as BLMOVE key newkey RIGHT LEFT timeout";
 
     since V6 in SortedSet;
     "BZPOPMIN" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_member(w, a, false)),
-        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
+        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element + Pops,
         "waits for one of the sorted sets, and returns its key, lowest member and score";
     "BZPOPMAX" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_member(w, a, true)),
-        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element + pops,
+        [Write SortedSet Fast Blocking] [AllButLast(0): ReadAndWrite] Element + Pops,
         "waits for one of the sorted sets, and returns its key, highest member and score";
     "BZMPOP" "timeout numkeys key [key ...] MIN|MAX [COUNT n]", at_least(4),
         Shrink(|w, a| sorted_set::pop_first(w, after_timeout(a)?)),
-        [Write SortedSet Slow Blocking] [Counted(1): ReadAndWrite] + pops,
+        [Write SortedSet Slow Blocking] [Counted(1): ReadAndWrite] + Pops,
         "like ZMPOP, but waits for a member";
 };
 
@@ -68,7 +69,7 @@ impl Pop {
     /// Checks all arguments. The timeout comes last, as in Redis.
     fn parse(mut arguments: Arguments<'_>) -> Result<Pop, Failure> {
         let all = arguments.rest();
-        let (demand, ends) = match arguments.command().starts_with("BZ") {
+        let (demand, ends) = match arguments.spec.is_in(AclCategory::SortedSet) {
             true => (Demand::SortedSet, ["MIN", "MAX"]),
             false => (Demand::List, ["LEFT", "RIGHT"]),
         };
@@ -76,8 +77,8 @@ impl Pop {
             ends.iter().any(|end| arguments.keyword(end)).then_some(()).ok_or_else(Failure::syntax)
         };
         let (mut count, mut timeout_at) = (1, all.len() - 1);
-        let keys = match arguments.command() {
-            "BLMPOP" | "BZMPOP" => {
+        let keys = match arguments.spec.keys.listed() {
+            [(Positions::Counted(_), _)] => {
                 arguments.word()?;
                 let key_count = arguments.count(1, "numkeys should be greater than 0")?;
                 arguments.words(key_count)?;
@@ -89,13 +90,11 @@ impl Pop {
                 timeout_at = 0;
                 2..2 + key_count
             }
-            "BLMOVE" => {
+            [_source, _destination] => {
                 arguments.words(2)?;
-                end(&mut arguments)?;
-                end(&mut arguments)?;
+                (2..timeout_at).try_for_each(|_| end(&mut arguments))?;
                 0..1
             }
-            "BRPOPLPUSH" => 0..1,
             _ => 0..timeout_at,
         };
         Ok(Pop { keys, demand, count, timeout_ms: parse_timeout(&all[timeout_at])? })

@@ -27,7 +27,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         "like PUBLISH, for the subscribers of SSUBSCRIBE";
     "PUBSUB" "CHANNELS|NUMSUB|NUMPAT|SHARDCHANNELS|SHARDNUMSUB|HELP [argument ...]",
         at_least(1), Inspect(pubsub),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + CountsSubscribers,
         "describes the subscriptions on all servers",
         "CHANNELS" at_least(0) [PubSub Slow],
         "NUMSUB" at_least(0) [PubSub Slow],
@@ -40,7 +40,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
     since V6 in Log;
     "SUBSCRIPTIONS" "server incarnation ADD|REMOVE|CLEAR|CLOSE|ABSENT|PRESENT|FORGET \
         [client number CHANNEL|PATTERN|SHARD name ...]", at_least(3), Shrink(subscriptions::update),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + EditsSubscriptions,
         "records a change to the subscriptions of a server";
 };
 

@@ -26,7 +26,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         "returns the value in Redis' format, for RESTORE, or _ if there is no such key";
     "RESTORE" "key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
         at_least(3), Grow(restore),
-        [Keyspace Write Slow Dangerous] [At(0): Write],
+        [Keyspace Write Slow Dangerous] [At(0): Write] + SetsDeadline + DecodesPayload,
         "creates the key from the result of DUMP, here or in Redis",
         help: &[
             "ttl is in milliseconds, and 0 means no expiry. With ABSTTL it is a Unix time.",

@@ -17,45 +17,45 @@ use crate::kv::store::{EntryContext, Store, StoredDeadline};
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Expiry;
-    "TTL" "key", exactly(1), Parse(|l, a| parse_time_to_live(l, a, DeadlineFormat::Seconds)),
+    "TTL" "key", exactly(1), ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::Seconds)),
         [Keyspace Read Fast] [At(0): Read],
         "returns the seconds until the key expires; -1 never, -2 no such key";
-    "PTTL" "key", exactly(1), Parse(|l, a| parse_time_to_live(l, a, DeadlineFormat::Milliseconds)),
+    "PTTL" "key", exactly(1), ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::Milliseconds)),
         [Keyspace Read Fast] [At(0): Read],
         "returns the milliseconds until the key expires; -1 never, -2 no such key";
     "EXPIRE" "key seconds [NX|XX|GT|LT]", at_least(2),
-        Parse(|l, a| parse_expire(l, a, 1000, false)),
+        ParseWrite(|l, a| parse_expire(l, a, 1000, false)),
         [Keyspace Write Fast] [At(0): Write],
         "sets the key's time to live in seconds: 1 if set, otherwise 0",
         help: EXPIRE_HELP;
     "PEXPIRE" "key milliseconds [NX|XX|GT|LT]", at_least(2),
-        Parse(|l, a| parse_expire(l, a, 1, false)),
+        ParseWrite(|l, a| parse_expire(l, a, 1, false)),
         [Keyspace Write Fast] [At(0): Write],
         "sets the key's time to live in milliseconds: 1 if set, otherwise 0",
         help: EXPIRE_HELP;
     "EXPIREAT" "key seconds [NX|XX|GT|LT]", at_least(2),
-        Parse(|l, a| parse_expire(l, a, 1000, true)),
+        ParseWrite(|l, a| parse_expire(l, a, 1000, true)),
         [Keyspace Write Fast] [At(0): Write],
         "sets the key's expiry as a Unix time in seconds",
         help: EXPIRE_HELP;
     "PEXPIREAT" "key milliseconds [NX|XX|GT|LT]", at_least(2),
-        Parse(|l, a| parse_expire(l, a, 1, true)),
+        ParseWrite(|l, a| parse_expire(l, a, 1, true)),
         [Keyspace Write Fast] [At(0): Write],
         "sets the key's expiry as a Unix time in milliseconds",
         help: EXPIRE_HELP;
     "EXPIRETIME" "key", exactly(1),
-        Parse(|l, a| parse_time_to_live(l, a, DeadlineFormat::UnixSeconds)),
+        ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::UnixSeconds)),
         [Keyspace Read Fast] [At(0): Read],
         "returns the expiry as a Unix time in seconds; -1 never, -2 no such key";
     "PEXPIRETIME" "key", exactly(1),
-        Parse(|l, a| parse_time_to_live(l, a, DeadlineFormat::UnixMilliseconds)),
+        ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::UnixMilliseconds)),
         [Keyspace Read Fast] [At(0): Read],
         "returns the expiry as a Unix time in milliseconds; -1 never, -2 no such key";
     "PERSIST" "key", exactly(1),
-        Parse(|l, mut a| Ok(Action::Command(Command::Persist { key: a.key(l)? }))),
+        ParseWrite(|l, mut a| Ok(Action::Command(Command::Persist { key: a.key(l)? }))),
         [Keyspace Write Fast] [At(0): Write],
         "removes the key's expiry: 1 if removed, 0 if there was none";
-    "TIME" "", exactly(0), Parse(|_, _| Ok(Action::Query(Query::Time))),
+    "TIME" "", exactly(0), ParseRead(|_, _| Ok(Action::Query(Query::Time))),
         [Fast] [Keyless],
         "returns the leader's time of day: Unix seconds, and microseconds";
 };

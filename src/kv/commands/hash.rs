@@ -25,7 +25,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Read Hash Fast] [At(0): Read] Element,
         "returns the field's value, or _ if there is none";
     "HMGET" "key field [field ...]", at_least(2), Read(get_many),
-        [Read Hash Fast] [At(0): Read] Element,
+        [Read Hash Fast] [At(0): Read] Element + RepeatsValues,
         "returns the values of the fields, with _ for each missing field";
     "HGETALL" "key", exactly(1), Read(get_all),
         [Read Hash Slow] [At(0): Read] Linear,
@@ -52,13 +52,13 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Write Hash Fast] [At(0): ReadAndWrite] Arguments,
         "adds to the field's integer value and returns the result";
     "HINCRBYFLOAT" "key field increment", exactly(3), Grow(increment_by_float),
-        [Write Hash Fast] [At(0): ReadAndWrite],
+        [Write Hash Fast] [At(0): ReadAndWrite] + AddsLittle + ComputesFloat,
         "adds to the field's floating-point value and returns the result";
     "HRANDFIELD" "key [count] [WITHVALUES]", at_least(1), Read(random_fields),
         [Read Hash Slow] [At(0): Read],
         "returns random fields; a negative count allows repetitions";
     "HSCAN" "key cursor [MATCH glob] [COUNT n] [NOVALUES]", at_least(2), Read(scan),
-        [Read Hash Slow] [At(0): Read],
+        [Read Hash Slow] [At(0): Read] + MatchesGlob,
         "returns the next cursor and some fields with their values";
 };
 

@@ -20,23 +20,23 @@ const LISTED_KEY_BYTES: usize = 320;
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Data;
-    "DEL" "key [key ...]", at_least(1), Parse(parse_delete),
+    "DEL" "key [key ...]", at_least(1), ParseWrite(parse_delete),
         [Keyspace Write Slow] [From(0): Write],
         "deletes the keys and returns how many existed";
-    "UNLINK" "key [key ...]", at_least(1), Parse(parse_delete),
+    "UNLINK" "key [key ...]", at_least(1), ParseWrite(parse_delete),
         [Keyspace Write Fast] [From(0): Write],
         "the same as DEL";
-    "EXISTS" "key [key ...]", at_least(1), Parse(parse_exists),
+    "EXISTS" "key [key ...]", at_least(1), ParseRead(parse_exists),
         [Keyspace Read Fast] [From(0): ReadOrWrite],
         "returns how many of the keys exist";
-    "TOUCH" "key [key ...]", at_least(1), Parse(parse_exists),
+    "TOUCH" "key [key ...]", at_least(1), ParseRead(parse_exists),
         [Keyspace Read Fast] [From(0): ReadOrWrite],
         "the same as EXISTS";
-    "TYPE" "key", exactly(1), Parse(|l, mut a| Ok(Action::Query(Query::Type { key: a.key(l)? }))),
+    "TYPE" "key", exactly(1), ParseRead(|l, mut a| Ok(Action::Query(Query::Type { key: a.key(l)? }))),
         [Keyspace Read Fast] [At(0): ReadOrWrite],
         "returns string, hash, list, set or zset, or none if there is no such key";
     "OBJECT" "ENCODING key|VERSION key|REFCOUNT key|IDLETIME key|HELP", at_least(1),
-        Parse(parse_object),
+        ParseRead(parse_object),
         [Slow] [Keyless],
         "returns the encoding or the version of a key of any type",
         "ENCODING" exactly(1) [Keyspace Read Slow] [At(1): ReadOrWrite],
@@ -53,27 +53,27 @@ pub(super) const COMMANDS: &[Row] = commands! {
             "OBJECT FREQ is an error, as in a Redis that evicts nothing.",
             "Example: OBJECT ENCODING color",
         ];
-    "RENAME" "key newkey", exactly(2), Parse(|l, a| parse_rename(l, a, false)),
+    "RENAME" "key newkey", exactly(2), ParseWrite(|l, a| parse_rename(l, a, false)),
         [Keyspace Write Slow] [At(0): ReadAndWrite, At(1): Write],
         "renames the key, keeping its time to live",
         help: &["Example: RENAME color colour"];
-    "RENAMENX" "key newkey", exactly(2), Parse(|l, a| parse_rename(l, a, true)),
+    "RENAMENX" "key newkey", exactly(2), ParseWrite(|l, a| parse_rename(l, a, true)),
         [Keyspace Write Fast] [At(0): ReadAndWrite, At(1): Write],
         "renames the key if newkey does not exist: 1 if renamed, otherwise 0",
         help: &["Example: RENAME color colour"];
-    "COPY" "key newkey [REPLACE] [DB database]", at_least(2), Parse(parse_copy),
-        [Keyspace Write Slow] [At(0): Read, At(1): Write] + crosses_databases,
+    "COPY" "key newkey [REPLACE] [DB database]", at_least(2), ParseWrite(parse_copy),
+        [Keyspace Write Slow] [At(0): Read, At(1): Write] + CrossesDatabases,
         "copies the value and its expiry: 1 if copied, 0 if no key or newkey exists",
         help: &[
             "REPLACE overwrites an existing newkey. DB names the database of newkey.",
             "Example: COPY color backup:color REPLACE",
         ];
-    "FLUSHALL" "[ASYNC|SYNC]", between(0, 1), Parse(parse_flush),
+    "FLUSHALL" "[ASYNC|SYNC]", between(0, 1), ParseWrite(parse_flush),
         [Keyspace Write Slow Dangerous] [All(Write)],
         "deletes every key of all databases",
         help: FLUSH_HELP;
-    "FLUSHDB" "[ASYNC|SYNC]", between(0, 1), Parse(parse_flush),
-        [Keyspace Write Slow Dangerous] [All(Write)],
+    "FLUSHDB" "[ASYNC|SYNC]", between(0, 1), ParseWrite(parse_flush),
+        [Keyspace Write Slow Dangerous] [All(Write)] + FlushesDatabase,
         "deletes every key of the selected database",
         help: FLUSH_HELP;
 
@@ -82,7 +82,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Keyspace Read Slow] [Filtered],
         "returns a random key, or _ if there is none";
     "MOVE" "key database", exactly(2), Shrink(move_key),
-        [Keyspace Write Fast] [At(0): ReadAndWrite] + crosses_databases,
+        [Keyspace Write Fast] [At(0): ReadAndWrite] + CrossesDatabases + AddsLittle,
         "moves the key to another database: 1 if moved, 0 if no key or it exists there",
         help: &["The key keeps its time to live.", "Example: MOVE color 1"];
     "SWAPDB" "database database", exactly(2), Shrink(swap_databases),
@@ -98,7 +98,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Keyspace Write Slow] [At(0): Read, At(1): Write],
         "copies the key to a database";
     "FLUSHDB" "", exactly(0), Shrink(|writer, _| flush(writer, Some(writer.database))),
-        [Keyspace Write Slow Dangerous] [],
+        [Keyspace Write Slow Dangerous] [] + FlushesDatabase,
         "deletes every key of the database";
     "FLUSHALL" "", exactly(0), Shrink(|writer, _| flush(writer, None)),
         [Keyspace Write Slow Dangerous] [],
@@ -107,7 +107,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Keyspace Read Slow] [At(1): ReadOrWrite],
         "describes the key's value";
     "MEMORY" "USAGE key", exactly(2), Read(memory_usage),
-        [Read Slow] [At(1): Read],
+        [Read Slow] [At(1): Read] + ReportsMemory,
         "returns the bytes of memory that the key takes";
 };
 

@@ -29,19 +29,19 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Write List Fast] [At(0): Write] Arguments,
         "like RPUSH, but only if the list exists";
     "LPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Left)),
-        [Write List Fast] [At(0): ReadAndWrite] Element or Linear + pops,
+        [Write List Fast] [At(0): ReadAndWrite] Element or Linear + Pops,
         "removes and returns the leftmost element, or that many";
     "RPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Right)),
-        [Write List Fast] [At(0): ReadAndWrite] Element or Linear + pops,
+        [Write List Fast] [At(0): ReadAndWrite] Element or Linear + Pops,
         "removes and returns the rightmost element, or that many";
     "LMPOP" "numkeys key [key ...] LEFT|RIGHT [COUNT count]", at_least(3), Shrink(pop_first),
-        [Write List Slow] [Counted(0): ReadAndWrite] + pops,
+        [Write List Slow] [Counted(0): ReadAndWrite] + Pops,
         "pops from the first list that exists, and returns its key and the elements";
     "LMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT", exactly(4), Grow(move_element),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + moves_data,
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "pops an element from one list, pushes it onto another, and returns it";
     "RPOPLPUSH" "key newkey", exactly(2), Grow(move_right_to_left),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + moves_data,
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "the same as LMOVE key newkey RIGHT LEFT";
     "LLEN" "key", exactly(1), Read(length),
         [Read List Fast] [At(0): ReadOrWrite] Arguments,
@@ -56,13 +56,13 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Read List Slow] [At(0): Read],
         "returns the index of the element, or those of several occurrences";
     "LSET" "key index element", exactly(3), Grow(set),
-        [Write List Slow] [At(0): Write] Arguments,
+        [Write List Slow] [At(0): Write] Arguments + WritesAnywhere,
         "replaces the element at the index";
     "LINSERT" "key BEFORE|AFTER pivot element", exactly(4), Grow(insert),
-        [Write List Slow] [At(0): Write] Linear,
+        [Write List Slow] [At(0): Write] Linear + WritesAnywhere,
         "inserts next to the pivot and returns the new length, or -1 without a pivot";
     "LREM" "key count element", exactly(3), Shrink(remove),
-        [Write List Slow] [At(0): Write] Linear,
+        [Write List Slow] [At(0): Write] Linear + WritesAnywhere,
         "removes count occurrences, from the right if negative, or all if 0";
     "LTRIM" "key start stop", exactly(3), Shrink(trim),
         [Write List Slow] [At(0): Write] Linear,

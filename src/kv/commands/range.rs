@@ -14,11 +14,11 @@ use crate::kv::store::{Store, StoredString, Value};
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Scan;
-    "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", at_least(1), Parse(parse_prefix),
+    "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", at_least(1), ParseRead(parse_prefix),
         [Keyspace Read Slow] [Range],
         "returns the keys that start with the prefix, and their values, in order",
         help: RANGE_HELP;
-    "RANGE" "from [to] [LIMIT n] [CURSOR cursor]", at_least(1), Parse(parse_range),
+    "RANGE" "from [to] [LIMIT n] [CURSOR cursor]", at_least(1), ParseRead(parse_range),
         [Keyspace Read Slow] [Range],
         "returns the keys and values from `from` up to but excluding `to`, in order",
         help: RANGE_HELP;

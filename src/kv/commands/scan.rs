@@ -17,24 +17,24 @@ use crate::kv::store::Store;
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Scan;
-    "SCAN" "cursor [MATCH glob] [COUNT n] [TYPE type]", at_least(1), Parse(parse_scan),
-        [Keyspace Read Slow] [Filtered],
+    "SCAN" "cursor [MATCH glob] [COUNT n] [TYPE type]", at_least(1), ParseRead(parse_scan),
+        [Keyspace Read Slow] [Filtered] + MatchesGlob,
         "returns some keys and the next cursor; a scan starts and ends at cursor 0",
         help: &[
             "Returns the next cursor and a list of keys. The list may be empty before the scan is",
             "complete: continue until the cursor is 0.",
             "Example: SCAN 0 MATCH user:* COUNT 100",
         ];
-    "KEYS" "glob", exactly(1), Parse(parse_keys),
-        [Keyspace Read Slow Dangerous] [Filtered],
+    "KEYS" "glob", exactly(1), ParseRead(parse_keys),
+        [Keyspace Read Slow Dangerous] [Filtered] + MatchesGlob,
         "returns the matching keys, if they fit in a reply";
-    "DBSIZE" "", exactly(0), Parse(|_, _| Ok(Action::Query(Query::Count))),
+    "DBSIZE" "", exactly(0), ParseRead(|_, _| Ok(Action::Query(Query::Count))),
         [Keyspace Read Fast] [Keyless],
         "returns the number of keys in the selected database";
 
     since V6 in Log;
     "SCAN" "cursor TYPE type COUNT n [MATCH glob]", between(5, 7), Read(scan_type),
-        [Keyspace Read Slow] [Filtered],
+        [Keyspace Read Slow] [Filtered] + MatchesGlob,
         "returns some keys of one type and the next cursor";
 };
 

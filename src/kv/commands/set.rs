@@ -21,7 +21,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Write Set Fast] [At(0): ReadAndWrite] Element or Linear,
         "removes and returns a random member, or that many";
     "SMOVE" "key newkey member", exactly(3), Grow(move_member),
-        [Write Set Fast] [At(0): ReadAndWrite, At(1): Write] Arguments + moves_data,
+        [Write Set Fast] [At(0): ReadAndWrite, At(1): Write] Arguments + MovesData,
         "moves the member to another set: 1 if it existed, otherwise 0";
     "SCARD" "key", exactly(1), Read(length),
         [Read Set Fast] [At(0): ReadOrWrite] Arguments,
@@ -39,7 +39,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Read Set Slow] [At(0): Read] Element or Unbounded,
         "returns random members; a negative count allows repetitions";
     "SSCAN" "key cursor [MATCH glob] [COUNT n]", at_least(2), Read(scan),
-        [Read Set Slow] [At(0): Read],
+        [Read Set Slow] [At(0): Read] + MatchesGlob,
         "returns the next cursor and some members";
     "SINTER" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, intersection)),
         [Read Set Slow] [From(0): Read],

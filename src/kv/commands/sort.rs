@@ -8,8 +8,8 @@ use std::ops::Range;
 
 use super::support::float::parse_double;
 use super::support::{
-    Arguments, BLOCK_BYTES, Executed, Failure, Reader, Row, Step, Writer, commands, integer, is,
-    stored_bytes,
+    Arguments, BLOCK_BYTES, Executed, Failure, Flag, Reader, Row, Step, Writer, commands, integer,
+    is, stored_bytes,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, List, Member};
@@ -22,11 +22,11 @@ pub(super) const COMMANDS: &[Row] = commands! {
     "SORT" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] \
         [STORE newkey]", at_least(1), Grow(sort),
         [Write Set SortedSet List Slow Dangerous] [At(0): Read, Found(destination): Write]
-        + has_keys_in_options,
+        + HasKeysInOptions + Sorts,
         "returns or stores the elements of a list, set or sorted set in order";
     "SORT_RO" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]",
         at_least(1), Read(sort_read_only),
-        [Read Set SortedSet List Slow Dangerous] [At(0): Read] + has_keys_in_options,
+        [Read Set SortedSet List Slow Dangerous] [At(0): Read] + HasKeysInOptions + Sorts,
         "like SORT, but cannot store, and does not go through the log";
 };
 
@@ -96,7 +96,7 @@ impl Call {
                 .find(key)
                 .is_some_and(|it| matches!(it.value, Value::Collection(Collection::Set(_))))
         };
-        if !self.name().starts_with("SORT") || !is_set(&self.arguments[0]) {
+        if !self.spec().has(Flag::Sorts) || !is_set(&self.arguments[0]) {
             return;
         }
         let arguments = &mut self.arguments;

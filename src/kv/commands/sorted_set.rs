@@ -50,7 +50,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Read SortedSet Slow] [At(0): Read],
         "returns random members; a negative count allows repetitions";
     "ZSCAN" "key cursor [MATCH glob] [COUNT n]", at_least(2), Read(scan),
-        [Read SortedSet Slow] [At(0): Read],
+        [Read SortedSet Slow] [At(0): Read] + MatchesGlob,
         "returns the next cursor and some members with their scores";
 
     "ZRANGE" "key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", at_least(3),
@@ -101,13 +101,13 @@ pub(super) const COMMANDS: &[Row] = commands! {
         "removes the members in a range of names and returns their number";
 
     "ZPOPMIN" "key [count]", at_least(1), Shrink(|it, words| pop(it, words, false)),
-        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear + pops,
+        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear + Pops,
         "removes and returns the members with the lowest scores";
     "ZPOPMAX" "key [count]", at_least(1), Shrink(|it, words| pop(it, words, true)),
-        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear + pops,
+        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear + Pops,
         "removes and returns the members with the highest scores";
     "ZMPOP" "numkeys key [key ...] MIN|MAX [COUNT n]", at_least(3), Shrink(pop_first),
-        [Write SortedSet Slow] [Counted(0): ReadAndWrite] + pops,
+        [Write SortedSet Slow] [Counted(0): ReadAndWrite] + Pops,
         "pops from the first key that exists, and returns that key and the members";
 
     "ZUNION" "numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",

@@ -28,7 +28,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
     // Its trim removes no more blocks than earlier calls have paid for.
     "XADD" "key [NOMKSTREAM] [MAXLEN|MINID] [=|~] [threshold] [LIMIT n] id field value \
         [field value ...]", at_least(4), Grow(entries::add),
-        [Write Stream Fast] [At(0): Write] Arguments,
+        [Write Stream Fast] [At(0): Write] Arguments + CreatesStream + AddsEntry + WritesAtEnd,
         "appends an entry and returns its id; the id * is chosen from the time";
     "XLEN" "key", exactly(1), Read(entries::length),
         [Read Stream Fast] [At(0): ReadOrWrite] Arguments,
@@ -42,10 +42,10 @@ pub(super) const COMMANDS: &[Row] = commands! {
         [Read Stream Slow] [At(0): Read],
         "like XRANGE, but newest first";
     "XDEL" "key id [id ...]", at_least(2), Shrink(entries::delete),
-        [Write Stream Fast] [At(0): Write] Arguments,
+        [Write Stream Fast] [At(0): Write] Arguments + DeletesEntries,
         "deletes the entries and returns how many existed";
     "XTRIM" "key MAXLEN|MINID [=|~] threshold [LIMIT n]", at_least(3), Shrink(entries::trim),
-        [Write Stream Slow] [At(0): Write] Linear,
+        [Write Stream Slow] [At(0): Write] Linear + WritesAtEnd,
         "deletes the oldest entries and returns how many; with ~ only whole blocks";
     "XSETID" "key id [ENTRIESADDED n] [MAXDELETEDID id]", at_least(2), Grow(entries::set_id),
         [Write Stream Fast] [At(0): Write] Arguments,
@@ -53,22 +53,22 @@ pub(super) const COMMANDS: &[Row] = commands! {
     "XREAD" "[COUNT n] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", at_least(3),
         Read(read::read),
         [Read Stream Slow Blocking] [Found(|words| read::keys(words, false)): Read]
-        + has_keys_in_options,
+        + HasKeysInOptions,
         "returns the entries after each id, or _ if there are none; $ is the last id",
         help: &["The id + returns the last entry."];
     "XREADGROUP" "GROUP group consumer [COUNT n] [BLOCK milliseconds] [NOACK] STREAMS key \
         [key ...] id [id ...]", at_least(6), Shrink(read::read_group),
         [Write Stream Slow Blocking] [Found(|words| read::keys(words, true)): ReadAndWrite]
-        + moves_data + has_keys_in_options,
+        + MovesData + HasKeysInOptions + WritesAtEnd,
         "delivers new entries for the id >, otherwise the consumer's pending entries";
     "XGROUP" "CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER|HELP [key group] [argument ...]",
         at_least(1), Grow(groups::manage),
-        [Write Stream Slow] [At(1): Write] Linear,
+        [Write Stream Slow] [At(1): Write] Linear + CreatesStream,
         "manages consumer groups and their consumers",
-        "CREATE" at_least(3) [Write Stream Slow] [At(1): Write] + may_grow,
+        "CREATE" at_least(3) [Write Stream Slow] [At(1): Write] + MayGrow,
         "SETID" at_least(3) [Write Stream Slow] [At(1): Write],
         "DESTROY" exactly(2) [Write Stream Slow] [At(1): Write],
-        "CREATECONSUMER" exactly(3) [Write Stream Slow] [At(1): Write] + may_grow,
+        "CREATECONSUMER" exactly(3) [Write Stream Slow] [At(1): Write] + MayGrow,
         "DELCONSUMER" exactly(3) [Write Stream Slow] [At(1): Write],
         "HELP" exactly(0) [Stream Slow];
     "XACK" "key group id [id ...]", at_least(3), Shrink(pending::acknowledge),
@@ -81,11 +81,11 @@ pub(super) const COMMANDS: &[Row] = commands! {
     "XCLAIM" "key group consumer min-idle-time id [id ...] [IDLE milliseconds] \
         [TIME milliseconds] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]", at_least(5),
         Shrink(pending::claim),
-        [Write Stream Fast] [At(0): ReadAndWrite] + moves_data,
+        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData,
         "gives the consumer those of the pending entries that are idle long enough";
     "XAUTOCLAIM" "key group consumer min-idle-time first [COUNT n] [JUSTID]", at_least(5),
         Shrink(pending::claim_from),
-        [Write Stream Fast] [At(0): ReadAndWrite] + moves_data,
+        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData,
         "like XCLAIM from an id on; returns the next id, the entries and deleted ids";
     "XINFO" "STREAM|GROUPS|CONSUMERS|HELP [key] [argument ...]", at_least(1), Read(info::describe),
         [Read Stream Slow] [At(1): Read],

@@ -24,8 +24,8 @@ use crate::kv::store::{EntryContext, Found, Store, StoredString, Value};
 
 pub(super) const COMMANDS: &[Row] = commands! {
     since V1 in Data;
-    "GET" "key [STALE]", between(1, 2), Parse(parse_get),
-        [Read String Fast] [At(0): Read] + accepts_stale,
+    "GET" "key [STALE]", between(1, 2), ParseRead(parse_get),
+        [Read String Fast] [At(0): Read] + AcceptsStale,
         "returns the key's value, or _ if there is none",
         help: &[
             "The read is linearizable: it reflects every write acknowledged by any server.",
@@ -33,7 +33,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
         ];
     "SET" "key value [NX|XX|IFEQ old|IFNE old|IFVER version] [GET] \
         [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]", at_least(2),
-        Parse(parse_set),
+        ParseWrite(parse_set),
         [Write String Slow] [At(0): Write],
         "sets the key to the value if the conditions hold",
         help: &[
@@ -47,32 +47,32 @@ pub(super) const COMMANDS: &[Row] = commands! {
             "  KEEPTTL  keeps the current expiry; without an expiry option the key never expires",
             "Example: SET lock me NX EX 10",
         ];
-    "INCR" "key", exactly(1), Parse(|l, a| parse_increment_by_one(l, a, 1)),
+    "INCR" "key", exactly(1), ParseWrite(|l, a| parse_increment_by_one(l, a, 1)),
         [Write String Fast] [At(0): ReadAndWrite],
         "adds 1 to the key's integer value and returns the result";
-    "DECR" "key", exactly(1), Parse(|l, a| parse_increment_by_one(l, a, -1)),
+    "DECR" "key", exactly(1), ParseWrite(|l, a| parse_increment_by_one(l, a, -1)),
         [Write String Fast] [At(0): ReadAndWrite],
         "subtracts 1 from the key's integer value and returns the result";
-    "INCRBY" "key increment", exactly(2), Parse(parse_increment),
+    "INCRBY" "key increment", exactly(2), ParseWrite(parse_increment),
         [Write String Fast] [At(0): ReadAndWrite],
         "adds to the key's integer value and returns the result";
-    "DECRBY" "key decrement", exactly(2), Parse(parse_decrement),
+    "DECRBY" "key decrement", exactly(2), ParseWrite(parse_decrement),
         [Write String Fast] [At(0): ReadAndWrite],
         "subtracts from the key's integer value and returns the result";
-    "APPEND" "key value", exactly(2), Parse(parse_append),
+    "APPEND" "key value", exactly(2), ParseWrite(parse_append),
         [Write String Fast] [At(0): Write],
         "appends to the key's value and returns the new length";
     "STRLEN" "key", exactly(1),
-        Parse(|l, mut a| Ok(Action::Query(Query::Length { key: a.key(l)? }))),
+        ParseRead(|l, mut a| Ok(Action::Query(Query::Length { key: a.key(l)? }))),
         [Read String Fast] [At(0): ReadOrWrite],
         "returns the length of the key's value in bytes, or 0 if there is none";
-    "GETRANGE" "key start end", exactly(3), Parse(parse_get_range),
+    "GETRANGE" "key start end", exactly(3), ParseRead(parse_get_range),
         [Read String Slow] [At(0): Read],
         "returns the bytes of the value from start to end; -1 is the last byte";
-    "SUBSTR" "key start end", exactly(3), Parse(parse_get_range),
+    "SUBSTR" "key start end", exactly(3), ParseRead(parse_get_range),
         [Read String Slow] [At(0): Read],
         "the same as GETRANGE";
-    "SETRANGE" "key offset value", exactly(3), Parse(parse_set_range),
+    "SETRANGE" "key offset value", exactly(3), ParseWrite(parse_set_range),
         [Write String Slow] [At(0): Write],
         "overwrites the value starting at offset and returns the new length",
         help: &[
@@ -80,7 +80,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
             "Example: SETRANGE color 5 dark",
         ];
     "GETV" "key", exactly(1),
-        Parse(|l, mut a| Ok(Action::Query(Query::GetVersioned { key: a.key(l)? }))),
+        ParseRead(|l, mut a| Ok(Action::Query(Query::GetVersioned { key: a.key(l)? }))),
         [Read String Fast] [At(0): Read],
         "returns the value and its version, the log index of its last write",
         help: &[
@@ -88,50 +88,50 @@ pub(super) const COMMANDS: &[Row] = commands! {
             "Changing the expiry counts as a change.",
             "Example: GETV color, then SET color green IFVER 12",
         ];
-    "MGET" "key [key ...]", at_least(1), Parse(parse_get_many),
+    "MGET" "key [key ...]", at_least(1), ParseRead(parse_get_many),
         [Read String Fast] [From(0): Read],
         "returns the values of the keys, with _ for each missing key";
-    "MSET" "key value [key value ...]", at_least(2), Parse(|l, a| parse_set_many(l, a, false)),
+    "MSET" "key value [key value ...]", at_least(2), ParseWrite(|l, a| parse_set_many(l, a, false)),
         [Write String Slow] [EveryOther(0): Write],
         "sets all the keys atomically";
-    "MSETNX" "key value [key value ...]", at_least(2), Parse(|l, a| parse_set_many(l, a, true)),
+    "MSETNX" "key value [key value ...]", at_least(2), ParseWrite(|l, a| parse_set_many(l, a, true)),
         [Write String Slow] [EveryOther(0): Write],
         "sets all the keys if none of them exists: 1 if set, otherwise 0";
-    "SETNX" "key value", exactly(2), Parse(parse_set_if_absent),
+    "SETNX" "key value", exactly(2), ParseWrite(parse_set_if_absent),
         [Write String Fast] [At(0): Write],
         "sets the key if it does not exist: 1 if set, otherwise 0";
-    "GETSET" "key value", exactly(2), Parse(parse_get_and_set),
+    "GETSET" "key value", exactly(2), ParseWrite(parse_get_and_set),
         [Write String Fast] [At(0): ReadAndWrite],
         "sets the key and returns its previous value";
     "GETDEL" "key", exactly(1),
-        Parse(|l, mut a| Ok(Action::Command(Command::GetAndDelete { key: a.key(l)? }))),
+        ParseWrite(|l, mut a| Ok(Action::Command(Command::GetAndDelete { key: a.key(l)? }))),
         [Write String Fast] [At(0): ReadAndWrite],
         "deletes the key and returns its value";
 
     since V1 in Transactions;
-    "CAS" "key old new", exactly(3), Parse(parse_compare_and_set),
+    "CAS" "key old new", exactly(3), ParseWrite(parse_compare_and_set),
         [Write String Fast] [At(0): ReadAndWrite],
         "sets the key if its value equals old: 1 if set, 0 if not, _ if no such key",
         help: &["The key keeps its time to live.", "Example: CAS color blue green"];
-    "DELEX" "key [IFEQ old|IFNE old]", at_least(1), Parse(parse_delete_if),
+    "DELEX" "key [IFEQ old|IFNE old]", at_least(1), ParseWrite(parse_delete_if),
         [Write String Fast] [At(0): Write],
         "deletes the key if its value equals old, or differs: 1 if deleted, otherwise 0";
 
     since V1 in Expiry;
-    "SETEX" "key seconds value", exactly(3), Parse(|l, a| parse_set_for(l, a, 1000)),
+    "SETEX" "key seconds value", exactly(3), ParseWrite(|l, a| parse_set_for(l, a, 1000)),
         [Write String Slow] [At(0): Write],
         "the same as SET key value EX seconds";
-    "PSETEX" "key milliseconds value", exactly(3), Parse(|l, a| parse_set_for(l, a, 1)),
+    "PSETEX" "key milliseconds value", exactly(3), ParseWrite(|l, a| parse_set_for(l, a, 1)),
         [Write String Slow] [At(0): Write],
         "the same as SET key value PX milliseconds";
     "GETEX" "key [PERSIST|EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds]", at_least(1),
-        Parse(parse_get_and_expire),
+        ParseWrite(parse_get_and_expire),
         [Write String Fast] [At(0): ReadAndWrite],
         "returns the key's value and changes its expiry";
 
     since V6 in Data;
     "INCRBYFLOAT" "key increment", exactly(2), Grow(increment_by_float),
-        [Write String Fast] [At(0): ReadAndWrite],
+        [Write String Fast] [At(0): ReadAndWrite] + AddsLittle + ComputesFloat,
         "adds to the key's floating-point value and returns the result";
     "LCS" "key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]", at_least(2),
         Read(subsequence::describe),
@@ -141,7 +141,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
     since V6 in Log;
     "SET" "key value IFNE old [GET] [PX milliseconds|PXAT milliseconds|KEEPTTL]", between(4, 7),
         Grow(set_if_different),
-        [Write String Slow] [At(0): ReadAndWrite] Element,
+        [Write String Slow] [At(0): ReadAndWrite] Element + SetsDeadline,
         "sets the key unless its value equals old";
     "DELEX" "key IFEQ|IFNE old", exactly(3), Shrink(delete_if),
         [Write String Fast] [At(0): ReadAndWrite] Arguments,
@@ -209,7 +209,9 @@ fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
                 found,
                 "SET takes only one of NX, XX, IFEQ, IFNE and IFVER",
             )?;
-        } else if let Some(found) = expiry_option(option, &mut arguments)? {
+        } else if let Some(found) =
+            expiry_option(option, &mut arguments, ("KEEPTTL", Expiry::Keep))?
+        {
             let text = "SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL";
             set_once(&mut expiry, option, found, text)?;
         } else {
@@ -264,15 +266,14 @@ fn condition_option(
     })
 }
 
+/// `bare` is the command's one option that takes no time, with its meaning.
 fn expiry_option(
     option: &[u8],
     arguments: &mut Arguments<'_>,
+    (bare, expiry): (&str, Expiry),
 ) -> Result<Option<Expiry>, InvalidRequest> {
-    if arguments.command() == "SET" && is(option, "KEEPTTL") {
-        return Ok(Some(Expiry::Keep));
-    }
-    if arguments.command() == "GETEX" && is(option, "PERSIST") {
-        return Ok(Some(Expiry::Never));
+    if is(option, bare) {
+        return Ok(Some(expiry));
     }
     for (name, unit_ms, is_absolute) in
         [("EX", 1000, false), ("PX", 1, false), ("EXAT", 1000, true), ("PXAT", 1, true)]
@@ -764,7 +765,7 @@ fn parse_get_and_expire(limits: ParseLimits, mut arguments: Arguments<'_>) -> Pa
     let key = arguments.key(limits)?;
     let mut expiry = None;
     while let Some(option) = arguments.optional() {
-        match expiry_option(option, &mut arguments)? {
+        match expiry_option(option, &mut arguments, ("PERSIST", Expiry::Never))? {
             Some(found) => set_once(&mut expiry, option, found, "GETEX takes only one option")?,
             None => {
                 let expected = "PERSIST, EX s, PX ms, EXAT s or PXAT ms";

@@ -3,7 +3,7 @@
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::support::{Arguments, Keys, ParseLimits, Parsed, Row, Run, Section, Spec};
+use super::support::{Arguments, Flag, Keys, ParseLimits, Parsed, Row, Run, Section, Spec};
 use super::{
     bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, list, range, redelivery, scan,
     set, settings, sort, sorted_set, stream, string,
@@ -97,7 +97,9 @@ fn find_call(name: &[u8]) -> Option<usize> {
 pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> Parsed {
     let Row { spec, run } = TABLE[row];
     match run {
-        Run::Parse(parse) => parse(limits, Arguments::new(spec, words)),
+        Run::ParseRead(parse) | Run::ParseWrite(parse) => {
+            parse(limits, Arguments::new(spec, words))
+        }
         // A call checks its syntax when it is executed.
         _ => {
             words.iter().try_for_each(|word| limits.check_value(word))?;
@@ -177,7 +179,7 @@ impl Call {
 
     /// Whether the call may make its client wait.
     pub(crate) fn may_block(&self) -> bool {
-        self.spec().categories.contains(&AclCategory::Blocking)
+        self.spec().is_in(AclCategory::Blocking)
     }
 
     /// Whether the call is refused while the store is full.
@@ -187,11 +189,10 @@ impl Call {
 
     /// See [`Action::drains`].
     pub(crate) fn drains(&self) -> bool {
-        match self.name() {
-            "SUBSCRIPTIONS" => *self.arguments[2] == *b"ADD",
-            "SORT" => self.keys().count() == 1, // it has no destination
-            _ => self.spec().moves_data,
-        }
+        let has = |flag| self.spec().has(flag);
+        has(Flag::MovesData)
+            || has(Flag::EditsSubscriptions) && *self.arguments[2] == *b"ADD"
+            || has(Flag::Sorts) && self.writes() && self.keys().count() == 1 // it has no destination
     }
 
     /// Whether the outcome may depend on keys that are not among the arguments.
@@ -206,7 +207,7 @@ impl Call {
 
     /// Whether the call reads the values of keys that it finds by a pattern.
     pub(crate) fn has_key_pattern(&self) -> bool {
-        self.name().starts_with("SORT") && sort::has_key_pattern(&self.arguments)
+        self.spec().has(Flag::Sorts) && sort::has_key_pattern(&self.arguments)
     }
 }
 

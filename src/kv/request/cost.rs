@@ -14,6 +14,7 @@ use crate::config::limits::{
 };
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::Flag;
 use crate::kv::rdb;
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
@@ -155,28 +156,29 @@ impl Growth {
     fn of_call(call: &Call) -> Growth {
         let arguments = call.arguments();
         let has = |word: &str| arguments.iter().any(|it| it.eq_ignore_ascii_case(word.as_bytes()));
-        match call.name() {
+        let spec = call.spec();
+        let argument_bytes = arguments.len() as u64 * MEMORY_ARGUMENT_BYTES;
+        let more_bytes = if spec.has(Flag::WritesAtOffset) {
             // Any number may be an offset: in bits or, after `#`, in fields of up to 8 bytes.
-            "SETBIT" | "BITFIELD" => {
-                let offsets = arguments[1..].iter().map(|it| match it.strip_prefix(b"#") {
-                    Some(fields) => parse_integer(fields).unwrap_or(0).saturating_mul(8),
-                    None => parse_integer(it).unwrap_or(0) / 8,
-                });
-                let bytes = offsets.max().unwrap_or(0).max(0).unsigned_abs();
-                Growth::keys(1, bytes.min(call.value_bytes_max))
-            }
-            "INCRBYFLOAT" | "HINCRBYFLOAT" | "MOVE" => Growth::keys(1, 0),
-            "SORT" if !has("STORE") => Growth::keys(1, 0),
-            // Each GET can repeat one stored value for each element.
-            "SORT" if has("GET") => Growth::keys(1, CREATED_BYTES_MAX),
-            "XADD" | "XGROUP" => Growth::keys(
-                1,
-                MEMORY_STREAM_BYTES + arguments.len() as u64 * MEMORY_ARGUMENT_BYTES,
-            ),
-            "RESTORE" => Growth::keys(1, rdb::expanded_bytes_max(&arguments[2])),
-            _ if call.spec().complexity(arguments.len()) == Complexity::Unbounded => Growth::copy(),
-            _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),
-        }
+            let offsets = arguments[1..].iter().map(|it| match it.strip_prefix(b"#") {
+                Some(fields) => parse_integer(fields).unwrap_or(0).saturating_mul(8),
+                None => parse_integer(it).unwrap_or(0) / 8,
+            });
+            offsets.max().unwrap_or(0).max(0).unsigned_abs().min(call.value_bytes_max)
+        } else if spec.has(Flag::AddsLittle) || spec.has(Flag::Sorts) && !has("STORE") {
+            0
+        } else if spec.has(Flag::Sorts) && has("GET") {
+            CREATED_BYTES_MAX // each GET can repeat one stored value for each element
+        } else if spec.has(Flag::CreatesStream) {
+            MEMORY_STREAM_BYTES + argument_bytes
+        } else if spec.has(Flag::DecodesPayload) {
+            rdb::expanded_bytes_max(&arguments[2])
+        } else if spec.complexity(arguments.len()) == Complexity::Unbounded {
+            return Growth::copy();
+        } else {
+            argument_bytes
+        };
+        Growth::keys(1, more_bytes)
     }
 }
 
@@ -310,7 +312,7 @@ impl Action {
             }
             Action::Command(command) => matches!(command, Command::Expire { .. }),
             Action::Query(_) => false,
-            Action::Call(call) => matches!(call.name(), "SET" | "RESTORE"),
+            Action::Call(call) => call.spec().has(Flag::SetsDeadline),
             Action::Script(_) => true,
         }
     }

@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bytes::Bytes;
 use super::database::Database;
+use crate::kv::commands::Flag;
 
 pub(crate) use command::Command;
 pub use command::{Condition, Deadline, ExpireCondition, Expiry, SetReply};
@@ -180,7 +181,7 @@ impl Proposal {
 impl Statement {
     /// Whether it pops elements from a list or a sorted set.
     pub(crate) fn pops(&self) -> bool {
-        matches!(&self.action, Action::Call(call) if call.spec().pops)
+        matches!(&self.action, Action::Call(call) if call.spec().has(Flag::Pops))
     }
 
     /// An action in database 0.

@@ -9,7 +9,7 @@ use super::lua::STEPS_PER_MS;
 use super::parse::ScriptCommand;
 use crate::kv::access::AclCategory;
 use crate::kv::collections::Form;
-use crate::kv::commands::{BLOCK_BYTES, Budget, Step, VISITS_PER_MS, is as is_word};
+use crate::kv::commands::{BLOCK_BYTES, Budget, Flag, Step, VISITS_PER_MS, is as is_word};
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::request::Action;
 use crate::kv::store::{Store, Value};
@@ -76,17 +76,16 @@ pub(super) fn charge(
     };
     // With prices, the commands charge for globs and new streams themselves.
     let has_prices = execution.budget().has_prices();
-    let work = match (parsed.spec.name, value) {
-        ("XDEL", _) => other_arguments * DELETED_ID_WORK,
-        ("INCRBYFLOAT" | "HINCRBYFLOAT", _) if has_prices => SHORT_FLOAT_WORK,
-        ("INCRBYFLOAT" | "HINCRBYFLOAT", _) => FLOAT_WORK,
-        ("KEYS" | "SCAN" | "HSCAN" | "SSCAN" | "ZSCAN", _) if !has_prices => {
-            bytes / PATTERN_BYTES_PER_VISIT
-        }
-        ("XADD" | "XGROUP", None) if !has_prices => {
+    let has = |flag| parsed.spec.has(flag);
+    let work = match value {
+        _ if has(Flag::DeletesEntries) => other_arguments * DELETED_ID_WORK,
+        _ if has(Flag::ComputesFloat) && has_prices => SHORT_FLOAT_WORK,
+        _ if has(Flag::ComputesFloat) => FLOAT_WORK,
+        _ if has(Flag::MatchesGlob) && !has_prices => bytes / PATTERN_BYTES_PER_VISIT,
+        None if has(Flag::CreatesStream) && !has_prices => {
             return execution.charge_created(0, NEW_STREAM_BYTES);
         }
-        (_, Some(Value::Collection(it))) if is_packed(it.form()) => {
+        Some(Value::Collection(it)) if is_packed(it.form()) => {
             let elements_per_visit = match it.form() {
                 _ if !has_prices => PACKED_ELEMENTS_PER_VISIT,
                 Form::PackedSortedSet => PRICED_SCORES_PER_VISIT,
@@ -106,7 +105,7 @@ pub(super) fn charge_write(
     words: &[&[u8]],
     bytes: usize,
 ) -> Result<Write, Exceeded> {
-    let is = |category| parsed.spec.categories.contains(&category);
+    let is = |category| parsed.spec.is_in(category);
     let (stores, arguments) = (parsed.action.needs_space(), words.len().saturating_sub(2));
     let are_pairs = stores && (is(AclCategory::Hash) || is(AclCategory::SortedSet));
     let elements = if are_pairs { arguments / 2 } else { arguments }.max(1);
@@ -123,16 +122,13 @@ pub(super) fn charge_write(
     };
     budget.visit(WRITE_WORK + work)?;
     budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
-    if parsed.spec.name == "XADD" {
+    if parsed.spec.has(Flag::AddsEntry) {
         budget.hold(STREAM_ENTRY_COPIES * bytes)?;
     } else if stores {
         budget.hold(bytes)?; // the stored copy exists before `Footprint::after` charges for it
     }
-    let is_at_end = match parsed.spec.name {
-        "XADD" | "XTRIM" | "XREADGROUP" => true,
-        "LSET" | "LINSERT" | "LREM" => false,
-        _ => is(AclCategory::List),
-    };
+    let is_at_end = parsed.spec.has(Flag::WritesAtEnd)
+        || is(AclCategory::List) && !parsed.spec.has(Flag::WritesAnywhere);
     let argument_bytes = if stores { Budget::size_of_elements(elements, bytes) } else { 0 };
     // A sorted set has each member in two trees.
     let trees = if is(AclCategory::SortedSet) { 2 } else { 1 };

@@ -16,11 +16,11 @@ use super::{OUT_OF_MEMORY, ScriptLog, convert, cost, info};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::commands::{Budget, Failure, ParseLimits, StreamRead};
+use crate::kv::commands::{Budget, Failure, Flag, ParseLimits, StreamRead};
 use crate::kv::database::Database;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::{InvalidRequest, Reply};
-use crate::kv::request::{Action, ScriptLimits, Statement};
+use crate::kv::request::{Action, Query, ScriptLimits, Statement};
 use crate::kv::rights::{Denied, Permissions};
 use crate::kv::store::{Checkpoint, Claim, Databases, EntryContext};
 use crate::kv::users::Users;
@@ -193,7 +193,9 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let database = self.progress.database.unwrap_or(self.caller.database);
         let store = self.databases.get(database);
         // A client's MEMORY USAGE differs between servers, and a script could store it.
-        if let ("MEMORY", Action::Call(call)) = (parsed.spec.name, &parsed.action) {
+        if let Action::Call(call) = &parsed.action
+            && parsed.spec.has(Flag::ReportsMemory)
+        {
             let bytes = call.keys().find_map(|(key, _)| store.nominal_bytes_of(key));
             return Ok(bytes.map_or(Reply::Nothing, |it| Reply::Integer(it.cast_signed())));
         }
@@ -211,12 +213,13 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if let Action::Call(call) = &mut parsed.action {
             call.adapt_sort_to_script(self.databases.get(database));
         }
+        let is_time = matches!(parsed.action, Action::Query(Query::Time));
         let statement = Statement { database, action: parsed.action };
         let mut outcome = self.execution.run_for_script(self.databases, self.entry, statement)?;
         if let Some((write, keys)) = written {
             self.charge_after_write(database, write, &keys)?;
         }
-        if parsed.spec.name == "TIME" {
+        if is_time {
             outcome.make_time_unique(&mut self.databases.script_time_us);
         }
         Ok(outcome)
@@ -323,15 +326,14 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 "ERR Write commands are not allowed from read-only scripts.".into(),
             ));
         }
-        if self.progress.is_consumer.is_none()
-            && parsed.spec.categories.contains(&AclCategory::Write)
-        {
+        if self.progress.is_consumer.is_none() && parsed.spec.is_in(AclCategory::Write) {
             let needs_space = parsed.action.needs_space();
             if needs_space && limits.is_at_max_memory && !flags.allow_oom {
                 return Err(Stop::Error(OUT_OF_MEMORY.into()));
             }
             let drains = self.start.claim.is_some() && parsed.action.drains();
-            self.progress.is_consumer = Some(!needs_space || parsed.spec.moves_data || drains);
+            self.progress.is_consumer =
+                Some(!needs_space || parsed.spec.has(Flag::MovesData) || drains);
         }
         Ok(())
     }
@@ -340,8 +342,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     fn save(&mut self, database: Database, parsed: &ScriptCommand) -> Result<(), Exceeded> {
         let checkpoint = &mut self.progress.checkpoint;
         let mut save_key = |key: &Bytes| checkpoint.save_key(self.databases, database, key);
-        let is_message = !parsed.spec.categories.contains(&AclCategory::Write);
-        let may_leave_database = parsed.spec.crosses_databases;
+        let is_message = !parsed.spec.is_in(AclCategory::Write);
+        let may_leave_database = parsed.spec.has(Flag::CrossesDatabases);
         if !is_message && (may_leave_database || !for_each_key(&parsed.action, &mut save_key)) {
             self.execution.charge_work(DATABASE_WORK, 0)?;
             checkpoint.save_all(self.databases);

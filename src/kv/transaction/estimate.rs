@@ -9,7 +9,7 @@
 
 use crate::config::limits::ENTRY_REPLY_BYTES_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::commands::Budget;
+use crate::kv::commands::{Budget, Flag};
 use crate::kv::request::{Action, Command, Complexity, Query, Statement};
 use crate::kv::store::Databases;
 
@@ -46,7 +46,7 @@ pub(in crate::kv) fn may_exceed_budget(
 /// The part of the sum that covers the charges for a statement's own arguments.
 fn charged_bytes(statement: &Statement) -> usize {
     match &statement.action {
-        Action::Call(call) if matches!(call.name(), "XADD" | "XGROUP") => {
+        Action::Call(call) if call.spec().has(Flag::CreatesStream) => {
             statement.bytes() + NEW_STREAM_BYTES
         }
         Action::Call(_) => statement.bytes(),
@@ -93,7 +93,8 @@ fn may_handle_more(databases: &Databases, statements: &[Statement], bytes_max: u
 fn handled_keys(action: &Action) -> (Vec<&Bytes>, usize) {
     let keys = match action {
         Action::Call(call) => {
-            let uses = if call.name() == "HMGET" { call.arguments().len() } else { 1 };
+            let uses =
+                if call.spec().has(Flag::RepeatsValues) { call.arguments().len() } else { 1 };
             return (call.keys().map(|(key, _)| key).collect(), uses);
         }
         Action::Command(Command::Rename { key, new_key, .. }) => vec![key, new_key],

@@ -4,6 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::denial::Forbidden;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::Flag;
 use crate::kv::rights::{Permissions, Target};
 use crate::kv::users::{DEFAULT_USER, User, Users};
 use crate::protocol::commands::SubscriptionKind;
@@ -30,7 +31,7 @@ impl Rights {
         for id in CommandId::all() {
             let subcommand = id.subcommand_name().map(str::as_bytes);
             let is_allowed = permissions.may_run(id.spec().name, subcommand, id.categories());
-            commands.set(id, is_allowed || id.is_always_allowed());
+            commands.set(id, is_allowed || id.has(Flag::IsAlwaysAllowed));
         }
         let is_unrestricted = permissions.keys.allows_all(KeyAccess::ReadAndWrite)
             && permissions.allows_channel_pattern(b"*")
@@ -69,25 +70,26 @@ impl Rights {
 
     /// Whether the user may run STATUS or INFO.
     pub(crate) fn may_monitor(&self) -> bool {
-        let ids = ["STATUS", "INFO"].map(|name| CommandId::find(name.as_bytes()));
-        ids.into_iter().flatten().any(|id| self.commands.contains(id))
+        self.may_run("STATUS") || self.may_run("INFO")
     }
 
     /// Whether the user may run LOG, which shows all keys and values.
     pub(crate) fn may_read_log(&self) -> bool {
-        CommandId::find(b"LOG").is_some_and(|id| self.commands.contains(id))
-            && self.may_read_all_keys()
+        self.may_run("LOG") && self.may_read_all_keys()
     }
 
     /// Whether the user may run MONITOR, which shows the requests of all clients.
     pub(crate) fn may_run_monitor(&self) -> bool {
-        CommandId::find(b"MONITOR").is_some_and(|id| self.commands.contains(id))
+        self.may_run("MONITOR")
     }
 
     /// Whether the user may run SCAN and GET, which together show keys and their values.
     pub(crate) fn may_browse_keys(&self) -> bool {
-        let ids = ["SCAN", "GET"].map(|name| CommandId::find(name.as_bytes()));
-        ids.into_iter().all(|id| id.is_some_and(|id| self.commands.contains(id)))
+        self.may_run("SCAN") && self.may_run("GET")
+    }
+
+    fn may_run(&self, command: &str) -> bool {
+        CommandId::find(command.as_bytes()).is_some_and(|id| self.commands.contains(id))
     }
 
     /// Whether the user's key patterns allow reading this key.

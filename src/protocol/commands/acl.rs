@@ -6,14 +6,14 @@ use super::{
 };
 use crate::config::limits::GENERATED_PASSWORD_BITS_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::commands::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, Row, Secrets, commands, is};
 use crate::protocol::types::{AclCommand, ClientRequest, InvalidRequest, Reply, ServerCommand};
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Server;
     "ACL" "SETUSER name rule…|DELUSER name…|GETUSER name|LIST|USERS|WHOAMI|CAT|GENPASS|LOG|HELP",
         at_least(1), Server(acl),
-        [Slow] [Keyless],
+        [Slow] [Keyless] + OnSentinelPort,
         "shows or changes the users and their rights",
         "SETUSER" at_least(1) [Admin Slow Dangerous],
         "DELUSER" at_least(1) [Admin Slow Dangerous],
@@ -22,10 +22,12 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "USERS" exactly(0) [Admin Slow Dangerous],
         "DRYRUN" at_least(2) [Admin Slow Dangerous],
         "LOG" between(0, 1) [Admin Slow Dangerous],
-        "WHOAMI" exactly(0) [Slow],
+        "WHOAMI" exactly(0) [Slow] + OnSentinelPort,
         "CAT" between(0, 1) [Slow],
         "GENPASS" between(0, 1) [Slow],
         "HELP" exactly(0) [Slow],
+        secrets: Secrets::AfterFirst,
+        unknown_subcommand: Some(unknown::acl_subcommand),
         help: &[
             "ACL SETUSER name rule...    creates or changes a user, on all servers",
             "ACL DELUSER name...         deletes users and closes their connections",

@@ -7,7 +7,7 @@ use super::{
 use crate::config::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::commands::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, Row, Secrets, commands, is};
 use crate::kv::database::Database;
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, Secret, excerpt};
@@ -15,28 +15,30 @@ use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, Secret, excer
 pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Connection;
     "HELP" "[command|@topic]", between(0, 1), Server(help),
-        [Slow Connection] [Keyless],
+        [Slow Connection] [Keyless] + OnSentinelPort,
         "shows the first commands to try, or explains a command or a topic";
     "PING" "[message]", between(0, 1), Server(ping),
-        [Fast Connection] [Keyless],
+        [Fast Connection] [Keyless] + OnSentinelPort + IsProbe,
         "returns PONG, or the message";
     "ECHO" "message", exactly(1), Server(echo),
-        [Fast Connection] [Keyless],
+        [Fast Connection] [Keyless] + OnSentinelPort,
         "returns the message";
     "QUIT" "", exactly(0), Server(|_, _| Ok(Invocation::Request(ClientRequest::Quit))),
-        [Fast Connection] [Keyless] + is_always_allowed,
+        [Fast Connection] [Keyless] + IsAlwaysAllowed + OnSentinelPort,
         "closes the connection";
     "HELLO" "[version] [AUTH username password] [SETNAME name]", at_least(0), Server(hello),
-        [Fast Connection] [Keyless] + is_always_allowed,
+        [Fast Connection] [Keyless] + IsAlwaysAllowed + OnSentinelPort,
         "selects the reply protocol: 1 lines, 2 RESP2, 3 RESP3",
+        secrets: Secrets::After("AUTH"),
         help: &[
             "Returns a description of the server. HELLO 1 switches back to lines.",
             "AUTH authenticates first; if that fails, nothing changes.",
             "SETNAME gives the connection a name, which CLIENT LIST shows.",
         ];
     "AUTH" "[username] password", between(1, 2), Server(auth),
-        [Fast Connection] [Keyless] + is_always_allowed,
+        [Fast Connection] [Keyless] + IsAlwaysAllowed + OnSentinelPort,
         "authenticates this connection as the user, or as default",
+        secrets: Secrets::All,
         help: &[
             "Without a name, the user is default. A failed attempt keeps the current user, and",
             "RESET ends it. While default has no password, any is accepted for it.",
@@ -44,24 +46,24 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
     "CLIENT" "ID|INFO|LIST|KILL filter|UNBLOCK id|GETNAME|SETNAME name|\
         SETINFO attribute text|REPLY ON|OFF|SKIP|TRACKING ON|OFF [option ...]|CACHING YES|NO|\
         TRACKINGINFO|GETREDIR|NO-EVICT ON|OFF|NO-TOUCH ON|OFF|HELP", at_least(1), Server(client),
-        [Slow] [Keyless],
+        [Slow] [Keyless] + OnSentinelPort + KeepsCachingOverride,
         "shows or changes this connection, or lists or closes any",
-        "ID" exactly(0) [Slow Connection],
-        "INFO" exactly(0) [Slow Connection],
+        "ID" exactly(0) [Slow Connection] + OnSentinelPort,
+        "INFO" exactly(0) [Slow Connection] + OnSentinelPort,
         "LIST" at_least(0) [Admin Slow Dangerous Connection],
         "KILL" at_least(1) [Admin Slow Dangerous Connection],
         "UNBLOCK" between(1, 2) [Admin Slow Dangerous Connection],
-        "GETNAME" exactly(0) [Slow Connection],
-        "SETNAME" exactly(1) [Slow Connection],
-        "SETINFO" exactly(2) [Slow Connection],
-        "REPLY" exactly(1) [Slow Connection],
+        "GETNAME" exactly(0) [Slow Connection] + OnSentinelPort,
+        "SETNAME" exactly(1) [Slow Connection] + OnSentinelPort,
+        "SETINFO" exactly(2) [Slow Connection] + OnSentinelPort,
+        "REPLY" exactly(1) [Slow Connection] + OnSentinelPort,
         "TRACKING" at_least(1) [Slow Connection],
         "CACHING" exactly(1) [Slow Connection],
         "TRACKINGINFO" exactly(0) [Slow Connection],
         "GETREDIR" exactly(0) [Slow Connection],
         "NO-EVICT" exactly(1) [Admin Slow Dangerous Connection],
         "NO-TOUCH" exactly(1) [Slow Connection],
-        "HELP" exactly(0) [Slow Connection],
+        "HELP" exactly(0) [Slow Connection] + OnSentinelPort,
         help: &[
             "LIST [TYPE type] [ID id...] shows connections to all servers, and INFO this one. The",
             "type is pubsub for one with a FEED or a subscription, and otherwise normal.",
@@ -79,7 +81,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "Example: CLIENT SETNAME teacher, then CLIENT LIST",
         ];
     "COMMAND" "[COUNT|LIST|INFO|DOCS|GETKEYS|HELP] [name ...]", at_least(0), Server(docs::command),
-        [Slow Connection] [Keyless],
+        [Slow Connection] [Keyless] + OnSentinelPort,
         "describes the commands in machine-readable form",
         "COUNT" at_least(0) [Slow Connection],
         "LIST" at_least(0) [Slow Connection],
@@ -95,10 +97,10 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "COMMAND GETKEYS command ...     the keys in this request",
         ];
     "SELECT" "index", exactly(1), Server(select),
-        [Fast Connection] [Keyless],
+        [Fast Connection] [Keyless] + SelectsDatabase,
         "switches this connection to the database with this number, from 0 to 15";
     "RESET" "", exactly(0), Server(|_, _| Ok(Invocation::Session(SessionCommand::Reset))),
-        [Fast Connection] [Keyless] + is_always_allowed,
+        [Fast Connection] [Keyless] + IsAlwaysAllowed + OnSentinelPort + ResetsConnection,
         "resets the connection to its initial state";
     "READONLY" "", exactly(0), Server(no_op),
         [Fast Connection] [Keyless],

@@ -7,7 +7,7 @@
 use crate::config::limits::DESCRIBED_COMMANDS_MAX;
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
-use crate::kv::commands::{Arguments, Section, Spec, is};
+use crate::kv::commands::{Arguments, Flag, Section, Spec, is};
 use crate::kv::glob::Pattern;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
@@ -119,7 +119,7 @@ fn flags(spec: &Spec, has_keys: bool) -> Reply {
         ("write", spec.writes),
         ("readonly", !spec.writes && (has_keys || spec.is_call)),
         ("denyoom", spec.may_grow),
-        ("fast", spec.is_call && spec.categories.contains(&AclCategory::Fast)),
+        ("fast", spec.is_call && spec.is_in(AclCategory::Fast)),
         ("movablekeys", key_positions::are_movable(spec)),
     ];
     Reply::List(flags.iter().filter(|(_, holds)| *holds).map(|(it, _)| Reply::Text(it)).collect())
@@ -132,7 +132,7 @@ fn subcommands_with_key(spec: &Spec) -> Reply {
         let name = format!("{}|{}", spec.name, subcommand.name).to_ascii_lowercase();
         let arity = arity_of(subcommand.arity, 2);
         let mut flags = vec![Reply::Text(if spec.writes { "write" } else { "readonly" })];
-        if subcommand.may_grow {
+        if subcommand.flags.contains(Flag::MayGrow) {
             flags.push(Reply::Text("denyoom"));
         }
         let mut fields = vec![text(&name), Reply::Integer(arity), Reply::List(flags)];
@@ -149,7 +149,7 @@ fn tags(categories: &[AclCategory]) -> Reply {
 }
 
 fn docs_of(spec: &Spec) -> Reply {
-    let is_string = spec.categories.contains(&AclCategory::String);
+    let is_string = spec.is_in(AclCategory::String);
     let group = match spec.section {
         Section::Data if spec.is_call && !is_string => "generic",
         Section::Data | Section::Expiry => "string",

@@ -16,7 +16,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Server;
     "FAULT" "[ON id] PARTITION a,b | c|CUT a b|PAUSE [ms]|CRASH [id]|SLOW factor|HEAL|…",
         at_least(1), Server(fault),
-        [Admin Slow Dangerous] [Keyless],
+        [Admin Slow Dangerous] [Keyless] + ForOperators,
         "injects faults, if cluster.toml allows it",
         help: &[
             "For teaching. Needs an admin, and ./run_cluster.sh --teaching or [teaching] faults =",

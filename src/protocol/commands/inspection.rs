@@ -38,7 +38,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         ];
     "MEMORY" "USAGE key|STATS|DOCTOR|MALLOC-STATS|PURGE|HELP [SAMPLES n]", at_least(1),
         Server(memory),
-        [Slow] [Keyless],
+        [Slow] [Keyless] + ReportsMemory,
         "returns the bytes of memory that a key takes, or those of this server",
         "USAGE" at_least(1) [Read Slow] [At(1): Read],
         "STATS" exactly(0) [Slow],

@@ -4,7 +4,7 @@
 
 use super::table::find;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::commands::{Keys, Positions, Spec, is};
+use crate::kv::commands::{Flag, Keys, Positions, Spec};
 use crate::protocol::types::{InvalidRequest, Reply};
 
 /// The first and the last key whose position is fixed, and the step between keys. 0 means that
@@ -26,7 +26,7 @@ pub(super) fn fixed(spec: &Spec) -> (i64, i64, i64) {
 /// Whether [`fixed`] may miss keys, so that a client must ask COMMAND GETKEYS.
 pub(super) fn are_movable(spec: &Spec) -> bool {
     let is_counted = |(positions, _): &(Positions, _)| matches!(positions, Positions::Counted(_));
-    spec.has_keys_in_options || spec.keys.listed().iter().any(is_counted)
+    spec.has(Flag::HasKeysInOptions) || spec.keys.listed().iter().any(is_counted)
 }
 
 /// Whether the argument at `position` of a well-formed request with `count` arguments is a key.
@@ -47,7 +47,9 @@ pub(in crate::protocol) fn is_key(name: &[u8], position: usize, count: usize) ->
 pub(super) fn keys_of(request: &[Bytes]) -> Result<Reply, InvalidRequest> {
     let error = |text: &str| InvalidRequest::Other(text.to_owned());
     let request = match request {
-        [name, _client, _sequence, inner @ ..] if is(name, "ONCE") => inner,
+        [name, _client, _sequence, inner @ ..] if find(name).is_some_and(Spec::wraps_write) => {
+            inner
+        }
         _ => request,
     };
     let spec = request.first().and_then(|name| find(name));

@@ -4,7 +4,7 @@ use super::permission::Guard;
 use super::{CommandId, Invocation, Parsed, ScriptCache, Server, help, unknown};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::commands::{self, Arguments, ParseLimits, Subcommand, is};
+use crate::kv::commands::{self, Arguments, Flag, ParseLimits, Subcommand, is};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits};
@@ -65,7 +65,8 @@ pub(super) fn parse_arguments(
         return Err(InvalidRequest::Arity { command: spec.name, arity: spec.arity, got });
     }
     if let ([_, ..], [word, ..]) = (spec.subcommands, words) {
-        let unknown = || unknown::subcommand(spec, word, context.has_users);
+        let error = spec.unknown_subcommand.unwrap_or(unknown::subcommand);
+        let unknown = || error(spec, word, context.has_users);
         id = id.subcommand(word).ok_or_else(unknown)?;
     }
     let Some(guard) = context.guard else { return Ok((id, invoke(id, words, context)?)) };
@@ -86,7 +87,7 @@ fn invoke(id: CommandId, words: &[Bytes], context: &Context<'_>) -> Parsed {
     }
     // The log has no use for these two forms, so only a client can send them.
     match words {
-        [key, option] if spec.accepts_stale && is(option, "STALE") => {
+        [key, option] if spec.has(Flag::AcceptsStale) && is(option, "STALE") => {
             limits.check_key(key)?;
             let action = Action::Query(Query::Get { key: key.clone() });
             let statement = Statement { database: Database::FIRST, action };

@@ -11,21 +11,21 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Connection;
     "SUBSCRIBE" "channel [channel ...]", at_least(1),
         Server(|_, a| subscribe(a, SubscriptionKind::Channel)),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + OnSentinelPort,
         "receives the messages that are published on these channels, at any server",
         help: SUBSCRIBE_HELP;
     "PSUBSCRIBE" "glob [glob ...]", at_least(1),
         Server(|_, a| subscribe(a, SubscriptionKind::Pattern)),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + OnSentinelPort + SubscribesToPatterns,
         "like SUBSCRIBE, for all channels that match",
         help: SUBSCRIBE_HELP;
     "UNSUBSCRIBE" "[channel ...]", at_least(0),
         Server(|_, a| unsubscribe(a, SubscriptionKind::Channel)),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + OnSentinelPort,
         "ends these subscriptions of SUBSCRIBE, or all";
     "PUNSUBSCRIBE" "[glob ...]", at_least(0),
         Server(|_, a| unsubscribe(a, SubscriptionKind::Pattern)),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + OnSentinelPort,
         "ends these subscriptions of PSUBSCRIBE, or all";
     "SSUBSCRIBE" "channel [channel ...]", at_least(1),
         Server(|_, a| subscribe(a, SubscriptionKind::Shard)),

@@ -12,7 +12,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Server;
     "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT|MEMBERS|\
         ADMIT ...|ADDRESS ...|PROMOTE server", at_least(1), Server(raft),
-        [Admin Slow Dangerous] [Keyless],
+        [Admin Slow Dangerous] [Keyless] + ForOperators,
         "transfers leadership, changes membership or takes a snapshot",
         "TRANSFER" at_least(0) [Admin Slow Dangerous],
         "STEPDOWN" exactly(0) [Admin Slow Dangerous],

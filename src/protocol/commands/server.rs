@@ -1,10 +1,10 @@
 //! FEED, and the commands that show or change the state of one server.
 
 use super::parse::{parse_arguments, request, take_command};
-use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings};
+use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings, unknown};
 use crate::config::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::kv::bytes::parse_integer;
-use crate::kv::commands::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, Flag, Row, Secrets, commands, is};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query};
 use crate::protocol::types::{
@@ -30,10 +30,10 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
 
     since V1 in Server;
     "STATUS" "", exactly(0), Server(|_, _| introspect(Introspection::Status)),
-        [Slow Dangerous] [Keyless],
+        [Slow Dangerous] [Keyless] + ForOperators,
         "shows this server's view of the cluster";
     "WHY" "", exactly(0), Server(|_, _| introspect(Introspection::Why)),
-        [Slow Dangerous] [Keyless],
+        [Slow Dangerous] [Keyless] + ForOperators,
         "explains what this server is doing and what it is waiting for",
         help: &[
             "Try it on a server that does not serve requests, or that was just elected. The",
@@ -41,18 +41,19 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "(diss.).",
         ];
     "EXPLAIN" "command [argument ...]", at_least(1), Server(explain),
-        [Slow] [Inner],
+        [Slow] [Inner] + QuotesCommand + ForOperators,
         "shows the path that the command would take through the cluster",
+        secrets: Secrets::AfterFirst,
         help: &["The command is not executed.", "Example: EXPLAIN SET color blue"];
     "INFO" "[section ...]", at_least(0), Server(info),
-        [Slow Dangerous] [Keyless],
+        [Slow Dangerous] [Keyless] + OnSentinelPort,
         "shows STATUS and more, in the format of Redis",
         help: &[
             "The sections are server, clients, memory, persistence, stats, replication, cpu,",
             "errorstats, cluster, raft and keyspace. INFO all adds commandstats.",
         ];
     "LOG" "index [count]", between(1, 2), Server(log),
-        [Admin Slow Dangerous] [All(Read)],
+        [Admin Slow Dangerous] [All(Read)] + ForOperators,
         "shows entries of the replicated log, starting at this index",
         help: &[
             "Returns one line per entry (10 by default, at most 100): index, term, log time and",
@@ -62,7 +63,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         [Read Fast] [Keyless],
         "returns the index of the last log entry that reads reflect";
     "WAITINDEX" "index milliseconds", exactly(2), Server(wait_index),
-        [Read Slow Blocking] [Keyless] + waits,
+        [Read Slow Blocking] [Keyless] + Waits,
         "waits until this server has applied the index; returns its applied index",
         help: &[
             "To read your writes on another server: LASTINDEX there, WAITINDEX here, then GET key",
@@ -70,11 +71,11 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "the request deadline (CONFIG GET limits.request_deadline_ms).",
         ];
     "WAIT" "replicas milliseconds", exactly(2), Server(wait),
-        [Slow Connection] [Keyless] + waits,
+        [Slow Connection] [Keyless] + Waits,
         "returns how many other servers hold this connection's writes",
         help: WAIT_HELP;
     "WAITAOF" "local replicas milliseconds", exactly(3), Server(wait),
-        [Slow Connection] [Keyless] + waits,
+        [Slow Connection] [Keyless] + Waits,
         "like WAIT, but also returns 1 if the writes are on this server's disk",
         help: WAIT_HELP;
     "FUNCTION" "FLUSH|LIST|HELP [option ...]", at_least(1), Server(function),
@@ -83,6 +84,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "FLUSH" between(0, 1) [Write Slow Scripting],
         "LIST" at_least(0) [Slow Scripting],
         "HELP" at_least(0) [Slow Scripting],
+        unknown_subcommand: Some(|_, word, users| unknown::of_feature("functions", word, users)),
         help: &[
             "FUNCTION LIST   returns an empty list",
             "FUNCTION FLUSH  has no effect",
@@ -131,9 +133,9 @@ fn explain(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let id = take_command(context, &mut arguments)?;
     let spec = id.spec();
     // Checked before parsing the inner command, so that nested EXPLAINs cannot recurse deeply.
-    let route = match spec.name {
-        "EXPLAIN" => Route::Local,
-        _ => {
+    let route = match spec.has(Flag::QuotesCommand) {
+        true => Route::Local,
+        false => {
             let (_, invocation) = parse_arguments(id, arguments.rest(), context)?;
             if !context.has_users {
                 invocation.check_without_users()?;

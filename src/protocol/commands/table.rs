@@ -5,7 +5,7 @@ use super::{
     AclCategory, Server, acl, backup, connection, fault, inspection, pubsub, raft, scripts, server,
     tools, topology, transaction,
 };
-use crate::kv::commands::{self, Keys, Row, Section, Spec, Subcommand, TABLE, is};
+use crate::kv::commands::{self, Flag, Keys, Row, Section, Spec, Subcommand, TABLE, is};
 
 const FILES: &[&[Row<Server>]] = &[
     scripts::COMMANDS,
@@ -118,16 +118,16 @@ impl CommandId {
         self.part().and_then(|it| it.keys).unwrap_or(self.spec().keys)
     }
 
-    /// Whether the client asks it to wait.
     pub(crate) fn waits(self) -> bool {
-        self.spec().waits
+        self.has(Flag::Waits)
     }
 
-    pub(crate) fn is_always_allowed(self) -> bool {
-        self.spec().is_always_allowed
+    /// Whether the command has this flag.
+    pub(crate) fn has(self, flag: Flag) -> bool {
+        self.spec().has(flag)
     }
 
-    pub(super) fn part(self) -> Option<&'static Subcommand> {
+    pub(in crate::protocol) fn part(self) -> Option<&'static Subcommand> {
         self.spec().subcommands.get(usize::from(self.part?))
     }
 }

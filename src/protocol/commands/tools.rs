@@ -1,7 +1,7 @@
 //! Commands that exporters, graphical clients and scripts for Redis expect a server to answer.
 
 use super::server::{admin, introspect};
-use super::{Context, Invocation, Parsed, Server, help};
+use super::{Context, Invocation, Parsed, Server, help, unknown};
 use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::types::{AdminCommand, Introspection, Reply, excerpt};
@@ -28,6 +28,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "answers as a server without modules; none can be loaded",
         "LIST" exactly(0) [Admin Slow Dangerous],
         "HELP" exactly(0) [Slow],
+        unknown_subcommand: Some(|_, word, users| unknown::of_feature("modules", word, users)),
         help: &["MODULE LIST  returns an empty list, because modules are left out of this server"];
     "SAVE" "", exactly(0), Server(|_, _| admin(AdminCommand::Save { waits: true })),
         [Admin Slow Dangerous] [Keyless],

@@ -11,7 +11,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Server;
     "SENTINEL" "MASTERS|MASTER name|GET-MASTER-ADDR-BY-NAME name|REPLICAS name|SENTINELS name|HELP",
         at_least(1), Server(sentinel),
-        [Slow] [Keyless],
+        [Slow] [Keyless] + OnSentinelPort,
         "tells a Redis client in Sentinel mode which server to use",
         // A Redis Sentinel has users of its own, and these are in `@admin` there. Here the users of
         // applications send them.
@@ -54,7 +54,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
             "CLUSTER KEYSLOT key           the key's hash slot, which has no effect here",
         ];
     "ROLE" "", exactly(0), Server(|_, _| introspect(Introspection::Topology(TopologyQuery::Role))),
-        [Admin Fast Dangerous] [Keyless],
+        [Admin Fast Dangerous] [Keyless] + OnSentinelPort,
         "returns master on the leader and slave on any other server, with details";
 };
 

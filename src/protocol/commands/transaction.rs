@@ -2,7 +2,7 @@
 
 use super::parse::{parse_arguments, take_command};
 use super::{Context, Invocation, Parsed, Server, SessionCommand};
-use crate::kv::commands::{Arguments, BlockingCall, Row, commands};
+use crate::kv::commands::{Arguments, BlockingCall, Flag, Row, commands};
 use crate::kv::database::Database;
 use crate::kv::request::Proposal;
 use crate::protocol::types::{ClientRequest, InvalidRequest};
@@ -14,7 +14,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "starts a transaction: commands are queued until EXEC",
         help: MULTI_HELP;
     "EXEC" "", exactly(0), Server(|_, _| Ok(Invocation::Session(SessionCommand::Exec))),
-        [Slow Transaction] [Inner],
+        [Slow Transaction] [Inner] + ExecutesTransaction,
         "executes the queued commands atomically; _ if a watched key has changed",
         help: MULTI_HELP;
     "DISCARD" "", exactly(0), Server(|_, _| Ok(Invocation::Session(SessionCommand::Discard))),
@@ -22,7 +22,7 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         "discards the queued commands",
         help: MULTI_HELP;
     "WATCH" "key [key ...]", at_least(1), Server(watch),
-        [Fast Transaction] [From(0): ReadOrWrite],
+        [Fast Transaction] [From(0): ReadOrWrite] + WatchesKeys,
         "makes the next EXEC abort if any of these keys changes before it",
         help: &[
             "If a watched key is written, deleted or expires before EXEC, EXEC executes nothing",
@@ -33,8 +33,9 @@ pub(super) const COMMANDS: &[Row<Server>] = commands! {
         [Fast Transaction] [Keyless],
         "stops watching all keys";
     "ONCE" "client sequence command [argument ...]", at_least(3), Server(once),
-        [Write Fast Transaction] [Inner] + writes,
+        [Write Fast Transaction] [Inner],
         "executes a write exactly once, however often it is sent",
+        writes: true,
         help: &[
             "client is a name that you choose, and sequence numbers its commands from 1. If the",
             "reply was lost or UNKNOWN, send the same line again: a command that was already",
@@ -81,7 +82,7 @@ fn once(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
         InvalidRequest::Other(format!("ONCE takes a single write command, and {name} is not one"))
     };
     // Checked before parsing the inner command, so that nested ONCEs cannot recurse deeply.
-    if !(spec.writes || spec.is_logged) || spec.name == "ONCE" {
+    if !(spec.writes || spec.has(Flag::IsLogged)) || spec.wraps_write() {
         return Err(not_a_write());
     }
     match parse_arguments(id, arguments.rest(), context)?.1 {

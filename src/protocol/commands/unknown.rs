@@ -51,20 +51,25 @@ fn before_password<'a>(word: &[u8], arguments: &'a [Bytes]) -> &'a [Bytes] {
 }
 
 pub fn subcommand(spec: &Spec, word: &[u8], has_users: bool) -> InvalidRequest {
-    if spec.name == "ACL" && (is(word, "SAVE") || is(word, "LOAD")) {
+    InvalidRequest::UnknownSubcommand { command: spec.name, word: shown(word, has_users) }
+}
+
+/// A word that resembles no subcommand of ACL may be a password.
+pub fn acl_subcommand(spec: &Spec, word: &[u8], has_users: bool) -> InvalidRequest {
+    if is(word, "SAVE") || is(word, "LOAD") {
         let text = "ACL SAVE and ACL LOAD are not needed: users are kept in the replicated log, so \
                     every acknowledged change is already durable";
         return InvalidRequest::Other(text.to_owned());
     }
-    if spec.name == "FUNCTION" {
-        return left_out(&format!("subcommand '{}'", shown(word, has_users)), "functions");
+    match spec.subcommands.iter().any(|it| resembles(word, it.name)) {
+        true => subcommand(spec, word, has_users),
+        false => InvalidRequest::UnknownSubcommand { command: spec.name, word: REDACTED.into() },
     }
-    if spec.name == "MODULE" {
-        return left_out(&format!("subcommand '{}'", shown(word, has_users)), "modules");
-    }
-    let is_safe = spec.name != "ACL" || spec.subcommands.iter().any(|it| resembles(word, it.name));
-    let word = if is_safe { shown(word, has_users) } else { REDACTED.to_owned() };
-    InvalidRequest::UnknownSubcommand { command: spec.name, word }
+}
+
+/// For a subcommand that would need a feature which this server lacks.
+pub fn of_feature(feature: &str, word: &[u8], has_users: bool) -> InvalidRequest {
+    left_out(&format!("subcommand '{}'", shown(word, has_users)), feature)
 }
 
 /// Whether a name is, or has run into, a rule of ACL SETUSER that holds a password or its hash.

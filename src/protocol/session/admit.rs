@@ -9,6 +9,7 @@ use super::queueing::QueuedScripts;
 use super::{Session, Step};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Cost, Proposal, Query};
 use crate::protocol::acl::{self, KeyFilter};
@@ -70,7 +71,7 @@ impl Profile {
                 }
                 Action::Command(_) | Action::Query(_) => {}
                 Action::Call(call) => {
-                    let is_in = |category| call.spec().categories.contains(&category);
+                    let is_in = |category| call.spec().is_in(category);
                     profile.returns_values = true;
                     profile.is_publishing |= is_in(AclCategory::PubSub);
                     profile.is_plain &= !profile.is_publishing && !is_in(AclCategory::Blocking);
@@ -98,9 +99,9 @@ impl Envelope {
         Envelope { command: CommandId::find(name), framing, bytes }
     }
 
-    /// Whether the request names this command.
-    pub(super) fn is(self, name: &str) -> bool {
-        self.command.is_some_and(|command| command.spec().name == name)
+    /// Whether the request names a command with this flag.
+    pub(super) fn has(self, flag: Flag) -> bool {
+        self.command.is_some_and(|command| command.has(flag))
     }
 }
 

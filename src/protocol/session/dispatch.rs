@@ -3,6 +3,7 @@
 
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::{CommandId, Hello, Invocation, ReplyMode, SessionCommand, help};
@@ -36,7 +37,7 @@ impl Session {
         {
             sentinel::check_command(id)?;
         }
-        if self.select_failed && envelope.is("FLUSHDB") {
+        if self.select_failed && envelope.has(Flag::FlushesDatabase) {
             let text = "FLUSHDB is refused because the last SELECT failed; send SELECT again";
             return Err(match self.has_databases() {
                 true => InvalidRequest::Other(text.to_owned()),
@@ -48,7 +49,7 @@ impl Session {
 
     /// Remembers a failed SELECT that Redis would have accepted.
     pub(super) fn note_parse_error(&mut self, envelope: Envelope, error: &InvalidRequest) {
-        if envelope.is("SELECT") {
+        if envelope.has(Flag::SelectsDatabase) {
             self.select_failed |= !self.has_databases() || error.is_no_permission();
         }
     }
@@ -129,7 +130,7 @@ impl Session {
     /// any other error poisons it.
     fn reject(&mut self, envelope: Envelope, error: InvalidRequest) -> Step {
         let is_denied = matches!(error, InvalidRequest::TooBig(_)) || error.is_no_permission();
-        if is_denied && envelope.is("WATCH") {
+        if is_denied && envelope.has(Flag::WatchesKeys) {
             self.transaction.watch_failed();
         }
         if !matches!(error, InvalidRequest::Transaction(_)) {

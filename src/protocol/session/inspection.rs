@@ -2,6 +2,7 @@
 
 use super::{Session, Step};
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::CommandId;
@@ -135,7 +136,7 @@ impl Session {
     pub(super) fn find_usage_steps(&mut self) {
         let steps = self.transaction.queued().enumerate();
         let usages = steps.filter_map(|(position, (id, statement))| match &statement.action {
-            Action::Query(Query::Length { key }) if id.spec().name == "MEMORY" => {
+            Action::Query(Query::Length { key }) if id.has(Flag::ReportsMemory) => {
                 Some(UsageStep { position, key_bytes: key.len() })
             }
             _ => None,

@@ -10,6 +10,7 @@ use super::queueing::QueuedScripts;
 use super::{Session, Step};
 use crate::config::limits::{UNAUTHENTICATED_ARGUMENTS_MAX, UNAUTHENTICATED_REQUEST_BYTES_MAX};
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::Flag;
 use crate::kv::users::{DEFAULT_USER, Users};
 use crate::protocol::acl::{Checker, Denial, Forbidden, Rights};
 use crate::protocol::commands::permission::CommandId;
@@ -168,7 +169,7 @@ impl Session {
 
     /// Whether a request with this command gets NOAUTH, whatever follows.
     pub(super) fn needs_authentication(&self, command: Option<CommandId>) -> bool {
-        self.login.rights.is_none() && !command.is_some_and(CommandId::is_always_allowed)
+        self.login.rights.is_none() && !command.is_some_and(|it| it.has(Flag::IsAlwaysAllowed))
     }
 
     /// Parses a command of a restricted user, and checks it against that user's rights.
@@ -192,7 +193,7 @@ impl Session {
         self.record_denial(Some(&forbidden), &user, envelope.framing);
         let error = forbidden.error(&user);
         // The client takes any reply to EXEC for the end of the transaction.
-        if envelope.is("EXEC") && self.transaction.discard().is_ok() {
+        if envelope.has(Flag::ExecutesTransaction) && self.transaction.discard().is_ok() {
             return Err(InvalidRequest::discarded_because(&error));
         }
         Err(error)

@@ -5,6 +5,7 @@
 //! that it does goes through the log: its subscriptions receive only the events of Sentinel.
 
 use super::Session;
+use crate::kv::commands::{Flag, Subcommand};
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::InvalidRequest;
 
@@ -46,14 +47,7 @@ pub(super) fn check_command(id: CommandId) -> Result<(), InvalidRequest> {
 }
 
 fn is_sentinel_command(id: CommandId) -> bool {
-    let subcommands: &[&str] = match id.spec().name {
-        "SENTINEL" | "INFO" | "ROLE" | "AUTH" | "HELLO" | "PING" | "ECHO" | "RESET" | "QUIT"
-        | "SUBSCRIBE" | "UNSUBSCRIBE" | "PSUBSCRIBE" | "PUNSUBSCRIBE" | "COMMAND" | "HELP" => {
-            return true;
-        }
-        "CLIENT" => &["ID", "INFO", "GETNAME", "SETNAME", "SETINFO", "REPLY", "HELP"],
-        "ACL" => &["WHOAMI"],
-        _ => return false,
-    };
-    id.subcommand_name().is_none_or(|name| subcommands.contains(&name))
+    let is_marked = |it: &Subcommand| it.flags.contains(Flag::OnSentinelPort);
+    let has_all_subcommands = !id.spec().subcommands.iter().any(is_marked);
+    id.has(Flag::OnSentinelPort) && (has_all_subcommands || id.part().is_none_or(is_marked))
 }

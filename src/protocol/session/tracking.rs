@@ -5,6 +5,7 @@
 
 use super::admit::{Envelope, Profile};
 use super::{Session, Step};
+use crate::kv::commands::Flag;
 use crate::protocol::types::{
     ClientRequest, InvalidRequest, Reply, ServerCommand, TrackingMode, TrackingOptions,
 };
@@ -84,7 +85,10 @@ impl Session {
     /// Applies a preceding CLIENT CACHING to this request. As in Redis, it outlasts other CLIENT
     /// commands, and lasts until the end of a transaction.
     pub(super) fn take_caching_override(&mut self, envelope: Envelope, profile: &mut Profile) {
-        if self.tracking.has_override && !self.transaction.is_open() && !envelope.is("CLIENT") {
+        if self.tracking.has_override
+            && !self.transaction.is_open()
+            && !envelope.has(Flag::KeepsCachingOverride)
+        {
             self.tracking.has_override = false;
             (profile.overrides_caching, profile.is_plain) = (true, false);
         }

@@ -16,6 +16,7 @@ use super::{Incoming, Session, Step};
 use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Command, Cost, Statement};
 use crate::protocol::commands::{
@@ -52,7 +53,7 @@ impl Session {
 
     /// Whether the request that waits for the version is a SELECT outside a transaction.
     pub(crate) fn holds_select(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| held.envelope.is("SELECT"))
+        self.held.as_ref().is_some_and(|held| held.envelope.has(Flag::SelectsDatabase))
             && !self.transaction.is_open()
     }
 
@@ -60,7 +61,7 @@ impl Session {
     /// send. It works at every version, but receives published messages only from version 6.
     pub(crate) fn holds_sentinel_patterns(&self) -> bool {
         self.held.as_deref().is_some_and(|HeldRequest { envelope, words, .. }| {
-            envelope.is("PSUBSCRIBE")
+            envelope.has(Flag::SubscribesToPatterns)
                 && words[1..].iter().all(|name| is_for_sentinel(SubscriptionKind::Pattern, name))
         })
     }
@@ -79,9 +80,9 @@ impl Session {
         let Some(refusal) = refusal.filter(|_| !self.needs_authentication(envelope.command)) else {
             return Some(self.admit(envelope, &words));
         };
-        self.select_failed |= envelope.is("SELECT");
+        self.select_failed |= envelope.has(Flag::SelectsDatabase);
         self.transaction.refuse();
-        if envelope.is("EXEC") {
+        if envelope.has(Flag::ExecutesTransaction) {
             let _discarded = self.transaction.take();
         }
         Some(self.conclude(Step::Reply(refusal), envelope))

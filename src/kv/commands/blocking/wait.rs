@@ -6,7 +6,7 @@ use super::{Demand, Pop};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::stream::StreamRead;
-use crate::kv::commands::support::Arguments;
+use crate::kv::commands::support::{Arguments, Positions};
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call};
 
@@ -47,7 +47,7 @@ impl BlockingCall {
                 let count = if read.is_group { read.count_max() } else { 0 };
                 (read.keys, demands, count, timeout_ms)
             }
-            None if call.spec().categories.contains(&AclCategory::Stream) => return None,
+            None if call.spec().is_in(AclCategory::Stream) => return None,
             None => {
                 let pop = Pop::parse(Arguments::new(call.spec(), call.arguments())).ok()?;
                 (pop.keys.clone(), vec![pop.demand; pop.keys.len()], pop.count, pop.timeout_ms)
@@ -66,7 +66,8 @@ impl BlockingCall {
     /// Makes an XREADGROUP run once even if it has nothing to read. That creates its consumer or
     /// resets the idle time, by which applications distinguish a waiting worker from a dead one.
     pub(crate) fn announcing_consumer(self) -> BlockingCall {
-        BlockingCall { announces_consumer: self.call.name() == "XREADGROUP", ..self }
+        let announces_consumer = matches!(self.demands[0], Demand::Group(_));
+        BlockingCall { announces_consumer, ..self }
     }
 
     /// Whether it must run before its client is blocked.
@@ -101,7 +102,7 @@ impl BlockingCall {
 
     /// Whether it has a destination, whose type can make it fail.
     pub(crate) fn is_move(&self) -> bool {
-        matches!(self.call.name(), "BLMOVE" | "BRPOPLPUSH")
+        matches!(self.call.spec().keys.listed(), [_source, _destination])
     }
 
     /// For an XREAD with the id `$`, the read whose outcome [`resolve`](Self::resolve) takes.
@@ -128,8 +129,8 @@ impl BlockingCall {
         let per_key = self.keys.start..self.ids().end;
         let words = self.call.arguments[per_key.clone()].iter().zip(is_kept.iter().cycle());
         let kept: Vec<Bytes> = words.filter(|(_, it)| **it).map(|(word, _)| word.clone()).collect();
-        if matches!(call.name(), "BLMPOP" | "BZMPOP") {
-            call.arguments[1] = kept.len().to_string().as_str().into();
+        if let [(Positions::Counted(at), _)] = call.spec().keys.listed() {
+            call.arguments[*at] = kept.len().to_string().as_str().into();
         }
         call.arguments.splice(per_key, kept);
         call
@@ -137,7 +138,7 @@ impl BlockingCall {
 
     /// The positions of the ids that follow the keys of an XREAD. Empty for any other call.
     fn ids(&self) -> Range<usize> {
-        let count = if self.call.name() == "XREAD" { self.keys.len() } else { 0 };
+        let count = if matches!(self.demands[0], Demand::After(_)) { self.keys.len() } else { 0 };
         self.keys.end..self.keys.end + count
     }
 }

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, entries_reply, entry_reply};
 use super::{groups, lag};
+use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::{Delivery, Group, Stream, StreamId};
@@ -39,11 +40,11 @@ pub(crate) struct StreamRead {
 impl StreamRead {
     /// `None` for any other command, and if the options are invalid.
     pub(crate) fn of(call: &Call) -> Option<StreamRead> {
-        let is_group = call.name() == "XREADGROUP";
-        if !is_group && call.name() != "XREAD" {
+        if !call.may_block() || !call.spec().is_in(AclCategory::Stream) {
             return None;
         }
-        StreamRead::parse(call.arguments(), is_group, ClusterVersion::LATEST).ok()
+        // Of the two, only the read of a group writes.
+        StreamRead::parse(call.arguments(), call.writes(), ClusterVersion::LATEST).ok()
     }
 
     /// The version affects only the text of an error.

@@ -6,7 +6,9 @@
 use std::iter::StepBy;
 use std::ops::Range;
 
-use super::{Arguments, Budget, Executed, ParseLimits, Parsed, Reader, Writer, is};
+use super::{
+    Arguments, Budget, Executed, Flag, Flags, ParseLimits, Parsed, Reader, Secrets, Writer, is,
+};
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::arity::Arity;
 use crate::kv::bytes::{Bytes, parse_integer};
@@ -53,23 +55,13 @@ pub(crate) struct Spec {
     /// It is a call that is refused while the store is full.
     pub(crate) may_grow: bool,
 
-    /// It only moves what is stored, or hands it to a consumer, but may need a new key or record.
-    pub(crate) moves_data: bool,
-    /// It removes elements from a list or a sorted set, and only its reply has them afterwards.
-    pub(crate) pops: bool,
-    /// It may write to a database other than the selected one.
-    pub(crate) crosses_databases: bool,
-    /// Its options may name keys, so a client must ask COMMAND GETKEYS.
-    pub(crate) has_keys_in_options: bool,
-    /// A client may put STALE after its key.
-    pub(crate) accepts_stale: bool,
-    /// It goes through the log even if it does not write, so ONCE accepts it.
-    pub(crate) is_logged: bool,
-    /// The client asks it to wait for a server.
-    pub(crate) waits: bool,
-    /// Every connection may send it, even before it has authenticated.
-    pub(crate) is_always_allowed: bool,
+    pub(crate) flags: Flags,
+    pub(crate) secrets: Secrets,
+    /// Replaces the usual error for a first argument that is no subcommand.
+    pub(crate) unknown_subcommand: Option<UnknownSubcommand>,
 }
+
+type UnknownSubcommand = fn(&Spec, word: &[u8], has_users: bool) -> InvalidRequest;
 
 /// A subcommand, which has rights of its own.
 pub(crate) struct Subcommand {
@@ -82,21 +74,21 @@ pub(crate) struct Subcommand {
     pub(crate) categories: &'static [AclCategory],
     /// Its key, if it has one. Positions count its name.
     pub(crate) keys: Option<Keys>,
-    /// It is refused while the store is full.
-    pub(crate) may_grow: bool,
+    pub(crate) flags: Flags,
 }
 
 /// The function of a command on data.
 #[derive(Clone, Copy)]
 pub(crate) enum Run {
-    /// It is parsed before it is proposed, because the log holds the commands of cluster version 1
-    /// as a `Command` or a `Query`.
-    /// All other kinds are calls.
-    Parse(fn(ParseLimits, Arguments<'_>) -> Parsed),
+    /// It only reads, and is parsed into a `Query` before it is submitted.
+    ParseRead(fn(ParseLimits, Arguments<'_>) -> Parsed),
+    /// It may write, and is parsed before it is proposed, because the log holds the commands of
+    /// cluster version 1 as a `Command`. The remaining kinds are calls.
+    ParseWrite(fn(ParseLimits, Arguments<'_>) -> Parsed),
     Read(fn(Reader<'_>, Arguments<'_>) -> Executed),
-    /// It may need more memory, and is refused while the store is full unless it `moves_data`.
+    /// It may need more memory, and is refused while the store is full unless it has `MovesData`.
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
-    /// It only removes data. If it may add anything, it needs the flag `moves_data`.
+    /// It only removes data. If it may add anything, it needs the flag `MovesData`.
     Shrink(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
     /// It reads no key, but a table that all databases share.
     #[allow(private_interfaces)] // only the state machine calls it
@@ -167,14 +159,9 @@ pub(crate) enum Positions {
 impl Row {
     /// Completes the description with what the kind of function implies.
     pub(crate) const fn on_data(spec: Spec, run: Run) -> Row {
-        let writes = match run {
-            Run::Parse(_) => {
-                matches!(spec.categories, [AclCategory::Write, ..] | [_, AclCategory::Write, ..])
-            }
-            Run::Grow(_) | Run::Shrink(_) => true,
-            Run::Read(_) | Run::Inspect(_) => false,
-        };
-        let (is_call, may_grow) = (!matches!(run, Run::Parse(_)), matches!(run, Run::Grow(_)));
+        let writes = matches!(run, Run::ParseWrite(_) | Run::Grow(_) | Run::Shrink(_));
+        let is_call = !matches!(run, Run::ParseRead(_) | Run::ParseWrite(_));
+        let may_grow = matches!(run, Run::Grow(_));
         Row { spec: Spec { is_call, writes, may_grow, ..spec }, run }
     }
 }
@@ -220,15 +207,24 @@ impl Spec {
         is_call: false,
         writes: false,
         may_grow: false,
-        moves_data: false,
-        pops: false,
-        crosses_databases: false,
-        has_keys_in_options: false,
-        accepts_stale: false,
-        is_logged: false,
-        waits: false,
-        is_always_allowed: false,
+        flags: Flags::of(&[]),
+        secrets: Secrets::None,
+        unknown_subcommand: None,
     };
+
+    pub(crate) fn has(&self, flag: Flag) -> bool {
+        self.flags.contains(flag)
+    }
+
+    /// Whether it is in this ACL category.
+    pub(crate) fn is_in(&self, category: AclCategory) -> bool {
+        self.categories.contains(&category)
+    }
+
+    /// Whether it executes the write that follows its own two arguments, as ONCE does.
+    pub(crate) fn wraps_write(&self) -> bool {
+        self.writes && matches!(self.keys, Keys::Inner)
+    }
 
     /// The subcommand with this name, in any case.
     pub(crate) fn subcommand(&self, name: &[u8]) -> Option<&'static Subcommand> {
@@ -242,8 +238,8 @@ impl Spec {
 
     /// Like `may_grow`, for a call with this first argument, which may name a subcommand.
     pub(crate) fn may_grow_with(&self, first: &[u8]) -> bool {
-        self.may_grow
-            && (self.subcommands.is_empty() || self.subcommand(first).is_some_and(|it| it.may_grow))
+        let grows = |it: &Subcommand| it.flags.contains(Flag::MayGrow);
+        self.may_grow && (self.subcommands.is_empty() || self.subcommand(first).is_some_and(grows))
     }
 }
 
@@ -290,12 +286,11 @@ impl Positions {
 ///
 /// 1. name, usage, [`Arity`], and the function with its kind: a [`Run`], or `Server`;
 /// 2. the ACL categories; the [`Positions`] of its keys with their [`KeyAccess`], or another
-///    variant of [`Keys`]; optionally its [`Complexity`], and flags such as `+ waits`;
+///    variant of [`Keys`]; optionally its [`Complexity`], and [`Flag`]s such as `+ Pops`;
 /// 3. a summary.
 ///
-/// A flag sets the field of [`Spec`] with its name. In `Element or Linear`, the second applies if
-/// anything follows the key. A line for each [`Subcommand`] may follow the summary, and then
-/// `help:` with more lines for HELP.
+/// In `Element or Linear`, the second applies if anything follows the key. A line for each
+/// [`Subcommand`] may follow the summary, and then other fields of [`Spec`], such as `help: LINES`.
 macro_rules! commands {
     ($(since $since:ident in $section:ident; $(
         $name:literal $usage:literal, $arity:ident($($count:literal),+), $kind:ident($run:expr),
@@ -304,7 +299,7 @@ macro_rules! commands {
         $summary:literal
         $(, $part:literal $part_arity:ident($($part_count:literal),+) [$($part_category:ident)+]
             $([$($part_keys:tt)+])? $(+ $part_flag:ident)?)*
-        $(, help: $help:expr)?;
+        $(, $field:ident: $value:expr)*;
     )+)+) => {{
         #[allow(unused_imports)] // most tables need only some
         use $crate::kv::{access as a, cluster::ClusterVersion, commands as t, request::Complexity};
@@ -323,14 +318,14 @@ macro_rules! commands {
                 arity: $crate::kv::arity::Arity::$part_arity($($part_count),+),
                 categories: &[$(a::AclCategory::$part_category),+],
                 keys: commands!(@part_keys $($($part_keys)+)?),
-                may_grow: commands!(@part_flag $($part_flag)?),
+                flags: t::Flags::of(&[$(t::Flag::$part_flag)?]),
             }),*],
-            $(help: $help,)?
+            $($field: $value,)*
             $(
                 complexity: Complexity::$complexity,
                 $(complexity_with_count: Some(Complexity::$with_count),)?
             )?
-            $($flag: true,)*
+            flags: t::Flags::of(&[$(t::Flag::$flag),*]),
             ..t::Spec::DEFAULT
         }),)+)+]
     }};
@@ -343,8 +338,6 @@ macro_rules! commands {
     };
     (@part_keys) => { None };
     (@part_keys $($keys:tt)+) => { Some(commands!(@keys $($keys)+)) };
-    (@part_flag) => { false };
-    (@part_flag may_grow) => { true };
 }
 
 pub(crate) use commands;

@@ -1,6 +1,7 @@
 //! What HSCAN, SSCAN and ZSCAN share: their options, and where a page ends.
 
 use super::{Arguments, Executed, Failure, Reader, Step};
+use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Member;
@@ -37,7 +38,7 @@ pub(in crate::kv::commands) fn page<'a, T>(
             let positive = usize::try_from(arguments.integer()?).ok().filter(|count| *count > 0);
             count = positive.ok_or_else(Failure::syntax)?;
         } else if version >= ClusterVersion::V7 && arguments.keyword("NOVALUES") {
-            if arguments.command() != "HSCAN" {
+            if !arguments.spec.is_in(AclCategory::Hash) {
                 return Err(Failure::new("NOVALUES option can only be used in HSCAN"));
             }
             has_values = false;

@@ -20,25 +20,31 @@ pub use known::{ScriptCache, ScriptKind};
 
 pub(super) const COMMANDS: &[Row<Server>] = commands! {
     since V1 in Transactions;
-    "EVAL" "script numkeys [key ...] [argument ...]", at_least(2), Server(eval),
-        [Slow Scripting] [Script] + writes,
+    "EVAL" "script numkeys [key ...] [argument ...]", at_least(2),
+        Server(|c, a| eval(c, a, false)),
+        [Slow Scripting] [Script],
         "runs a Lua script atomically, with the keys in KEYS and the arguments in ARGV",
+        writes: true,
         help: EVAL_HELP;
-    "EVALSHA" "digest numkeys [key ...] [argument ...]", at_least(2), Server(eval),
-        [Slow Scripting] [Script] + writes,
+    "EVALSHA" "digest numkeys [key ...] [argument ...]", at_least(2),
+        Server(|c, a| eval(c, a, true)),
+        [Slow Scripting] [Script],
         "like EVAL, for the stored script with this SHA-1",
+        writes: true,
         help: EVAL_HELP;
-    "EVAL_RO" "script numkeys [key ...] [argument ...]", at_least(2), Server(eval),
-        [Slow Scripting] [Script] + is_logged,
+    "EVAL_RO" "script numkeys [key ...] [argument ...]", at_least(2),
+        Server(|c, a| eval(c, a, false)),
+        [Slow Scripting] [Script] + IsLogged,
         "like EVAL, for a script that only reads",
         help: EVAL_HELP;
-    "EVALSHA_RO" "digest numkeys [key ...] [argument ...]", at_least(2), Server(eval),
-        [Slow Scripting] [Script] + is_logged,
+    "EVALSHA_RO" "digest numkeys [key ...] [argument ...]", at_least(2),
+        Server(|c, a| eval(c, a, true)),
+        [Slow Scripting] [Script] + IsLogged,
         "like EVALSHA, for a script that only reads",
         help: EVAL_HELP;
     "SCRIPT" "LOAD script|EXISTS digest [digest ...]|FLUSH [ASYNC|SYNC]|KILL|HELP", at_least(1),
         Server(script),
-        [Slow] [Keyless] + is_logged,
+        [Slow] [Keyless] + IsLogged,
         "stores a script for EVALSHA, looks scripts up, or removes them all",
         "LOAD" at_least(0) [Slow Scripting],
         "EXISTS" at_least(1) [Slow Scripting],
@@ -61,9 +67,8 @@ const EVAL_HELP: &[&str] = &[
 ];
 
 /// EVAL|EVALSHA|EVAL_RO|EVALSHA_RO script numkeys [key …] [argument …]
-fn eval(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
-    let is_by_digest = arguments.command().starts_with("EVALSHA");
-    let is_read_only = arguments.command().ends_with("_RO");
+fn eval(context: &Context<'_>, mut arguments: Arguments<'_>, is_by_digest: bool) -> Parsed {
+    let is_read_only = !arguments.spec.writes;
     if context.cluster_version < ClusterVersion::V6 && !is_read_only {
         return if is_by_digest {
             known::eval_sha(context, arguments)
