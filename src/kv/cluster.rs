@@ -4,7 +4,10 @@
 //! one server at a time. So the log decides which commands and rules are in force, not the binary.
 //! That is the *cluster version*. It starts at [`ClusterVersion::V1`], and the leader raises it
 //! with a [`Control`] entry once every member supports the next one (`server/upgrade.rs`). Entries
-//! before that one keep their old meaning, however often they are replayed.
+//! before that one keep their old meaning, however often they are replayed. The module `since`
+//! lists the rules of each version.
+
+pub(crate) mod since;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,6 +37,11 @@ impl ClusterVersion {
     pub const V7: ClusterVersion = ClusterVersion(7);
     /// The highest version that this build supports.
     pub const LATEST: ClusterVersion = ClusterVersion::V7;
+
+    /// Whether every rule that this build knows holds at this version.
+    pub(crate) fn is_latest(self) -> bool {
+        self >= ClusterVersion::LATEST
+    }
 
     /// Whether this build can execute entries at this version. Only development builds wrote the
     /// versions 2 to 5.
@@ -147,8 +155,9 @@ impl RosterChange {
     /// The cluster version below which it has no effect.
     pub(crate) fn version_needed(&self) -> ClusterVersion {
         match self {
-            RosterChange::MarkReadReplica(_) | RosterChange::Vacate(_) => ClusterVersion::V7,
-            _ => ClusterVersion::V6,
+            RosterChange::MarkReadReplica(_) => since::READ_REPLICAS,
+            RosterChange::Vacate(_) => since::VACATED_PLACES,
+            _ => since::ROSTER,
         }
     }
 }
@@ -230,11 +239,11 @@ impl ClusterState {
                     self.bind(server, directory);
                 }
             }
-            Control::TakeLease => self.has_had_lease |= self.version >= ClusterVersion::V6,
+            Control::TakeLease => self.has_had_lease |= self.version >= since::LEASES,
             Control::EndLease => {}
-            Control::SetIndexOffset(_) if self.version < ClusterVersion::V7 => {}
+            Control::SetIndexOffset(_) if self.version < since::INDEX_OFFSET => {}
             Control::SetIndexOffset(offset) => self.index_offset = self.index_offset.max(offset),
-            Control::RecordBudgets(_) if self.version < ClusterVersion::V7 => {}
+            Control::RecordBudgets(_) if self.version < since::ENTRY_BUDGETS => {}
             Control::RecordBudgets(ref budgets) => self.set_member_budgets(budgets.clone()),
             Control::Roster(ref changes) => changes.iter().for_each(|it| self.change_roster(it)),
             Control::RaiseVersion(version) => {
@@ -244,7 +253,7 @@ impl ClusterState {
                 );
                 self.version = self.version.max(version);
                 // A session is the only trace of a server that was removed at version 1.
-                for server in with_session.filter(|_| version >= ClusterVersion::V6) {
+                for server in with_session.filter(|_| version >= since::DIRECTORY_IDS) {
                     Arc::make_mut(&mut self.directories).entry(server).or_default();
                 }
             }
@@ -289,7 +298,7 @@ impl ClusterState {
 
     /// Checks a state that was read from a snapshot.
     pub(super) fn validate(&self) -> Validation {
-        let is_known = self.version > ClusterVersion::V1 && self.version.is_supported();
+        let is_known = self.version >= since::CONTROL_ENTRIES && self.version.is_supported();
         ensure(is_known, "the cluster version is out of range")
     }
 }

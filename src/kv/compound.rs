@@ -2,7 +2,7 @@
 //! writes with annotations.
 
 use super::bytes::Bytes;
-use super::cluster::ClusterVersion;
+use super::cluster::since;
 use super::dedup::Capacity;
 use super::execution::{Exceeded, Execution};
 use super::machine::{Applied, StateMachine};
@@ -28,7 +28,7 @@ impl StateMachine {
         let reply = self.sessions.admit(request, low_water_mark).then(|| {
             if !self.users.allows_write(revision, timestamp_ms) {
                 UsersError::Revoked.into()
-            } else if entry.version < ClusterVersion::V7 {
+            } else if entry.version < since::ANNOTATIONS {
                 Reply::error("ERR this command needs cluster version 7")
             } else {
                 if let Some(PopHold { number, confirmed }) = annotations.hold {

@@ -8,7 +8,7 @@
 
 use std::cell::Cell;
 
-use super::cluster::ClusterVersion;
+use super::cluster::since;
 use super::commands::{BLOCK_BYTES, Budget, Failure, Random, Step, finished};
 use super::database::Database;
 use super::read_context::QueryContext;
@@ -41,7 +41,7 @@ impl Exceeded {
     /// The error for a `request` of which nothing was executed.
     pub(super) fn refusal(self, request: &str, entry: &EntryContext<'_>) -> Reply {
         let (amount, setting) = match self {
-            _ if entry.version < ClusterVersion::V7 => return self.fixed_refusal(request),
+            _ if entry.version < since::ENTRY_BUDGETS => return self.fixed_refusal(request),
             Exceeded::Space => {
                 return Reply::error(&format!(
                     "NOSPACE the {request} would add data to a store that is at \
@@ -109,7 +109,7 @@ pub(super) struct Execution {
 
 impl Execution {
     pub(super) fn new(entry: &EntryContext<'_>, databases: &Databases) -> Execution {
-        let budget = match entry.version >= ClusterVersion::V7 {
+        let budget = match entry.version >= since::ENTRY_BUDGETS {
             true => Budget::of_entry(entry.budget),
             false => Budget::new(ENTRY_WORK_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_CREATED_BYTES_MAX),
         };
@@ -357,7 +357,7 @@ impl Databases {
         entry: &mut EntryContext<'_>,
         database: Database,
     ) -> Reply {
-        if entry.version >= ClusterVersion::V6
+        if entry.version >= since::DATABASES
             && database == Database::FIRST
             && self.iter().any(|(other, store)| other != database && !store.is_empty())
         {

@@ -2,7 +2,7 @@
 //!
 //! `StateMachine::apply_body` is the main job. Reads outside the log are in `reads.rs`.
 
-use super::cluster::{ClusterState, ClusterVersion, Control};
+use super::cluster::{ClusterState, ClusterVersion, Control, since};
 use super::database::Database;
 use super::dedup::{OnceTable, Sessions};
 use super::execution::{Exceeded, Execution};
@@ -94,7 +94,7 @@ impl StateMachine {
         revision: u64,
         proposal: Proposal,
     ) -> Reply {
-        if entry.version < ClusterVersion::V6 && !legacy::can_express(&proposal) {
+        if entry.version < since::PROPOSALS && !legacy::can_express(&proposal) {
             return Reply::error("ERR this command needs cluster version 6");
         }
         match proposal {
@@ -373,7 +373,7 @@ fn collect_keys<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Vec<&'a [u8]> {
 /// Whether a command that has an entry to itself may allocate much more than its arguments.
 fn needs_budget(command: &Command, version: ClusterVersion) -> bool {
     match command {
-        Command::Append { .. } | Command::SetRange { .. } => version >= ClusterVersion::V7,
+        Command::Append { .. } | Command::SetRange { .. } => version >= since::ENTRY_BUDGETS,
         _ => matches!(command, Command::Copy { .. }),
     }
 }

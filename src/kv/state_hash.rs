@@ -1,6 +1,6 @@
 //! The hash by which servers compare their states.
 
-use super::cluster::ClusterVersion;
+use super::cluster::since;
 use super::digest::{Digest, Kind, Sum};
 use super::machine::StateMachine;
 
@@ -12,13 +12,11 @@ impl StateMachine {
         let digest = Digest::of(Kind::State).number(self.applied_index).number(data);
         let digest = digest.number(self.once.hash()).number(self.sessions.hash());
         let digest = self.scripts().state_hash().map_or(digest, |hash| digest.number(hash));
-        match self.cluster.version() {
-            ClusterVersion::V1 => digest.value(),
-            _ => {
-                let digest = digest.number(self.cluster.hash()).number(self.users.hash());
-                digest.number(self.cluster.roster().hash()).value()
-            }
+        if self.cluster.version() < since::CONTROL_ENTRIES {
+            return digest.value();
         }
+        let digest = digest.number(self.cluster.hash()).number(self.users.hash());
+        digest.number(self.cluster.roster().hash()).value()
     }
 
     /// Recomputes [`state_hash`](Self::state_hash) from every byte of the state, for tests and to

@@ -1,6 +1,6 @@
 //! Applies the entries that change users: for the state machine, and ahead of it after a restart.
 
-use super::cluster::{ClusterVersion, Control};
+use super::cluster::{ClusterVersion, Control, since};
 use super::dedup::Sessions;
 use super::reply::Reply;
 use super::request::encoding::{self, EntryBody};
@@ -14,7 +14,7 @@ pub(super) fn apply_user_change(
     revision: u64,
     change: UserChange,
 ) -> Reply {
-    if version < ClusterVersion::V6 {
+    if version < since::USERS {
         return UsersError::NeedsVersion.into();
     }
     if change.is_from_client() && !users.has_revision(revision) {

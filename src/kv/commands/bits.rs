@@ -14,7 +14,7 @@ use super::support::{
     integer, is,
 };
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::store::StoredString;
 
@@ -75,7 +75,7 @@ fn parse_offset(word: &[u8], bits: u32) -> Result<u64, Failure> {
 fn count(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let key = arguments.word()?;
     // Cluster version 6 returns early, without checking the remaining arguments.
-    let is_lenient = reader.version < ClusterVersion::V7;
+    let is_lenient = reader.version < since::STRICT_BIT_ARGUMENTS;
     if is_lenient && reader.string(key)?.is_none() {
         return Ok(integer(0));
     }
@@ -105,7 +105,7 @@ fn position(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         _ => return Err(Failure::new("The bit argument must be 1 or 0.")),
     };
     let if_absent = Reply::Integer(-i64::from(wanted));
-    if reader.version < ClusterVersion::V7 && reader.string(key)?.is_none() {
+    if reader.version < since::STRICT_BIT_ARGUMENTS && reader.string(key)?.is_none() {
         return Ok(if_absent);
     }
     let given = arguments.rest().len();

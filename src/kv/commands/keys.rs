@@ -6,7 +6,7 @@ use super::support::{
 };
 use crate::config::limits::{FLUSHED_KEYS_MAX, LISTED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::collections::Collection;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -343,7 +343,7 @@ fn parse_flush(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 impl Store {
     /// Below cluster version 6 this takes time for each key, and is therefore bounded.
     pub(super) fn flush(&mut self, entry: &mut EntryContext<'_>) -> Reply {
-        if entry.version < ClusterVersion::V6 && self.len() > FLUSHED_KEYS_MAX {
+        if entry.version < since::LARGE_FLUSHES && self.len() > FLUSHED_KEYS_MAX {
             return Reply::too_many_keys(FLUSHED_KEYS_MAX);
         }
         self.clear(entry);
@@ -452,7 +452,7 @@ fn object(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         Ok(Reply::Integer(found.version.cast_signed()))
     } else if is(subcommand, "REFCOUNT") {
         Ok(integer(1))
-    } else if is(subcommand, "IDLETIME") && reader.version >= ClusterVersion::V7 {
+    } else if is(subcommand, "IDLETIME") && reader.version >= since::OBJECT_IDLETIME {
         // A read leaves no trace, so any key may just have been read. With a higher number, a tool
         // that removes idle keys could remove one that is in use.
         Ok(integer(0))

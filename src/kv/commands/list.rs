@@ -7,7 +7,7 @@ use super::support::{
     index_range, integer,
 };
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::collections::List;
 use crate::kv::reply::Reply;
 use crate::kv::store::PopOrigin;
@@ -318,7 +318,7 @@ fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, count) = (arguments.word()?, arguments.integer()?);
-    if count == i64::MIN && writer.entry.version >= ClusterVersion::V7 {
+    if count == i64::MIN && writer.entry.version >= since::STRICT_REMOVAL_COUNT {
         return Err(Failure::cannot_negate());
     }
     let (end, count) = End::of_sign(count);

@@ -8,7 +8,7 @@ use super::support::{
 };
 use crate::config::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::glob;
 use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -134,7 +134,7 @@ pub(super) fn page<'a>(
     if work_left == 0 {
         return Err(Failure::QUERY_OUT_OF_WORK);
     }
-    let is_old = version < ClusterVersion::V6;
+    let is_old = version < since::LARGE_LISTINGS;
     let work_max = count.clamp(1, if is_old { SCAN_KEYS_MAX } else { SCAN_COUNT_MAX });
     let (mut work_done, mut bytes) = (0, 0);
     let mut charge = |cost: PageCharge| {
@@ -199,7 +199,7 @@ fn matching<'a>(
     pattern: &Bytes,
     context: &mut QueryContext,
 ) -> Executed {
-    let is_old = context.version < ClusterVersion::V6;
+    let is_old = context.version < since::LARGE_LISTINGS;
     let glob = glob::Pattern::new(pattern);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     for (key, exists) in candidates {

@@ -5,7 +5,7 @@
 //! proportion to the servers' memory and to the store's limit in two other ways.
 
 use crate::kv::budget::EntryBudget;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 
 /// With less memory for an entry, the limits of the table shrink in proportion, down to a sixth.
 /// Both numbers are part of the log format.
@@ -24,7 +24,7 @@ pub(in crate::kv) struct Capacity {
 impl Capacity {
     /// The limit on a part of the table that has `bytes`, and whose usual limit is `bytes_max`.
     pub(super) fn limit(self, bytes: usize, bytes_max: usize) -> usize {
-        if self.version < ClusterVersion::V7 {
+        if self.version < since::ENTRY_BUDGETS {
             return bytes_max;
         }
         let mib = (self.budget.memory_bytes >> 20).clamp(SMALLEST_SIZE_MIB, FULL_SIZE_MIB);

@@ -29,7 +29,7 @@ use crate::config::limits::{
     ONCE_LARGE_CLIENT_BYTES, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
 };
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::validate::{Validation, ensure};
@@ -268,7 +268,7 @@ impl OnceTable {
     }
 
     fn is_over_limit(&self, version: ClusterVersion, bytes_max: usize) -> bool {
-        let exempt_bytes = if version >= ClusterVersion::V6 { self.large_bytes } else { 0 };
+        let exempt_bytes = if version >= since::LARGE_ONCE_REPLIES { self.large_bytes } else { 0 };
         self.clients.len() > ONCE_CLIENTS_MAX
             || self.bytes - exempt_bytes > bytes_max && self.clients.len() > 1
     }
@@ -298,7 +298,7 @@ impl OnceTable {
 
     fn evict(&mut self, name: &Bytes, version: ClusterVersion) {
         let client = self.remove(name).expect("every name belongs to a client");
-        if version >= ClusterVersion::V6 {
+        if version >= since::EVICTED_CLIENTS {
             self.evicted.insert(name, client.last);
         }
     }

@@ -13,7 +13,7 @@ use crate::config::limits::{
     V1_REPLY_BYTES_MAX, V1_VALUE_BYTES_MAX,
 };
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::commands::Flag;
 use crate::kv::rdb;
 
@@ -274,7 +274,7 @@ impl Action {
         match self {
             Action::Command(_) | Action::Query(_) => ClusterVersion::V1,
             Action::Call(call) => call.spec().since,
-            Action::Script(_) => ClusterVersion::V6,
+            Action::Script(_) => since::SCRIPTS,
         }
     }
 

@@ -39,7 +39,7 @@ pub(crate) use self::failed::failed_in_place_of;
 use super::{Action, Annotations, Command, Proposal, RequestId, Statement};
 use crate::config::limits::ARGUMENTS_CEILING;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{ClusterVersion, Control, since};
 use crate::kv::database::Database;
 use crate::kv::users::UserChange;
 
@@ -378,21 +378,19 @@ pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
 /// Like [`version_needed`], without a copy.
 pub(crate) fn version_needed_shared(command: &ByteView) -> ClusterVersion {
     match split_revision(command).1 {
-        [HOLD_TAG | LIMIT_TAG, ..] => return ClusterVersion::V7,
+        [HOLD_TAG | LIMIT_TAG, ..] => return since::ANNOTATIONS,
         body @ [PROPOSAL_TAG, ..] => {
             let proposal = decode_proposal(command, body);
             let statements = proposal.iter().flat_map(Proposal::statements);
-            return statements.map(|it| it.action.since()).fold(ClusterVersion::V6, Ord::max);
+            return statements.map(|it| it.action.since()).fold(since::PROPOSALS, Ord::max);
         }
         _ => {}
     }
     let has_users = matches!(command.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
     // A session measures a write without its header and its revision.
     let is_too_large = command.len() > crate::config::limits::V1_ENTRY_BYTES_MAX + 1024;
-    if is_too_large || has_users {
-        return ClusterVersion::V6;
-    }
-    ClusterVersion::V1
+    let by_size = is_too_large.then_some(since::LARGE_ENTRIES);
+    by_size.max(has_users.then_some(since::USERS)).unwrap_or(ClusterVersion::V1)
 }
 
 /// The write in a command whose header may not be filled in yet.

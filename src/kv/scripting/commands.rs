@@ -3,7 +3,7 @@
 use super::parse::ParseError;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::commands::is;
 use crate::kv::reply::Reply;
 use crate::kv::request::Action;
@@ -40,8 +40,8 @@ impl Local {
 
     fn since(self) -> ClusterVersion {
         match self {
-            Local::Ping | Local::Echo | Local::Select => ClusterVersion::V6,
-            Local::Info | Local::Wait => ClusterVersion::V7,
+            Local::Ping | Local::Echo | Local::Select => since::SCRIPTS,
+            Local::Info | Local::Wait => since::SCRIPT_INFO_AND_WAIT,
         }
     }
 

@@ -15,7 +15,7 @@ use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost, info};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::commands::{Budget, Failure, Flag, ParseLimits, StreamRead};
 use crate::kv::database::Database;
 use crate::kv::execution::{Exceeded, Execution};
@@ -112,7 +112,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         entry.mark();
         footprint.mark();
         let (log_lines, store_bytes) = (log.messages.len(), databases.nominal_bytes(entry.version));
-        let claim = (entry.version >= ClusterVersion::V7)
+        let claim = (entry.version >= since::STORE_RESERVE)
             .then(|| databases.open_claim(caller.limits.store_limit()));
         claim.inspect(|claim| execution.budget().deliveries.set(claim.deliveries()));
         let script_time_us = databases.script_time_us;
@@ -181,7 +181,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if let Some(reads) = &mut self.log.reads {
             reads.add(&parsed.action); // ext::tracking
         }
-        if self.entry.version < ClusterVersion::V7
+        if self.entry.version < since::SCRIPT_STREAM_BLOCK
             && let Action::Call(call) = &parsed.action
             && StreamRead::of(call).is_some_and(|read| read.block_ms.is_some())
         {
@@ -292,7 +292,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     }
 
     fn denial(&self, denied: &Denied, command: &str) -> Stop {
-        if self.entry.version < ClusterVersion::V7 {
+        if self.entry.version < since::SCRIPT_DENIALS {
             return Stop::Error(commands::denial_of_version_6(denied));
         }
         // The caller's name is found by a search among all users.

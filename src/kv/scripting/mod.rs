@@ -37,7 +37,7 @@ pub(super) use self::commands::for_each_key;
 pub(crate) use self::log::{ScriptLog, StopReason};
 use self::lua::Host;
 use super::bytes::Bytes;
-use super::cluster::ClusterVersion;
+use super::cluster::{ClusterVersion, since};
 use super::database::Database;
 use super::execution::{Exceeded, Execution};
 use super::reply::{Refused, Reply};
@@ -82,7 +82,7 @@ impl<'a> Scripting<'a> {
         version: ClusterVersion,
     ) -> Scripting<'a> {
         let (permissions, steps_left) = (OnceCell::new(), SCRIPT_STEPS_MAX);
-        let conversions = match version >= ClusterVersion::V7 {
+        let conversions = match version >= since::PORTABLE_NUMBERS {
             true => lua::Conversions::Portable,
             false => lua::Conversions::Libc,
         };
@@ -130,7 +130,7 @@ impl<'a> Scripting<'a> {
     ) -> Result<Reply, Exceeded> {
         let now_ms = databases.first().clock_ms();
         let may_add = match &action {
-            ScriptAction::Run(call) if entry.version >= ClusterVersion::V7 => {
+            ScriptAction::Run(call) if entry.version >= since::STORE_RESERVE => {
                 databases.may_keep_text(call)
             }
             _ => true,

@@ -5,7 +5,7 @@ use thiserror::Error;
 use super::keys::Keys;
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
 use super::reply::ReplyBuilder;
-use crate::kv::cluster::{ClusterState, ClusterVersion};
+use crate::kv::cluster::{ClusterState, since};
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
 use crate::kv::store::{Channels, Loader, Notifications, Reserve, ScriptTable, StoredScript};
@@ -138,7 +138,7 @@ impl Restore {
         let is_consistent = self.encoding == self.cluster.version().0;
         ensure(is_consistent, "the encoding is not that of the cluster version")
             .map_err(damaged)?;
-        let has_users = self.cluster.version() >= ClusterVersion::V6;
+        let has_users = self.cluster.version() >= since::USERS;
         ensure(self.users.is_some() == has_users, "the users do not match the cluster version")
             .map_err(damaged)?;
         let users = self.users.unwrap_or_default();
@@ -184,7 +184,7 @@ impl Restore {
             }
             Record::PatchedPair { key, value, version, deadline } => {
                 self.advance(Stage::Pairs)?;
-                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")?;
+                ensure(self.cluster.version() >= since::PATCHED_STRINGS, "a record is too new")?;
                 self.keys.store.patched_pair(key.0, value.0, version, deadline)
             }
             Record::Tombstone { key: ByteSlice(key), index } => {
@@ -197,7 +197,7 @@ impl Restore {
             }
             Record::HeldPop(id, pop) => {
                 self.advance(Stage::HeldPops)?;
-                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")?;
+                ensure(self.cluster.version() >= since::REDELIVERY, "a record is too new")?;
                 self.keys.store.held_pop(id, pop)
             }
             Record::HeldElement(origin, ByteSlice(element)) => {
@@ -266,11 +266,11 @@ impl Restore {
             Record::Budgets(budgets) => {
                 self.advance(Stage::Pairs)?;
                 self.cluster.set_member_budgets(budgets);
-                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")
+                ensure(self.cluster.version() >= since::ENTRY_BUDGETS, "a record is too new")
             }
             Record::IndexOffset(offset) => {
                 self.advance(Stage::Pairs)?;
-                ensure(self.cluster.version() >= ClusterVersion::V7, "a record is too new")?;
+                ensure(self.cluster.version() >= since::INDEX_OFFSET, "a record is too new")?;
                 self.cluster.index_offset = offset;
                 ensure(offset <= self.applied_index, "the index offset is out of range")
             }

@@ -5,7 +5,7 @@ use std::iter;
 use super::record::{ByteSlice, CollectionHead, Record};
 use super::reply::flatten;
 use crate::config::limits::SNAPSHOT_ITEM_BYTES;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::database::Database;
 use crate::kv::digest::Sum;
 use crate::kv::machine::StateMachine;
@@ -85,14 +85,14 @@ fn cluster_records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
         horizon: machine.store().tombstones().horizon(),
     };
     let version = machine.cluster.version();
-    let since_version_6 = (version >= ClusterVersion::V6).then(|| {
+    let about_cluster = (version >= since::CONTROL_ENTRIES).then(|| {
         let roster = machine.cluster.roster();
         let (revision, records) = (roster.revision(), roster.iter().cloned().collect());
         [Record::Cluster(machine.cluster.clone()), Record::Roster { revision, records }]
             .into_iter()
             .chain(user_records(&machine.users))
     });
-    [Record::Encoding(version.0), header].into_iter().chain(since_version_6.into_iter().flatten())
+    [Record::Encoding(version.0), header].into_iter().chain(about_cluster.into_iter().flatten())
 }
 
 /// Writes the keys, tombstones and held pops of a database. Returns the recomputed sum of the keys'

@@ -9,7 +9,7 @@ use crate::config::limits::{ENTRY_PUBLISHED_BYTES_MAX, MESSAGE_OVERHEAD_BYTES};
 use crate::config::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::Collection;
 use crate::kv::database::Database;
 use crate::kv::request::StoreLimit;
@@ -261,7 +261,7 @@ impl<'a> EntryContext<'a> {
     /// Like `publish`, for any effect that carries a message.
     pub(in crate::kv) fn record_message(&mut self, channel: Bytes, effect: Effect) {
         let Some(bytes) = self.published_bytes else { return };
-        let bytes_max = match self.version >= ClusterVersion::V7 {
+        let bytes_max = match self.version >= since::ENTRY_BUDGETS {
             true => self.budget.memory_bytes,
             false => ENTRY_PUBLISHED_BYTES_MAX as u64,
         };
@@ -327,7 +327,7 @@ impl<'a> EntryContext<'a> {
         let may_repeat = count > 0 && self.note_database();
         for (key, effect) in effects {
             // Before version 6 a flush lists all its keys, however long.
-            if self.version >= ClusterVersion::V6 && key.len() > self.listed_bytes_left {
+            if self.version >= since::LISTED_BYTES_LIMIT && key.len() > self.listed_bytes_left {
                 return self.record_gap();
             }
             self.listed_bytes_left = self.listed_bytes_left.saturating_sub(key.len());

@@ -8,7 +8,7 @@ use std::{iter, mem};
 
 use super::{Channels, EntryContext, Notifications, Reserve, ScriptTable, Store, Tally};
 use crate::config::limits::{DATABASES, SWAP_LISTED_KEYS_MAX};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
@@ -115,7 +115,7 @@ impl Databases {
     /// of streams and their consumers, the scripts and the subscriptions.
     pub(in crate::kv) fn nominal_bytes(&self, version: ClusterVersion) -> u64 {
         let bytes = self.iter().map(|(_, store)| store.nominal_bytes()).sum();
-        if version < ClusterVersion::V7 {
+        if version < since::FULL_NOMINAL_SIZE {
             return bytes;
         }
         let streams: u64 = self.iter().map(|(_, store)| store.totals.stream_overhead_bytes).sum();

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Databases;
 use super::scripts::OVERHEAD_BYTES;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::collections::PENDING_MEMORY_BYTES;
 use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 
@@ -103,7 +103,7 @@ impl Deliveries {
 impl Databases {
     /// Call it before a write that may use the reserve.
     pub(in crate::kv) fn open_claim(&self, limit: StoreLimit) -> Claim {
-        let mut start = self.reserve.at(self.nominal_bytes(ClusterVersion::V7));
+        let mut start = self.reserve.at(self.nominal_bytes(since::FULL_NOMINAL_SIZE));
         start.used_bytes = start.used_bytes.min(start.store_bytes.saturating_sub(limit.bytes_max));
         Claim { limit, start }
     }
@@ -113,7 +113,7 @@ impl Databases {
         if !claim.is_store_full() {
             return true;
         }
-        let store_bytes = self.nominal_bytes(ClusterVersion::V7);
+        let store_bytes = self.nominal_bytes(since::FULL_NOMINAL_SIZE);
         let added_bytes = store_bytes.saturating_sub(claim.start.store_bytes);
         let share_bytes = claim.left_bytes() / SHARE_DIVISOR + deliveries.count * PENDING_BYTES;
         let used_bytes = claim.start.at(store_bytes).used_bytes + added_bytes;
@@ -145,7 +145,7 @@ impl Databases {
 
     /// Pays back what has been freed since the last entry started.
     pub(super) fn repay_reserve(&mut self) {
-        self.set_reserve(self.reserve.at(self.nominal_bytes(ClusterVersion::V7)));
+        self.set_reserve(self.reserve.at(self.nominal_bytes(since::FULL_NOMINAL_SIZE)));
     }
 
     fn set_reserve(&mut self, reserve: Reserve) {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::limits::{REMOVED_SCRIPT_KEPT_MS, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX};
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
 
@@ -100,7 +100,7 @@ impl ScriptTable {
         version: ClusterVersion,
     ) -> Option<Bytes> {
         let StoredScript { text, status, since_ms } = self.get(digest)?.clone();
-        let can_be_evicted = status == ScriptStatus::Evaluated || version >= ClusterVersion::V7;
+        let can_be_evicted = status == ScriptStatus::Evaluated || version >= since::SCRIPT_EVICTION;
         if can_be_evicted && now_ms - since_ms >= SCRIPT_USE_PRECISION_MS {
             self.put(*digest, StoredScript { text: text.clone(), status, since_ms: now_ms });
         }
@@ -130,7 +130,7 @@ impl ScriptTable {
             Some(script) => script.text.clone(),
             None => text,
         };
-        if version >= ClusterVersion::V7 {
+        if version >= since::SCRIPT_EVICTION {
             self.evict(status, text.len(), now_ms);
         }
         let has_space = self.has_space(status, text.len());

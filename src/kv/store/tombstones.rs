@@ -15,7 +15,7 @@ use super::key::{Key, KeyBytes};
 use crate::config::limits::{
     TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
 };
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
 
@@ -54,7 +54,7 @@ impl Tombstones {
         self.by_index.insert((index, KeyBytes::clone(key.name())));
         self.by_key.insert(key, index);
         let bytes_max =
-            if version >= ClusterVersion::V6 { TOMBSTONE_BYTES_MAX } else { usize::MAX };
+            if version >= since::TOMBSTONE_BYTES_LIMIT { TOMBSTONE_BYTES_MAX } else { usize::MAX };
         while self.by_key.len() > TOMBSTONES_MAX || self.bytes > bytes_max {
             self.prune_oldest();
         }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::config::limits::FLUSH_TOMBSTONES_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 
 /// Maximum total size of the keys of a flush that leaves tombstones. Part of the log format.
 const FLUSH_TOMBSTONE_BYTES_MAX: usize = 1024 * 1024;
@@ -21,7 +21,7 @@ const FLUSH_TOMBSTONE_BYTES_MAX: usize = 1024 * 1024;
 impl EntryContext<'_> {
     /// Whether a string of this length becomes [patched](super::patched) by an edit or a move.
     pub(in crate::kv) fn patches(&self, length: usize) -> bool {
-        self.version >= ClusterVersion::V7 && length > COPIED_STRING_BYTES_MAX
+        self.version >= since::PATCHED_STRINGS && length > COPIED_STRING_BYTES_MAX
     }
 }
 
@@ -115,7 +115,7 @@ impl Store {
         self.flushes.0 += 1;
         let is_small = self.table.len() <= FLUSH_TOMBSTONES_MAX
             && keys().map(<[u8]>::len).sum::<usize>() <= FLUSH_TOMBSTONE_BYTES_MAX;
-        if entry.version >= ClusterVersion::V6 && !is_small {
+        if entry.version >= since::LARGE_FLUSHES && !is_small {
             let old = mem::replace(&mut self.tombstones, Tombstones::with_horizon(entry.index));
             return self.discard_keys(old);
         }

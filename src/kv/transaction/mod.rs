@@ -18,7 +18,7 @@
 mod estimate;
 mod version_1;
 
-use super::cluster::ClusterVersion;
+use super::cluster::since;
 use super::database::Database;
 use super::execution::{Exceeded, Execution};
 use super::request::{Statement, Watch};
@@ -50,7 +50,7 @@ impl Databases {
         statements: Vec<Statement>,
     ) -> Reply {
         entry.merge_events();
-        if entry.version < ClusterVersion::V6 {
+        if entry.version < since::PROPOSALS {
             return self.select(entry, Database::FIRST).run_at_version_1(entry, statements);
         }
         let mut execution = Execution::new(entry, self);

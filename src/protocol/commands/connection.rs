@@ -6,7 +6,7 @@ use super::{
 };
 use crate::config::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::commands::{Arguments, Row, Secrets, commands, is};
 use crate::kv::database::Database;
 use crate::kv::users::DEFAULT_USER;
@@ -170,7 +170,7 @@ fn no_op(_: &Context<'_>, _: Arguments<'_>) -> Parsed {
 /// SELECT index
 fn select(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let number = arguments.integer()?;
-    if number != 0 && context.cluster_version < ClusterVersion::V6 {
+    if number != 0 && context.cluster_version < since::DATABASES {
         return Err(InvalidRequest::DatabaseIndex);
     }
     Ok(match Database::new(number) {

@@ -2,7 +2,7 @@
 //! requests, and any command while the session is in a special state.
 
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query, Statement};
@@ -55,7 +55,7 @@ impl Session {
     }
 
     fn has_databases(&self) -> bool {
-        self.cluster_version >= ClusterVersion::V6
+        self.cluster_version >= since::DATABASES
     }
 
     /// Refuses a command that a feed or a subscription does not allow.

@@ -217,7 +217,7 @@ impl Session {
     /// See [`Session::is_ordinary`].
     fn has_ordinary_state(&self) -> bool {
         self.login.rights.is_some()
-            && self.cluster_version >= ClusterVersion::LATEST
+            && self.cluster_version.is_latest()
             && self.mode != Mode::Sentinel
             && self.held.is_none()
             && !self.transaction.is_open()

@@ -15,7 +15,7 @@ use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
 use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Command, Cost, Statement};
@@ -90,7 +90,7 @@ impl Session {
 
     /// Whether the request would be parsed into something that this session's version lacks.
     pub(super) fn may_be_outdated_for(&self, words: &[Bytes]) -> bool {
-        if self.cluster_version >= ClusterVersion::LATEST
+        if self.cluster_version.is_latest()
             || self.has_feed
             || self.mode == Mode::Sentinel
             || self.rights().is_none()
@@ -102,7 +102,7 @@ impl Session {
         let parsed = commands::parse(words, &context);
         parsed.is_ok_and(|(_, it)| match it {
             Invocation::Session(SessionCommand::Subscribe(SubscriptionKind::Pattern, _)) => {
-                ClusterVersion::V6 > self.cluster_version
+                self.cluster_version < since::CHANNELS
             }
             it => self.version_needed(&it) > self.cluster_version,
         })
@@ -115,7 +115,7 @@ impl Session {
         invocation: &Invocation,
     ) -> Result<(), InvalidRequest> {
         let version = self.cluster_version;
-        if version >= ClusterVersion::LATEST || self.mode == Mode::Sentinel {
+        if version.is_latest() || self.mode == Mode::Sentinel {
             return Ok(());
         }
         let needed = self.version_needed(invocation);
@@ -164,16 +164,16 @@ impl Session {
     fn version_needed(&self, invocation: &Invocation) -> ClusterVersion {
         let by_content = match invocation {
             Invocation::Session(SessionCommand::Select(Database::FIRST)) => None,
-            Invocation::Session(SessionCommand::Select(_)) => Some(ClusterVersion::V6),
+            Invocation::Session(SessionCommand::Select(_)) => Some(since::DATABASES),
             Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
-                names.iter().any(|name| !is_for_sentinel(*kind, name)).then_some(ClusterVersion::V6)
+                names.iter().any(|name| !is_for_sentinel(*kind, name)).then_some(since::CHANNELS)
             }
             Invocation::Request(request) => {
                 request.statements().iter().map(|it| it.action.since()).max()
             }
             Invocation::Session(_) | Invocation::Reply(_) => None,
         };
-        let by_size = self.is_too_large_for_version_1(invocation).then_some(ClusterVersion::V6);
+        let by_size = self.is_too_large_for_version_1(invocation).then_some(since::LARGE_ENTRIES);
         by_content.max(by_size).unwrap_or(ClusterVersion::V1)
     }
 }

@@ -5,7 +5,7 @@
 //! check is against the full size.
 
 use crate::kv::budget::EntryBudget;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{ClusterVersion, Control, since};
 use crate::kv::request::encoding;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Entry, Payload, ServerId};
@@ -34,11 +34,11 @@ pub(crate) fn check_budgets<'a>(
             Payload::Membership(membership) => voters = membership,
             Payload::Command(command) => match encoding::decode_control(&command.0) {
                 Some(Control::RaiseVersion(raised)) => version = version.max(raised),
-                Some(Control::RecordBudgets(records)) if version >= ClusterVersion::V7 => {
+                Some(Control::RecordBudgets(records)) if version >= since::ENTRY_BUDGETS => {
                     let records = records.servers().filter_map(|server| records.get(server));
                     bytes = records.map(|it| it.budget.memory_bytes).fold(u64::MAX, u64::min);
                 }
-                None if version >= ClusterVersion::V7 => voters.servers().try_for_each(|it| {
+                None if version >= since::ENTRY_BUDGETS => voters.servers().try_for_each(|it| {
                     let size_bytes = size_bytes(seed, it);
                     ensure(bytes <= size_bytes, "Every voter can afford every entry", || {
                         format!("{} may take {bytes} bytes, but {it} has {size_bytes}", entry.id)

@@ -14,7 +14,7 @@ use byteview::ByteView;
 use super::{SafetyChecker, version_of_proposal};
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{ClusterVersion, Control, since};
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, Command, Proposal, encoding};
@@ -89,7 +89,7 @@ impl Model {
             self.version = self.version.max(version);
         }
         let needs_users = encoding::is_user_change(command) || encoding::revision(command) > 0;
-        let is_allowed = !needs_users || self.version >= ClusterVersion::V6;
+        let is_allowed = !needs_users || self.version >= since::USERS;
         ensure(is_allowed, "No entry precedes its cluster version", || {
             format!("entry {index} involves users, at cluster version {}", self.version)
         })?;

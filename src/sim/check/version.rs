@@ -5,14 +5,14 @@
 
 use byteview::ByteView;
 
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Statement, encoding};
 
 /// The lowest version whose binary can decode this command, not counting its user.
 pub(crate) fn version_of_proposal(command: &ByteView) -> ClusterVersion {
     let Some(proposal) = encoding::decode_untagged(command) else { return ClusterVersion::V1 };
-    if is_plain(&proposal) { ClusterVersion::V1 } else { ClusterVersion::V6 }
+    if is_plain(&proposal) { ClusterVersion::V1 } else { since::PROPOSALS }
 }
 
 /// Whether a proposal has only commands and queries, and only in database 0.

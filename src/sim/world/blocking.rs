@@ -4,7 +4,7 @@
 //! [`Waiters`](crate::server::blocking::Waiters) are driven as in a real node.
 
 use super::{World, describe};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::commands::BlockingCall;
 use crate::kv::request::Annotations;
 use crate::server::blocking::{Order, WaiterRequest};
@@ -49,7 +49,7 @@ fn client_of(number: usize) -> ClientId {
 impl World {
     /// Call at each tick of `host`, so that servers which are cut off get waiters too.
     pub(super) fn run_consumers(&mut self, host: HostId, now_ms: u64) -> CheckResult {
-        if self.server(host).cluster().version() < ClusterVersion::V6 {
+        if self.server(host).cluster().version() < since::CALLS {
             return Ok(());
         }
         let process = self.process(host);

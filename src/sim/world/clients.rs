@@ -2,7 +2,7 @@
 
 use super::queue::Event;
 use super::{World, describe};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::server::gateway::request::Request;
 use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{
@@ -81,7 +81,7 @@ impl World {
         for (id, host) in self.hosts.iter().enumerate().filter(|(id, _)| avoided & (1 << id) == 0) {
             servers[id] = host.process.as_ref().map(|process| (host.incarnation, process.ticks));
         }
-        self.clients.typed_hosts = self.hosts_at(ClusterVersion::V6);
+        self.clients.typed_hosts = self.hosts_at(since::CALLS);
         let action = self.clients.act(
             client,
             (self.now, self.stats.steps),

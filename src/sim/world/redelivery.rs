@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::World;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
 use crate::kv::store::{HeldPops, Host, PopId};
@@ -70,7 +70,7 @@ impl World {
         client: ClientId,
         attempt: &Statement,
     ) -> Option<PopHold> {
-        let has_version = self.server(host).cluster().version() >= ClusterVersion::V7;
+        let has_version = self.server(host).cluster().version() >= since::REDELIVERY;
         if self.deliveries.is_none() || !has_version || !attempt.pops() {
             return None;
         }

@@ -13,7 +13,7 @@
 use super::World;
 use super::host::Process;
 use super::queue::Event;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{ClusterVersion, Control, since};
 use crate::kv::request::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, Index, Payload};
@@ -220,11 +220,11 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     let Payload::Command(command) = &entry.payload else { return ClusterVersion::V1 };
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
-        Some(Control::RecordBudgets(_)) => ClusterVersion::V7,
+        Some(Control::RecordBudgets(_)) => since::ENTRY_BUDGETS,
         Some(Control::Roster(changes)) => {
-            changes.iter().map(|it| it.version_needed()).fold(ClusterVersion::V6, Ord::max)
+            changes.iter().map(|it| it.version_needed()).fold(since::ROSTER, Ord::max)
         }
-        Some(_) => ClusterVersion::V6,
+        Some(_) => since::CONTROL_ENTRIES,
         None => version_of_proposal(&command.0).max(encoding::version_needed(&command.0)),
     }
 }

@@ -4,7 +4,7 @@
 
 use super::World;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{
@@ -55,11 +55,11 @@ impl World {
     fn watch_lock_from(&mut self, reader: HostId) -> CheckResult {
         let Some((leader, _)) = self.view().leader_with_quorum() else { return Ok(()) };
         // A leader sends its log time with a read index only from version 6 on.
-        if self.server(leader).cluster().version() < ClusterVersion::V6 {
+        if self.server(leader).cluster().version() < since::TIME_OF_DAY {
             return Ok(());
         }
         self.trace(|| format!("TRIAL: {} reads a lock", id_of(reader)));
-        let has_version = self.hosts_at(ClusterVersion::V6) & (1 << reader) != 0;
+        let has_version = self.hosts_at(since::CALLS) & (1 << reader) != 0;
         let has_types = has_version && self.clients.typed.emphasis != Emphasis::Strings;
         let (term, lock) = (self.view().highest_term(), Lock::new(has_types));
         let pause = if reader == leader { 0 } else { 60_000 };

@@ -2,7 +2,7 @@
 
 use super::words::{self, at_least_zero, entries_reply, id_reply};
 use crate::config::limits::STREAM_BLOCK_ENTRIES_MAX;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::collections::{Keep, Stream, StreamCounters, StreamId};
 use crate::kv::commands::support::{
     Arguments, Class, Executed, Failure, Reader, Step, Writer, integer, is,
@@ -236,7 +236,7 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     }
     let stream = writer.get::<Stream>(key)?.ok_or(Failure::Error(Reply::no_such_key()))?;
     let entries_added = entries_added.unwrap_or(stream.counters().entries_added);
-    if last_id < stream.counters().max_deleted_id && writer.entry.version >= ClusterVersion::V7 {
+    if last_id < stream.counters().max_deleted_id && writer.entry.version >= since::STRICT_SET_ID {
         return Err(Failure::new(
             "The ID specified in XSETID is smaller than current max_deleted_entry_id",
         ));

@@ -2,7 +2,7 @@
 
 use super::words::{self, SEEK_WORK};
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::{Consumer, Cursor, Group, Stream, StreamId};
 use crate::kv::commands::support::{
     Arguments, Class, Executed, Failure, Step, Writer, flag, integer,
@@ -147,7 +147,7 @@ fn delete_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]
 /// Notes that a consumer was seen, and creates it if it is new. Cluster version 6 has only one time
 /// for a consumer, so there it counts as active too.
 pub(super) fn see(group: &mut Group, name: &[u8], now_ms: u64, version: ClusterVersion) {
-    let active_ms = match version >= ClusterVersion::V7 {
+    let active_ms = match version >= since::CONSUMER_ACTIVITY {
         true => group.consumer(name).and_then(|consumer| consumer.active_ms),
         false => Some(now_ms),
     };

@@ -4,7 +4,7 @@ use super::lag::lag;
 use super::words::{self, charged_list, entries_reply, entry_reply};
 use super::words::{id_reply, map_reply, number_reply};
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::{Consumer, Group, Stream, StreamEntry, StreamId};
 use crate::kv::commands::support::{Arguments, Budget, Executed, Failure, Reader, integer, is};
 use crate::kv::reply::Reply;
@@ -113,7 +113,7 @@ fn consumer(reader: Reader<'_>, consumer: &Consumer) -> Executed {
     let since = |ms| number_reply(reader.unix_ms().saturating_sub(ms));
     let pending = ("pending", integer(consumer.pending_len()));
     let mut pairs = vec![name_pair(&consumer.name), pending, ("idle", since(consumer.seen_ms))];
-    if reader.version >= ClusterVersion::V7 {
+    if reader.version >= since::CONSUMER_ACTIVITY {
         pairs.push(("inactive", consumer.active_ms.map_or(NEVER, since)));
     }
     map_reply(reader.budget, pairs)
@@ -149,7 +149,7 @@ impl Full<'_> {
     fn consumer(&self, group: &Group, consumer: &Consumer) -> Executed {
         let mut pairs =
             vec![name_pair(&consumer.name), ("seen-time", number_reply(consumer.seen_ms))];
-        if self.version >= ClusterVersion::V7 {
+        if self.version >= since::CONSUMER_ACTIVITY {
             pairs.push(("active-time", consumer.active_ms.map_or(NEVER, number_reply)));
         }
         pairs.extend([

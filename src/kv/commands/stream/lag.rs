@@ -3,7 +3,7 @@
 //! A stream does not number its entries. As in Redis, both figures follow from its counters in
 //! constant time, and are unknown where a deleted entry makes the counters ambiguous.
 
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::{Cursor, Stream, StreamId};
 
 /// The cursor of a group after it has read the next entry, which has this id.
@@ -14,7 +14,7 @@ pub(super) fn advance(
     version: ClusterVersion,
 ) -> Cursor {
     // Version 6 overlooks the entries that were removed between the cursor and this one.
-    let is_countable = match version >= ClusterVersion::V7 {
+    let is_countable = match version >= since::EXACT_LAG {
         true => cursor.last_id >= stream.first_id() && !has_gap_from(stream, cursor.last_id),
         false => !has_gap_from(stream, last_id),
     };
@@ -30,7 +30,7 @@ pub(super) fn lag(stream: &Stream, cursor: Cursor, version: ClusterVersion) -> O
     // A trim may have overtaken the group, which can then read only what is left.
     let is_all_unread = stream.len() == 0
         || cursor.last_id < stream.first_id() && !has_gap_from(stream, cursor.last_id);
-    if is_all_unread && version >= ClusterVersion::V7 {
+    if is_all_unread && version >= since::EXACT_LAG {
         return i64::try_from(stream.len()).ok();
     }
     let added = stream.counters().entries_added;

@@ -7,7 +7,7 @@ use super::groups::{modify, replace, see};
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, charged_list, find_group};
 use super::words::{entry_reply, id_reply, number_reply};
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::collections::{Delivery, Group, Stream, StreamEntry, StreamId};
 use crate::kv::commands::support::{
     Arguments, Budget, Executed, Failure, Reader, Step, Writer, integer,
@@ -167,7 +167,7 @@ impl<'a> Claim<'a> {
         mut group: Group,
         is_changed: bool,
     ) -> Result<(), Failure> {
-        if writer.entry.version >= ClusterVersion::V7 {
+        if writer.entry.version >= since::CONSUMER_ACTIVITY {
             writer.budget.create(self.consumer.len())?;
             writer.budget.charge(Step::VisitGroup, 1)?;
             see(&mut group, self.consumer, self.now_ms, writer.entry.version);

@@ -10,7 +10,7 @@ use super::words::{self, SEEK_WORK, at_least_zero, charged_id, entries_reply, en
 use super::{groups, lag};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::{Delivery, Group, Stream, StreamId};
 use crate::kv::commands::Demand;
 use crate::kv::commands::support::{
@@ -96,7 +96,7 @@ impl StreamRead {
     ) -> Result<StreamRead, Failure> {
         if (words.len() - start) % 2 == 1 {
             let (command, ids) = match self.is_group {
-                _ if version < ClusterVersion::V7 => ("XREAD", "an ID or '$'"),
+                _ if version < since::READ_LAST_ENTRY => ("XREAD", "an ID or '$'"),
                 true => ("'xreadgroup'", "an ID or '>'"),
                 false => ("'xread'", "an ID, '+', or '$'"),
             };
@@ -150,7 +150,7 @@ pub(super) fn read(reader: Reader<'_>, arguments: Arguments<'_>) -> Executed {
     let mut unread = Vec::new();
     for (key, word) in read.streams(arguments.rest()) {
         let stream = reader.get::<Stream>(key)?;
-        let id = match **word == *LAST_ENTRY && reader.version >= ClusterVersion::V7 {
+        let id = match **word == *LAST_ENTRY && reader.version >= since::READ_LAST_ENTRY {
             true => stream.and_then(|it| it.top_id().previous()).unwrap_or(StreamId::MIN),
             false => id_of_read(word)?,
         };
@@ -189,7 +189,7 @@ fn id_of_group_read(word: &[u8], version: ClusterVersion) -> Result<Option<Strea
     };
     match word {
         b"$" => Err(meaningless('$')),
-        LAST_ENTRY if version >= ClusterVersion::V7 => Err(meaningless('+')),
+        LAST_ENTRY if version >= since::READ_LAST_ENTRY => Err(meaningless('+')),
         b">" => Ok(None),
         _ => words::id(word).map(|id| Some(id).filter(|id| *id != StreamId::MAX)),
     }
@@ -224,7 +224,7 @@ pub(super) fn read_group(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) 
         let cursor = copies.get(key).map_or(group, |(copy, _)| copy).cursor;
         let is_listed = history.is_some() || stream.top_id() > cursor.last_id;
         // From cluster version 7 on, the consumer is created or seen even if nothing is new.
-        if !is_listed && version < ClusterVersion::V7 {
+        if !is_listed && version < since::CONSUMER_ACTIVITY {
             continue;
         }
         let (group, has_delivered) = copies.entry(key).or_insert_with(|| (group.clone(), false));

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::Spec;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Action;
 
@@ -31,7 +31,7 @@ pub(crate) struct Arguments<'a> {
 impl ParseLimits {
     /// Whether every server can execute calls.
     pub(crate) fn has_calls(self) -> bool {
-        self.cluster_version >= ClusterVersion::V6
+        self.cluster_version >= since::CALLS
     }
 
     pub(crate) fn check_key(self, key: &[u8]) -> Result<(), InvalidRequest> {

@@ -3,7 +3,7 @@
 use super::{Arguments, Executed, Failure, Reader, Step};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::collections::Member;
 use crate::kv::glob::Pattern;
 use crate::kv::reply::Reply;
@@ -37,7 +37,7 @@ pub(in crate::kv::commands) fn page<'a, T>(
         } else if arguments.keyword("COUNT") {
             let positive = usize::try_from(arguments.integer()?).ok().filter(|count| *count > 0);
             count = positive.ok_or_else(Failure::syntax)?;
-        } else if version >= ClusterVersion::V7 && arguments.keyword("NOVALUES") {
+        } else if version >= since::SCAN_NOVALUES && arguments.keyword("NOVALUES") {
             if !arguments.spec.is_in(AclCategory::Hash) {
                 return Err(Failure::new("NOVALUES option can only be used in HSCAN"));
             }

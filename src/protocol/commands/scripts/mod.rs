@@ -10,7 +10,7 @@ use super::{Context, Invocation, Parsed, Server, help};
 use crate::config::limits::SCRIPT_TEXT_BYTES_MAX;
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::commands::{Arguments, Row, commands, is};
 use crate::kv::request::{Action, ScriptAction, ScriptCall, digest_from_hex};
 use crate::protocol::types::InvalidRequest;
@@ -69,7 +69,7 @@ const EVAL_HELP: &[&str] = &[
 /// EVAL|EVALSHA|EVAL_RO|EVALSHA_RO script numkeys [key …] [argument …]
 fn eval(context: &Context<'_>, mut arguments: Arguments<'_>, is_by_digest: bool) -> Parsed {
     let is_read_only = !arguments.spec.writes;
-    if context.cluster_version < ClusterVersion::V6 && !is_read_only {
+    if context.cluster_version < since::SCRIPTS && !is_read_only {
         return if is_by_digest {
             known::eval_sha(context, arguments)
         } else {
@@ -98,7 +98,7 @@ fn eval(context: &Context<'_>, mut arguments: Arguments<'_>, is_by_digest: bool)
 /// SCRIPT LOAD script | EXISTS digest… | FLUSH [ASYNC|SYNC] | KILL | HELP
 fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let name = arguments.subcommand()?;
-    if context.cluster_version < ClusterVersion::V6 {
+    if context.cluster_version < since::SCRIPTS {
         match (name, arguments.rest()) {
             ("LOAD", [text, ..]) => return known::load(text),
             ("EXISTS", names) => return Ok(known::exists(names, context.scripts)),

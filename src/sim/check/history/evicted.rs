@@ -7,7 +7,7 @@
 use super::HistoryChecker;
 use crate::config::limits::ONCE_IDLE_MS_MAX;
 use crate::kv::StateMachine;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::reply::{Error, InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Proposal, RequestId, encoding};
 use crate::kv::snapshot::{self, Restore};
@@ -22,7 +22,7 @@ impl HistoryChecker<'_> {
             return Ok(());
         }
         let mut machine = self.state_a_day_later();
-        if machine.cluster().version() < ClusterVersion::V6 {
+        if machine.cluster().version() < since::EVICTED_CLIENTS {
             return Ok(());
         }
         for (serial, write) in (1..).zip(executed) {

@@ -1,0 +1,111 @@
+//! The rules that depend on the cluster version, each with the version since which it holds.
+//!
+//! Code tests a rule by its name, as in `entry.version >= since::DATABASES`, and never names a
+//! version. `tests/tidy` checks that. A command's own version is in its row of the command table.
+//!
+//! The version of a released rule never changes, because old entries must keep their results.
+
+use super::ClusterVersion;
+
+// Version 6: the log and the cluster.
+
+/// The leader may append [`Control`](super::Control) entries.
+pub(crate) const CONTROL_ENTRIES: ClusterVersion = ClusterVersion::V6;
+/// An entry may hold any [`Proposal`](crate::kv::request::Proposal), and a transaction has a
+/// budget.
+pub(crate) const PROPOSALS: ClusterVersion = ClusterVersion::V6;
+/// An entry may exceed `V1_ENTRY_BYTES_MAX`, and travels in fragments if it exceeds a frame.
+pub(crate) const LARGE_ENTRIES: ClusterVersion = ClusterVersion::V6;
+/// The log holds users, and each write names the revision of its user.
+pub(crate) const USERS: ClusterVersion = ClusterVersion::V6;
+/// The roster records the server in each place.
+pub(crate) const ROSTER: ClusterVersion = ClusterVersion::V6;
+/// Each server id is bound to one data directory.
+pub(crate) const DIRECTORY_IDS: ClusterVersion = ClusterVersion::V6;
+/// The time of day is a replicated clock of its own, and reads wait for overdue keys.
+pub(crate) const TIME_OF_DAY: ClusterVersion = ClusterVersion::V6;
+/// A leader may take a lease for reads.
+pub(crate) const LEASES: ClusterVersion = ClusterVersion::V6;
+/// A peer answers the notices that measure a round trip.
+pub(crate) const PINGS: ClusterVersion = ClusterVersion::V6;
+
+// Version 6: commands.
+
+/// The log holds [calls](crate::kv::request::Call): collections, streams and blocking pops.
+pub(crate) const CALLS: ClusterVersion = ClusterVersion::V6;
+/// There are databases other than 0.
+pub(crate) const DATABASES: ClusterVersion = ClusterVersion::V6;
+/// Scripts run in Lua. Before, only a few known scripts were translated to commands.
+pub(crate) const SCRIPTS: ClusterVersion = ClusterVersion::V6;
+/// Subscriptions and published messages go through the log.
+pub(crate) const CHANNELS: ClusterVersion = ClusterVersion::V6;
+/// Keyspace notifications can be turned on.
+pub(crate) const NOTIFICATIONS: ClusterVersion = ClusterVersion::V6;
+/// A flush takes any number of keys, and leaves no tombstones if there are many.
+pub(crate) const LARGE_FLUSHES: ClusterVersion = ClusterVersion::V6;
+/// Only their budget limits SCAN and KEYS.
+pub(crate) const LARGE_LISTINGS: ClusterVersion = ClusterVersion::V6;
+/// An entry lists only a limited size of changed keys for feeds.
+pub(crate) const LISTED_BYTES_LIMIT: ClusterVersion = ClusterVersion::V6;
+/// The total size of the tombstones is limited, and not only their number.
+pub(crate) const TOMBSTONE_BYTES_LIMIT: ClusterVersion = ClusterVersion::V6;
+/// ONCE remembers the last sequence number of an evicted client.
+pub(crate) const EVICTED_CLIENTS: ClusterVersion = ClusterVersion::V6;
+/// Large replies do not count toward the usual limit of the table of ONCE.
+pub(crate) const LARGE_ONCE_REPLIES: ClusterVersion = ClusterVersion::V6;
+
+// Version 7: the log and the cluster.
+
+/// The log sets the time and the memory that an entry may take, and all limits follow from them.
+pub(crate) const ENTRY_BUDGETS: ClusterVersion = ClusterVersion::V7;
+/// An entry may have [annotations](crate::kv::request::Annotations).
+pub(crate) const ANNOTATIONS: ClusterVersion = ClusterVersion::V7;
+/// A pop may be held until its client has the reply.
+pub(crate) const REDELIVERY: ClusterVersion = ClusterVersion::V7;
+/// A write that drains a full store may use a reserve.
+pub(crate) const STORE_RESERVE: ClusterVersion = ClusterVersion::V7;
+/// The nominal size also counts the overhead of streams, scripts and subscriptions.
+pub(crate) const FULL_NOMINAL_SIZE: ClusterVersion = ClusterVersion::V7;
+/// An edit of a long string copies and hashes only the pages that it touches.
+pub(crate) const PATCHED_STRINGS: ClusterVersion = ClusterVersion::V7;
+/// A restored cluster continues the indexes that its clients have seen.
+pub(crate) const INDEX_OFFSET: ClusterVersion = ClusterVersion::V7;
+/// The roster has read replicas.
+pub(crate) const READ_REPLICAS: ClusterVersion = ClusterVersion::V7;
+/// The roster records that a server was removed, and whether it is being replaced.
+pub(crate) const VACATED_PLACES: ClusterVersion = ClusterVersion::V7;
+/// A snapshot comes with the first entry of the leader's term, to detect a rollback.
+pub(crate) const TERM_START: ClusterVersion = ClusterVersion::V7;
+/// A peer accepts the notice of a Sentinel address.
+pub(crate) const SENTINEL_ADDRESSES: ClusterVersion = ClusterVersion::V7;
+/// A peer answers CLIENT LIST and CLIENT KILL for its own clients.
+pub(crate) const REMOTE_CLIENTS: ClusterVersion = ClusterVersion::V7;
+
+// Version 7: commands.
+
+/// Any unused script may be evicted, also one from SCRIPT LOAD.
+pub(crate) const SCRIPT_EVICTION: ClusterVersion = ClusterVersion::V7;
+/// Lua converts numbers without the C library.
+pub(crate) const PORTABLE_NUMBERS: ClusterVersion = ClusterVersion::V7;
+/// A script may call INFO and WAIT.
+pub(crate) const SCRIPT_INFO_AND_WAIT: ClusterVersion = ClusterVersion::V7;
+/// A script may read a stream with BLOCK, which does not wait.
+pub(crate) const SCRIPT_STREAM_BLOCK: ClusterVersion = ClusterVersion::V7;
+/// A script that lacks a right gets the error of Redis 7.2.
+pub(crate) const SCRIPT_DENIALS: ClusterVersion = ClusterVersion::V7;
+/// BITCOUNT and BITPOS check their arguments even if the key is absent.
+pub(crate) const STRICT_BIT_ARGUMENTS: ClusterVersion = ClusterVersion::V7;
+/// LREM refuses a count that cannot be negated.
+pub(crate) const STRICT_REMOVAL_COUNT: ClusterVersion = ClusterVersion::V7;
+/// OBJECT has the subcommand IDLETIME.
+pub(crate) const OBJECT_IDLETIME: ClusterVersion = ClusterVersion::V7;
+/// HSCAN has the option NOVALUES.
+pub(crate) const SCAN_NOVALUES: ClusterVersion = ClusterVersion::V7;
+/// XREAD accepts the id `+`, and the errors of XREAD and XREADGROUP mention it.
+pub(crate) const READ_LAST_ENTRY: ClusterVersion = ClusterVersion::V7;
+/// The lag of a consumer group accounts for the entries that were removed.
+pub(crate) const EXACT_LAG: ClusterVersion = ClusterVersion::V7;
+/// A consumer is seen by every attempt to read or claim, and active only if it gets an entry.
+pub(crate) const CONSUMER_ACTIVITY: ClusterVersion = ClusterVersion::V7;
+/// XSETID refuses an id below that of a deleted entry.
+pub(crate) const STRICT_SET_ID: ClusterVersion = ClusterVersion::V7;
