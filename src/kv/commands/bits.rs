@@ -10,8 +10,8 @@ use std::slice;
 use byteview::ByteView;
 
 use super::support::{
-    self, Arguments, BLOCK_BYTES, Class, Executed, Failure, Reader, Row, Writer, commands, flag,
-    integer, is,
+    self, Arguments, BLOCK_BYTES, Class, CommandRow, Executed, Failure, Reader, Writer, commands,
+    flag, integer, is,
 };
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
@@ -21,7 +21,7 @@ use crate::kv::store::StoredString;
 /// Maximum offset of a bit in a string, as in Redis. A write is also bound by the value limit.
 const BIT_OFFSET_MAX: u64 = (1 << 32) - 1;
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Bitmap;
     "SETBIT" "key offset bit", exactly(3), Grow(set),
         [Write Bitmap Slow] [At(0): ReadAndWrite] + WritesAtOffset,

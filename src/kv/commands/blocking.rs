@@ -14,13 +14,13 @@ pub(crate) use self::wait::BlockingCall;
 use super::list::{self, End};
 use super::sorted_set;
 use super::support::float::parse_double;
-use super::support::{Arguments, Executed, Failure, Positions, Row, Writer, commands};
+use super::support::{Arguments, CommandRow, Executed, Failure, Positions, Writer, commands};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{List, SortedSet};
 use crate::kv::reply::Reply;
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in List;
     "BLPOP" "key [key ...] timeout", at_least(2), Shrink(|w, a| pop_element(w, a, End::Left)),
         [Write List Slow Blocking] [AllButLast(0): ReadAndWrite] Element + Pops,

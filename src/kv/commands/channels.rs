@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use self::subscriptions::{SubscriptionEdit, SubscriptionUpdate};
 use super::support::{
-    Arguments, Budget, Executed, Failure, Row, Step, Writer, commands, integer, is,
+    Arguments, Budget, CommandRow, Executed, Failure, Step, Writer, commands, integer, is,
 };
 use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
@@ -17,7 +17,7 @@ use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Databases, Effect, SubscriptionKind};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Data;
     "PUBLISH" "channel message", exactly(2), Shrink(publish),
         [PubSub Fast] [Channel],

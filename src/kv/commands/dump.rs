@@ -9,7 +9,8 @@ mod build;
 
 use super::expiry::Lifetime;
 use super::support::{
-    Arguments, BLOCK_BYTES, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands,
+    Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
+    commands,
 };
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::collections::{Collection, Stream, StreamId};
@@ -19,7 +20,7 @@ use crate::kv::request::Deadline;
 use crate::kv::store::Value;
 use build::Built;
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V7 in Data;
     "DUMP" "key", exactly(1), Read(dump),
         [Keyspace Read Slow] [At(0): Read],

@@ -7,7 +7,9 @@
 //!
 //! Seconds become milliseconds when a command is parsed, but a relative time stays relative.
 
-use super::support::{Arguments, Class, ParseLimits, Parsed, Row, commands, excerpt, is};
+use super::support::{
+    Arguments, Class, CommandRow, ParseLimits, ParsedAction, commands, excerpt, is,
+};
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{
@@ -15,7 +17,7 @@ use crate::kv::request::{
 };
 use crate::kv::store::{EntryContext, Store, StoredDeadline};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V1 in Expiry;
     "TTL" "key", exactly(1), ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::Seconds)),
         [Keyspace Read Fast] [At(0): Read],
@@ -87,7 +89,7 @@ fn parse_expire(
     mut arguments: Arguments<'_>,
     unit_ms: i64,
     is_absolute: bool,
-) -> Parsed {
+) -> ParsedAction {
     let (key, number) = (arguments.key(limits)?, arguments.integer()?);
     let command = arguments.command();
     let condition = expire_condition(arguments)?;
@@ -231,7 +233,7 @@ fn parse_time_to_live(
     limits: ParseLimits,
     mut arguments: Arguments<'_>,
     format: DeadlineFormat,
-) -> Parsed {
+) -> ParsedAction {
     Ok(Action::Query(Query::TimeToLive { key: arguments.key(limits)?, format }))
 }
 

@@ -3,13 +3,13 @@
 use super::support::float::Extended;
 use super::support::random::Sample;
 use super::support::{
-    Arguments, Executed, Failure, Reader, Row, Writer, commands, flag, integer, scan,
+    Arguments, CommandRow, Executed, Failure, Reader, Writer, commands, flag, integer, scan,
 };
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::collections::Hash;
 use crate::kv::reply::{Reply, in_pairs};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Hash;
     "HSET" "key field value [field value ...]", at_least(3), Grow(set),
         [Write Hash Fast] [At(0): Write] Arguments,

@@ -13,15 +13,15 @@ mod format;
 mod registers;
 
 use super::support::{
-    Arguments, BLOCK_BYTES, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands,
-    flag,
+    Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
+    commands, flag,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use format::{DENSE_BYTES, Encoded};
 use registers::{Observation, REGISTERS, Registers};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V7 in HyperLogLog;
     "PFADD" "key [element ...]", at_least(1), Grow(add),
         [Write HyperLogLog Fast] [At(0): Write],

@@ -1,8 +1,8 @@
 //! The commands that treat a key as a whole, whatever its type, and those on databases.
 
 use super::support::{
-    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Reader, Row, Step, Writer, commands,
-    excerpt, flag, form, integer, is,
+    Arguments, Class, CommandRow, Executed, Failure, ParseLimits, ParsedAction, Reader, Step,
+    Writer, commands, excerpt, flag, form, integer, is,
 };
 use crate::config::limits::{FLUSHED_KEYS_MAX, LISTED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
 use crate::kv::bytes::{Bytes, parse_integer};
@@ -18,7 +18,7 @@ use crate::kv::store::{
 /// The memory of the event for a flushed key, besides its name. Part of the log format.
 const LISTED_KEY_BYTES: usize = 320;
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V1 in Data;
     "DEL" "key [key ...]", at_least(1), ParseWrite(parse_delete),
         [Keyspace Write Slow] [From(0): Write],
@@ -120,12 +120,12 @@ const FLUSH_HELP: &[&str] = &[
 const EMBEDDED_BYTES_MAX: usize = 44;
 
 /// EXISTS, TOUCH: key…
-fn parse_exists(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_exists(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     Ok(Action::Query(Query::Exists { keys: arguments.keys(limits)? }))
 }
 
 /// DEL, UNLINK: key…
-fn parse_delete(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_delete(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     Ok(Action::Command(Command::Delete { keys: arguments.keys(limits)? }))
 }
 
@@ -171,13 +171,17 @@ impl From<Found<'_>> for Detached {
 }
 
 /// RENAME, RENAMENX: key newkey
-fn parse_rename(limits: ParseLimits, mut arguments: Arguments<'_>, if_absent: bool) -> Parsed {
+fn parse_rename(
+    limits: ParseLimits,
+    mut arguments: Arguments<'_>,
+    if_absent: bool,
+) -> ParsedAction {
     let (key, new_key) = (arguments.key(limits)?, arguments.key(limits)?);
     Ok(Action::Command(Command::Rename { key, new_key, if_absent }))
 }
 
 /// COPY key newkey [DB database] [REPLACE]
-fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, new_key) = (arguments.key(limits)?, arguments.key(limits)?);
     let (mut database, mut replace) = (None, false);
     while let Some(option) = arguments.optional() {
@@ -330,7 +334,7 @@ fn move_key(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execut
 }
 
 /// FLUSHALL, FLUSHDB: [ASYNC|SYNC]
-fn parse_flush(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_flush(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     match arguments.optional() {
         Some(word) if !is(word, "ASYNC") && !is(word, "SYNC") => {
             Err(arguments.unexpected("ASYNC or SYNC", word))
@@ -433,7 +437,7 @@ fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
 }
 
 /// OBJECT ENCODING|VERSION|REFCOUNT|IDLETIME|FREQ key. The protocol answers OBJECT HELP.
-fn parse_object(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_object(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let word = arguments.word()?;
     let subcommand = arguments.spec.subcommand(word).filter(|it| it.keys.is_some());
     let unknown = || InvalidRequest::Other(format!("unknown subcommand '{}'", excerpt(word)));

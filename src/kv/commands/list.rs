@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use super::support::{
-    Arguments, BLOCK_BYTES, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands,
-    index_range, integer,
+    Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
+    commands, index_range, integer,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::since;
@@ -12,7 +12,7 @@ use crate::kv::collections::List;
 use crate::kv::reply::Reply;
 use crate::kv::store::PopOrigin;
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in List;
     "LPUSH" "key element [element ...]", at_least(2), Grow(|w, a| push(w, a, End::Left)),
         [Write List Fast] [At(0): Write] Arguments,

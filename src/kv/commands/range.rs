@@ -3,7 +3,9 @@
 //! A client must be able to tell a complete reply from one that a limit has cut short. So a reply
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
-use super::support::{Arguments, Executed, Failure, ParseLimits, Parsed, Row, commands, is};
+use super::support::{
+    Arguments, CommandRow, Executed, Failure, ParseLimits, ParsedAction, commands, is,
+};
 use crate::config::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::read_context::QueryContext;
@@ -12,7 +14,7 @@ use crate::kv::request::range::{cursor_after, cursor_start};
 use crate::kv::request::{Action, Query, RangeLimit};
 use crate::kv::store::{Store, StoredString, Value};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V1 in Scan;
     "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", at_least(1), ParseRead(parse_prefix),
         [Keyspace Read Slow] [Range],
@@ -34,7 +36,7 @@ const RANGE_HELP: &[&str] = &[
 ];
 
 /// RANGE from [to] [LIMIT n] [CURSOR cursor]
-fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let from = bound(limits, &mut arguments)?;
     // Options come in pairs, so the count tells `to` from an option even if a key is named LIMIT.
     let has_end = !arguments.len().is_multiple_of(2);
@@ -43,13 +45,13 @@ fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// PREFIX prefix [LIMIT n] [CURSOR cursor]
-fn parse_prefix(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_prefix(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let from = arguments.key(limits)?;
     let to = after_prefix(&from);
     with_options(arguments, from, to)
 }
 
-fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) -> Parsed {
+fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) -> ParsedAction {
     let command = arguments.command();
     let (mut pairs, mut start) = (None, None);
     while let Some(option) = arguments.optional() {

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use super::channels::subscriptions::{parse_host, unsigned};
 use super::list::End;
 use super::support::{
-    Arguments, Budget, Executed, Failure, Random, Row, Writer, commands, integer,
+    Arguments, Budget, CommandRow, Executed, Failure, Random, Writer, commands, integer,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{List, SortedSet};
@@ -17,7 +17,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call, Proposal, Statement};
 use crate::kv::store::{Databases, EntryContext, HeldPop, PopId, PopOrigin};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     // It is never refused: the store has counted the elements while they were held.
     since V7 in Log;
     "SETTLEPOPS" "CONFIRM|RETURN server incarnation number [server incarnation number ...]",

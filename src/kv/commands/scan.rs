@@ -4,7 +4,8 @@
 //! SCAN's cursors.
 
 use super::support::{
-    self, Arguments, Executed, Failure, ParseLimits, Parsed, Reader, Row, Step, commands, form, is,
+    self, Arguments, CommandRow, Executed, Failure, ParseLimits, ParsedAction, Reader, Step,
+    commands, form, is,
 };
 use crate::config::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
@@ -15,7 +16,7 @@ use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, KeySubset, Query};
 use crate::kv::store::Store;
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V1 in Scan;
     "SCAN" "cursor [MATCH glob] [COUNT n] [TYPE type]", at_least(1), ParseRead(parse_scan),
         [Keyspace Read Slow] [Filtered] + MatchesGlob,
@@ -42,7 +43,7 @@ pub(super) const COMMANDS: &[Row] = commands! {
 const SCAN_COUNT: usize = 10;
 
 /// SCAN cursor [MATCH glob] [COUNT n] [TYPE type]
-fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let cursor = cursor(arguments.word()?)?;
     let (mut pattern, mut count, mut type_name) = (None, SCAN_COUNT, None);
     while let Some(option) = arguments.optional() {
@@ -84,7 +85,7 @@ fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// KEYS glob
-fn parse_keys(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_keys(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     Ok(Action::Query(Query::Keys {
         pattern: arguments.at_most(limits.key_bytes, "the pattern", "key_bytes")?,
     }))

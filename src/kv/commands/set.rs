@@ -2,14 +2,14 @@
 
 use super::support::random::Sample;
 use super::support::{
-    Arguments, BLOCK_BYTES, Budget, Executed, Failure, Reader, Row, Step, Writer, commands, flag,
-    integer, scan, stored_bytes,
+    Arguments, BLOCK_BYTES, Budget, CommandRow, Executed, Failure, Reader, Step, Writer, commands,
+    flag, integer, scan, stored_bytes,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Member, Set};
 use crate::kv::reply::Reply;
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Set;
     "SADD" "key member [member ...]", at_least(2), Grow(add),
         [Write Set Fast] [At(0): Write] Arguments,

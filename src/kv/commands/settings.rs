@@ -1,13 +1,13 @@
 //! The settings that are part of the replicated state.
 
-use super::support::{Arguments, Executed, Failure, Row, Writer, commands};
+use super::support::{Arguments, CommandRow, Executed, Failure, Writer, commands};
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call, Proposal, Statement};
 use crate::kv::store::Notifications;
 
 /// A server proposes this for its client's CONFIG SET, after it has checked the user's rights.
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Log;
     "CONFIG" "SET NOTIFY-KEYSPACE-EVENTS KEA|Ex", exactly(3), Shrink(set),
         [Admin Slow Dangerous] [],

@@ -8,8 +8,8 @@ use std::ops::Range;
 
 use super::support::float::parse_double;
 use super::support::{
-    Arguments, BLOCK_BYTES, Executed, Failure, Flag, Reader, Row, Step, Writer, commands, integer,
-    is, stored_bytes,
+    Arguments, BLOCK_BYTES, CommandRow, Executed, Failure, Flag, Reader, Step, Writer, commands,
+    integer, is, stored_bytes,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, List, Member};
@@ -17,7 +17,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::Call;
 use crate::kv::store::{Store, Value};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Data;
     "SORT" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] \
         [STORE newkey]", at_least(1), Grow(sort),

@@ -8,8 +8,8 @@ use std::ops::Range;
 use super::support::float::{format_double, parse_double};
 use super::support::random::Sample;
 use super::support::{
-    Arguments, BLOCK_BYTES, Budget, Class, Executed, Failure, Reader, Row, Step, Writer, commands,
-    integer, is, scan,
+    Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
+    commands, integer, is, scan,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
@@ -19,7 +19,7 @@ use algebra::Operator::{Difference, Intersection, Union};
 use algebra::{Aggregate, Operator, Scored, Source};
 use interval::{By, Interval, reverse_if};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in SortedSet;
     "ZADD" "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]", at_least(3),
         Grow(|writer, arguments| add(writer, arguments, AddOptions::default())),

@@ -21,9 +21,9 @@ pub(super) mod words;
 pub(super) use lag::undelivered;
 pub(in crate::kv) use read::StreamRead;
 
-use super::support::{Row, commands};
+use super::support::{CommandRow, commands};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Stream;
     // Its trim removes no more blocks than earlier calls have paid for.
     "XADD" "key [NOMKSTREAM] [MAXLEN|MINID] [=|~] [threshold] [LIMIT n] id field value \

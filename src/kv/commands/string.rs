@@ -11,8 +11,8 @@ mod subsequence;
 use super::expiry::{Lifetime, positive_expiry};
 use super::support::float::Extended;
 use super::support::{
-    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Row, Writer, commands, flag, form,
-    integer, is,
+    Arguments, Class, CommandRow, Executed, Failure, ParseLimits, ParsedAction, Writer, commands,
+    flag, form, integer, is,
 };
 use crate::kv::arity::Arity;
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
@@ -22,7 +22,7 @@ use crate::kv::request::coalesce::COALESCED_KEYS_MAX;
 use crate::kv::request::{Action, Command, Condition, Deadline, Expiry, Query, SetReply};
 use crate::kv::store::{EntryContext, Found, Store, StoredString, Value};
 
-pub(super) const COMMANDS: &[Row] = commands! {
+pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V1 in Data;
     "GET" "key [STALE]", between(1, 2), ParseRead(parse_get),
         [Read String Fast] [At(0): Read] + AcceptsStale,
@@ -165,7 +165,7 @@ impl From<WrongType> for Failure {
 }
 
 /// GET key. The protocol removes STALE, which has no meaning in the log.
-fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let key = arguments.key(limits)?;
     match arguments.optional() {
         None => Ok(Action::Query(Query::Get { key })),
@@ -195,7 +195,7 @@ fn value_or_nothing(string: Option<StoredString<'_>>) -> Reply {
 
 /// SET key value [options]. As in Redis, options may come in any order, and conflicting ones are
 /// an error.
-fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let (mut condition, mut expiry) = (None, None);
     let mut answer = SetReply::Done;
@@ -324,14 +324,14 @@ fn refuse_digest(option: &[u8]) -> Result<(), InvalidRequest> {
 }
 
 /// SETNX key value
-fn parse_set_if_absent(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_set_if_absent(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let (condition, expiry) = (Condition::IfAbsent, Expiry::Never);
     Ok(Action::Command(Command::Set { key, value, condition, expiry, answer: SetReply::Flag }))
 }
 
 /// SETEX key seconds value, PSETEX key milliseconds value
-fn parse_set_for(limits: ParseLimits, mut arguments: Arguments<'_>, unit_ms: i64) -> Parsed {
+fn parse_set_for(limits: ParseLimits, mut arguments: Arguments<'_>, unit_ms: i64) -> ParsedAction {
     let (key, number) = (arguments.key(limits)?, arguments.integer()?);
     let expiry = positive_expiry(arguments.command(), number, unit_ms, false)?;
     let (condition, answer) = (Condition::Always, SetReply::Done);
@@ -340,7 +340,7 @@ fn parse_set_for(limits: ParseLimits, mut arguments: Arguments<'_>, unit_ms: i64
 }
 
 /// GETSET key value
-fn parse_get_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_get_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let (condition, expiry) = (Condition::Always, Expiry::Never);
     Ok(Action::Command(Command::Set { key, value, condition, expiry, answer: SetReply::Old }))
@@ -462,7 +462,11 @@ fn logged_expiry(mut arguments: Arguments<'_>) -> Result<Expiry, Failure> {
 }
 
 /// MSET, MSETNX: key value…
-fn parse_set_many(limits: ParseLimits, mut arguments: Arguments<'_>, if_absent: bool) -> Parsed {
+fn parse_set_many(
+    limits: ParseLimits,
+    mut arguments: Arguments<'_>,
+    if_absent: bool,
+) -> ParsedAction {
     let count = arguments.len();
     if !count.is_multiple_of(2) {
         return Err(InvalidRequest::Pairs { command: arguments.command(), got: count });
@@ -473,7 +477,7 @@ fn parse_set_many(limits: ParseLimits, mut arguments: Arguments<'_>, if_absent: 
 }
 
 /// MGET key…
-fn parse_get_many(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_get_many(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     Ok(Action::Query(Query::GetMany { keys: arguments.keys(limits)? }))
 }
 
@@ -524,14 +528,14 @@ impl Store {
 }
 
 /// APPEND key value
-fn parse_append(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_append(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let value_bytes_max = created_value_bytes_max(limits);
     Ok(Action::Command(Command::Append { key, value, value_bytes_max }))
 }
 
 /// SETRANGE key offset value
-fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let key = arguments.key(limits)?;
     let offset = u64::try_from(arguments.integer()?);
     let offset =
@@ -542,7 +546,7 @@ fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
 }
 
 /// GETRANGE key start end
-fn parse_get_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_get_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let key = arguments.key(limits)?;
     let (start, end) = (arguments.integer()?, arguments.integer()?);
     Ok(Action::Query(Query::GetRange { key, start, end }))
@@ -632,18 +636,22 @@ impl Store {
 }
 
 /// INCR, DECR: key
-fn parse_increment_by_one(limits: ParseLimits, mut arguments: Arguments<'_>, delta: i64) -> Parsed {
+fn parse_increment_by_one(
+    limits: ParseLimits,
+    mut arguments: Arguments<'_>,
+    delta: i64,
+) -> ParsedAction {
     Ok(Action::Command(Command::Increment { key: arguments.key(limits)?, delta }))
 }
 
 /// INCRBY key number
-fn parse_increment(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_increment(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, delta) = (arguments.key(limits)?, arguments.integer()?);
     Ok(Action::Command(Command::Increment { key, delta }))
 }
 
 /// DECRBY key number
-fn parse_decrement(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_decrement(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, number) = (arguments.key(limits)?, arguments.integer()?);
     let delta = number.checked_neg().ok_or(InvalidRequest::Overflow)?;
     Ok(Action::Command(Command::Increment { key, delta }))
@@ -690,14 +698,14 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
 }
 
 /// CAS key old new
-fn parse_compare_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_compare_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, old, new) =
         (arguments.key(limits)?, arguments.value(limits)?, arguments.value(limits)?);
     Ok(Action::Command(Command::CompareAndSet { key, old, new }))
 }
 
 /// DELEX key [IFEQ old|IFNE old]
-fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let (key, got) = (arguments.key(limits)?, arguments.len() + 1);
     let Some(option) = arguments.optional() else {
         return Ok(Action::Command(Command::Delete { keys: vec![key] }));
@@ -761,7 +769,7 @@ fn delete_if(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
 }
 
 /// GETEX key [PERSIST|EX s|PX ms|EXAT s|PXAT ms]
-fn parse_get_and_expire(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+fn parse_get_and_expire(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let key = arguments.key(limits)?;
     let mut expiry = None;
     while let Some(option) = arguments.optional() {

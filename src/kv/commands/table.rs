@@ -3,7 +3,9 @@
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::support::{Arguments, Flag, Keys, ParseLimits, Parsed, Row, Run, Section, Spec};
+use super::support::{
+    Arguments, CommandRow, Flag, Keys, ParseLimits, ParsedAction, Run, Section, Spec,
+};
 use super::{
     bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, list, range, redelivery, scan,
     set, settings, sort, sorted_set, stream, string,
@@ -12,7 +14,7 @@ use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Call};
 
-const FILES: &[&[Row]] = &[
+const FILES: &[&[CommandRow]] = &[
     hash::COMMANDS,
     list::COMMANDS,
     set::COMMANDS,
@@ -34,7 +36,7 @@ const FILES: &[&[Row]] = &[
 ];
 
 /// Every row. A row is known by its position here, which is never stored or sent.
-pub(crate) static TABLE: [&Row; Row::count(FILES)] = Row::concat(FILES);
+pub(crate) static TABLE: [&CommandRow; CommandRow::count(FILES)] = CommandRow::concat(FILES);
 
 /// Several times the number of rows, so that collisions are rare.
 const BUCKETS: usize = 1024;
@@ -94,8 +96,8 @@ fn find_call(name: &[u8]) -> Option<usize> {
 }
 
 /// Turns the arguments of the command in `row` into an action. Their number fits its arity.
-pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> Parsed {
-    let Row { spec, run } = TABLE[row];
+pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> ParsedAction {
+    let CommandRow { spec, run } = TABLE[row];
     match run {
         Run::ParseRead(parse) | Run::ParseWrite(parse) => {
             parse(limits, Arguments::new(spec, words))
@@ -109,13 +111,17 @@ pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> Parsed 
 }
 
 /// The form in [`Section::Log`] of the command that is being parsed, with `words` as its arguments.
-pub(crate) fn form(limits: ParseLimits, arguments: Arguments<'_>, words: Vec<Bytes>) -> Parsed {
+pub(crate) fn form(
+    limits: ParseLimits,
+    arguments: Arguments<'_>,
+    words: Vec<Bytes>,
+) -> ParsedAction {
     let row = find_call(arguments.command().as_bytes());
     let row = row.filter(|row| TABLE[*row].spec.arity.allows(words.len()));
     call(row.expect("the command has such a form"), limits, words)
 }
 
-fn call(row: usize, limits: ParseLimits, arguments: Vec<Bytes>) -> Parsed {
+fn call(row: usize, limits: ParseLimits, arguments: Vec<Bytes>) -> ParsedAction {
     let call = Call { row, arguments, value_bytes_max: limits.value_bytes as u64 };
     call.keys().try_for_each(|(key, _)| limits.check_key(key))?;
     Ok(Action::Call(call))

@@ -29,12 +29,12 @@ use crate::kv::validate::{Validation, ensure};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Sessions {
     /// One session for each server that ever had a command applied, by server number.
-    servers: BTreeMap<u32, Session>,
+    servers: BTreeMap<u32, GatewaySession>,
 }
 
 /// The requests seen from one server, in its newest incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::kv) struct Session {
+pub(in crate::kv) struct GatewaySession {
     /// The newest incarnation from which a command was applied.
     pub(in crate::kv) incarnation: u64,
     /// Every lower sequence number was seen or abandoned, and is ignored. Never decreases.
@@ -51,7 +51,7 @@ impl Sessions {
     /// request id, and never for an old incarnation or a request that its gateway has abandoned.
     pub fn admit(&mut self, request: RequestId, low_water_mark: u64) -> bool {
         assert!(low_water_mark <= request.serial, "a gateway waits for the request that it sends");
-        let newest = Session::new(request.incarnation, low_water_mark);
+        let newest = GatewaySession::new(request.incarnation, low_water_mark);
         let session = self.servers.entry(request.server).or_insert_with(|| newest.clone());
         if request.incarnation < session.incarnation {
             return false;
@@ -93,7 +93,7 @@ impl Sessions {
     }
 
     /// Every session in server order, for a snapshot.
-    pub(in crate::kv) fn iter(&self) -> impl Iterator<Item = (u32, &Session)> {
+    pub(in crate::kv) fn iter(&self) -> impl Iterator<Item = (u32, &GatewaySession)> {
         self.servers.iter().map(|(server, session)| (*server, session))
     }
 
@@ -106,7 +106,7 @@ impl Sessions {
     ) -> Validation {
         let last = self.servers.last_key_value();
         ensure(last.is_none_or(|(last, _)| *last < server), "servers are not in order")?;
-        self.servers.insert(server, Session::new(incarnation, low_water_mark));
+        self.servers.insert(server, GatewaySession::new(incarnation, low_water_mark));
         Ok(())
     }
 
@@ -137,9 +137,9 @@ fn range_hash(first: u64, last: u64) -> u64 {
     Digest::of(Kind::Range).number(first).number(last).value()
 }
 
-impl Session {
-    fn new(incarnation: u64, low_water_mark: u64) -> Session {
-        Session { incarnation, low_water_mark, ranges: BTreeMap::new(), sum: Sum::default() }
+impl GatewaySession {
+    fn new(incarnation: u64, low_water_mark: u64) -> GatewaySession {
+        GatewaySession { incarnation, low_water_mark, ranges: BTreeMap::new(), sum: Sum::default() }
     }
 
     fn contains(&self, sequence: u64) -> bool {

@@ -4,7 +4,7 @@
 //! table, with hundreds of reference counts. That takes longer than a short script. So the first
 //! few keys are saved one by one, and a clone is taken only for the writes after those.
 
-use super::table::{Header, Large, NewValue};
+use super::table::{Large, NewValue, RowHeader};
 use super::tombstones::Tombstones;
 use super::{Databases, Store, StoredString, Value};
 use crate::kv::bytes::Bytes;
@@ -19,7 +19,7 @@ pub(in crate::kv) struct Checkpoint {
     /// The database of the saved keys, and its tombstones.
     database: Option<(Database, Tombstones)>,
     /// Each with its row, if it had one.
-    keys: Vec<(Bytes, Option<(Header, Large)>)>,
+    keys: Vec<(Bytes, Option<(RowHeader, Large)>)>,
     /// The state after the writes to `keys`, and before all others.
     clone: Option<Databases>,
 }
@@ -62,7 +62,7 @@ impl Checkpoint {
 
 impl Store {
     /// The row of a key, even of an expired one. A collection shares its memory with the original.
-    fn copy_of_row(&self, key: &[u8]) -> Option<(Header, Large)> {
+    fn copy_of_row(&self, key: &[u8]) -> Option<(RowHeader, Large)> {
         let row = self.table.get(self.table.row_of(key)?);
         let value = match row.found.value {
             Value::String(StoredString::Patched(string)) => Large::Patched(string.clone()),
@@ -72,7 +72,7 @@ impl Store {
         Some((row.header(), value))
     }
 
-    fn restore_row(&mut self, key: &[u8], saved: Option<(Header, Large)>) {
+    fn restore_row(&mut self, key: &[u8], saved: Option<(RowHeader, Large)>) {
         if let Some(row) = self.table.row_of(key) {
             self.unlink(row);
         }

@@ -8,7 +8,7 @@
 //! memory use would creep up to many times the size of the data.
 
 use super::clock::{Clock, StoredDeadline};
-use super::table::{Header, Large, NewValue, RowNumber};
+use super::table::{Large, NewValue, RowHeader, RowNumber};
 use super::{COPIED_STRING_BYTES_MAX, HeldPop, PatchedString, PopId, PopOrigin, Store, Tombstones};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Collection;
@@ -87,7 +87,7 @@ impl Loader {
         let is_next = self.last_row.is_none_or(|last| *store.table.get(last).key < *key);
         ensure(is_next, "keys are not in order")?;
 
-        let row = store.table.load(key, Header::of(key, &value, version, deadline), value);
+        let row = store.table.load(key, RowHeader::of(key, &value, version, deadline), value);
         store.totals.add(&store.table.get(row));
         store.expired += usize::from(store.has_passed(deadline));
         self.last_row = Some(row);

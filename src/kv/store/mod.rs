@@ -44,7 +44,9 @@ use super::bytes::{Bytes, Slice};
 use super::collections::Collection;
 use super::digest::Sum;
 use key::Key;
-use table::{Header, Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowNumber, Table, pair_digest};
+use table::{
+    Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader, RowNumber, Table, pair_digest,
+};
 use tally::Tally;
 use tombstones::Tombstones;
 
@@ -145,7 +147,7 @@ impl Store {
                 string.copy_from(&value);
             }
             let digest = Some(pair_digest(&key, &value));
-            self.finish_update(row, Header { version: entry.index, deadline, digest }, None);
+            self.finish_update(row, RowHeader { version: entry.index, deadline, digest }, None);
         } else {
             let copy = NewValue::string(&value, || Bytes::from(&value[..]));
             self.write(entry, row, &key, copy, deadline);
@@ -177,7 +179,7 @@ impl Store {
     ) {
         let old = self.table.get(row);
         self.totals.subtract(&old);
-        let header = Header { version: entry.index, ..old.header() };
+        let header = RowHeader { version: entry.index, ..old.header() };
         let Some(Large::Collection(collection)) = self.table.large_mut(row) else {
             panic!("only a collection is changed")
         };
@@ -273,7 +275,7 @@ impl Store {
         value: NewValue<'_>,
         deadline: Option<StoredDeadline>,
     ) -> RowNumber {
-        let header = Header::of(key, &value, entry.index, deadline);
+        let header = RowHeader::of(key, &value, entry.index, deadline);
         if let Some(row) = row {
             self.begin_update(entry, row, deadline);
             self.finish_update(row, header, Some(value));
@@ -296,7 +298,7 @@ impl Store {
         entry: &mut EntryContext<'_>,
         row: RowNumber,
         deadline: Option<StoredDeadline>,
-    ) -> Header {
+    ) -> RowHeader {
         assert!(!self.has_passed(deadline), "a key never gets a deadline in the past");
         let old = self.table.get(row);
         self.totals.subtract(&old);
@@ -310,7 +312,7 @@ impl Store {
     }
 
     #[inline]
-    fn finish_update(&mut self, row: RowNumber, header: Header, value: Option<NewValue<'_>>) {
+    fn finish_update(&mut self, row: RowNumber, header: RowHeader, value: Option<NewValue<'_>>) {
         if let Some(Large::Collection(replaced)) = self.table.update(row, header, value) {
             self.garbage.add_collection(replaced); // ext::garbage
         }

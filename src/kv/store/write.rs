@@ -5,7 +5,7 @@ use std::mem;
 use byteview::ByteView;
 
 use super::key::Key;
-use super::table::{Header, Large, NewValue, RowNumber};
+use super::table::{Large, NewValue, RowHeader, RowNumber};
 use super::tombstones::Tombstones;
 use super::{
     COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
@@ -83,7 +83,7 @@ impl Store {
     ) {
         let row = self.table.row_of(key).expect("only a key that exists gets a deadline");
         let old = self.begin_update(entry, row, deadline);
-        let header = Header { version: entry.index, deadline, ..old };
+        let header = RowHeader { version: entry.index, deadline, ..old };
         self.finish_update(row, header, None);
         let row = self.table.get(row);
         entry.record_value(row.key.to_bytes(), row.found.value);

@@ -19,10 +19,10 @@ pub const DEFAULT_USER: &[u8] = b"default";
 ///
 /// A clone shares its memory, and comparing it with the unchanged original takes constant time.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Users(Arc<Table>);
+pub struct Users(Arc<UserTable>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Table {
+struct UserTable {
     /// The sum of the users' hashes. It comes first so that unequal tables compare quickly.
     sum: Sum,
     /// The total size of the names and the encoded users.
@@ -36,7 +36,7 @@ struct Table {
 impl Default for Users {
     fn default() -> Users {
         let user = User::with_rules(all_rights(Rule::NoPassword)).expect("the rules are valid");
-        let mut table = Table::default();
+        let mut table = UserTable::default();
         table.insert(DEFAULT_USER.into(), user);
         Users(Arc::new(table))
     }
@@ -224,7 +224,7 @@ impl Users {
 
     /// An empty table, for the users of a snapshot. Call `check_loaded` before any other use.
     pub(in crate::kv) fn start_loading(was_ever_protected: bool) -> Users {
-        Users(Arc::new(Table { was_ever_protected, ..Table::default() }))
+        Users(Arc::new(UserTable { was_ever_protected, ..UserTable::default() }))
     }
 
     /// Validates and adds the next user of a snapshot.
@@ -253,7 +253,7 @@ impl Users {
     }
 }
 
-impl Table {
+impl UserTable {
     fn insert(&mut self, name: Bytes, user: User) {
         self.sum.add(hash(&name, &user));
         self.bytes += size(&name, &user);

@@ -6,10 +6,10 @@ use super::{
 };
 use crate::config::limits::GENERATED_PASSWORD_BITS_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::commands::{Arguments, Row, Secrets, commands, is};
+use crate::kv::commands::{Arguments, CommandRow, Secrets, commands, is};
 use crate::protocol::types::{AclCommand, ClientRequest, InvalidRequest, Reply, ServerCommand};
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "ACL" "SETUSER name rule…|DELUSER name…|GETUSER name|LIST|USERS|WHOAMI|CAT|GENPASS|LOG|HELP",
         at_least(1), Server(acl),

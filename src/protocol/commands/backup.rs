@@ -3,10 +3,10 @@
 use super::server::admin;
 use super::{Context, Parsed, Server};
 use crate::config::limits::BACKUP_READ_BYTES_MAX;
-use crate::kv::commands::{Arguments, Row, commands};
+use crate::kv::commands::{Arguments, CommandRow, commands};
 use crate::protocol::types::{AdminCommand, InvalidRequest};
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "BACKUP" "BEGIN index|READ index offset count", between(2, 4), Server(backup),
         [Admin Slow Dangerous] [All(Read)] + ForOperators,

@@ -7,12 +7,12 @@ use super::{
 use crate::config::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
-use crate::kv::commands::{Arguments, Row, Secrets, commands, is};
+use crate::kv::commands::{Arguments, CommandRow, Secrets, commands, is};
 use crate::kv::database::Database;
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, Secret, excerpt};
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Connection;
     "HELP" "[command|@topic]", between(0, 1), Server(help),
         [Slow Connection] [Keyless] + OnSentinelPort,

@@ -7,12 +7,12 @@ use super::server::admin;
 use super::{Context, Parsed, Server};
 use crate::config::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
 use crate::kv::bytes::parse_integer;
-use crate::kv::commands::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::protocol::types::{
     AdminCommand, Arity, Fault, FaultAction, FaultScope, InvalidRequest, excerpt,
 };
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "FAULT" "[ON id] PARTITION a,b | c|CUT a b|PAUSE [ms]|CRASH [id]|SLOW factor|HEAL|…",
         at_least(1), Server(fault),

@@ -6,14 +6,14 @@ use super::parse::request;
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
 use crate::kv::bytes::parse_integer;
-use crate::kv::commands::{Arguments, Row, commands, form, is, sampled_key};
+use crate::kv::commands::{Arguments, CommandRow, commands, form, is, sampled_key};
 use crate::kv::database::Database;
 use crate::protocol::types::{
     AdminCommand, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest, Reply,
     excerpt,
 };
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "SLOWLOG" "GET|LEN|RESET|HELP [count]", at_least(1), Server(slow_log),
         [Slow] [Keyless],

@@ -4,10 +4,10 @@ use super::{Invocation, Parsed, Server, SessionCommand};
 use crate::config::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
 use crate::kv::bytes::Bytes;
 pub(crate) use crate::kv::commands::SubscriptionKind;
-use crate::kv::commands::{Arguments, Row, commands};
+use crate::kv::commands::{Arguments, CommandRow, commands};
 use crate::protocol::types::InvalidRequest;
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Connection;
     "SUBSCRIBE" "channel [channel ...]", at_least(1),
         Server(|_, a| subscribe(a, SubscriptionKind::Channel)),

@@ -4,11 +4,11 @@ use super::fault::server_id;
 use super::server::admin;
 use super::{Context, Parsed, Server};
 use crate::kv::bytes::Bytes;
-use crate::kv::commands::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::kv::roster::Addresses;
 use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, MemberRequest};
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT|MEMBERS|\
         ADMIT ...|ADDRESS ...|PROMOTE server", at_least(1), Server(raft),

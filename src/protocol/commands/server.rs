@@ -4,7 +4,7 @@ use super::parse::{parse_arguments, request, take_command};
 use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings, unknown};
 use crate::config::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::kv::bytes::parse_integer;
-use crate::kv::commands::{Arguments, Flag, Row, Secrets, commands, is};
+use crate::kv::commands::{Arguments, CommandRow, Flag, Secrets, commands, is};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query};
 use crate::protocol::types::{
@@ -12,7 +12,7 @@ use crate::protocol::types::{
     ServerCommand, excerpt,
 };
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Scan;
     "FEED" "prefix [FROM index] [PROGRESS ms]", between(1, 5), Server(feed),
         [Keyspace Read Slow] [Range],

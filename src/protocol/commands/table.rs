@@ -5,9 +5,9 @@ use super::{
     AclCategory, Server, acl, backup, connection, fault, inspection, pubsub, raft, scripts, server,
     tools, topology, transaction,
 };
-use crate::kv::commands::{self, Flag, Keys, Row, Section, Spec, Subcommand, TABLE, is};
+use crate::kv::commands::{self, CommandRow, Flag, Keys, Section, Spec, Subcommand, TABLE, is};
 
-const FILES: &[&[Row<Server>]] = &[
+const FILES: &[&[CommandRow<Server>]] = &[
     scripts::COMMANDS,
     transaction::COMMANDS,
     server::COMMANDS,
@@ -23,7 +23,7 @@ const FILES: &[&[Row<Server>]] = &[
 ];
 
 /// They are few and seldom sent, so a name that the index of the data types lacks is searched here.
-static SERVER: [&Row<Server>; Row::count(FILES)] = Row::concat(FILES);
+static SERVER: [&CommandRow<Server>; CommandRow::count(FILES)] = CommandRow::concat(FILES);
 
 /// The number of rows, with those that only the log has.
 pub(super) const ROWS: usize = TABLE.len() + SERVER.len();

@@ -2,11 +2,11 @@
 
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help, unknown};
-use crate::kv::commands::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::types::{AdminCommand, Introspection, Reply, excerpt};
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "LATENCY" "HISTOGRAM|LATEST|HISTORY|GRAPH|RESET|DOCTOR|HELP [name ...]", at_least(1),
         Server(latency),

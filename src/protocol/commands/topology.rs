@@ -2,12 +2,12 @@
 
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
-use crate::kv::commands::{Arguments, Row, commands};
+use crate::kv::commands::{Arguments, CommandRow, commands};
 use crate::protocol::types::{
     AdminCommand, ClusterQuery, Introspection, SentinelQuery, TopologyQuery,
 };
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "SENTINEL" "MASTERS|MASTER name|GET-MASTER-ADDR-BY-NAME name|REPLICAS name|SENTINELS name|HELP",
         at_least(1), Server(sentinel),

@@ -2,12 +2,12 @@
 
 use super::parse::{parse_arguments, take_command};
 use super::{Context, Invocation, Parsed, Server, SessionCommand};
-use crate::kv::commands::{Arguments, BlockingCall, Flag, Row, commands};
+use crate::kv::commands::{Arguments, BlockingCall, CommandRow, Flag, commands};
 use crate::kv::database::Database;
 use crate::kv::request::Proposal;
 use crate::protocol::types::{ClientRequest, InvalidRequest};
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Transactions;
     "MULTI" "", exactly(0), Server(|_, _| Ok(Invocation::Session(SessionCommand::Multi))),
         [Fast Transaction] [Keyless],

@@ -35,13 +35,13 @@ pub(super) struct Login {
     pub(super) has_users: bool,
     /// The rights do not allow every command and key.
     pub(super) is_restricted: bool,
-    attempt: Option<Box<Attempt>>,
+    attempt: Option<Box<LoginAttempt>>,
     denial: Option<Box<Denial>>,
 }
 
 /// An AUTH or HELLO that the caller is verifying.
 #[derive(Clone, Debug)]
-struct Attempt {
+struct LoginAttempt {
     user: Bytes,
     /// What else to change if it succeeds.
     hello: Option<Hello>,
@@ -131,7 +131,7 @@ impl Session {
         let Some(attempt) = self.login.attempt.take() else {
             return (InvalidRequest::Password.into(), Protocol::FALLBACK);
         };
-        let Attempt { user, hello, framing, is_silent } = *attempt;
+        let LoginAttempt { user, hello, framing, is_silent } = *attempt;
         let reply = if rights.is_some() {
             self.set_rights(rights);
             self.login.has_logged_in = true;
@@ -234,7 +234,7 @@ impl Session {
         let Credentials { user, password } = credentials;
         let user = user.unwrap_or_else(|| DEFAULT_USER.into());
         let is_silent = self.reply_mode != ReplyMode::On;
-        let attempt = Attempt { user: user.clone(), hello, framing, is_silent };
+        let attempt = LoginAttempt { user: user.clone(), hello, framing, is_silent };
         self.login.attempt = Some(Box::new(attempt));
         Ok(Step::Execute(ClientRequest::Authenticate { user, password }))
     }

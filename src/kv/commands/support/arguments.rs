@@ -9,7 +9,7 @@ use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Action;
 
 /// The result of parsing a command on data.
-pub(crate) type Parsed = Result<Action, InvalidRequest>;
+pub(crate) type ParsedAction = Result<Action, InvalidRequest>;
 
 /// What parsing accepts. The sizes are settings of the server that accepts a request, so an entry
 /// whose commands are parsed when it is applied must carry them.

@@ -91,13 +91,13 @@ pub(crate) enum Flag {
 
 /// A set of [`Flag`]s.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Flags(u64);
+pub(crate) struct FlagSet(u64);
 
-impl Flags {
-    pub(crate) const fn of(flags: &[Flag]) -> Flags {
+impl FlagSet {
+    pub(crate) const fn of(flags: &[Flag]) -> FlagSet {
         match flags {
-            [] => Flags(0),
-            [first, rest @ ..] => Flags(1 << *first as u32 | Flags::of(rest).0),
+            [] => FlagSet(0),
+            [first, rest @ ..] => FlagSet(1 << *first as u32 | FlagSet::of(rest).0),
         }
     }
 

@@ -24,15 +24,15 @@ mod row;
 pub(super) mod scan;
 
 pub use arguments::excerpt;
-pub(crate) use arguments::{Arguments, ParseLimits, Parsed, is};
+pub(crate) use arguments::{Arguments, ParseLimits, ParsedAction, is};
 pub(super) use arguments::{check_length, index_range};
 pub(in crate::kv) use budget::Budget;
 pub(super) use context::{Reader, Writer};
 pub(in crate::kv) use failure::{Executed, Failure, finished};
-pub(crate) use flags::{Flag, Flags, Secrets};
+pub(crate) use flags::{Flag, FlagSet, Secrets};
 pub(in crate::kv) use prices::{BLOCK_BYTES, Step, VISITS_PER_MS};
 pub(in crate::kv) use random::Random;
-pub(crate) use row::{Keys, Positions, Row, Run, Section, Spec, Subcommand, commands};
+pub(crate) use row::{CommandRow, Keys, Positions, Run, Section, Spec, Subcommand, commands};
 
 use std::ops::Deref;
 

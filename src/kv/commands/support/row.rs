@@ -7,7 +7,8 @@ use std::iter::StepBy;
 use std::ops::Range;
 
 use super::{
-    Arguments, Budget, Executed, Flag, Flags, ParseLimits, Parsed, Reader, Secrets, Writer, is,
+    Arguments, Budget, Executed, Flag, FlagSet, ParseLimits, ParsedAction, Reader, Secrets, Writer,
+    is,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::arity::Arity;
@@ -18,7 +19,7 @@ use crate::kv::request::Complexity;
 use crate::kv::store::Databases;
 
 /// One command. Write it with [`commands`].
-pub(crate) struct Row<F = Run> {
+pub(crate) struct CommandRow<F = Run> {
     pub(crate) spec: Spec,
     pub(crate) run: F,
 }
@@ -55,7 +56,7 @@ pub(crate) struct Spec {
     /// It is a call that is refused while the store is full.
     pub(crate) may_grow: bool,
 
-    pub(crate) flags: Flags,
+    pub(crate) flags: FlagSet,
     pub(crate) secrets: Secrets,
     /// Replaces the usual error for a first argument that is no subcommand.
     pub(crate) unknown_subcommand: Option<UnknownSubcommand>,
@@ -74,17 +75,17 @@ pub(crate) struct Subcommand {
     pub(crate) categories: &'static [AclCategory],
     /// Its key, if it has one. Positions count its name.
     pub(crate) keys: Option<Keys>,
-    pub(crate) flags: Flags,
+    pub(crate) flags: FlagSet,
 }
 
 /// The function of a command on data.
 #[derive(Clone, Copy)]
 pub(crate) enum Run {
     /// It only reads, and is parsed into a `Query` before it is submitted.
-    ParseRead(fn(ParseLimits, Arguments<'_>) -> Parsed),
+    ParseRead(fn(ParseLimits, Arguments<'_>) -> ParsedAction),
     /// It may write, and is parsed before it is proposed, because the log holds the commands of
     /// cluster version 1 as a `Command`. The remaining kinds are calls.
-    ParseWrite(fn(ParseLimits, Arguments<'_>) -> Parsed),
+    ParseWrite(fn(ParseLimits, Arguments<'_>) -> ParsedAction),
     Read(fn(Reader<'_>, Arguments<'_>) -> Executed),
     /// It may need more memory, and is refused while the store is full unless it has `MovesData`.
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
@@ -156,27 +157,29 @@ pub(crate) enum Positions {
     Found(fn(&[Bytes]) -> Range<usize>),
 }
 
-impl Row {
+impl CommandRow {
     /// Completes the description with what the kind of function implies.
-    pub(crate) const fn on_data(spec: Spec, run: Run) -> Row {
+    pub(crate) const fn on_data(spec: Spec, run: Run) -> CommandRow {
         let writes = matches!(run, Run::ParseWrite(_) | Run::Grow(_) | Run::Shrink(_));
         let is_call = !matches!(run, Run::ParseRead(_) | Run::ParseWrite(_));
         let may_grow = matches!(run, Run::Grow(_));
-        Row { spec: Spec { is_call, writes, may_grow, ..spec }, run }
+        CommandRow { spec: Spec { is_call, writes, may_grow, ..spec }, run }
     }
 }
 
-impl<F> Row<F> {
+impl<F> CommandRow<F> {
     /// The number of rows in these tables.
-    pub(crate) const fn count(tables: &[&[Row<F>]]) -> usize {
+    pub(crate) const fn count(tables: &[&[CommandRow<F>]]) -> usize {
         match tables {
             [] => 0,
-            [first, rest @ ..] => first.len() + Row::count(rest),
+            [first, rest @ ..] => first.len() + CommandRow::count(rest),
         }
     }
 
     /// The `N` rows of these tables, in order.
-    pub(crate) const fn concat<'a, const N: usize>(tables: &[&'a [Row<F>]]) -> [&'a Row<F>; N] {
+    pub(crate) const fn concat<'a, const N: usize>(
+        tables: &[&'a [CommandRow<F>]],
+    ) -> [&'a CommandRow<F>; N] {
         let (mut rows, mut at, mut table, mut row) = ([&tables[0][0]; N], 0, 0, 0);
         while at < N {
             rows[at] = &tables[table][row];
@@ -207,7 +210,7 @@ impl Spec {
         is_call: false,
         writes: false,
         may_grow: false,
-        flags: Flags::of(&[]),
+        flags: FlagSet::of(&[]),
         secrets: Secrets::None,
         unknown_subcommand: None,
     };
@@ -318,19 +321,19 @@ macro_rules! commands {
                 arity: $crate::kv::arity::Arity::$part_arity($($part_count),+),
                 categories: &[$(a::AclCategory::$part_category),+],
                 keys: commands!(@part_keys $($($part_keys)+)?),
-                flags: t::Flags::of(&[$(t::Flag::$part_flag)?]),
+                flags: t::FlagSet::of(&[$(t::Flag::$part_flag)?]),
             }),*],
             $($field: $value,)*
             $(
                 complexity: Complexity::$complexity,
                 $(complexity_with_count: Some(Complexity::$with_count),)?
             )?
-            flags: t::Flags::of(&[$(t::Flag::$flag),*]),
+            flags: t::FlagSet::of(&[$(t::Flag::$flag),*]),
             ..t::Spec::DEFAULT
         }),)+)+]
     }};
-    (@row Server, $run:expr, $spec:expr) => { t::Row { spec: $spec, run: Server($run) } };
-    (@row $kind:ident, $run:expr, $spec:expr) => { t::Row::on_data($spec, t::Run::$kind($run)) };
+    (@row Server, $run:expr, $spec:expr) => { t::CommandRow { spec: $spec, run: Server($run) } };
+    (@row $kind:ident, $run:expr, $spec:expr) => { t::CommandRow::on_data($spec, t::Run::$kind($run)) };
     (@keys $keys:ident) => { t::Keys::$keys };
     (@keys All($access:ident)) => { t::Keys::All(a::KeyAccess::$access) };
     (@keys $($positions:ident($at:expr): $access:ident),*) => {

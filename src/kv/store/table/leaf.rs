@@ -58,13 +58,13 @@ const PAGE_BYTES: usize = 4096;
 pub(in crate::kv::store) struct Row<'a> {
     pub(in crate::kv::store) key: Slice<'a>,
     pub(in crate::kv::store) found: Found<'a>,
-    /// See [`Header::digest`].
+    /// See [`RowHeader::digest`].
     pub(in crate::kv::store) digest: Option<Digest>,
 }
 
 /// The fields of a row besides its key and value.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::kv::store) struct Header {
+pub(in crate::kv::store) struct RowHeader {
     pub(in crate::kv::store) version: u64,
     pub(in crate::kv::store) deadline: Option<StoredDeadline>,
     /// Cached digest of the key and a string. Replacing a value or changing its deadline needs the
@@ -87,9 +87,9 @@ pub(in crate::kv::store) enum NewValue<'a> {
 }
 
 impl Row<'_> {
-    pub(in crate::kv::store) fn header(&self) -> Header {
+    pub(in crate::kv::store) fn header(&self) -> RowHeader {
         let Found { version, deadline, .. } = self.found;
-        Header { version, deadline, digest: self.digest }
+        RowHeader { version, deadline, digest: self.digest }
     }
 
     /// The contribution of the row to the state hash.
@@ -132,20 +132,20 @@ impl Row<'_> {
     }
 }
 
-impl Header {
+impl RowHeader {
     /// The header of a row with this key and value.
     pub(in crate::kv::store) fn of(
         key: &[u8],
         value: &NewValue<'_>,
         version: u64,
         deadline: Option<StoredDeadline>,
-    ) -> Header {
+    ) -> RowHeader {
         let string = match value {
             NewValue::Large(Large::String(string)) => string,
             _ => value.packed(),
         };
         let digest = (string.len() > REHASHED_STRING_BYTES_MAX).then(|| pair_digest(key, string));
-        Header { version, deadline, digest }
+        RowHeader { version, deadline, digest }
     }
 }
 
@@ -276,7 +276,7 @@ impl Leaf {
         self.large_position(value_bit(at)).ok().map(|position| &mut self.large[position])
     }
 
-    pub(super) fn push(&mut self, key: &[u8], header: Header, value: NewValue<'_>) {
+    pub(super) fn push(&mut self, key: &[u8], header: RowHeader, value: NewValue<'_>) {
         let at = usize::from(self.len);
         self.offsets[at + 1] = self.offsets[at];
         self.len += 1;
@@ -293,14 +293,19 @@ impl Leaf {
     }
 
     /// Replaces all of a row but its key. Returns the old value if it was large.
-    pub(super) fn set(&mut self, at: usize, header: Header, value: NewValue<'_>) -> Option<Large> {
+    pub(super) fn set(
+        &mut self,
+        at: usize,
+        header: RowHeader,
+        value: NewValue<'_>,
+    ) -> Option<Large> {
         let (range, packed) = (self.key_range(at).end..self.range(at).end, value.packed());
         let bytes = self.resize(at, range, header_bytes(header) + packed.len());
         write_header(bytes, header).copy_from_slice(packed);
         self.replace_large(value_bit(at), value.into_large())
     }
 
-    pub(super) fn set_header(&mut self, at: usize, header: Header) {
+    pub(super) fn set_header(&mut self, at: usize, header: RowHeader) {
         let start = self.key_range(at).end;
         let range = start..start + header_bytes(self.get(at).header());
         write_header(self.resize(at, range, header_bytes(header)), header);
@@ -413,13 +418,13 @@ fn with_capacity(bytes: &[u8], capacity: usize) -> Vec<u8> {
     copy
 }
 
-fn header_bytes(header: Header) -> usize {
+fn header_bytes(header: RowHeader) -> usize {
     1 + 8 * (1 + usize::from(header.deadline.is_some()) + usize::from(header.digest.is_some()))
 }
 
 /// Returns the bytes after the header.
-fn write_header(bytes: &mut [u8], header: Header) -> &mut [u8] {
-    let Header { version, deadline, digest } = header;
+fn write_header(bytes: &mut [u8], header: RowHeader) -> &mut [u8] {
+    let RowHeader { version, deadline, digest } = header;
     bytes[0] = deadline.map_or(0, |_| HAS_DEADLINE) | digest.map_or(0, |_| HAS_DIGEST);
     let mut end = 1;
     let mut write = |number: u64| {

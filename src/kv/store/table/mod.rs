@@ -40,7 +40,7 @@ use crate::kv::digest;
 use leaf::{LEAF_ROWS, Leaf};
 use tree::Tree;
 
-pub(super) use leaf::{Header, Large, NewValue, PACKED_STRING_BYTES_MAX, Row};
+pub(super) use leaf::{Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader};
 pub(super) use leaf::{collection_digest, finish_hash, pair_digest};
 
 /// A clone increments one reference count per branch, and the first write to a branch after that
@@ -109,7 +109,12 @@ impl Table {
     }
 
     /// Adds a key that is not in the table.
-    pub(super) fn insert(&mut self, key: &[u8], header: Header, value: NewValue<'_>) -> RowNumber {
+    pub(super) fn insert(
+        &mut self,
+        key: &[u8],
+        header: RowHeader,
+        value: NewValue<'_>,
+    ) -> RowNumber {
         let row = self.rows.push(key, header, value);
         self.index.insert(key, row);
         self.order.insert((), row, &self.rows);
@@ -122,7 +127,7 @@ impl Table {
     pub(super) fn update(
         &mut self,
         row: RowNumber,
-        header: Header,
+        header: RowHeader,
         value: Option<NewValue<'_>>,
     ) -> Option<Large> {
         if self.expiring > 0 || header.deadline.is_some() {
@@ -313,7 +318,7 @@ impl Rows {
         leaf.get(at)
     }
 
-    fn push(&mut self, key: &[u8], header: Header, value: NewValue<'_>) -> RowNumber {
+    fn push(&mut self, key: &[u8], header: RowHeader, value: NewValue<'_>) -> RowNumber {
         let row = self.len;
         if (row as usize).is_multiple_of(BRANCH_ROWS) {
             self.branches.push(Arc::new(array::from_fn(|_| None)));

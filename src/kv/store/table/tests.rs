@@ -19,7 +19,7 @@ struct Pair {
 impl Pair {
     fn put(&mut self, key: &[u8], value: Vec<u8>, version: u64, deadline: Option<StoredDeadline>) {
         let new = NewValue::string(&value, || Bytes::from(&value));
-        let header = Header::of(key, &new, version, deadline);
+        let header = RowHeader::of(key, &new, version, deadline);
         self.table.prefetch_sets(&[key]);
         match self.table.row_to_set(key) {
             Some(row) => _ = self.table.update(row, header, Some(new)),
@@ -30,7 +30,7 @@ impl Pair {
 
     fn set_deadline(&mut self, key: &[u8], deadline: Option<StoredDeadline>) {
         if let Some(row) = self.table.row_of(key) {
-            self.table.update(row, Header { deadline, ..self.table.get(row).header() }, None);
+            self.table.update(row, RowHeader { deadline, ..self.table.get(row).header() }, None);
             self.model.get_mut(key).expect("the table has the key").2 = deadline;
         }
     }
@@ -45,7 +45,7 @@ impl Pair {
         let mut table = Table::default();
         for (key, (value, version, deadline)) in &self.model {
             let new = NewValue::string(value, || Bytes::from(value));
-            table.load(key, Header::of(key, &new, *version, *deadline), new);
+            table.load(key, RowHeader::of(key, &new, *version, *deadline), new);
         }
         table.finish_loading();
         Pair { table, model: self.model.clone() }
@@ -165,7 +165,7 @@ fn growing_and_shrinking_preserves_contents_and_frees_memory() {
 fn colliding_keys_are_distinguished() {
     let (mut rows, mut index) = (Rows::default(), Index::default());
     for key in [b"b", b"a"] {
-        let header = Header { version: 1, deadline: None, digest: None };
+        let header = RowHeader { version: 1, deadline: None, digest: None };
         index.insert(b"a", rows.push(key, header, NewValue::Packed(b"")));
     }
     assert_eq!(index.find(b"a", &rows), Some(1));

@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use triomphe::Arc;
 
-use super::{BRANCH_ROWS, Header, LEAF_ROWS, NewValue, Row, RowNumber, Rows, Table, Tree};
+use super::{BRANCH_ROWS, LEAF_ROWS, NewValue, Row, RowHeader, RowNumber, Rows, Table, Tree};
 use crate::kv::store::scan_order::scan_position;
 use crate::kv::store::value::Value;
 
@@ -18,7 +18,7 @@ impl Table {
     pub(in crate::kv::store) fn load(
         &mut self,
         key: &[u8],
-        header: Header,
+        header: RowHeader,
         value: NewValue<'_>,
     ) -> RowNumber {
         let row = self.rows.push(key, header, value);

@@ -11,14 +11,14 @@ use crate::config::limits::SCRIPT_TEXT_BYTES_MAX;
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
-use crate::kv::commands::{Arguments, Row, commands, is};
+use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::kv::request::{Action, ScriptAction, ScriptCall, digest_from_hex};
 use crate::protocol::types::InvalidRequest;
 
 pub(in crate::protocol) use known::writing_commands;
 pub use known::{ScriptCache, ScriptKind};
 
-pub(super) const COMMANDS: &[Row<Server>] = commands! {
+pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Transactions;
     "EVAL" "script numkeys [key ...] [argument ...]", at_least(2),
         Server(|c, a| eval(c, a, false)),
