@@ -339,7 +339,7 @@ impl Gateway {
         self.pending_write(request).is_some()
     }
 
-    pub(super) fn origin_of(&self, request: RequestId) -> Option<(ClientId, Slot)> {
+    pub(crate) fn origin_of(&self, request: RequestId) -> Option<(ClientId, Slot)> {
         self.pending_write(request).map(|write| (write.client, write.slot))
     }
 

@@ -45,7 +45,7 @@ pub(super) use bootstrap::BootstrapChecker;
 pub use durable::DurableState;
 pub(super) use expiry::ExpiryChecker;
 pub use history::ReferenceModel;
-pub(super) use history::{HistoryChecker, Offender};
+pub(super) use history::{HistoryChecker, Offender, Origins};
 pub(super) use membership::MembershipChecker;
 pub(super) use outcomes::OutcomeChecker;
 pub(super) use read_index::{ReadIndexChecker, check_read};

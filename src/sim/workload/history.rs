@@ -2,19 +2,13 @@
 
 use std::fmt;
 
+use super::Script;
+use crate::config::limits::V1_VALUE_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::kv::request::{
-    Action, Call, Command, Proposal, Query, ScriptAction, ScriptDigest, ScriptSource, Statement,
-};
+use crate::kv::request::{Call, Proposal, ScriptDigest, ScriptSource, Statement};
 use crate::raft::types::Index;
 use crate::server::gateway::request::Request;
-
-/// A call's limit on the length of a string is this plus its operation id. No run comes near it.
-pub(super) const CALL_ID_BASE: u64 = 1 << 20;
-
-/// The operation id of the first blocking pop. No history is this long.
-pub(crate) const WAIT_IDS: usize = 1 << 24;
 
 /// A request of a simulated client.
 #[derive(Clone)]
@@ -71,6 +65,12 @@ impl ClientRequest {
         Some(proposal)
     }
 
+    /// Whether `logged` is this request as the log holds it.
+    pub(crate) fn is_logged_as(&self, logged: &Proposal) -> bool {
+        let bare = |it: &Proposal| without_texts(it.clone(), &Script::ALL.map(Script::digest));
+        self.proposal().is_some_and(|asked| bare(asked) == bare(logged))
+    }
+
     /// Like a real server, this leaves out the text of an EVAL if the script is `known` there.
     pub(super) fn to_gateway(&self, known: &[ScriptDigest]) -> Request {
         match self.clone() {
@@ -115,45 +115,15 @@ impl fmt::Debug for ClientRequest {
     }
 }
 
-/// The call with the words of `line`, which embeds `op_id`.
-pub(crate) fn call_with_id(line: &str, op_id: usize) -> Call {
+/// The call with the words of `line`.
+pub(crate) fn parse_call(line: &str) -> Call {
+    parse_call_within(line, V1_VALUE_BYTES_MAX)
+}
+
+/// The same from a server with this limit on the length of a value.
+pub(super) fn parse_call_within(line: &str, value_bytes_max: usize) -> Call {
     let mut words = line.split_whitespace();
     let name = words.next().unwrap_or_default().as_bytes();
-    Call::new(name, words.map(Bytes::from).collect(), CALL_ID_BASE + op_id as u64)
+    Call::new(name, words.map(Bytes::from).collect(), value_bytes_max as u64)
         .unwrap_or_else(|| panic!("the workload sends only known calls, not {line}"))
-}
-
-/// The operation id embedded in a write. ONCE has none: each retry is a separate operation in the
-/// history, but all retries look the same in the log.
-pub(crate) fn op_id_of(proposal: &Proposal) -> Option<usize> {
-    match (proposal, &proposal.statements().first()?.action) {
-        (Proposal::Single(_), Action::Command(command)) => op_id_of_command(command),
-        (Proposal::Single(_), Action::Call(call)) => {
-            usize::try_from(call.value_bytes_max().checked_sub(CALL_ID_BASE)?).ok()
-        }
-        (Proposal::Single(_), Action::Script(ScriptAction::Run(call))) => {
-            usize::try_from(call.limits.value_bytes_max.checked_sub(CALL_ID_BASE)?).ok()
-        }
-        (Proposal::Transaction { .. }, Action::Query(Query::Exists { keys })) => {
-            parse_op_id(keys.first()?)
-        }
-        _ => None,
-    }
-}
-
-pub(crate) fn op_id_of_command(command: &Command) -> Option<usize> {
-    let value = match command {
-        Command::Set { value, .. } | Command::Append { value, .. } => value,
-        Command::CompareAndSet { new, .. } => new,
-        Command::SetMany { pairs, .. } => &pairs.first()?.1,
-        Command::Increment { delta, .. } => return usize::try_from(*delta).ok(),
-        Command::Delete { keys } => keys.get(1)?,
-        _ => return None,
-    };
-    parse_op_id(value)
-}
-
-fn parse_op_id(value: &Bytes) -> Option<usize> {
-    let digits = value.split(|byte| *byte == b'.').next()?;
-    std::str::from_utf8(digits).ok()?.parse().ok()
 }

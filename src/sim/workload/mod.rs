@@ -10,8 +10,9 @@
 //! checked in the log and are not part of the history. Neither are blocking pops, which the world
 //! sends on connections of their own.
 //!
-//! Invariant: a request's position in the history is its *operation id*. Every write except ONCE
-//! embeds that id in its command, so that a checker can find the write in the log.
+//! Invariant: a request's position in the history is its *operation id*. A checker finds a write in
+//! the log by the request id that its gateway has given it. Most writes also have the operation id
+//! in a value or a key, so that no two are equal and the gateway cannot confuse them unnoticed.
 
 mod clients;
 mod history;
@@ -25,9 +26,9 @@ mod users;
 pub(crate) use clients::{ClientAction, Clients};
 pub use history::Counts;
 pub(crate) use history::{ClientRequest, HistoryEntry};
-pub(super) use history::{WAIT_IDS, call_with_id, is_not_executed, op_id_of, op_id_of_command};
+pub(super) use history::{is_not_executed, parse_call};
 pub(super) use pipelines::Pipelines;
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;
-pub(super) use typed::{BlockingPop, Emphasis, GROUPS, Script, TypedProfile};
+pub(super) use typed::{BlockingPop, Emphasis, GROUPS, Script, TypedProfile, client_of, wait_of};
 pub(super) use users::{Claim, Rights, UserRequests};

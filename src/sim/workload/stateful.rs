@@ -259,7 +259,7 @@ impl ClientState {
         }
     }
 
-    /// MULTI … EXEC. The first operation embeds `op_id` in a key that never exists.
+    /// MULTI … EXEC. The first operation makes it unique, by a key that never exists.
     fn transaction(
         &self,
         random: &mut Random,

@@ -8,12 +8,9 @@ use crate::kv::cluster::since;
 use crate::kv::commands::BlockingCall;
 use crate::kv::request::Annotations;
 use crate::server::blocking::{Order, WaiterRequest};
-use crate::server::gateway::{ClientId, Slot};
+use crate::server::gateway::Slot;
 use crate::sim::base::{CheckResult, HostId, PerTenThousand, Random, id_of, stream};
-use crate::sim::workload::Emphasis;
-
-/// The connection of the first wait. Those of the history are far below.
-const FIRST_CLIENT: u64 = 1 << 32;
+use crate::sim::workload::{Emphasis, client_of, wait_of};
 
 /// The most clients that wait at one server.
 const WAITING_MAX: usize = 6;
@@ -35,15 +32,6 @@ impl Consumers {
         let rates: &[_] = if emphasis == Emphasis::Jobs { &[300, 2_000, 6_000] } else { &[100] };
         Consumers { rate: random.pick(rates), random }
     }
-}
-
-/// The number of the wait that has this connection, if any has.
-pub(super) fn wait_of(client: ClientId) -> Option<usize> {
-    u32::try_from(client.0.checked_sub(FIRST_CLIENT)?).ok().map(|number| number as usize)
-}
-
-fn client_of(number: usize) -> ClientId {
-    ClientId(FIRST_CLIENT + number as u64)
 }
 
 impl World {
@@ -70,7 +58,7 @@ impl World {
 
     fn start_wait(&mut self, host: HostId, now_ms: u64) {
         let number = self.waits.all().len();
-        let pop = self.clients.typed.blocking_pop(&mut self.consumers.random, number);
+        let pop = self.clients.typed.blocking_pop(&mut self.consumers.random);
         self.trace(|| format!("waiter {number} sends to {}: {}", id_of(host), pop.statement));
         let call = BlockingCall::of(&pop.statement.action).expect("the command blocks");
         // A real node always announces. The other runs keep the stricter check of attempts.

@@ -16,7 +16,7 @@ impl World {
         self.stats.refused = self.clients.counts.refused;
         self.users.check(&self.safety)?;
         check_budgets(self.plan.seed, self.plan.members.initial(), self.safety.committed())?;
-        let checker = HistoryChecker::new(&self.safety, &self.clients.history);
+        let checker = HistoryChecker::new(&self.safety, &self.clients.history, &self.origins);
         let running = (0..).zip(&self.hosts);
         let states = running.filter_map(|(id, host)| Some((id, &host.process.as_ref()?.state)));
         let states: Vec<_> = states.collect();

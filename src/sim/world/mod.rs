@@ -59,7 +59,7 @@ pub(super) use replay::{Capture, Window};
 
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, Violation, stream};
 use super::check::{
-    MembershipChecker, OutcomeChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker,
+    MembershipChecker, Origins, OutcomeChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker,
     UsersChecker, WaitChecker,
 };
 use super::nemesis::Nemesis;
@@ -104,6 +104,7 @@ pub struct World {
     coverage: Coverage,
     /// Every write that has left its gateway.
     sent_writes: Vec<Command>,
+    origins: Origins,
     safety: SafetyChecker,
     memberships: MembershipChecker,
     read_indexes: ReadIndexChecker,
@@ -167,6 +168,7 @@ impl World {
             occurrences: Vec::new(),
             coverage: Coverage::default(),
             sent_writes: Vec::new(),
+            origins: Origins::new(),
             safety: SafetyChecker::new(servers),
             memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),

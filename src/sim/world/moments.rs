@@ -8,13 +8,14 @@ use crate::kv::request::encoding;
 use crate::raft::Raft;
 use crate::raft::event::{Event, StepDownReason, VoteRefusal};
 use crate::raft::message::Message;
-use crate::raft::types::{Index, Payload};
+use crate::raft::types::{Command, Index, Payload};
 use crate::server::Server;
 use crate::server::coverage::{self, Branch};
 use crate::server::gateway::Refusal;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
 use crate::sim::base::{HostId, host_of};
+use crate::sim::check::Origins;
 use crate::sim::nemesis::{Act, Moment, Stage, Subject};
 
 /// One event of the current step.
@@ -81,8 +82,12 @@ impl World {
 
     fn notice_entries(&mut self, host: HostId, stage: Stage, after: Index, last: Index) {
         for index in after.next().0..=last.0 {
-            let raft = self.hosts[usize::from(host)].running().server.raft();
+            let server = &self.hosts[usize::from(host)].running().server;
+            let raft = server.raft();
             let Some(entry) = raft.log().entry_at(Index(index)) else { continue };
+            if let Payload::Command(command) = &entry.payload {
+                note_origin(&mut self.origins, server, command);
+            }
             let subject = Subject::of(&entry.payload);
             if let (Stage::Appended, Subject::Write, Payload::Command(command)) =
                 (stage, subject, &entry.payload)
@@ -160,6 +165,11 @@ impl World {
         };
         for command in commands {
             let Ok(request) = encoding::request_id(&command.0) else { continue };
+            note_origin(
+                &mut self.origins,
+                &self.hosts[usize::from(host)].running().server,
+                command,
+            );
             let forwarded = &mut self.process(host).noticed.forwarded;
             let is_new = request.serial > *forwarded;
             *forwarded = request.serial.max(*forwarded);
@@ -167,6 +177,15 @@ impl World {
             let act = if is_new { Act::Forwarded } else { Act::Resent };
             self.notice(host, Some(to), Moment::Act(act));
         }
+    }
+}
+
+/// Records which request a command is, if `server` has accepted it from a client.
+fn note_origin(origins: &mut Origins, server: &Server, command: &Command) {
+    if let Ok(request) = encoding::request_id(&command.0)
+        && let Some(origin) = server.gateway().origin_of(request)
+    {
+        origins.insert(request, origin);
     }
 }
 

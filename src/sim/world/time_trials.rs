@@ -16,7 +16,7 @@ use crate::server::gateway::request::Request;
 use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
 use crate::sim::nemesis::CrashKind;
-use crate::sim::workload::{Emphasis, call_with_id};
+use crate::sim::workload::{Emphasis, parse_call};
 
 /// The connection of the trials' own client, whose requests are not part of the history.
 pub(super) const TRIAL_CLIENT: ClientId = ClientId(u64::MAX);
@@ -124,7 +124,7 @@ impl Lock {
         let (key, deadline) = (Bytes::from("lock"), Deadline::In(LOCK_MS.cast_signed()));
         let ttl = Query::TimeToLive { key: key.clone(), format: DeadlineFormat::Milliseconds };
         let (take, holder) = if has_types {
-            let call = |line| Action::Call(call_with_id(line, 0));
+            let call = |line| Action::Call(parse_call(line));
             let expire = Command::Expire { key, deadline, condition: ExpireCondition::Always };
             let statements =
                 [call("HSET lock by me"), Action::Command(expire)].map(statement).into();

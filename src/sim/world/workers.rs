@@ -8,7 +8,6 @@
 //! term has changed. A socket may be busy, and the messages that queue behind it leave as a batch.
 
 use super::World;
-use super::blocking::wait_of;
 use super::moments::notice_answer;
 use super::network::Sent;
 use super::queue::{Event, Worker};
@@ -21,6 +20,7 @@ use crate::server::coverage::{self, Branch};
 use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{CheckResult, HostId, Violation, ensure, host_of, id_of};
 use crate::sim::check::bounds;
+use crate::sim::workload::wait_of;
 
 /// Passes over the workers that one step may cause: far more than there is work to take.
 const PASSES_MAX: u32 = 10_000;

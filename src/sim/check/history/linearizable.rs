@@ -1,11 +1,13 @@
 //! Translates the plain requests of a history for the linearizability checker.
 
+use std::ops::Range;
+
 use super::HistoryChecker;
 use crate::kv::database::Database;
 use crate::kv::request::{self, Command, Proposal, Query, Statement};
 use crate::sim::base::Violation;
 use crate::sim::linearizability::{self, Action, Operation, Verdict};
-use crate::sim::workload::{ClientRequest, HistoryEntry, is_stateful_key, op_id_of_command};
+use crate::sim::workload::{ClientRequest, HistoryEntry, is_stateful_key};
 
 /// The search's bound for one key, small enough to keep a run fast.
 const CONFIGURATIONS_MAX: usize = 50_000;
@@ -58,24 +60,28 @@ impl HistoryChecker<'_> {
             // Of the results that end the prefix, prefer one that the register contradicts.
             let positions = (0..found.prefix.len()).chain(stuck);
             let last = positions.map(|position| &found.prefix[position]).max_by_key(|it| it.ret)?;
-            self.history.chunks(1).position(|entry| self.operations(entry, timing).contains(last))
+            (0..self.history.len()).find(|at| self.operations(*at..at + 1, timing).contains(last))
         })
     }
 
     fn verdict(&self, timing: Timing) -> Verdict {
-        linearizability::check_within(&self.operations(self.history, timing), CONFIGURATIONS_MAX)
+        linearizability::check_within(
+            &self.operations(0..self.history.len(), timing),
+            CONFIGURATIONS_MAX,
+        )
     }
 
-    fn operations(&self, history: &[HistoryEntry], timing: Timing) -> Vec<Operation> {
-        let mut operations = Vec::with_capacity(history.len());
-        for entry in history.iter().filter(|entry| !entry.refused) {
+    fn operations(&self, op_ids: Range<usize>, timing: Timing) -> Vec<Operation> {
+        let mut operations = Vec::with_capacity(op_ids.len());
+        for op_id in op_ids.filter(|op_id| !self.history[*op_id].refused) {
+            let entry = &self.history[op_id];
             match &entry.asked {
                 ClientRequest::Write(Proposal::Single(Statement {
                     database: Database::FIRST,
                     action: request::Action::Command(command),
                 })) => {
-                    let Some(interval) = self.interval(entry, command, timing) else { continue };
-                    // The second key of a DEL only carries the operation id.
+                    let Some(interval) = self.interval(op_id, timing) else { continue };
+                    // The second key of a DEL only makes the write unique.
                     let command = match command {
                         Command::Delete { keys } => &Command::Delete { keys: keys[..1].to_vec() },
                         other => other,
@@ -105,21 +111,13 @@ impl HistoryChecker<'_> {
     /// doubles the search. The simulator knows more: a write that is not in the log never happened,
     /// and one that is had happened once it was committed. That leaves fewer explanations for the
     /// other replies, so the check becomes both stricter and faster.
-    fn interval(
-        &self,
-        entry: &HistoryEntry,
-        command: &Command,
-        timing: Timing,
-    ) -> Option<(u64, Option<u64>)> {
-        let op_id = op_id_of_command(command);
-        let index = op_id.and_then(|op_id| self.executed.get(&op_id)).copied();
+    fn interval(&self, op_id: usize, timing: Timing) -> Option<(u64, Option<u64>)> {
+        let (entry, index) = (&self.history[op_id], self.executed.get(&op_id).copied());
         let committed = index.map(|index| self.log.committed_at(index));
         match timing {
             Timing::Client => {
-                let latest = entry.ret.into_iter().chain(committed).min();
-                // A write without an id cannot be looked up in the log, so it stays open.
-                let may_have_happened = latest.is_some() || op_id.is_none();
-                may_have_happened.then_some((entry.call, latest.map(|step| step.max(entry.call))))
+                let latest = entry.ret.into_iter().chain(committed).min()?;
+                Some((entry.call, Some(latest.max(entry.call))))
             }
             Timing::Commit => {
                 // Entries committed in the same step are ordered by their index.

@@ -26,10 +26,14 @@ pub use model::ReferenceModel;
 pub(crate) use offender::Offender;
 
 use super::SafetyChecker;
-use crate::kv::request::encoding::{self, EntryBody};
+use crate::kv::request::{RequestId, encoding};
 use crate::raft::types::{Command, Index, Payload};
+use crate::server::gateway::{ClientId, Slot};
 use crate::sim::base::{CheckResult, ensure};
-use crate::sim::workload::{HistoryEntry, op_id_of};
+use crate::sim::workload::HistoryEntry;
+
+/// The connection and the slot of each write that has left its gateway.
+pub(crate) type Origins = BTreeMap<RequestId, (ClientId, Slot)>;
 
 /// Compares the clients' history with the committed log.
 #[derive(Debug)]
@@ -37,24 +41,44 @@ pub(crate) struct HistoryChecker<'a> {
     /// The source of the committed log and of the step at which each entry was committed.
     log: &'a SafetyChecker,
     history: &'a [HistoryEntry],
+    origins: &'a Origins,
+    /// The operation ids of each connection, by slot.
+    op_ids: BTreeMap<u64, Vec<usize>>,
     /// The log index at which each write was executed, by operation id.
     executed: BTreeMap<usize, Index>,
 }
 
 impl<'a> HistoryChecker<'a> {
-    pub(crate) fn new(log: &'a SafetyChecker, history: &'a [HistoryEntry]) -> HistoryChecker<'a> {
-        let mut executed = BTreeMap::new();
+    pub(crate) fn new(
+        log: &'a SafetyChecker,
+        history: &'a [HistoryEntry],
+        origins: &'a Origins,
+    ) -> HistoryChecker<'a> {
+        let mut op_ids: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+        for (op_id, entry) in history.iter().enumerate() {
+            op_ids.entry(entry.connection).or_default().push(op_id);
+        }
+        let mut checker =
+            HistoryChecker { log, history, origins, op_ids, executed: BTreeMap::new() };
         for entry in log.committed() {
-            let Payload::Command(bytes) = &entry.payload else { continue };
-            let Ok(EntryBody::Proposal(header, write)) = encoding::decode(&bytes.0) else {
-                continue;
-            };
-            let executed_here = log.executed_at(&header.request) == Some(entry.id.index.0);
-            if executed_here && let Some(op_id) = op_id_of(&write) {
-                executed.insert(op_id, entry.id.index);
+            if let Payload::Command(command) = &entry.payload
+                && let Ok(request) = encoding::request_id(&command.0)
+                && log.executed_at(&request) == Some(entry.id.index.0)
+                && let Some(op_id) = checker.op_id_of(command)
+            {
+                checker.executed.insert(op_id, entry.id.index);
             }
         }
-        HistoryChecker { log, history, executed }
+        checker
+    }
+
+    /// The operation that a command in the log stands for. The gateway has named it, so the two are
+    /// compared: a gateway that confuses its requests then seems to have lost one.
+    fn op_id_of(&self, command: &Command) -> Option<usize> {
+        let (client, slot) = self.origins.get(&encoding::request_id(&command.0).ok()?)?;
+        let op_id = *self.op_ids.get(&client.0)?.get(slot.0 as usize)?;
+        let logged = encoding::decode_untagged(&command.0)?;
+        self.history[op_id].asked.is_logged_as(&logged).then_some(op_id)
     }
 
     /// Checks that no write was refused that had left its gateway. Whether such a write commits
@@ -63,13 +87,9 @@ impl<'a> HistoryChecker<'a> {
         if !self.history.iter().any(|entry| entry.refused) {
             return Ok(());
         }
-        for command in sent {
-            let Ok(EntryBody::Proposal(_, write)) = encoding::decode(&command.0) else { continue };
-            let Some(entry) = op_id_of(&write).and_then(|it| self.history.get(it)) else {
-                continue;
-            };
-            let is_refused = entry.refused && entry.asked.proposal().and_then(op_id_of).is_some();
-            ensure(!is_refused, "A write that was sent is never refused", || {
+        for op_id in sent.iter().filter_map(|command| self.op_id_of(command)) {
+            let entry = &self.history[op_id];
+            ensure(!entry.refused, "A write that was sent is never refused", || {
                 format!("{entry:?} had been forwarded or appended")
             })?;
         }
@@ -80,7 +100,7 @@ impl<'a> HistoryChecker<'a> {
     pub(crate) fn check_outcomes(&self) -> CheckResult {
         let mut last_index_by_connection: BTreeMap<u64, Index> = BTreeMap::new();
         for (op_id, entry) in self.history.iter().enumerate() {
-            if entry.asked.proposal().and_then(op_id_of).is_none() {
+            if entry.asked.proposal().is_none() {
                 continue;
             }
             let index = self.executed.get(&op_id);

@@ -16,8 +16,6 @@
 
 use std::collections::BTreeMap;
 
-use byteview::ByteView;
-
 use super::states::check_state;
 use super::{HistoryChecker, ReferenceModel};
 use crate::kv::StateMachine;
@@ -26,12 +24,10 @@ use crate::kv::cluster::Control;
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, DeadlineFormat, Proposal, Query, Statement, encoding};
-use crate::raft::types::{Index, Payload};
+use crate::raft::types::{Command, Index, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
-use crate::sim::check::{
-    OutcomeChecker, SafetyChecker, TrueTimeChecker, UsersChecker, WaitChecker,
-};
-use crate::sim::workload::{ClientRequest, HistoryEntry, WAIT_IDS, op_id_of};
+use crate::sim::check::{OutcomeChecker, TrueTimeChecker, UsersChecker, WaitChecker};
+use crate::sim::workload::{ClientRequest, HistoryEntry, wait_of};
 
 /// The results of executing the committed log on the model.
 pub(super) struct Replay {
@@ -59,7 +55,7 @@ impl HistoryChecker<'_> {
         waits: &WaitChecker,
         states: &[(HostId, &StateMachine)],
     ) -> CheckResult {
-        let replay = Replay::of(self.log, users, outcomes)?;
+        let replay = Replay::of(self, users, outcomes)?;
         self.check_replies(&replay)?;
         self.check_lateness(&replay, time)?;
         self.check_monotonic(&replay)?;
@@ -132,10 +128,11 @@ fn property_of(write: Option<&Proposal>) -> &'static str {
 impl Replay {
     /// Executes the committed log.
     fn of(
-        log: &SafetyChecker,
+        checker: &HistoryChecker<'_>,
         users: &UsersChecker,
         outcomes: &OutcomeChecker,
     ) -> Result<Replay, Violation> {
+        let log = checker.log;
         let mut replay = Replay {
             model: ReferenceModel::default(),
             committed_at: Vec::with_capacity(log.committed_count()),
@@ -156,7 +153,12 @@ impl Replay {
             replay.committed_at.push(log.committed_at(Index(index)));
             replay.model.append(timestamp_ms);
             if let Payload::Command(bytes) = &entry.payload {
-                replay.execute(index, &bytes.0, users.is_refused(index), outcomes.at(index));
+                replay.execute(
+                    checker,
+                    (index, bytes),
+                    users.is_refused(index),
+                    outcomes.at(index),
+                );
                 if replay.undelivered.is_ok() {
                     replay.undelivered = outcomes.check_messages(index, replay.model.published());
                 }
@@ -165,7 +167,14 @@ impl Replay {
         Ok(replay)
     }
 
-    fn execute(&mut self, index: u64, bytes: &ByteView, is_revoked: bool, seen: Option<&Reply>) {
+    fn execute(
+        &mut self,
+        checker: &HistoryChecker<'_>,
+        (index, command): (u64, &Command),
+        is_revoked: bool,
+        seen: Option<&Reply>,
+    ) {
+        let bytes = &command.0;
         if let Some(control) = encoding::decode_control(bytes) {
             if let Control::SetTimeOffset(offset_ms) = control {
                 self.model.set_time_offset(offset_ms);
@@ -192,11 +201,10 @@ impl Replay {
         if let Proposal::Once { client, sequence, .. } = &write {
             let attempts = self.once.entry((client.clone(), *sequence)).or_default();
             attempts.push((index, outcome));
-        } else if let Some(op_id) = op_id_of(&write) {
-            match op_id.checked_sub(WAIT_IDS) {
-                Some(number) => self.attempts.entry(number).or_default().push((index, outcome)),
-                None => drop(self.writes.insert(op_id, (index, outcome))),
-            }
+        } else if let Some(op_id) = checker.op_id_of(command) {
+            self.writes.insert(op_id, (index, outcome));
+        } else if let Some(number) = checker.origins.get(&request).and_then(|it| wait_of(it.0)) {
+            self.attempts.entry(number).or_default().push((index, outcome));
         }
     }
 

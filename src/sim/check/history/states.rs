@@ -11,7 +11,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::HeldPops;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
-use crate::sim::workload::{GROUPS, call_with_id};
+use crate::sim::workload::{GROUPS, parse_call};
 
 pub(super) fn check_state(
     model: &ReferenceModel,
@@ -47,7 +47,7 @@ pub(super) fn check_state(
             compare(read_all(&kind, key))?;
             for group in GROUPS.iter().filter(|_| kind == Reply::Text("stream")) {
                 let line = format!("XPENDING {} {group} - + 1000", key.escape_ascii());
-                compare(Action::Call(call_with_id(&line, 0)))?;
+                compare(Action::Call(parse_call(&line)))?;
             }
         }
     }
@@ -64,5 +64,5 @@ fn read_all(kind: &Reply, key: &Bytes) -> Action {
         Reply::Text("stream") => ("XRANGE", "- +"),
         _ => return Action::Query(Query::GetVersioned { key: key.clone() }),
     };
-    Action::Call(call_with_id(&format!("{name} {} {options}", key.escape_ascii()), 0))
+    Action::Call(parse_call(&format!("{name} {} {options}", key.escape_ascii())))
 }

@@ -2,10 +2,12 @@
 
 use super::streams::{CONSUMERS, GROUPS};
 use super::{Type, TypedProfile, text};
+use crate::config::limits::VALUE_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, Statement};
+use crate::server::gateway::ClientId;
 use crate::sim::base::Random;
-use crate::sim::workload::history::{WAIT_IDS, call_with_id};
+use crate::sim::workload::history::parse_call_within;
 
 /// A blocking command, and what a checker must know about it.
 #[derive(Clone, Debug)]
@@ -29,9 +31,22 @@ impl BlockingPop {
     }
 }
 
+/// The connection of the first wait. Those of the history are far below.
+const FIRST_CLIENT: u64 = 1 << 32;
+
+/// The number of the wait that has this connection, if any has.
+pub(crate) fn wait_of(client: ClientId) -> Option<usize> {
+    u32::try_from(client.0.checked_sub(FIRST_CLIENT)?).ok().map(|number| number as usize)
+}
+
+/// The connection of the wait with this number.
+pub(crate) fn client_of(number: usize) -> ClientId {
+    ClientId(FIRST_CLIENT + number as u64)
+}
+
 impl TypedProfile {
-    /// The command of the wait with this number.
-    pub(crate) fn blocking_pop(&self, random: &mut Random, number: usize) -> BlockingPop {
+    /// The command of a new wait.
+    pub(crate) fn blocking_pop(&self, random: &mut Random) -> BlockingPop {
         let (key_type, kind) = match self.any_type(random) {
             Type::Stream => (Type::Stream, "stream"),
             Type::SortedSet => (Type::SortedSet, "zset"),
@@ -60,7 +75,7 @@ impl TypedProfile {
             _ => format!("{} {names} {seconds}", random.pick(&["BLPOP", "BRPOP"])),
         };
         let statement =
-            self.statement(random, Action::Call(call_with_id(&line, WAIT_IDS + number)));
+            self.statement(random, Action::Call(parse_call_within(&line, VALUE_BYTES_MAX)));
         BlockingPop { statement, keys, kind, group, timeout_ms }
     }
 }

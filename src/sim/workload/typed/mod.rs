@@ -13,13 +13,13 @@ mod channels;
 mod scripts;
 mod streams;
 
-pub(crate) use blocking::BlockingPop;
+pub(crate) use blocking::{BlockingPop, client_of, wait_of};
 pub(crate) use scripts::Script;
 pub(crate) use streams::GROUPS;
 
 use std::collections::VecDeque;
 
-use super::history::call_with_id;
+use super::history::parse_call;
 use super::stateful::string_key;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
@@ -150,28 +150,28 @@ impl TypedProfile {
             4 => Query::Get { key },
             5 | 6 => {
                 let line = format!("OBJECT ENCODING {}", text(&key));
-                return self.statement(random, Action::Call(call_with_id(&line, 0)));
+                return self.statement(random, Action::Call(parse_call(&line)));
             }
             _ => {
                 let line = self.reading_call(random);
-                return self.statement(random, Action::Call(call_with_id(&line, 0)));
+                return self.statement(random, Action::Call(parse_call(&line)));
             }
         };
         self.statement(random, Action::Query(query))
     }
 
-    /// A write that embeds `op_id`.
+    /// A write on its own. If it has a free argument, `op_id` makes it unique.
     pub(super) fn write_with_id(&self, random: &mut Random, op_id: usize) -> Statement {
         if random.chance(self.scripts) {
-            let action = self.script_call(random, op_id);
+            let action = self.script_call(random);
             return self.statement(random, action);
         }
         if random.chance(self.channels) {
-            let call = call_with_id(&channels::channel_call(random, op_id), op_id);
+            let call = parse_call(&channels::channel_call(random, op_id));
             return self.statement(random, Action::Call(call));
         }
         if random.chance(self.focus) {
-            let call = call_with_id(&self.writing_call(random, op_id), op_id);
+            let call = parse_call(&self.writing_call(random, op_id));
             return self.statement(random, Action::Call(call));
         }
         let (key, id) = (self.any_key(random), Bytes::from(format!("{op_id}.")));
@@ -229,7 +229,7 @@ impl TypedProfile {
             10 if self.flushes_first && random.chance(5_000) => "FLUSHALL".to_owned(),
             _ => self.writing_call(random, op_id),
         };
-        Statement { database, action: Action::Call(call_with_id(&line, op_id)) }
+        Statement { database, action: Action::Call(parse_call(&line)) }
     }
 
     fn statement(&self, random: &mut Random, action: Action) -> Statement {

@@ -3,10 +3,10 @@
 use std::sync::LazyLock;
 
 use super::{Type, TypedProfile};
+use crate::config::limits::V1_VALUE_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::request::{Action, ScriptAction, ScriptCall, ScriptDigest, digest_to_hex};
 use crate::sim::base::Random;
-use crate::sim::workload::history::CALL_ID_BASE;
 use crate::sim::workload::stateful::string_key;
 
 /// A script. Each gets a string and two lists as keys, and a word as its argument.
@@ -70,8 +70,8 @@ impl Script {
 }
 
 impl TypedProfile {
-    /// An EVAL or EVALSHA that embeds `op_id`.
-    pub(super) fn script_call(&self, random: &mut Random, op_id: usize) -> Action {
+    /// An EVAL or EVALSHA.
+    pub(super) fn script_call(&self, random: &mut Random) -> Action {
         let script = random.pick(&Script::ALL);
         let keys =
             vec![string_key(random), self.key(random, Type::List), self.key(random, Type::List)];
@@ -80,12 +80,12 @@ impl TypedProfile {
             true => ScriptCall::of_text(script.text(), keys, arguments),
             false => ScriptCall::of_digest(script.digest(), keys, arguments),
         };
-        call.limits.value_bytes_max = CALL_ID_BASE + op_id as u64;
+        call.limits.value_bytes_max = V1_VALUE_BYTES_MAX as u64;
         Action::Script(ScriptAction::Run(Box::new(call)))
     }
 }
 
-/// A subcommand of SCRIPT. It has no place for an operation id.
+/// A subcommand of SCRIPT.
 pub(super) fn script_command(random: &mut Random) -> Action {
     Action::Script(match random.below(4) {
         0 => ScriptAction::Flush,

@@ -12,7 +12,7 @@ use crate::kv::reply::{Refused, Reply};
 use crate::kv::request::{
     Action, Proposal, ScriptAction, ScriptCall, ScriptSource, Statement, digest_to_hex,
 };
-use crate::sim::workload::{Script, call_with_id};
+use crate::sim::workload::{Script, parse_call};
 
 /// The code of the error for a script that has been undone.
 pub(super) const LIMIT_REACHED: &str = "TOOBIG";
@@ -74,7 +74,7 @@ impl ReferenceModel {
                 }
                 let line =
                     format!("LMOVE {} {} LEFT RIGHT", from.escape_ascii(), to.escape_ascii());
-                self.call(&call_with_id(&line, 0), seen)?
+                self.call(&parse_call(&line), seen)?
             }
             Script::Fail => {
                 self.write("RPUSH", from, &call.arguments, seen)?;
