@@ -22,7 +22,8 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "TTL" "key", exactly(1), ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::Seconds)),
         [Keyspace Read Fast] [At(0): Read],
         "returns the seconds until the key expires; -1 never, -2 no such key";
-    "PTTL" "key", exactly(1), ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::Milliseconds)),
+    "PTTL" "key", exactly(1),
+        ParseRead(|l, a| parse_time_to_live(l, a, DeadlineFormat::Milliseconds)),
         [Keyspace Read Fast] [At(0): Read],
         "returns the milliseconds until the key expires; -1 never, -2 no such key";
     "EXPIRE" "key seconds [NX|XX|GT|LT]", at_least(2),

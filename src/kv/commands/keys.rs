@@ -32,7 +32,8 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "TOUCH" "key [key ...]", at_least(1), ParseRead(parse_exists),
         [Keyspace Read Fast] [From(0): ReadOrWrite],
         "the same as EXISTS";
-    "TYPE" "key", exactly(1), ParseRead(|l, mut a| Ok(Action::Query(Query::Type { key: a.key(l)? }))),
+    "TYPE" "key", exactly(1),
+        ParseRead(|l, mut a| Ok(Action::Query(Query::Type { key: a.key(l)? }))),
         [Keyspace Read Fast] [At(0): ReadOrWrite],
         "returns string, hash, list, set or zset, or none if there is no such key";
     "OBJECT" "ENCODING key|VERSION key|REFCOUNT key|IDLETIME key|HELP", at_least(1),

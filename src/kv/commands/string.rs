@@ -94,7 +94,8 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "MSET" "key value [key value ...]", at_least(2), ParseWrite(|l, a| parse_set_many(l, a, false)),
         [Write String Slow] [EveryOther(0): Write],
         "sets all the keys atomically";
-    "MSETNX" "key value [key value ...]", at_least(2), ParseWrite(|l, a| parse_set_many(l, a, true)),
+    "MSETNX" "key value [key value ...]", at_least(2),
+        ParseWrite(|l, a| parse_set_many(l, a, true)),
         [Write String Slow] [EveryOther(0): Write],
         "sets all the keys if none of them exists: 1 if set, otherwise 0";
     "SETNX" "key value", exactly(2), ParseWrite(parse_set_if_absent),

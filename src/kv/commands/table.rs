@@ -149,11 +149,6 @@ impl Call {
         &self.arguments
     }
 
-    /// The limit that [`Call::new`] was given.
-    pub(crate) fn value_bytes_max(&self) -> u64 {
-        self.value_bytes_max
-    }
-
     /// Whether the command may modify the store.
     pub fn writes(&self) -> bool {
         self.spec().writes
@@ -198,7 +193,7 @@ impl Call {
         let has = |flag| self.spec().has(flag);
         has(Flag::MovesData)
             || has(Flag::EditsSubscriptions) && *self.arguments[2] == *b"ADD"
-            || has(Flag::Sorts) && self.writes() && self.keys().count() == 1 // it has no destination
+            || has(Flag::Sorts) && self.writes() && self.keys().count() == 1 // without STORE
     }
 
     /// Whether the outcome may depend on keys that are not among the arguments.

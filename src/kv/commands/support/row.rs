@@ -333,7 +333,9 @@ macro_rules! commands {
         }),)+)+]
     }};
     (@row Server, $run:expr, $spec:expr) => { t::CommandRow { spec: $spec, run: Server($run) } };
-    (@row $kind:ident, $run:expr, $spec:expr) => { t::CommandRow::on_data($spec, t::Run::$kind($run)) };
+    (@row $kind:ident, $run:expr, $spec:expr) => {
+        t::CommandRow::on_data($spec, t::Run::$kind($run))
+    };
     (@keys $keys:ident) => { t::Keys::$keys };
     (@keys All($access:ident)) => { t::Keys::All(a::KeyAccess::$access) };
     (@keys $($positions:ident($at:expr): $access:ident),*) => {
