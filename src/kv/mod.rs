@@ -13,6 +13,7 @@
 //! | module | content |
 //! |---|---|
 //! | `snapshot` | the whole state as bytes, and back (§7) |
+//! | `restore_index` | the first index of a cluster that is restored from a backup |
 //! | `search` | whether an entry has a command or names a key, for `log dump` |
 //! | `preview` | the first few keys and values, for the dashboard |
 //! | `records` | every key as plain data, for an export |
@@ -22,22 +23,26 @@
 //! | `machine` | [`StateMachine`]: start reading here |
 //! | `transaction` | MULTI … EXEC |
 //! | `scripting` | EVAL and SCRIPT, and the commands of a running script |
-//! | `execution` | the budget of an entry |
+//! | `scripting::lua` | a deterministic Lua interpreter, which knows nothing of the store |
+//! | `execution` | runs a statement within the budget of its entry |
 //! | `user_entries` | applies the entries that change users |
 //! | `dedup` | detection of retried requests (§8) |
+//! | `read_keys` | the keys that a request reads, for CLIENT TRACKING |
 //! | `rights` | whether a user may run a command |
 //! | `overdue` | detects the reads that the state is too old for |
-//! | `commands` | the commands of each data type: syntax and execution |
+//! | `commands` | the command table, and one file for each data type: syntax and execution |
 //! | `glob` | the patterns of KEYS, SCAN and users' rights |
 //! | `reply` | what a request gets back |
 //! | `request` | statements and proposals, their cost, and their encoding in the log |
-//! | `cluster` | the cluster version, and entries that the leader appends by itself |
+//! | `cluster` | the cluster version, the rules that depend on it, and the leader's own entries |
+//! | `budget` | the time and the memory that one entry may take |
 //! | `roster` | the server in each place, and its addresses |
 //! | `users` | users, their rights, and the entries that change them |
 //! | `store` | the databases: keys, values, deadlines and their indexes |
-//! | `collections` | the data structures of hashes, lists, sets and sorted sets |
+//! | `collections` | the data structures of hashes, lists, sets, sorted sets and streams |
+//! | `rdb` | Redis' serialization format, for DUMP, RESTORE, `import` and `export` |
+//! | `numeral` | reads floating-point numbers alike on every host |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
-//! | `read_keys` | the keys that a request reads, for CLIENT TRACKING |
 //! | `access`, `arity`, `read_context` | a command's rights and arguments; a read's clock |
 
 pub(crate) mod access;

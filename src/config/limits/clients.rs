@@ -70,7 +70,8 @@ pub const SERVER_SUBSCRIPTIONS_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Maximum number of a connection's patterns that receive the events of Sentinel.
 pub const SENTINEL_PATTERNS_MAX: usize = 64;
 
-/// Longest such pattern. The longest name of an event has about a quarter of this.
+/// Maximum length of a pattern for Sentinel's events: about four times the longest name of an
+/// event.
 pub const SENTINEL_PATTERN_BYTES_MAX: usize = 128;
 
 /// Maximum number of steps in which a server matches one pattern against the channel of a message

@@ -1,6 +1,6 @@
 //! The grader of the course's exercises.
 
-/// The grader simulates this many seeds from 1 on.
+/// The grader simulates the seeds from 1 to this number.
 pub const GRADER_SEEDS: u64 = 200;
 
 /// Processor time after which one test counts as an endless loop. The slowest needs milliseconds.
@@ -12,8 +12,8 @@ pub const GRADER_CLUSTER_TEST_SECONDS_MAX: u64 = 15;
 /// The same for `GRADER_SEEDS` simulated runs, and for shrinking one that fails.
 pub const GRADER_SEED_SECONDS_MAX: u64 = 15;
 
-/// How many times its processor time a test or a run may last. This ends one that sleeps forever,
-/// and allows for a busy machine.
+/// A test or a run may last this many times its limit on processor time. This ends a test that
+/// sleeps forever, and allows for a busy machine.
 pub const GRADER_WAIT_FACTOR: u64 = 10;
 
 /// The address space of one test or run, so that an endless loop cannot fill the machine's memory.

@@ -28,7 +28,8 @@ pub(crate) const HTTP_LINGER_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 // The servers' reports for the live dashboard.
 
-/// The events that are kept of each rule, so that a flood of one does not push out the others.
+/// How many events are kept for each Raft rule, so that a flood of one kind does not push out the
+/// others.
 pub(crate) const REPORT_EVENTS_PER_RULE_MAX: usize = 32;
 
 /// How long a report waits for the server mutex.

@@ -10,10 +10,10 @@ pub const APPEND_BYTES_MAX: usize = 1024 * 1024;
 /// Flow-control window: maximum size of the entries sent to one follower and not yet acknowledged.
 pub const WINDOW_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Commit rate, one per millisecond, from which a leader uses thrifty replication and no longer
-/// sends each new entry to every follower immediately. With slower disks, an extra follower hides
-/// another's slow sync. With faster ones it mostly competes with the others, if they share a
-/// machine.
+/// The commit rate, one per millisecond, from which a leader uses thrifty replication and no longer
+/// sends each new entry to every follower immediately. At lower rates the disks are slow, and an
+/// extra follower hides another's slow sync. At higher rates it mostly competes with the others, if
+/// they share a machine.
 pub const THRIFTY_COMMITS_PER_TICK: u32 = 10;
 
 /// Maximum size of the writes forwarded to the leader in one message.
@@ -51,8 +51,8 @@ pub const CLOCK_ENTRY_MS_EXPIRING: u64 = 1000;
 /// more, it checks the keys that it returns.
 pub const OVERDUE_KEYS_MAX: usize = 1024;
 
-/// For that check, a deferred query runs on the applier and visits up to this many keys. If that is
-/// not enough, it assumes that it returns an overdue key.
+/// When a deferred scan checks the keys that it returns, it visits up to this many on the applier.
+/// If that is not enough, it assumes that it returns an overdue key.
 pub const OVERDUE_WORK_MAX: usize = 65_536;
 
 /// The leader corrects the replicated time of day once it is further than this from its wall clock.
@@ -102,8 +102,8 @@ pub const COMPACTION_STEP_ENTRIES: u64 = 4096;
 /// continue from the snapshot's last entry. A slower follower needs another snapshot.
 pub const LOG_CATCH_UP_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-// Lease reads. Servers rely on each other's first two values, so changing one of those needs a
-// new cluster version.
+// Lease reads. Each server relies on the others' `LEASE_MS` and `LEASE_WAIT_MS`, so changing either
+// needs a new cluster version.
 
 /// How long a leader may use a lease, from when it has appended the entry.
 pub const LEASE_MS: u64 = 250;

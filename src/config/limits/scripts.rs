@@ -2,7 +2,8 @@
 
 // Stored scripts, and what a script exchanges with the store.
 
-/// Maximum number of scripts from SCRIPT LOAD, and again of those that only EVAL has brought.
+/// Maximum number of scripts from SCRIPT LOAD. The scripts that only EVAL has stored have a second
+/// limit of the same size.
 pub(crate) const STORED_SCRIPTS_MAX: usize = 10_000;
 
 /// Maximum total length of each of these two groups.
@@ -45,8 +46,8 @@ pub(crate) const SCRIPT_CALL_VALUES_MAX: usize = 7_900;
 
 // The libraries.
 
-/// Maximum nesting of a script's result. A table below it becomes an error in its place, which is
-/// also how a cycle ends in Redis.
+/// Maximum nesting of a script's result. A table that is nested deeper becomes an error in its
+/// place, which is also how a cycle ends in Redis.
 pub(crate) const LUA_RESULT_DEPTH_MAX: usize = 64;
 
 /// Maximum nesting for `cjson` and for `cmsgpack.unpack`: the default of `cjson` in Redis. A script

@@ -12,7 +12,8 @@ pub const FLUSHED_KEYS_MAX: usize = 100_000;
 /// applier a few milliseconds. Beyond it, the feeds of the database end with an error.
 pub const LISTED_KEYS_MAX: usize = 100_000;
 
-/// The same for the two databases of a SWAPDB together, whose keys take longer to list.
+/// Maximum number of keys that a SWAPDB lists for FEED, in both databases together. They take
+/// longer to list than flushed keys.
 pub const SWAP_LISTED_KEYS_MAX: usize = 10_000;
 
 /// Maximum total length of the listed keys.
@@ -30,8 +31,8 @@ pub const ENTRY_WORK_MAX: usize = 20_000_000;
 /// counting 48 more for each element. It allows a copy of a million elements of 256 bytes.
 pub const ENTRY_CREATED_BYTES_MAX: usize = 384 * 1024 * 1024;
 
-/// Maximum number of those bytes that SETRANGE and COPY add to strings. Ordinary use needs far less
-/// than for collections, and a transaction can take the store this far beyond its limit.
+/// Maximum number of the created bytes that SETRANGE and COPY add to strings. Ordinary use needs
+/// far less than for collections, and a transaction can take the store this far beyond its limit.
 pub const ENTRY_CREATED_STRING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum size of the reply to one entry. It is not `limits.reply_bytes`, because it decides what

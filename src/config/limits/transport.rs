@@ -69,7 +69,7 @@ pub const FOUNDING_DELAY_MS: u64 = 2000;
 /// rounds of inquiries, so that the other empty servers see this one and stop too.
 pub(crate) const MAJORITY_LOST_DELAY_MS: u64 = 2000;
 
-/// The interval at which a peer that is not a member is told so.
+/// The interval at which a peer is notified that it is not a member.
 pub const REMOVAL_NOTICE_EVERY_MS: u64 = 200;
 
 // Inquiries, the single requests to a peer port, and the empty servers that send them.

@@ -148,7 +148,7 @@ fn count_leading(
     Ok(range.len())
 }
 
-/// The number of bits in `[BYTE|BIT]`.
+/// Reads the option `[BYTE|BIT]`, and returns the number of bits in that unit.
 fn parse_unit(word: Option<&Bytes>) -> Result<u64, Failure> {
     match word {
         Some(word) if is(word, "BIT") => Ok(1),
@@ -444,7 +444,7 @@ fn locate(offset: u64) -> (usize, u8) {
     ((offset / 8) as usize, 0x80 >> (offset % 8))
 }
 
-/// A bit within the string.
+/// The bit at this offset, which must be within the string.
 fn bit(string: StoredString<'_>, offset: u64) -> bool {
     let (index, mask) = locate(offset);
     string.byte(index) & mask != 0

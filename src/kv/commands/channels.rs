@@ -95,7 +95,7 @@ fn publish_to_shard(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
     Ok(integer(writer.databases.channels.count(SubscriptionKind::Shard, channel)))
 }
 
-/// A script can publish far more than its entry contains.
+/// Charges for a message, because a script can publish far more than its entry contains.
 fn charge(budget: &Budget, channel: &[u8], message: &[u8]) -> Result<(), Failure> {
     budget.create(MESSAGE_OVERHEAD_BYTES + channel.len() + message.len())
 }

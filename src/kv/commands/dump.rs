@@ -35,7 +35,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         ];
 };
 
-// These numbers are part of the log format.
+// The following constants are part of the log format.
 
 /// Decoding counts one visit for this many bytes, and this many visits for each item. The latter
 /// include the sort that finds duplicates.
@@ -75,7 +75,8 @@ fn charge_for_encoding(budget: &Budget, items: usize, bytes: usize) -> Result<()
     budget.hold(ENCODED_COPIES * encoded_bytes)
 }
 
-/// A stream's own size does not tell, because its entries share the names of their fields.
+/// Visits every entry. The stream's size would be too low, because its entries share the names of
+/// their fields in memory but not in the payload.
 fn charge_for_stream(budget: &Budget, stream: &Stream) -> Result<(), Failure> {
     let charge = |items, bytes| charge_for_encoding(budget, STREAM_RECORD_ITEMS + items, bytes);
     charge(0, 0)?;

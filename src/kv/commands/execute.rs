@@ -16,7 +16,6 @@ use crate::kv::request::{Call, Command, KeySubset, Query};
 use crate::kv::store::{Databases, EntryContext, Store};
 
 impl Store {
-    /// Executes a command as part of `entry`.
     pub(in crate::kv) fn execute(
         &mut self,
         entry: &mut EntryContext<'_>,
@@ -118,8 +117,8 @@ impl Store {
 }
 
 impl QueryContext {
-    /// Replaces an oversized outcome with an error. An outcome shares its long values with the
-    /// store, so it has taken little memory of its own.
+    /// Replaces an oversized reply with an error. Building the reply first is cheap, because it
+    /// shares its long values with the store.
     pub(in crate::kv) fn bounded(&self, outcome: Reply) -> Reply {
         match outcome.bytes() > self.reply_bytes_max {
             true => Reply::reply_too_big(self.reply_bytes_max),
@@ -129,7 +128,6 @@ impl QueryContext {
 }
 
 impl Call {
-    /// Executes the call as part of `entry`.
     pub(in crate::kv) fn execute(
         &self,
         databases: &mut Databases,
@@ -181,12 +179,10 @@ impl Call {
     }
 }
 
-/// A count or a length as an outcome.
 pub(super) fn integer(count: usize) -> Reply {
     Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
-/// 1 or 0.
 pub(super) fn flag(holds: bool) -> Reply {
     Reply::Integer(i64::from(holds))
 }

@@ -76,7 +76,6 @@ const RELATIVE_MS_MAX: i64 = i64::MAX - (1 << 43);
 /// A deadline resolved against the current log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lifetime {
-    /// The key does not expire.
     Persistent,
     /// The key expires at this time, in the future.
     Until(StoredDeadline),
@@ -276,8 +275,9 @@ impl Reply {
         Reply::List(parts.map(|part| Reply::Value(part.to_string().into())).into())
     }
 
-    /// Adds to a reply of TIME a microsecond for each earlier one in its millisecond, up to 999.
-    /// Scripts such as rate limiters use the time as an id, and many entries share a timestamp.
+    /// Adds a microsecond to a reply of TIME for each earlier reply in the same millisecond, up to
+    /// 999. Scripts such as rate limiters use the time as an id, and many entries share a
+    /// timestamp.
     pub(in crate::kv) fn make_time_unique(&mut self, last_us: &mut u64) {
         let number = |part: &Reply| match part {
             Reply::Value(digits) => str::from_utf8(digits).ok()?.parse::<u64>().ok(),

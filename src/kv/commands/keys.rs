@@ -131,7 +131,7 @@ fn parse_delete(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedActi
 }
 
 impl Store {
-    /// Deletes a key. Returns whether it existed.
+    /// Returns whether the key existed.
     pub(super) fn delete(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> bool {
         let exists = self.find(key).is_some();
         if exists {
@@ -249,7 +249,7 @@ impl Store {
         Reply::Integer(1)
     }
 
-    /// Sets a key to what another one held until it was removed.
+    /// Stores the value of a key that has been removed, as in RENAME.
     fn put_moved(
         &mut self,
         entry: &mut EntryContext<'_>,
@@ -364,7 +364,8 @@ fn flush(writer: &mut Writer<'_, '_>, only: Option<Database>) -> Executed {
         let budget = writer.budget;
         let (store, entry) = writer.select(database);
         if budget.has_prices() && store.len_with_expired() <= LISTED_KEYS_MAX {
-            // A flush is never refused. If its events would take too much, FEED gets a gap instead.
+            // A flush is never refused. If its events would exceed the budget, FEED gets a gap
+            // instead.
             let bytes = store.contents().map(|(key, _)| LISTED_KEY_BYTES + key.len()).sum();
             if bytes > budget.memory_left() / 2 || budget.keep(bytes).is_err() {
                 entry.limit_listed_keys(0);
@@ -388,7 +389,6 @@ fn swap_databases(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     Ok(Reply::Ok)
 }
 
-/// Reads the number of a database.
 fn database(arguments: &mut Arguments<'_>) -> Result<Database, Failure> {
     let number = arguments.integer()?;
     if i32::try_from(number).is_err() {
@@ -470,7 +470,7 @@ fn object(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     }
 }
 
-/// Redis' name for the nearest representation. That of a string depends only on its bytes.
+/// Redis' name for the most similar representation. A string's encoding depends only on its bytes.
 fn encoding(value: Value<'_>) -> &'static str {
     match value {
         Value::String(string) if string.len() > EMBEDDED_BYTES_MAX => "raw",

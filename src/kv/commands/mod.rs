@@ -10,14 +10,14 @@
 //! | `redelivery` | popped elements that are held until their client has them |
 //! | `table` | all rows, and their index by name |
 //! | `execute` | from an action to its function |
-//! | `support` | the row, the argument cursor, the budget and the errors |
+//! | `support` | the row and its flags, the argument cursor, the budget and the errors |
 //!
 //! The log holds a command as a [`Call`](super::request::Call): its name and arguments. Only those
 //! of cluster version 1 are parsed first. A script's commands are parsed while its entry is
 //! applied. **The syntax, the rules, the error texts and the ACL categories of every command are
 //! therefore part of the log format.** A new command or option, or a new result for an old one,
-//! needs a new cluster version: raise `ClusterVersion::LATEST`, put a new row `since` that version,
-//! and choose between old and new results by `entry.version`.
+//! needs a new cluster version: put a new row `since` that version, and choose between old and new
+//! results by a rule in [`since`](super::cluster::since).
 //!
 //! Every function follows the same rules:
 //!

@@ -38,7 +38,8 @@ const RANGE_HELP: &[&str] = &[
 /// RANGE from [to] [LIMIT n] [CURSOR cursor]
 fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
     let from = bound(limits, &mut arguments)?;
-    // Options come in pairs, so the count tells `to` from an option even if a key is named LIMIT.
+    // Options come in pairs, so the number of arguments shows whether `to` is given, even if it is
+    // a key named LIMIT.
     let has_end = !arguments.len().is_multiple_of(2);
     let to = has_end.then(|| bound(limits, &mut arguments)).transpose()?;
     with_options(arguments, from, to)
@@ -97,7 +98,7 @@ fn bound(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Result<Bytes, In
     arguments.at_most(limits.key_bytes + 1, "a range bound", "key_bytes")
 }
 
-/// The start of a range.
+/// The pairs at the beginning of a range, up to the first limit that is reached.
 struct Collected<'a> {
     /// Key, value, key, value … They are copied only for a reply, which an entry pays for.
     list: Vec<StoredString<'a>>,

@@ -31,13 +31,13 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 pub(crate) enum Settlement {
     /// The clients have received the elements.
     Confirm(Vec<PopId>),
-    /// They may not have. The reply is the number of elements that have returned, and the number of
-    /// those whose key has expired or changed its type.
+    /// The clients may not have received them. The reply has two numbers: the elements that have
+    /// returned, and those whose key has expired or changed its type.
     Return(Vec<PopId>),
 }
 
 impl Settlement {
-    /// The settlement must name a pop.
+    /// The list of pops must not be empty.
     pub(crate) fn into_proposal(self) -> Proposal {
         let (verb, ids) = match self {
             Settlement::Confirm(ids) => ("CONFIRM", ids),

@@ -39,7 +39,6 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "returns some keys of one type and the next cursor";
 };
 
-/// The default COUNT of SCAN.
 const SCAN_COUNT: usize = 10;
 
 /// SCAN cursor [MATCH glob] [COUNT n] [TYPE type]
@@ -109,7 +108,7 @@ impl Store {
         matching(self.keys_with_prefix(&glob::literal_prefix(pattern)), pattern, context)
     }
 
-    /// The flag is false for expired keys.
+    /// Each key comes with whether it exists, which is false if it has expired.
     pub(super) fn keys_with_prefix(
         &self,
         prefix: &[u8],
@@ -118,7 +117,8 @@ impl Store {
         keys.map(|(key, found)| (key, found.is_some()))
     }
 
-    /// The keys from a cursor on, with their positions. The flag is false for expired keys.
+    /// The keys from a cursor on. Each comes with its position, and with whether it has not
+    /// expired.
     pub(super) fn keys_from(&self, cursor: u64) -> impl Iterator<Item = (u64, Slice<'_>, bool)> {
         self.in_scan_order(cursor).map(|(position, key, found)| (position, key, found.is_some()))
     }
@@ -164,8 +164,8 @@ enum PageCharge {
     Reply(usize),
 }
 
-/// Returns the next cursor, and the candidates with a true flag that match, once `work_max` has
-/// been done. Keys with equal positions are never split across pages, because a cursor could not
+/// Visits candidates until `work_max` is spent, and returns the next cursor and the wanted keys
+/// that match. Keys with equal positions are never split across pages, because a cursor could not
 /// say where to continue.
 fn collect_page(
     candidates: &mut dyn Iterator<Item = (u64, Slice<'_>, bool)>,
@@ -261,7 +261,8 @@ impl Store {
                 page(keys, pattern.as_ref(), *count, context)
             }
             Query::Keys { pattern } => {
-                // Other ranges are not visited, or the time taken would show what is in them.
+                // Other ranges are not visited, or the duration would reveal how many keys they
+                // have.
                 let wanted = glob::literal_prefix(pattern);
                 let prefixes = subset.prefixes.iter().filter_map(|it| intersection(it, &wanted));
                 let keys = prefixes.flat_map(|prefix| self.keys_with_prefix(prefix));

@@ -215,7 +215,7 @@ fn intersection<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
     intersection_up_to(usize::MAX, operands, budget)
 }
 
-/// Visits only the smallest set, and asks the smaller of the others first.
+/// Iterates over the smallest set, and looks its members up in the others, from small to large.
 fn intersection_up_to<'a>(limit: usize, operands: Operands<'a>, budget: &Budget) -> Members<'a> {
     let mut sets: Vec<&Set> = operands.into_iter().collect::<Option<_>>().unwrap_or_default();
     sets.sort_by_key(|set| set.len());
@@ -244,7 +244,8 @@ fn difference<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
     Ok(members)
 }
 
-/// The first `limit` members of `set` for which each of the `others` gives the answer `contains`.
+/// The first `limit` members of `set` that are in all `others` or, unless `contains`, in none of
+/// them.
 fn select<'a>(
     set: &'a Set,
     others: &[&Set],

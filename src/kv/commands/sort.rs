@@ -66,7 +66,7 @@ impl<'a> Options<'a> {
     }
 }
 
-/// The position of each option's name, for those who look at a call without executing it.
+/// The position of each option's name, for code that examines a call without executing it.
 fn option_positions(arguments: &[Bytes]) -> impl Iterator<Item = usize> {
     let next = |at: &usize| {
         let option = arguments.get(*at)?;
@@ -166,7 +166,8 @@ fn results<'a>(
     if options.get.is_empty() {
         return Ok(elements.into_iter().map(Some).collect());
     }
-    // The product of two lengths, so it is charged before anything is allocated.
+    // The number of lookups is a product of two lengths, so it is charged before anything is
+    // allocated.
     let lookups = elements.len().saturating_mul(options.get.len());
     reader.budget.reply(lookups, 0)?;
     reader.budget.charge(Step::LookUp, lookups)?;

@@ -310,7 +310,8 @@ struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    /// `implied` is what an older command has in its name: the kind of bounds, and REV.
+    /// `implied` holds the options that an older command, such as ZREVRANGEBYSCORE, has in its
+    /// name.
     fn parse(
         mut arguments: Arguments<'a>,
         implied: Option<(By, bool)>,
@@ -395,7 +396,7 @@ fn count(reader: Reader<'_>, mut arguments: Arguments<'_>, by: By) -> Executed {
     Ok(integer(reader.get(key)?.map_or(0, |set| interval.ranks(set, false).len())))
 }
 
-/// What each member of a sorted set counts when many are removed in one pass over all.
+/// The work for each member when many are removed in one pass over the whole set.
 const FILTER_VISITS: usize = 5;
 
 fn remove_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, by: By) -> Executed {

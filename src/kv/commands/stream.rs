@@ -25,7 +25,7 @@ use super::support::{CommandRow, commands};
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Stream;
-    // Its trim removes no more blocks than earlier calls have paid for.
+    // Trimming is not charged: it removes only blocks that earlier calls have paid for.
     "XADD" "key [NOMKSTREAM] [MAXLEN|MINID] [=|~] [threshold] [LIMIT n] id field value \
         [field value ...]", at_least(4), Grow(entries::add),
         [Write Stream Fast] [At(0): Write] Arguments + CreatesStream + AddsEntry + WritesAtEnd,
@@ -95,7 +95,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "CONSUMERS" exactly(2) [Read Stream Slow] [At(1): Read],
         "HELP" exactly(0) [Stream Slow];
 
-    // What a server asks on behalf of a client that waits in XREAD or XREADGROUP.
+    // A server sends these on behalf of a client that waits in XREAD or XREADGROUP.
     since V6 in Log;
     "XLASTIDS" "key [key ...]", at_least(1), Read(read::last_ids),
         [Read Stream Fast] [From(0): Read] Arguments,

@@ -175,7 +175,7 @@ fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction 
     }
 }
 
-/// The outcome of a GET that has found this.
+/// The reply to a GET that has found this value.
 #[inline]
 pub(super) fn get(found: Option<Found<'_>>) -> Reply {
     string_of(found).map_or_else(Reply::from, value_or_nothing)
@@ -236,7 +236,6 @@ fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction 
     }
 }
 
-/// The condition of a SET.
 enum SetIf {
     Holds(Condition),
     /// IFNE old

@@ -110,7 +110,8 @@ pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> ParsedA
     }
 }
 
-/// The form in [`Section::Log`] of the command that is being parsed, with `words` as its arguments.
+/// Turns the command that is being parsed into its call in [`Section::Log`], with `words` as the
+/// arguments.
 pub(crate) fn form(
     limits: ParseLimits,
     arguments: Arguments<'_>,

@@ -43,7 +43,7 @@ pub(crate) struct Reader<R> {
     has_ended: bool,
 }
 
-/// What opcodes have said about the next key.
+/// The properties that earlier opcodes have given to the next key.
 #[derive(Default)]
 struct Attributes {
     expires_at_ms: Option<i64>,

@@ -64,7 +64,7 @@ pub(super) mod kind {
     pub const ARRAY: u8 = 28;
 }
 
-/// What a file has in place of a type.
+/// The bytes that a file has in place of a type, for items other than keys.
 pub(super) mod opcode {
     /// In Redis: modules' metadata of the next key. A payload may start with it too.
     pub const KEY_METADATA: u8 = 243;

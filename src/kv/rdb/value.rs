@@ -49,7 +49,6 @@ pub(crate) struct StreamEntry {
     pub(crate) fields: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// A consumer group.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Group {
     pub(crate) name: Vec<u8>,
@@ -109,8 +108,9 @@ impl Value {
         }
     }
 
-    /// Whether newer servers misread its encoding: see [`PADDED_ELEMENT_BYTES`]. Only the strings
-    /// of a stream are written in a listpack, where such an element has a header of five bytes.
+    /// Whether newer servers misread this value's encoding: see [`PADDED_ELEMENT_BYTES`]. Only the
+    /// strings of a stream are written in a listpack, where an element of such a size has a header
+    /// of five bytes.
     pub(crate) fn suits_only_older_servers(&self) -> bool {
         let Value::Stream(stream) = self else { return false };
         let is_padded = |string: &[u8]| PADDED_ELEMENT_BYTES.contains(&(5 + string.len()));
@@ -118,7 +118,7 @@ impl Value {
         fields.any(|(name, value)| is_padded(name) || is_padded(value))
     }
 
-    /// Whether no key may hold it: it is a collection without elements, and not a stream.
+    /// Whether it is an empty collection, which no key may hold. An empty stream is allowed.
     pub(super) fn is_void(&self) -> bool {
         match self {
             Value::String(_) | Value::Stream(_) => false,
@@ -185,7 +185,7 @@ fn check(holds: bool, problem: &'static str) -> Validation {
     if holds { Ok(()) } else { Err(problem) }
 }
 
-/// The names of the items in order, unless two are equal.
+/// The sorted names of the items. Fails if two are equal.
 fn distinct<T>(items: &[T], name: fn(&T) -> &[u8]) -> Option<Vec<&[u8]>> {
     let mut names: Vec<&[u8]> = items.iter().map(name).collect();
     names.sort_unstable();

@@ -29,7 +29,7 @@ pub enum Condition {
 pub enum Deadline {
     /// EX, PX: relative to the log time of the entry. May be negative for EXPIRE.
     In(i64),
-    /// EXAT, PXAT: an absolute log time, since the Unix epoch.
+    /// EXAT, PXAT: a time of day, since the Unix epoch.
     At(i64),
 }
 
@@ -66,7 +66,7 @@ pub enum ExpireCondition {
 /// The form of the reply to a SET.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SetReply {
-    /// `Done`, or `Nothing` when the condition does not hold.
+    /// `Ok`, or `Nothing` when the condition does not hold.
     #[default]
     Done,
     /// GET: the old value, or `Nothing` if there was none, whether or not the condition holds.
@@ -75,7 +75,7 @@ pub enum SetReply {
     Flag,
 }
 
-/// A command that changes the store.
+/// A command that changes the store. Each arrow leads to a [`Reply`](crate::kv::reply::Reply).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Command {
     /// SET key value [NX|XX|IFEQ old|IFVER n] [GET] [EX|PX|EXAT|PXAT n|KEEPTTL] → see [`SetReply`].
@@ -88,7 +88,7 @@ pub(crate) enum Command {
     GetAndDelete { key: Bytes },
     /// GETEX key PERSIST|EX|PX|EXAT|PXAT n → `Value` or `Nothing`.
     GetAndExpire { key: Bytes, expiry: Expiry },
-    /// APPEND key value → `Integer`: the new length in bytes, or `TooBig`. Keeps the deadline.
+    /// APPEND key value → `Integer`: the new length in bytes, or TOOBIG. Keeps the deadline.
     Append {
         /// The key; an absent one counts as empty.
         key: Bytes,
@@ -100,14 +100,13 @@ pub(crate) enum Command {
     /// CAS key old new → `Integer(1)` done, `Integer(0)` not equal, `Nothing` no such key. Keeps
     /// the deadline.
     CompareAndSet { key: Bytes, old: Bytes, new: Bytes },
-    /// INCR, DECR, INCRBY, DECRBY → `Integer`: the new value, or `NotInteger`, or `Overflow`. Keeps
-    /// the deadline.
+    /// INCR, DECR, INCRBY, DECRBY → `Integer`: the new value, or NOTINT. Keeps the deadline.
     Increment {
         /// The key; an absent one counts as 0.
         key: Bytes,
         delta: i64,
     },
-    /// MSET key value… → `Done`; MSETNX → `Integer(1)`, or `Integer(0)` if any of the keys exists.
+    /// MSET key value… → `Ok`; MSETNX → `Integer(1)`, or `Integer(0)` if any of the keys exists.
     SetMany {
         /// Keys and values, set in this order, all in one entry.
         pairs: Vec<(Bytes, Bytes)>,
@@ -119,9 +118,9 @@ pub(crate) enum Command {
     Expire { key: Bytes, deadline: Deadline, condition: ExpireCondition },
     /// PERSIST → `Integer`: 1 if the key had a deadline, else 0.
     Persist { key: Bytes },
-    /// FLUSHALL → `Done`: deletes every key; or `TooMany`.
+    /// FLUSHDB and FLUSHALL at cluster version 1 → `Ok`, or TOOBIG if there are too many keys.
     Flush,
-    /// SETRANGE key offset value → `Integer`: the new length in bytes, or `TooBig`. Keeps the
+    /// SETRANGE key offset value → `Integer`: the new length in bytes, or TOOBIG. Keeps the
     /// deadline.
     SetRange {
         /// The key; an absent one counts as empty.
@@ -133,8 +132,8 @@ pub(crate) enum Command {
         /// Maximum length of the resulting value, as for APPEND.
         value_bytes_max: u64,
     },
-    /// RENAME key newkey → `Done`; RENAMENX → `Integer(1)`, or `Integer(0)` if the new key exists.
-    /// Both → `NoSuchKey` if the key is absent. The deadline moves with the value.
+    /// RENAME key newkey → `Ok`; RENAMENX → `Integer(1)`, or `Integer(0)` if the new key exists.
+    /// Both fail if the key is absent. The deadline moves with the value.
     Rename {
         key: Bytes,
         new_key: Bytes,

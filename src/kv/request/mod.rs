@@ -85,7 +85,7 @@ pub(crate) enum Action {
 
 /// A command by its name and arguments, as the client sent them.
 ///
-/// The name is in the table of [`types`](crate::kv::commands), and the number of arguments fits it.
+/// The name is in the table of [`commands`](crate::kv::commands), and the arguments fit its arity.
 /// All other syntax is checked when the call is executed, as in Redis.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Call {

@@ -33,14 +33,14 @@ pub(crate) enum Query {
     GetRange { key: Bytes, start: i64, end: i64 },
     /// EXISTS key… → `Integer`: how many exist. A repeated key counts each time.
     Exists { keys: Vec<Bytes> },
-    /// TYPE key → `Text`: `string` or `none`.
+    /// TYPE key → `Text`: the name of its type, or `none`.
     Type { key: Bytes },
     /// STRLEN key → `Integer`: the length of its value in bytes, 0 if absent.
     Length { key: Bytes },
     /// MGET key… → `List` with `Nothing` for absent ones.
     GetMany { keys: Vec<Bytes> },
-    /// RANGE and PREFIX → `List`: key, value, key, value … in order; or `TooMany` or `ReplyTooBig`
-    /// if they do not fit in a reply. With CURSOR → `List` of the next cursor and such a list.
+    /// RANGE and PREFIX → `List`: key, value, key, value … in order; or TOOBIG if they do not fit in
+    /// a reply. With CURSOR → `List` of the next cursor and such a list.
     Range {
         /// The inclusive lower bound.
         from: Bytes,
@@ -58,7 +58,7 @@ pub(crate) enum Query {
         /// Approximately how many keys to visit.
         count: usize,
     },
-    /// KEYS glob → `Frozen`, which yields a `List` of keys in no guaranteed order, or `TooMany`.
+    /// KEYS glob → `List` of keys in no guaranteed order, or TOOBIG.
     Keys { pattern: Bytes },
     /// DBSIZE → `Integer`: how many keys there are.
     Count,
@@ -72,9 +72,9 @@ pub(crate) enum Query {
     /// PING and ECHO as steps of a transaction → `Value` of the message, or `Text` PONG without
     /// one.
     Echo { message: Option<Bytes> },
-    /// A command that has no effect within a transaction, such as UNWATCH → `Done`.
+    /// A command that has no effect within a transaction, such as UNWATCH → `Ok`.
     Acknowledge,
-    /// Consecutive pipelined GETs → `List` of their outcomes. See [`coalesce`](super::coalesce).
+    /// Consecutive pipelined GETs → `List` of their replies. See [`coalesce`](super::coalesce).
     GetEach { keys: Vec<Bytes> },
     /// TIME → `List` of two decimal `Value`s: the cluster's time of day in seconds since the Unix
     /// epoch, and the microseconds in that second.

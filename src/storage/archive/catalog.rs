@@ -15,7 +15,6 @@ use crate::storage::disk::RealDisk;
 use crate::storage::snapshot;
 use crate::storage::state_file::{self, StateFileError};
 
-/// The contents of a backup directory.
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     /// Oldest first.
@@ -113,7 +112,7 @@ impl Catalog {
     }
 }
 
-/// Without hidden files, which include unfinished ones.
+/// Leaves out hidden files, and thereby unfinished ones.
 fn names_in(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {

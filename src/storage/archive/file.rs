@@ -26,17 +26,17 @@ const MAGIC: &[u8; 4] = b"RLA1";
 const FORMAT_VERSION: u16 = 1;
 const PREFIX_BYTES: usize = 8;
 
-/// More than the prefix, any header and its checksum.
+/// An upper bound on the length of the prefix, the header and its checksum.
 const HEAD_BYTES_MAX: u64 = 1024;
 
-/// The end of the name of a place's subdirectory.
+/// The end of the name of the subdirectory that holds one server's files.
 pub(crate) const DIRECTORY_SUFFIX: &str = "-log";
 
 /// What a reader needs in order to choose among files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
     pub(crate) cluster_id: String,
-    /// Where the files without a gap that lead to this one begin.
+    /// The start of the gapless sequence of files that leads to this one.
     pub(crate) chain: Start,
     /// The entry before the first one.
     pub(crate) previous: Position,
@@ -73,7 +73,6 @@ impl Header {
     }
 }
 
-/// The bytes of a file.
 pub(crate) fn encode(header: &Header, entries: &[Entry]) -> Vec<u8> {
     let header = postcard::to_stdvec(header).expect("writing to memory cannot fail");
     let header_bytes = u16::try_from(header.len()).expect("a cluster id is short");
@@ -89,7 +88,8 @@ pub(crate) fn encode(header: &Header, entries: &[Entry]) -> Vec<u8> {
     bytes
 }
 
-/// It leaves out the first checksum, which would cancel the header's effect on this one.
+/// Skips the header's checksum. A CRC over data and its own CRC is constant, so the header would
+/// not count.
 fn body_crc(header: &[u8], body: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(header);

@@ -18,7 +18,6 @@ pub(crate) struct Base {
     pub(crate) position: Position,
 }
 
-/// A file of entries.
 #[derive(Debug)]
 pub(super) struct LogFile {
     pub(super) path: PathBuf,
@@ -40,7 +39,7 @@ pub(crate) struct History {
     pub(crate) end: Position,
 }
 
-/// Points that can all be restored.
+/// A stretch of the log without a gap, to any point of which a cluster can be restored.
 #[derive(Debug)]
 pub(crate) struct Range {
     pub(crate) first: Position,
@@ -56,7 +55,7 @@ pub(crate) struct Gap {
     pub(crate) last: Index,
 }
 
-/// Is given an entry, its position and its file.
+/// A callback that gets an entry, its position and its file.
 type Visit<'a, E> = &'a mut dyn FnMut(Entry, Position, &Path) -> Result<(), E>;
 
 impl History {
@@ -185,7 +184,7 @@ impl History {
         None
     }
 
-    /// Where the next file begins that has entries after `index`.
+    /// The start of the next file that has entries after `index`.
     fn resumption_after(&self, index: Option<Index>) -> Option<Position> {
         let mut starts = self.files.iter().map(|file| file.header.previous);
         starts.find(|previous| Some(previous.index()) > index)
@@ -237,8 +236,8 @@ impl History {
     }
 }
 
-/// Those of a file's `entries` that follow the entry `id`. There are none if the file has another
-/// entry at that index.
+/// The `entries` of a file that follow the entry `id`. There are none if the file has another entry
+/// at that index.
 fn entries_after(id: SnapshotId, previous: SnapshotId, mut entries: Vec<Entry>) -> Vec<Entry> {
     let is_it = |entry: &Entry| (entry.id, entry.stamp) == (id.last, id.stamp);
     match entries.iter().position(is_it) {

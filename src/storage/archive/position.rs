@@ -19,7 +19,8 @@ const UNIX_MS_MAX: u64 = 253_402_300_799_999;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) id: SnapshotId,
-    /// It is 0 until a leader has set it: log time begins as the first leader's Unix time.
+    /// The time of day minus log time. It is 0 until a leader has set it, because log time begins
+    /// as the first leader's Unix time.
     time_offset_ms: i64,
     pub(crate) index_offset: u64,
 }

@@ -74,8 +74,8 @@ impl CertificateInfo {
     }
 }
 
-/// When the first of the CAs above a certificate expires. `chain` starts with that certificate.
-/// Of several trusted CAs with the issuer's name, the one that lasts longest counts.
+/// The earliest expiry among the CAs above a certificate. `chain` starts with that certificate. If
+/// several trusted CAs have the issuer's name, the one that expires last counts.
 pub(super) fn issuer_expiry(
     chain: &[CertificateDer<'_>],
     authorities: &[CertificateDer<'_>],

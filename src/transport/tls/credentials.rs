@@ -62,7 +62,7 @@ pub struct TlsCredentials {
 
 #[derive(Debug)]
 struct Loaded {
-    /// From before the files were read, so that a change meanwhile causes another reload.
+    /// Taken before the files were read, so that a change during the read causes another reload.
     versions: Versions,
     certificate: CertificateInfo,
     key: Arc<SingleCertAndKey>,
@@ -95,7 +95,6 @@ impl TlsCredentials {
         self.loaded.lock().versions
     }
 
-    /// The server that they belong to.
     pub(crate) fn name(&self) -> &PeerName {
         &self.settings.name
     }

@@ -17,7 +17,8 @@ const PKCS: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01";
 
 const JAVA_KEYSTORE: &[u8] = b"\xfe\xed\xfe\xed";
 
-/// Whether a file that is not PEM is for [`to_pem`]. Text can begin with the same byte as DER.
+/// Whether a file that is not PEM should be converted by [`to_pem`]. The first byte is not enough,
+/// because text can begin like DER.
 pub(super) fn is_binary(bytes: &[u8]) -> bool {
     bytes.starts_with(JAVA_KEYSTORE) || bytes.first() == Some(&SEQUENCE) && !bytes.is_ascii()
 }

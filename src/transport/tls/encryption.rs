@@ -14,7 +14,7 @@ use rustls::Connection;
 
 use super::explain;
 
-/// The most that is encrypted before the socket has taken it.
+/// The most that is encrypted ahead of what the socket has accepted.
 const CHUNK_BYTES: usize = 32 * 1024;
 
 /// An empty buffer that is larger than this is freed, so that an idle connection is small.
@@ -29,7 +29,7 @@ pub struct Encryption {
     connection: Mutex<Connection>,
     input: Mutex<Input>,
     output: Mutex<Output>,
-    /// What is in them, for threads that cannot wait for those locks.
+    /// What `input` and `output` hold, for threads that cannot wait for those locks.
     has_input: AtomicBool,
     input_bytes: AtomicUsize,
     output_bytes: AtomicUsize,
@@ -93,7 +93,8 @@ impl Encryption {
             let bytes = receive(buffer)?;
             input.may_have_more = bytes == buffer.len();
             let mut connection = self.connection.lock();
-            // After its close_notify, `rustls` meets an invalid record with a debug assertion.
+            // After it has sent close_notify, `rustls` fails a debug assertion on an invalid
+            // record.
             if bytes == 0 || !self.is_closed.load(Relaxed) {
                 input.decrypt(&mut connection, &buffer[..bytes]);
             }

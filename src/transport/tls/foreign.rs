@@ -22,7 +22,6 @@ use rustls::{
 use super::credentials::{certified_key, client_builder, finish_client};
 use super::{CertificateInfo, TlsError, pem, provider};
 
-/// What is checked of the server's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Checks {
     IssuerAndHostname,

@@ -19,7 +19,8 @@ const DASHES: &str = "-----";
 
 const DAMAGED: &str = "a PEM section in it is damaged or cut off";
 
-/// A text that shows what a file holds, and its description. The first that matches counts.
+/// A text by which a file's contents can be recognized, and their description. The first match
+/// counts.
 const CONTENTS: [(&str, &str); 11] = [
     ("BEGIN PKCS12", "a PKCS#12 bundle (.p12, .pfx); convert that with `openssl pkcs12 -nodes`"),
     ("BEGIN PKCS7", "a PKCS#7 bundle (.p7b); convert that with `openssl pkcs7 -print_certs`"),
@@ -31,7 +32,7 @@ const CONTENTS: [(&str, &str); 11] = [
     ("BEGIN CERTIFICATE-----", "a certificate"),
     ("PUBLIC KEY-----", "a public key"),
     ("BEGIN X509 CRL", "a revocation list"),
-    // The dashes and BEGIN, as `kubectl get secret` shows them.
+    // The Base64 form of the dashes and BEGIN, as `kubectl get secret` shows it.
     ("LS0tLS1CRUdJTi", "PEM that is encoded once more; decode that with `base64 -d`"),
 ];
 

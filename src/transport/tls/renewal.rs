@@ -63,7 +63,8 @@ impl RenewalWatch {
         RenewalWatch { seen: credentials.loaded_versions(), credentials, is_reported: false }
     }
 
-    /// The result of a reload, if there was one. The same files fail only once.
+    /// The result of a reload, if there was one. A failure is returned only once for the same
+    /// files.
     pub(crate) fn poll(&mut self) -> Option<Result<(), TlsError>> {
         let versions = Versions::of(self.credentials.settings());
         if versions != self.seen {

@@ -83,7 +83,8 @@ impl PeerVerifier {
     }
 }
 
-/// The methods that both traits have. They check that the other side holds the certificate's key.
+/// The methods that the verifiers of clients and of servers share. They check that the other side
+/// holds the certificate's key.
 macro_rules! verify_signatures {
     () => {
         fn verify_tls12_signature(

@@ -14,14 +14,14 @@ pub(crate) enum Demand {
     SortedSet,
     /// A stream entry after this id.
     After(StreamId),
-    /// A stream entry that the consumer group with this name has not been delivered.
+    /// A stream entry that has not been delivered to the consumer group with this name.
     Group(Bytes),
 }
 
 /// What a key has for a [`Demand`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Supply {
-    /// This many elements. An absent key has none. For a stream, only 0 is exact.
+    /// This many elements. An absent key has none. For a stream it is an estimate, unless it is 0.
     Elements(usize),
     /// The key has another type.
     WrongType,
@@ -32,7 +32,6 @@ pub(crate) enum Supply {
 }
 
 impl Demand {
-    /// What `key` has for this demand.
     pub(crate) fn supply(&self, store: &Store, key: &[u8]) -> Supply {
         let collection = match (store.find(key).map(|found| found.value), self) {
             (Some(Value::Collection(collection)), _) => collection,

@@ -1,4 +1,4 @@
-//! A call that its client wants to wait for, as the client's server sees it.
+//! A blocking command, as seen by the server at which its client waits.
 
 use std::ops::Range;
 
@@ -27,7 +27,7 @@ pub(crate) struct BlockingCall {
 }
 
 impl Call {
-    /// About the memory that its server needs while its client waits.
+    /// An estimate of the memory that a server needs while a client waits in this call.
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.keys().map(|(key, _)| WAITED_KEY_BYTES + key.len()).sum()
     }
@@ -75,7 +75,6 @@ impl BlockingCall {
         self.announces_consumer
     }
 
-    /// The call as the client has sent it.
     pub(crate) fn call(&self) -> &Call {
         &self.call
     }
@@ -105,7 +104,8 @@ impl BlockingCall {
         matches!(self.call.spec().keys.listed(), [_source, _destination])
     }
 
-    /// For an XREAD with the id `$`, the read whose outcome [`resolve`](Self::resolve) takes.
+    /// For an XREAD with the id `$`: the read that finds the last id of each stream. Pass its reply
+    /// to [`resolve`](Self::resolve).
     pub(crate) fn unresolved(&self) -> Option<Call> {
         let is_unresolved = self.call.arguments[self.ids()].iter().any(|id| **id == *b"$");
         is_unresolved.then(|| Call::new(b"XLASTIDS", self.keys().to_vec(), 0))?

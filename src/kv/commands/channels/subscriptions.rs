@@ -18,7 +18,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call, Proposal, Statement};
 use crate::kv::store::{Host, Subscribers, Subscription, SubscriptionChange, SubscriptionKind};
 
-/// Each kind at the position of its discriminant.
+/// The keyword of each kind, indexed by the kind's discriminant.
 const KINDS: [(SubscriptionKind, &str); 3] = [
     (SubscriptionKind::Channel, "CHANNEL"),
     (SubscriptionKind::Pattern, "PATTERN"),
@@ -102,7 +102,7 @@ impl SubscriptionUpdate {
         Ok(SubscriptionUpdate::Edit { client, number, edit })
     }
 
-    /// The work is bounded by the entry and by the limit on the table.
+    /// Nothing is charged: the size of the entry and the limit on the table bound the work.
     fn apply(self, table: &mut Subscribers, host: Host) -> Result<SubscriptionChange, Failure> {
         let mut change = SubscriptionChange { host, ..SubscriptionChange::default() };
         match self {

@@ -34,7 +34,7 @@ const SPARSE_RANK_MAX: u8 = 32;
 const DENSE_BYTES_PER_VISIT: usize = 12;
 const SPARSE_BYTES_PER_VISIT: usize = 4;
 
-/// The string does not have exactly one possible rank for each register.
+/// The error for a string with too many or too few registers, or with an impossible rank.
 pub(super) struct Corrupt;
 
 /// A string with a valid header and, if it is dense, the right length.
@@ -57,7 +57,7 @@ impl<'a> Encoded<'a> {
         self.header[MAGIC.len()] == DENSE
     }
 
-    /// Only a value that was written by Redis has one.
+    /// The count in the header. Only a value that was written by Redis has one.
     pub(super) fn cached_count(self) -> Option<i64> {
         Some(i64::from_le_bytes(*self.header.last_chunk()?)).filter(|count| *count >= 0)
     }
@@ -76,8 +76,8 @@ impl<'a> Encoded<'a> {
         }
     }
 
-    /// The string after these observations, unless they change nothing. It must be dense. Most
-    /// elements of a large set change nothing, so this reads only their own registers.
+    /// The dense string after these observations, or `None` if they change nothing. `self` must be
+    /// dense. Most elements of a large set change nothing, so this reads only their own registers.
     pub(super) fn dense_with(
         self,
         observations: impl Iterator<Item = Observation>,
@@ -139,7 +139,7 @@ fn merge_sparse(body: &[u8], registers: &mut Registers) -> Result<(), Corrupt> {
     if start == REGISTERS { Ok(()) } else { Err(Corrupt) }
 }
 
-/// Its count is unknown.
+/// A header that marks the count as unknown.
 fn header(encoding: u8) -> Vec<u8> {
     [MAGIC, &[encoding, 0, 0, 0], &i64::MIN.to_le_bytes()].concat()
 }

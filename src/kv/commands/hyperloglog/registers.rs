@@ -13,7 +13,7 @@ pub(super) const REGISTERS: usize = 1 << INDEX_BITS;
 /// The rank of a hash that has no 1 outside its index.
 pub(super) const RANK_MAX: u8 = (u64::BITS - INDEX_BITS + 1) as u8;
 
-/// What an element contributes.
+/// The register that an element's hash chooses, and the element's rank.
 #[derive(Clone, Copy)]
 pub(super) struct Observation {
     pub(super) index: usize,

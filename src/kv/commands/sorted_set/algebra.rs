@@ -11,7 +11,6 @@ use crate::kv::collections::{Collection, Member};
 use crate::kv::commands::support::{BLOCK_BYTES, Budget, Failure, Reader, Step};
 use crate::kv::store::Value;
 
-/// A member and its score.
 pub(super) type Scored<'a> = (Member<'a>, f64);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -96,7 +95,7 @@ impl Operator {
 }
 
 impl Aggregate {
-    /// `score` may be NaN. `total` is not, nor is the result.
+    /// `score` may be NaN, but `total` and the result never are.
     fn of(self, total: f64, score: f64) -> f64 {
         match self {
             Aggregate::Sum => zero_if_nan(total + score),

@@ -110,7 +110,8 @@ fn set_id(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], start: Start<'_>) ->
 
 fn destroy(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2]) -> Executed {
     let Some(group) = existing(writer, key)?.group(name) else { return Ok(flag(false)) };
-    // Its pending entries may be many, and what is freed elsewhere has to be a collection.
+    // The group may have many pending entries, so another thread frees it. That thread takes only
+    // collections, so the group is put into an empty stream.
     let mut garbage = Stream::default();
     garbage.set_group(name, Some(group.clone()));
     writer.update_as("xgroup-destroy", key, |stream: &mut Stream| {

@@ -62,7 +62,8 @@ fn name_pair(name: &Bytes) -> (&'static str, Reply) {
     ("name", Reply::Value(name.clone()))
 }
 
-/// What both forms of XINFO STREAM start with. There is no radix tree, but its keys are blocks.
+/// The fields that both forms of XINFO STREAM start with. Redis' figures for its radix tree are
+/// given as the number of blocks.
 fn stream_pairs(stream: &Stream) -> Pairs {
     let counters = stream.counters();
     vec![

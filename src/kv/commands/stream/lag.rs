@@ -25,7 +25,7 @@ pub(super) fn advance(
     Cursor { last_id, entries_read }
 }
 
-/// It is negative if ENTRIESREAD or ENTRIESADDED was given a wrong number.
+/// The lag is negative if ENTRIESREAD or ENTRIESADDED was given a wrong number.
 pub(super) fn lag(stream: &Stream, cursor: Cursor, version: ClusterVersion) -> Option<i64> {
     // A trim may have overtaken the group, which can then read only what is left.
     let is_all_unread = stream.len() == 0
@@ -60,7 +60,8 @@ fn has_gap_from(stream: &Stream, id: StreamId) -> bool {
     stream.len() > 0 && deleted >= id && deleted >= stream.first_id()
 }
 
-/// The number of entries that were ever added with this id or a lower one, if the counters tell.
+/// The number of entries that were ever added with this id or a lower one, if the counters
+/// determine it.
 fn added_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     let (counters, len) = (stream.counters(), stream.len() as u64);
     if counters.entries_added == 0 || id == counters.last_id || id < counters.last_id && len == 0 {

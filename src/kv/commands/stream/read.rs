@@ -139,7 +139,8 @@ fn timeout_ms(word: &[u8]) -> Result<u64, Failure> {
     u64::try_from(ms).map_err(|_| Failure::new("timeout is negative"))
 }
 
-/// The positions of the keys. The parser of the command finds them, so it cannot read others.
+/// The positions of the keys. The command's own parser finds them, so the keys that are checked are
+/// the keys that it reads.
 pub(super) fn keys(words: &[Bytes], is_group: bool) -> Range<usize> {
     StreamRead::parse(words, is_group, ClusterVersion::LATEST).map_or(0..0, |read| read.keys)
 }

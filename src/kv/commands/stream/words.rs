@@ -156,7 +156,7 @@ pub(super) fn number_reply(number: u64) -> Reply {
     Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
-/// A list of items that have not been charged for, and of none that have.
+/// Charges for a list and its items. The items must not have been charged for yet.
 pub(super) fn charged_list(budget: &Budget, items: Vec<Reply>) -> Executed {
     budget.visit(1)?;
     budget.reply(items.len(), items.iter().map(Reply::bytes).sum())?;
@@ -172,7 +172,6 @@ pub(super) fn map_reply(budget: &Budget, pairs: Vec<(&'static str, Reply)>) -> E
     Ok(Reply::Map(in_pairs(items)))
 }
 
-/// An id, charged for.
 pub(super) fn charged_id(budget: &Budget, id: StreamId) -> Executed {
     let reply = id_reply(id);
     budget.reply(1, reply.bytes()).map(|()| reply)

@@ -74,7 +74,6 @@ impl<'a> Arguments<'a> {
         self.rest.is_empty()
     }
 
-    /// The next argument, if there is one.
     pub(crate) fn optional(&mut self) -> Option<&'a Bytes> {
         self.rest.split_off_first()
     }

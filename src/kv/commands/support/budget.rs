@@ -91,7 +91,8 @@ impl Budget {
         self.memory.is_some()
     }
 
-    /// What a copy of a value counts. No reply that lists the value counts more.
+    /// The size that a copy of a value is charged. A reply that lists the value is never charged
+    /// more.
     pub(in crate::kv) fn size_of(value: Value<'_>) -> usize {
         match value {
             Value::String(string) => string.len(),
@@ -99,7 +100,7 @@ impl Budget {
         }
     }
 
-    /// What this many elements count, which have `bytes` in total.
+    /// The size that is charged for this many elements, which have `bytes` in total.
     pub(in crate::kv) fn size_of_elements(elements: usize, bytes: usize) -> usize {
         bytes + elements * ELEMENT_BYTES
     }
@@ -113,7 +114,7 @@ impl Budget {
         (outcome, self.reply_bytes.used.replace(used_bytes))
     }
 
-    /// Returns the temporary memory of a command that has ended.
+    /// Releases the temporary memory of a command that has ended.
     pub(in crate::kv) fn end_command(&self) {
         self.memory.as_ref().inspect(|memory| memory.temporary_bytes.set(0));
     }
@@ -158,7 +159,7 @@ impl Budget {
         self.allocate(count.saturating_mul(price.kept_bytes), |it| &it.kept_bytes)
     }
 
-    /// What `charge` counts as work for one step.
+    /// The number of visits that `charge` counts for one step.
     pub(in crate::kv) fn visits_of(&self, step: Step) -> usize {
         if self.has_prices() { step.price().visits } else { 0 }
     }

@@ -8,7 +8,7 @@ use crate::kv::database::Database;
 use crate::kv::request::KeySubset;
 use crate::kv::store::{Class, Databases, EntryContext, Store, StoredString, Value};
 
-/// What a command that only reads is given.
+/// The context of a command that only reads.
 #[derive(Clone, Copy)]
 pub(crate) struct Reader<'a> {
     pub(in crate::kv::commands) store: &'a Store,
@@ -22,7 +22,7 @@ pub(crate) struct Reader<'a> {
     pub(in crate::kv::commands) version: ClusterVersion,
 }
 
-/// What a command that writes is given.
+/// The context of a command that writes.
 pub(crate) struct Writer<'a, 'entry> {
     pub(in crate::kv::commands) databases: &'a mut Databases,
     /// The database that the command's keys are in.
@@ -40,7 +40,6 @@ impl<'a> Reader<'a> {
         self.store.clock().advanced_to(self.now_ms).unix_ms()
     }
 
-    /// Whether a listing may reveal this key.
     pub(in crate::kv::commands) fn may_list(self, key: &[u8]) -> bool {
         self.subset.is_none_or(|subset| (subset.contains)(key))
     }
@@ -107,7 +106,6 @@ impl<'entry> Writer<'_, 'entry> {
         (self.databases.select(self.entry, database), self.entry)
     }
 
-    /// See [`Reader::get`].
     pub(in crate::kv::commands) fn get<C: CollectionType>(
         &self,
         key: &[u8],

@@ -47,7 +47,7 @@ impl Failure {
         Failure::Error(Reply::not_integer())
     }
 
-    /// For `i64::MIN` where the sign of a number is an option.
+    /// The error for `i64::MIN` where a negative number selects an option, as in LREM.
     pub(in crate::kv::commands) fn cannot_negate() -> Failure {
         let max = i64::MAX;
         Failure::new(&format!("value is out of range, value must between -{max} and {max}"))

@@ -1,4 +1,4 @@
-//! Random choices that are the same on every server, for SPOP, SRANDMEMBER and their kin.
+//! Random choices that are the same on every server, for commands such as SPOP and SRANDMEMBER.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -68,12 +68,12 @@ type UnknownSubcommand = fn(&Spec, word: &[u8], has_users: bool) -> InvalidReque
 pub(crate) struct Subcommand {
     /// In upper case.
     pub(crate) name: &'static str,
-    /// With that of its command, as in `CONFIG GET`.
+    /// The command's name followed by its own, as in `CONFIG GET`.
     pub(crate) full_name: &'static str,
-    /// Of the arguments after its name. `at_least(0)` leaves the check to the function.
+    /// Counts the arguments after the subcommand. `at_least(0)` leaves the check to the function.
     pub(crate) arity: Arity,
     pub(crate) categories: &'static [AclCategory],
-    /// Its key, if it has one. Positions count its name.
+    /// Its key, if it has one. The subcommand itself is at position 0.
     pub(crate) keys: Option<Keys>,
     pub(crate) flags: FlagSet,
 }
@@ -112,9 +112,9 @@ pub(crate) enum Section {
     Bitmap,
     HyperLogLog,
     Stream,
-    /// None, because only the log has this call. A server proposes it by itself, or for a form of
-    /// the command of the same name that has no parsed form. Its options are in the order of its
-    /// usage.
+    /// HELP does not list it, because only the log has this call. A server proposes it by itself,
+    /// or for options of a parsed command that `Command` cannot express. The call then has the
+    /// command's name, and its options in the order of its usage.
     Log,
 }
 
@@ -124,13 +124,13 @@ pub(crate) enum Keys {
     /// Each of its keys, with the access. An option that reads the old value adds `Read`. A call
     /// that lists no key needs all, so that a forgotten case is denied.
     Listed(&'static [(Positions, KeyAccess)]),
-    /// None.
+    /// It needs no key.
     Keyless,
-    /// None, but its first argument must be one of the user's channels.
+    /// It needs no key, but its first argument must be one of the user's channels.
     Channel,
     /// Read access to every possible key in its range.
     Range,
-    /// None: it skips the keys that the user cannot read. In a transaction it is like `Range`.
+    /// It skips the keys that the user cannot read. In a transaction it is like `Range`.
     Filtered,
     /// This access to every possible key.
     All(KeyAccess),
@@ -193,7 +193,7 @@ impl<F> CommandRow<F> {
 }
 
 impl Spec {
-    /// What a row means by leaving out its optional parts.
+    /// The values of the fields that a row leaves out.
     pub(crate) const DEFAULT: Spec = Spec {
         name: "",
         usage: "",
@@ -219,7 +219,6 @@ impl Spec {
         self.flags.contains(flag)
     }
 
-    /// Whether it is in this ACL category.
     pub(crate) fn is_in(&self, category: AclCategory) -> bool {
         self.categories.contains(&category)
     }

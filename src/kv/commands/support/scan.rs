@@ -8,10 +8,8 @@ use crate::kv::collections::Member;
 use crate::kv::glob::Pattern;
 use crate::kv::reply::Reply;
 
-/// The default of COUNT.
 const COUNT: usize = 10;
 
-/// Reads a cursor.
 pub(in crate::kv::commands) fn cursor(arguments: &mut Arguments<'_>) -> Result<u64, Failure> {
     let cursor = std::str::from_utf8(arguments.word()?).ok().and_then(|text| text.parse().ok());
     cursor.ok_or_else(|| Failure::new("invalid cursor"))
@@ -22,8 +20,9 @@ pub(in crate::kv::commands) fn empty_page() -> Reply {
     reply(0, Vec::new())
 }
 
-/// Reads the options, and returns the next cursor and a page of `candidates`. Each has a cursor,
-/// a name, and a rest that `rest` turns into another item of the page, if any.
+/// Reads the options, and returns the next cursor and a page of `candidates`. A candidate is a
+/// cursor, a name and other data, such as a field's value. `rest` turns that data into a second
+/// item of the page, or into none.
 pub(in crate::kv::commands) fn page<'a, T>(
     mut arguments: Arguments<'_>,
     Reader { budget, version, .. }: Reader<'_>,

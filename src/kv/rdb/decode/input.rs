@@ -10,7 +10,8 @@ use crate::kv::rdb::{Error, ensure};
 /// allocator's rounding, and its place in the index that finds duplicates.
 const ITEM_BYTES: usize = 96;
 
-/// How much is allocated on the word of a length alone. More follows as the bytes arrive.
+/// The most that is allocated for a string before its bytes arrive, because its length may be
+/// false.
 const TRUSTED_BYTES_MAX: usize = 1 << 20;
 
 /// The memory that decoding one value may allocate. Freed memory is not credited, so this also

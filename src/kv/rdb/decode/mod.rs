@@ -144,7 +144,8 @@ fn quicklist<R: Read>(input: &mut Input<R>, kind: u8) -> Result<Vec<Vec<u8>>, Er
     Ok(elements)
 }
 
-/// A hash keeps such an encoding after HPERSIST, so it may turn out to be an ordinary one.
+/// A hash with expiry times for its fields. It keeps this encoding after HPERSIST, so it may turn
+/// out to be an ordinary hash.
 fn expiring_hash<R: Read>(input: &mut Input<R>, kind: u8) -> Result<Value, Error> {
     let mut expires = false;
     if kind != kind::VALKEY_EXPIRING_HASH {

@@ -19,8 +19,8 @@ use crate::kv::rdb::{
 
 const WRONG_COUNT: &str = "a stream has a wrong number of entries";
 
-/// What a group, a consumer or a pending entry counts besides its name. A vector has space for four
-/// even if it holds one.
+/// The memory of a group, a consumer or a pending entry besides its name. It is generous, because a
+/// vector allocates space for at least four.
 const RECORD_BYTES: u64 = 128;
 
 pub(super) fn read<R: Read>(input: &mut Input<R>, kind: u8) -> Result<Value, Error> {

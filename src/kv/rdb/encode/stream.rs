@@ -6,7 +6,7 @@ use super::{length, sequence, string};
 use crate::kv::rdb::format::{ENTRY_SAME_FIELDS, PACKED_END, back_length_bytes, kind};
 use crate::kv::rdb::{Group, Stream, StreamEntry, StreamId};
 
-/// The size of a node with several entries, as Redis has it by default.
+/// The limits of a node with several entries, which are Redis' defaults.
 const NODE_ENTRIES_MAX: usize = 100;
 const NODE_BYTES_MAX: usize = 4096;
 

@@ -13,13 +13,14 @@ use super::libraries::numbers;
 use super::{compiler, errors, guards, meter};
 use crate::config::limits::SCRIPT_TEXT_BYTES_MAX;
 
-/// The functions of Lua's own that are deterministic and take constant time, or end in an error.
+/// Lua's own functions that scripts get unchanged. Each is deterministic and takes constant time,
+/// or ends in an error.
 const UNCHANGED: [&str; 5] = ["_VERSION", "error", "getmetatable", "rawequal", "type"];
 
 /// Lua's limit on the arguments plus results of a C function.
 const UNPACK_VALUES_MAX: i64 = 8000;
 
-/// At most the memory of a compiled chunk.
+/// An upper bound on the memory of a compiled chunk.
 const CHUNK_BYTES: usize = 4096;
 const CHUNK_BYTES_PER_BYTE: usize = 64;
 
@@ -37,7 +38,8 @@ const PUBLIC: [(&str, Single); 8] = [
     ("tonumber", tonumber),
 ];
 
-/// For `base.lua`. One that can report a bad argument has the name of the function that calls it.
+/// The helpers of `base.lua`. A helper that can report a bad argument is named after its caller,
+/// because the error shows that name.
 const HELPERS: [(&str, Multiple); 11] = [
     ("assert", fail_assertion),
     ("count_coroutine", count_coroutine),
@@ -202,13 +204,13 @@ fn unpack(call: &Arguments<'_>) -> Result<Vec<Value>> {
     }
     meter::count_lookup(call.lua, table.clone(), len as u64)?;
     meter::count_list(call.lua, len as usize)?;
-    // Lua counts the arguments against its limit, so those that the script left out stay out.
+    // Lua counts the arguments against its limit, so pass only as many as the script has given.
     let arguments = [Value::Table(table.clone()), Value::Integer(first), Value::Integer(last)];
     Ok(arguments[..call.count().min(3)].to_vec())
 }
 
-/// Takes the first argument of `select` and the number of all. Returns the position among them of
-/// the first result.
+/// Takes the first argument of `select` and the number of arguments. Returns the position of the
+/// first result among them.
 fn select(call: &Arguments<'_>) -> Result<Vec<Value>> {
     let (index, count) = (call.int(1)?, call.integer(2)?);
     let index = if index < 0 { count + index } else { index.min(count) };
@@ -225,7 +227,7 @@ fn refuse_concat(call: &Arguments<'_>) -> Result<Vec<Value>> {
     Err(meter::fail(call.lua, &format!("attempt to concatenate a {kind} value")))
 }
 
-/// A coroutine has its own countdown to the next tick, so it pays for one in advance.
+/// A coroutine has its own countdown to the meter's hook, so it pays for one tick in advance.
 fn count_coroutine(call: &Arguments<'_>) -> Result<Vec<Value>> {
     let tariff = meter::meter(call.lua).tariff;
     meter::charge(call.lua, tariff.tick)?;

@@ -22,7 +22,7 @@ use crate::kv::numeral::Numeral;
 /// A double holds every integer of this many digits.
 const EXACT_DIGITS_MAX: usize = 15;
 
-/// No digit after these can change the rounding, other than by not being zero.
+/// Later digits affect the rounding only by whether all of them are zero.
 const DIGITS_MAX: usize = 800;
 
 /// From this length, the digits may not fit in 64 bits, and rounding can need big integers.
@@ -82,7 +82,7 @@ pub(super) fn read(text: &[u8]) -> Option<f64> {
     if text.len() <= DIGITS_MAX {
         return numeral.to_double();
     }
-    // Rust's parser misreads a huge exponent that as many digits make up for.
+    // Rust's parser misreads a number whose huge exponent is offset by as many digits.
     Numeral::parse(numeral.shortened(DIGITS_MAX).as_bytes())?.to_double()
 }
 

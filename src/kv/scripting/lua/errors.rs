@@ -15,14 +15,14 @@ const REPLACEMENT_STEPS: u64 = 2_000_000;
 /// To name the functions in a traceback, `mlua` reads their code, for up to 22 frames.
 const TRACEBACK_STEPS_PER_INSTRUCTION: u64 = 8;
 
-/// It also counts the frames, which takes this long for each of these depths that is reached.
+/// `mlua` also counts the stack frames. Each pair is a depth, and the steps that reaching it adds.
 const TRACEBACK_STEPS_BY_DEPTH: [(usize, u64); 2] = [(100, 5_000), (1_000, 100_000)];
 
 /// A traceback has at most this many lines, unless a name contains a line end.
 const TRACEBACK_LINES_MAX: usize = 24;
 
-/// Returns whether the script may continue, and the error as it may see it. As in Redis, `pcall`
-/// wants the text of a table `{err = text}`.
+/// Returns whether the script may continue, and the error value that it may see. As in Redis,
+/// `pcall` returns the text of a table `{err = text}`.
 pub(super) fn caught(lua: &Lua, (error, wants_text): (Value, bool)) -> Result<(bool, Value)> {
     let visible = visible(lua, error).and_then(|value| match &value {
         Value::Table(table) if wants_text => {
@@ -84,7 +84,8 @@ pub(super) fn note_overflow(lua: &Lua, message: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// How many references `mlua` has left depends on earlier scripts. A new interpreter has the most.
+/// `mlua` can run out of references, and how many are left depends on earlier scripts. A new
+/// interpreter has the most, so only its failure counts.
 pub(super) fn note_failure(lua: &Lua, error: &Error) {
     match error {
         Error::CallbackError { cause, .. } | Error::BadArgument { cause, .. } => {

@@ -65,7 +65,7 @@ impl Globals {
 }
 
 fn read_only(lua: &Lua, proxies: &Table, table: Table) -> Result<Table> {
-    // What `getmetatable` returns must be read-only too. It is a proxy of nothing, and its own
+    // The result of `getmetatable` must be read-only too. It is an empty proxy that is its own
     // metatable.
     let (proxy, shown) = (lua.create_table()?, lua.create_table()?);
     for (proxy, table) in [(&proxy, table), (&shown, lua.create_table()?)] {

@@ -25,7 +25,7 @@ impl RespValue {
     /// The memory of an element, with what the allocator adds to its text.
     pub(crate) const ELEMENT_BYTES: usize = 56;
 
-    /// About the memory that it takes.
+    /// An estimate of its memory.
     pub(super) fn bytes(&self) -> usize {
         use RespValue::{Array, BigNumber, Bulk, Error, Map, Set, Status, Verbatim};
         let contents = match self {
@@ -58,7 +58,7 @@ pub(crate) enum Limit {
     Host,
 }
 
-/// What an entry has left for a script.
+/// The steps and the memory that an entry has left for a script.
 #[derive(Clone, Copy)]
 pub(crate) struct Remainder {
     pub(crate) steps: u64,
@@ -83,7 +83,8 @@ pub(crate) trait Host {
         Ok(())
     }
 
-    /// What the commands have left of that budget, or `None` if they have their own.
+    /// What the commands have left of the shared budget, or `None` if they have a budget of their
+    /// own.
     fn take_back(&mut self) -> Option<Remainder> {
         None
     }

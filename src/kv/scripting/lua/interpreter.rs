@@ -34,7 +34,7 @@ pub(super) struct Interpreter {
 }
 
 struct Compiled {
-    /// Two texts can be made to have the same SHA-1.
+    /// Compared on each hit, because two texts can be made to have the same SHA-1.
     text: Box<[u8]>,
     /// A `Function` would take one of the 8,000 references that `mlua` has.
     function: RegistryKey,
@@ -113,7 +113,8 @@ impl Interpreter {
             Err(error) => return Ok(RespValue::Error(error)),
         };
         let lua = &self.lua;
-        // The compiler's garbage would hide as much growth after the first collection.
+        // Collect the compiler's garbage now. Freeing it later would hide some of the script's
+        // growth.
         if is_new && invocation.entry_bytes.is_some() && meter::collect(lua).is_err() {
             return Err(Halt::Limit(Limit::Memory));
         }

@@ -12,7 +12,7 @@ use super::meter;
 const FUNCTION_STEPS: u64 = 10;
 const FMOD_STEPS: u64 = 100;
 
-/// `random` gives numbers below this, divided by it.
+/// `random` draws an integer below this, and divides it by this.
 const RANDOM_MAX: u64 = (1 << 31) - 1;
 
 const RADIANS_PER_DEGREE: f64 = PI / 180.0;

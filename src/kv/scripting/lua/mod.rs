@@ -54,7 +54,7 @@ pub(crate) use meter::{STEPS_PER_MS, light_steps};
 pub(crate) const REDIS_VERSION: &str = "7.2.0";
 
 thread_local! {
-    /// A cache: no result depends on whether it is there, or on what it has run.
+    /// Only a cache: no result depends on whether it exists, or on what it has run.
     static INTERPRETER: Cell<Option<Interpreter>> = const { Cell::new(None) };
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn compile_steps(text: &[u8]) -> u64 {
     compiler::compile_steps(text)
 }
 
-/// At most the memory that compiling takes, for a text of this length and with these steps.
+/// An upper bound on the memory of compiling a text of this length, which takes these steps.
 pub(crate) fn compile_bytes(text_len: usize, steps: u64) -> usize {
     compiler::compile_bytes(text_len, steps)
 }

@@ -10,7 +10,7 @@ use rustls::sign::Signer;
 use super::IssueError;
 use crate::transport::tls::provider;
 
-/// One for each type of key, as the two crates name it.
+/// The signature algorithm for each type of key, as `rustls` and as `rcgen` name it.
 static ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 4] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, &rcgen::PKCS_ECDSA_P256_SHA256),
     (SignatureScheme::ECDSA_NISTP384_SHA384, &rcgen::PKCS_ECDSA_P384_SHA384),

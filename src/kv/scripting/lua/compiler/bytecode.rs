@@ -33,7 +33,7 @@ pub(super) mod op {
     pub const VARARG: u32 = 37;
 }
 
-/// An operand from here on is the index of a constant, and below it a register.
+/// An operand of this value or more refers to a constant, and a lower one to a register.
 pub(super) const FIRST_CONSTANT: u32 = 256;
 
 /// The largest value of the operand `Bx`. A jump's distance is stored there, plus half of this.
@@ -116,7 +116,7 @@ pub(super) struct Prototype<'a> {
 }
 
 impl Prototype<'_> {
-    /// The length of the longest name by which it, or a function within it, can call a function.
+    /// The length of the longest name that this function, or one nested in it, uses in a call.
     pub(super) fn name_len_max(&self) -> usize {
         let fields = self.code.iter().filter_map(|it| match it.op() {
             op::GETGLOBAL => Some(it.bx()),

@@ -21,7 +21,7 @@ const REGISTERS_MAX: u32 = 250;
 /// A longer `..` is done in parts, because its operands are copied to further registers.
 const CONCAT_OPERANDS_MAX: u32 = 32;
 
-/// The memory of a closure, of each of its upvalues, and at most of the table `arg`.
+/// The memory of a closure, of each of its upvalues, and an upper bound for the table `arg`.
 const CLOSURE_BYTES: usize = 64;
 const UPVALUE_BYTES: usize = 64;
 const ARGUMENT_TABLE_BYTES: usize = 16 * REGISTERS_MAX as usize;

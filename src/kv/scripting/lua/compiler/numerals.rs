@@ -29,7 +29,8 @@ pub(super) fn parse_exactly<T>(
         return parse(text);
     }
     // Parentheses could turn a syntax error, such as `f 0.5`, into a call. So the syntax is checked
-    // with a zero in place of each number. Its exponent tells which number an error is near.
+    // with a zero in place of each number. The zero's exponent identifies the number, in case an
+    // error quotes it.
     let with_zeros = replace(text, &tokens, |index, _, _| format!("0e{index}"));
     parse(&with_zeros).map_err(|message| {
         let original = message.rsplit_once(" near '0e").and_then(|(start, end)| {

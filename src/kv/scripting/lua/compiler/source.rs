@@ -15,7 +15,7 @@ const TOKEN_STEPS: u64 = 60;
 pub(in crate::kv::scripting::lua) fn compile_steps(text: &[u8]) -> u64 {
     let mut steps = BYTE_STEPS * text.len() as u64;
     let mut chains = Chains::default();
-    // Bounds of the pending jumps, and of those outside each open block.
+    // Upper bounds on the pending jumps: in total, and outside each open block.
     let (mut jumps, mut outer_jumps, mut breaks) = (0, Vec::new(), 0);
     let mut rest = text;
     while let Some(token) = next_token(&mut rest) {
@@ -47,7 +47,8 @@ pub(in crate::kv::scripting::lua) fn compile_steps(text: &[u8]) -> u64 {
     steps
 }
 
-/// At most the memory that compiling takes. Counting `steps` takes some too, so ask with 0 first.
+/// An upper bound on the memory that compiling takes. Computing `steps` takes memory too, so call
+/// this with 0 steps first.
 pub(in crate::kv::scripting::lua) fn compile_bytes(text_len: usize, steps: u64) -> usize {
     (24 * text_len).max(usize::try_from(2 * steps).unwrap_or(usize::MAX))
 }

@@ -26,12 +26,10 @@ pub(super) fn scan(bytes: usize) -> u64 {
     bytes as u64 / 2
 }
 
-/// Creates a Lua string.
 pub(super) fn string(lua: &Lua, bytes: &[u8]) -> Result<Value> {
     meter::string(lua, bytes).map(Value::String)
 }
 
-/// Creates an empty table.
 pub(super) fn table(lua: &Lua) -> Result<Table> {
     meter::charge(lua, TABLE)?;
     meter::table(lua, 0)
@@ -50,7 +48,7 @@ pub(super) fn entries<'a>(
 pub(super) struct Buffer<'a> {
     lua: &'a Lua,
     bytes: Vec<u8>,
-    /// The length up to which the meter has been asked and paid.
+    /// The length that the meter has already allowed and charged for.
     granted: usize,
 }
 

@@ -271,7 +271,8 @@ impl Open {
     }
 }
 
-/// The meter recognizes an index in the form in which `mlua` reads it from Lua.
+/// Converts a key to the form in which `mlua` reads it from Lua, so that the meter recognizes an
+/// index.
 fn normalized(key: Value) -> Value {
     match key {
         Value::Number(number) if (number as i64 as f64).to_bits() == number.to_bits() => {

@@ -61,7 +61,7 @@ fn check_sort(call: &Arguments<'_>) -> Result<Value> {
         check_function(call)?;
     }
     meter::allocate(call.lua, cost::CLOSURES_BYTES)?;
-    // Lua's sort reads the elements without the meter, about this often.
+    // Lua's sort reads the elements without the meter, so charge for an estimate of those reads.
     let length = length(call.lua, table)? as u64;
     meter::count_lookup(call.lua, table.clone(), length * u64::from(length.max(1).ilog2()))?;
     Ok(Value::Nil)

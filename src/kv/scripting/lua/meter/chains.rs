@@ -10,7 +10,7 @@ use foldhash::HashSet;
 /// Up to this many keys, no chain is long enough to matter.
 const KEYS_UNCOUNTED: usize = 16;
 
-/// The memory of a key here, while the set of keys is being doubled.
+/// The memory of one key in this model, at the moment when the set of keys is doubled.
 pub(super) const KEY_BYTES: usize = 88;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

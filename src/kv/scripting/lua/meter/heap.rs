@@ -52,7 +52,7 @@ pub(in crate::kv::scripting::lua) struct Heap {
 /// The estimates of what a run has allocated.
 #[derive(Clone, Copy)]
 pub(super) struct Estimates {
-    /// Without the contents of strings.
+    /// Everything but the contents of strings.
     pub(super) object_bytes: usize,
     /// Since the last collection.
     pub(super) recent_bytes: usize,
@@ -92,7 +92,7 @@ impl Heap {
         self.measured_bytes.saturating_sub(self.start_bytes)
     }
 
-    /// What the script counts as using, if it may go on to allocate `more_bytes`.
+    /// The memory that the script counts as using if it goes on to allocate `more_bytes`.
     pub(super) fn claim(
         &self,
         more_bytes: usize,

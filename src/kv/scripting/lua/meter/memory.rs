@@ -20,7 +20,7 @@ use crate::kv::scripting::lua::host::Limit;
 /// The least cost of a collection, which also visits the libraries and the compiled scripts.
 const COLLECTION_STEPS: u64 = 200_000;
 
-/// The same from cluster version 7 on, where the interpreter holds no other script.
+/// The least cost from cluster version 7 on, where the interpreter holds no other script.
 const NEW_COLLECTION_STEPS: u64 = 10_000;
 
 /// What survives a collection is rounded up to this, so that no charge depends on a few bytes.

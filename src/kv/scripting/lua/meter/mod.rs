@@ -66,7 +66,8 @@ const NAME_BYTES: usize = 40;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Halt {
     Limit(Limit),
-    /// It is near a limit that earlier scripts could move, so it must run in a new interpreter.
+    /// The script is near a limit that depends on earlier scripts, so it must run in a new
+    /// interpreter.
     Retry,
 }
 
@@ -104,7 +105,7 @@ pub(super) struct Tables {
     kept: Table,
 }
 
-/// The account of one run.
+/// The steps and the memory that one run has used.
 #[derive(Default)]
 pub(super) struct Meter {
     pub(super) steps_left: u64,
@@ -156,8 +157,8 @@ impl Meter {
         }
     }
 
-    /// Starts again in a new interpreter, unless this is one. Either way the script pays for
-    /// repeating its work so far, because whether it does differs between servers.
+    /// Makes the script start again in a new interpreter, unless it is in one already. It pays for
+    /// repeating its work either way, because some servers repeat it and others do not.
     fn move_to_new_interpreter(&mut self) -> Result<()> {
         if !std::mem::replace(&mut self.has_moved, true) {
             self.spend(NEW_INTERPRETER_STEPS + (self.start_steps - self.steps_left))?;
@@ -169,7 +170,8 @@ impl Meter {
     fn tick(&mut self, lua: &Lua, is_coroutine: bool) -> Result<()> {
         self.spend(self.tariff.tick)?;
         if is_coroutine {
-            // The hook may have no stack space for a collection. The next `resume` has.
+            // The hook may have no stack space for a collection, so that is left to the next
+            // `resume`.
             self.object_bytes += self.tariff.coroutine_bytes_per_tick;
             self.bytes_since_collection += self.tariff.coroutine_bytes_per_tick;
         }
@@ -227,7 +229,7 @@ pub(super) fn install(lua: &Lua) -> Result<Tables> {
     Ok(tables)
 }
 
-/// Opens the account of a run. It has a `heap` from cluster version 7 on.
+/// Starts to meter a run. It has a `heap` from cluster version 7 on.
 pub(super) fn start(lua: &Lua, steps_left: u64, heap: Option<Heap>, is_new: bool) -> Result<()> {
     let tariff = if heap.is_some() { Tariff::VERSION_7 } else { Tariff::VERSION_6 };
     let (start_steps, strings) = (steps_left, strings::Strings::new());
@@ -243,7 +245,7 @@ pub(super) fn start(lua: &Lua, steps_left: u64, heap: Option<Heap>, is_new: bool
     charge(lua, tariff.tick)
 }
 
-/// Closes the account, and undoes what the run has changed in the meter's tables.
+/// Ends the run, and undoes what it has changed in the meter's tables.
 pub(super) fn finish(lua: &Lua) -> Meter {
     let mut account = std::mem::take(&mut *meter(lua));
     account.measure(lua, 0);
@@ -295,7 +297,7 @@ pub(super) fn stop(lua: &Lua, limit: Limit) -> Error {
     meter(lua).stop(Halt::Limit(limit))
 }
 
-/// Asks for a run in a new interpreter, unless this is one.
+/// Requests a run in a new interpreter, unless this interpreter is new.
 pub(super) fn retry_if_reused(lua: &Lua) {
     let mut meter = meter(lua);
     if !meter.is_new {

@@ -7,7 +7,8 @@
 
 use std::collections::BTreeMap;
 
-/// What Lua gets through in one step. Comparing is slower once the strings exceed the caches.
+/// How many links or bytes Lua handles in one step. Comparing is slower once the strings exceed the
+/// caches.
 const LINKS_PER_STEP: u64 = 4;
 const CACHED_BYTES_PER_STEP: u64 = 1024;
 const UNCACHED_BYTES_PER_STEP: u64 = 384;
@@ -26,7 +27,7 @@ const PREFIX_ENTRY_BYTES: usize = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Prefix {
-    /// Of the whole string.
+    /// The hash of the whole string.
     hash: u32,
     string_len: usize,
     len: usize,
@@ -35,7 +36,7 @@ struct Prefix {
 
 #[derive(Default)]
 pub(super) struct Similar {
-    /// At most how many strings in Lua have each prefix.
+    /// For each prefix, an upper bound on the strings in Lua that have it.
     counts: BTreeMap<Prefix, u32>,
     /// The strings that have joined a long chain of other hashes since the last collection, and
     /// before it. Their chains are unknown after a collection, so every string pays for them.

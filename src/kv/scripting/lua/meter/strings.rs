@@ -33,7 +33,7 @@ pub(super) struct Strings {
 }
 
 impl Strings {
-    /// With space for the strings of an ordinary script.
+    /// Starts with enough capacity for the strings of an ordinary script.
     pub(super) fn new() -> Strings {
         let mut strings = Strings::default();
         strings.chains.reserve(INITIAL_CAPACITY);
@@ -108,7 +108,7 @@ fn numeral_len(bytes: &[u8]) -> usize {
     }
 }
 
-/// A longer numeral turns on the guard of arithmetic by its length.
+/// A long numeral need not be detected here: its length turns on the guard of arithmetic.
 fn is_short_unusual_numeral(bytes: &[u8]) -> bool {
     (1..=SHORT_NUMERAL_BYTES).contains(&numeral_len(bytes)) && !conversions::is_left_to_libc(bytes)
 }

@@ -25,18 +25,18 @@ const RECORD_BYTES: usize = 400;
 const WRITE_STEPS: u64 = 15;
 const ENTRY_STEPS: u64 = 10;
 
-/// What Lua gets through in one step.
+/// How many links or slots Lua handles in one step.
 const CHAIN_LINKS_PER_STEP: u64 = 4;
 const EMPTY_SLOTS_PER_STEP: u64 = 8;
 
-/// Up to these amounts, the exceptions cost a few steps.
+/// Up to these amounts, the four exceptions cost only a few steps.
 const SHORT_CHAIN: u32 = 16;
 pub(in crate::kv::scripting::lua) const FEW_SLOTS: usize = 256;
 
 /// Lua follows at most this many `__index` or `__newindex` tables.
 const METATABLE_CHAIN_MAX: usize = 100;
 
-/// What is known of a table that has had more than appends.
+/// What the meter knows of a table that has had writes other than appends.
 #[derive(Default)]
 pub(super) struct Record {
     /// The table is kept, so the record stays valid after a collection.
@@ -107,7 +107,7 @@ fn update(lua: &Lua, table: &Table, change: &mut dyn FnMut(&mut Record)) -> Resu
     if has_slow_lookups { switch_on(lua, Switch::Lookup) } else { Ok(()) }
 }
 
-/// `None` for a value that cannot be a key, or that is one of very few.
+/// `None` for a value that cannot be a key, or whose type has too few values to collide.
 fn key_of(value: &Value) -> Option<Key> {
     match value {
         // A key lives as long as its table, or is kept when it is removed.
@@ -229,7 +229,8 @@ fn count_write(
         count_insertion(lua, table, key, hashed)?;
     }
     if is_nil {
-        // The slot remembers the key's address, and `next` would take another string there for it.
+        // The empty slot keeps the key's address. If the string were freed, `next` could mistake a
+        // new string at that address for this key.
         if key.is_string() {
             keep(lua, key)?;
         }

@@ -126,7 +126,7 @@ pub(super) fn library(lua: &Lua, shared: &SharedSettings) -> Result<Table> {
     Ok(library)
 }
 
-/// A copy of the library with settings of its own.
+/// `cjson.new`: a copy of the library with settings of its own.
 fn new(call: &Arguments<'_>) -> Result<Value> {
     meter::allocate(call.lua, NEW_BYTES)?;
     library(call.lua, &SharedSettings::default()).map(Value::Table)

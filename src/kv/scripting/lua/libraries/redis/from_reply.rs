@@ -73,7 +73,8 @@ impl Converter<'_> {
         }
     }
 
-    /// The meter leaves space for the source of a new string, so that is released first.
+    /// The meter reserves memory for the source of a new string, so the reply's share is released
+    /// first.
     fn string(&mut self, bytes: &[u8]) -> Result<Value> {
         if self.held_bytes > 0 {
             self.held_bytes -= bytes.len();

@@ -167,12 +167,12 @@ struct Words {
 }
 
 impl Words {
-    /// With space for an ordinary command.
+    /// Starts with enough capacity for an ordinary command.
     fn new() -> Words {
         Words { bytes: Vec::with_capacity(512), ranges: Vec::with_capacity(16) }
     }
 
-    /// Returns the text of an error if the arguments are no command.
+    /// Returns the text of an error if the arguments do not form a command.
     fn read(
         &mut self,
         lua: &Lua,

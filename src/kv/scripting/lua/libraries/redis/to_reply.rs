@@ -13,7 +13,8 @@ use crate::kv::scripting::lua::{Resp, RespValue, meter};
 /// The memory of one element of a reply, without its text.
 const ELEMENT_BYTES: usize = 32;
 
-/// What it takes beyond that: in a vector that doubles, and again in the host's own reply.
+/// The additional memory of an element: spare capacity in its vector, and its copy in the host's
+/// reply.
 const ELEMENT_OVERHEAD_BYTES: usize = 96;
 
 /// How many fields can give a table a special meaning.
