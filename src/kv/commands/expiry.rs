@@ -7,9 +7,7 @@
 //!
 //! Seconds become milliseconds when a command is parsed, but a relative time stays relative.
 
-use super::support::{
-    Arguments, Class, CommandRow, ParseLimits, ParsedAction, commands, excerpt, is,
-};
+use super::support::{Arguments, Class, CommandRow, ParseLimits, Parsed, commands, excerpt, is};
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{
@@ -89,7 +87,7 @@ fn parse_expire(
     mut arguments: Arguments<'_>,
     unit_ms: i64,
     is_absolute: bool,
-) -> ParsedAction {
+) -> Parsed {
     let (key, number) = (arguments.key(limits)?, arguments.integer()?);
     let command = arguments.command();
     let condition = expire_condition(arguments)?;
@@ -97,7 +95,7 @@ fn parse_expire(
     Ok(Action::Command(Command::Expire { key, deadline, condition }))
 }
 
-fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, InvalidRequest> {
+fn expire_condition(mut arguments: Arguments<'_>) -> Parsed<ExpireCondition> {
     let (mut nx, mut xx, mut gt, mut lt) = (false, false, false, false);
     while let Some(option) = arguments.optional() {
         let names = [("NX", &mut nx), ("XX", &mut xx), ("GT", &mut gt), ("LT", &mut lt)];
@@ -135,7 +133,7 @@ pub(crate) fn positive_expiry(
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Expiry, InvalidRequest> {
+) -> Parsed<Expiry> {
     if number <= 0 {
         return Err(InvalidRequest::ExpireTime { command: Some(command) });
     }
@@ -147,7 +145,7 @@ fn deadline(
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Deadline, InvalidRequest> {
+) -> Parsed<Deadline> {
     let invalid = InvalidRequest::ExpireTime { command: Some(command) };
     match number.checked_mul(unit_ms) {
         None => Err(invalid),
@@ -233,7 +231,7 @@ fn parse_time_to_live(
     limits: ParseLimits,
     mut arguments: Arguments<'_>,
     format: DeadlineFormat,
-) -> ParsedAction {
+) -> Parsed {
     Ok(Action::Query(Query::TimeToLive { key: arguments.key(limits)?, format }))
 }
 

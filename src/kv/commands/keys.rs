@@ -1,8 +1,8 @@
 //! The commands that treat a key as a whole, whatever its type, and those on databases.
 
 use super::support::{
-    Arguments, Class, CommandRow, Executed, Failure, ParseLimits, ParsedAction, Reader, Step,
-    Writer, commands, excerpt, flag, form, integer, is,
+    Arguments, Class, CommandRow, Executed, Failure, ParseLimits, Parsed, Reader, Step, Writer,
+    commands, excerpt, flag, form, integer, is,
 };
 use crate::config::limits::{FLUSHED_KEYS_MAX, LISTED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
 use crate::kv::bytes::{Bytes, parse_integer};
@@ -121,12 +121,12 @@ const FLUSH_HELP: &[&str] = &[
 const EMBEDDED_BYTES_MAX: usize = 44;
 
 /// EXISTS, TOUCH: key…
-fn parse_exists(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_exists(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     Ok(Action::Query(Query::Exists { keys: arguments.keys(limits)? }))
 }
 
 /// DEL, UNLINK: key…
-fn parse_delete(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_delete(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     Ok(Action::Command(Command::Delete { keys: arguments.keys(limits)? }))
 }
 
@@ -172,17 +172,13 @@ impl From<Found<'_>> for Detached {
 }
 
 /// RENAME, RENAMENX: key newkey
-fn parse_rename(
-    limits: ParseLimits,
-    mut arguments: Arguments<'_>,
-    if_absent: bool,
-) -> ParsedAction {
+fn parse_rename(limits: ParseLimits, mut arguments: Arguments<'_>, if_absent: bool) -> Parsed {
     let (key, new_key) = (arguments.key(limits)?, arguments.key(limits)?);
     Ok(Action::Command(Command::Rename { key, new_key, if_absent }))
 }
 
 /// COPY key newkey [DB database] [REPLACE]
-fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, new_key) = (arguments.key(limits)?, arguments.key(limits)?);
     let (mut database, mut replace) = (None, false);
     while let Some(option) = arguments.optional() {
@@ -335,7 +331,7 @@ fn move_key(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execut
 }
 
 /// FLUSHALL, FLUSHDB: [ASYNC|SYNC]
-fn parse_flush(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_flush(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     match arguments.optional() {
         Some(word) if !is(word, "ASYNC") && !is(word, "SYNC") => {
             Err(arguments.unexpected("ASYNC or SYNC", word))
@@ -438,7 +434,7 @@ fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
 }
 
 /// OBJECT ENCODING|VERSION|REFCOUNT|IDLETIME|FREQ key. The protocol answers OBJECT HELP.
-fn parse_object(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_object(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let word = arguments.word()?;
     let subcommand = arguments.spec.subcommand(word).filter(|it| it.keys.is_some());
     let unknown = || InvalidRequest::Other(format!("unknown subcommand '{}'", excerpt(word)));
@@ -482,10 +478,7 @@ fn encoding(value: Value<'_>) -> &'static str {
 
 /// The arguments after MEMORY USAGE: a key, and `SAMPLES count`. The size of a collection is known
 /// without sampling, so the count is only checked.
-pub(crate) fn sampled_key(
-    limits: ParseLimits,
-    mut arguments: Arguments<'_>,
-) -> Result<Bytes, InvalidRequest> {
+pub(crate) fn sampled_key(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed<Bytes> {
     let key = arguments.key(limits)?;
     while let Some(option) = arguments.optional() {
         if !is(option, "SAMPLES") || arguments.integer_of("SAMPLES")? < 0 {

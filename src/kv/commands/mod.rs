@@ -63,8 +63,8 @@ pub(super) use stream::StreamRead;
 pub use support::excerpt;
 pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{
-    Arguments, CommandRow, Flag, FlagSet, Keys, ParseLimits, Positions, Run, Secrets, Section,
-    Spec, Subcommand, commands, is,
+    Arguments, CommandRow, Flag, FlagSet, Keys, ParseLimits, Parsed, Positions, Run, Secrets,
+    Section, Spec, Subcommand, commands, is,
 };
 pub(super) use support::{
     BLOCK_BYTES, Budget, Executed, Failure, Random, Step, VISITS_PER_MS, finished,

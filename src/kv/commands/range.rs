@@ -3,9 +3,7 @@
 //! A client must be able to tell a complete reply from one that a limit has cut short. So a reply
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
-use super::support::{
-    Arguments, CommandRow, Executed, Failure, ParseLimits, ParsedAction, commands, is,
-};
+use super::support::{Arguments, CommandRow, Executed, Failure, ParseLimits, Parsed, commands, is};
 use crate::config::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::read_context::QueryContext;
@@ -36,7 +34,7 @@ const RANGE_HELP: &[&str] = &[
 ];
 
 /// RANGE from [to] [LIMIT n] [CURSOR cursor]
-fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let from = bound(limits, &mut arguments)?;
     // Options come in pairs, so the number of arguments shows whether `to` is given, even if it is
     // a key named LIMIT.
@@ -46,13 +44,13 @@ fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedActio
 }
 
 /// PREFIX prefix [LIMIT n] [CURSOR cursor]
-fn parse_prefix(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_prefix(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let from = arguments.key(limits)?;
     let to = after_prefix(&from);
     with_options(arguments, from, to)
 }
 
-fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) -> ParsedAction {
+fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) -> Parsed {
     let command = arguments.command();
     let (mut pairs, mut start) = (None, None);
     while let Some(option) = arguments.optional() {
@@ -75,7 +73,7 @@ fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) ->
     Ok(Action::Query(Query::Range { from, to, limit }))
 }
 
-fn limit(command: &str, word: &[u8]) -> Result<usize, InvalidRequest> {
+fn limit(command: &str, word: &[u8]) -> Parsed<usize> {
     let number = parse_integer(word).and_then(|number| usize::try_from(number).ok());
     number.filter(|number| (1..=RANGE_PAIRS_MAX).contains(number)).ok_or_else(|| {
         InvalidRequest::Other(format!(
@@ -94,7 +92,7 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
 
 /// A range bound. It may be one byte longer than a key, because a client continues after a key by
 /// appending `\0` to it.
-fn bound(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Result<Bytes, InvalidRequest> {
+fn bound(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Parsed<Bytes> {
     arguments.at_most(limits.key_bytes + 1, "a range bound", "key_bytes")
 }
 

@@ -4,8 +4,8 @@
 //! SCAN's cursors.
 
 use super::support::{
-    self, Arguments, CommandRow, Executed, Failure, ParseLimits, ParsedAction, Reader, Step,
-    commands, form, is,
+    self, Arguments, CommandRow, Executed, Failure, ParseLimits, Parsed, Reader, Step, commands,
+    form, is,
 };
 use crate::config::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
@@ -42,7 +42,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 const SCAN_COUNT: usize = 10;
 
 /// SCAN cursor [MATCH glob] [COUNT n] [TYPE type]
-fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let cursor = cursor(arguments.word()?)?;
     let (mut pattern, mut count, mut type_name) = (None, SCAN_COUNT, None);
     while let Some(option) = arguments.optional() {
@@ -84,14 +84,14 @@ fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction
 }
 
 /// KEYS glob
-fn parse_keys(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_keys(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     Ok(Action::Query(Query::Keys {
         pattern: arguments.at_most(limits.key_bytes, "the pattern", "key_bytes")?,
     }))
 }
 
 /// SCAN's cursor: unsigned, unlike every other number.
-fn cursor(word: &[u8]) -> Result<u64, InvalidRequest> {
+fn cursor(word: &[u8]) -> Parsed<u64> {
     let digits = std::str::from_utf8(word).ok();
     let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
     digits.and_then(|digits| digits.parse().ok()).ok_or(InvalidRequest::Cursor)

@@ -11,8 +11,8 @@ mod subsequence;
 use super::expiry::{Lifetime, positive_expiry};
 use super::support::float::Extended;
 use super::support::{
-    Arguments, Class, CommandRow, Executed, Failure, ParseLimits, ParsedAction, Writer, commands,
-    flag, form, integer, is,
+    Arguments, Class, CommandRow, Executed, Failure, ParseLimits, Parsed, Writer, commands, flag,
+    form, integer, is,
 };
 use crate::kv::arity::Arity;
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
@@ -166,7 +166,7 @@ impl From<WrongType> for Failure {
 }
 
 /// GET key. The protocol removes STALE, which has no meaning in the log.
-fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let key = arguments.key(limits)?;
     match arguments.optional() {
         None => Ok(Action::Query(Query::Get { key })),
@@ -196,7 +196,7 @@ fn value_or_nothing(string: Option<StoredString<'_>>) -> Reply {
 
 /// SET key value [options]. As in Redis, options may come in any order, and conflicting ones are
 /// an error.
-fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let (mut condition, mut expiry) = (None, None);
     let mut answer = SetReply::Done;
@@ -246,7 +246,7 @@ fn condition_option(
     option: &[u8],
     limits: ParseLimits,
     arguments: &mut Arguments<'_>,
-) -> Result<Option<SetIf>, InvalidRequest> {
+) -> Parsed<Option<SetIf>> {
     refuse_digest(option)?;
     Ok(if is(option, "NX") {
         Some(SetIf::Holds(Condition::IfAbsent))
@@ -271,7 +271,7 @@ fn expiry_option(
     option: &[u8],
     arguments: &mut Arguments<'_>,
     (bare, expiry): (&str, Expiry),
-) -> Result<Option<Expiry>, InvalidRequest> {
+) -> Parsed<Option<Expiry>> {
     if is(option, bare) {
         return Ok(Some(expiry));
     }
@@ -293,7 +293,7 @@ fn set_once<'a, T>(
     option: &'a Bytes,
     found: T,
     conflict: &str,
-) -> Result<(), InvalidRequest> {
+) -> Parsed<()> {
     if chosen.as_ref().is_some_and(|(before, _)| !before.eq_ignore_ascii_case(option)) {
         return Err(InvalidRequest::Syntax(conflict.to_owned()));
     }
@@ -301,7 +301,7 @@ fn set_once<'a, T>(
     Ok(())
 }
 
-fn require_argument(arguments: &Arguments<'_>, text: &str) -> Result<(), InvalidRequest> {
+fn require_argument(arguments: &Arguments<'_>, text: &str) -> Parsed<()> {
     if arguments.is_empty() { Err(InvalidRequest::Syntax(text.to_owned())) } else { Ok(()) }
 }
 
@@ -315,7 +315,7 @@ fn expiry_words(expiry: Expiry) -> Vec<Bytes> {
 }
 
 /// Refuses the conditions of Redis 8.4 that compare a hash of the value.
-fn refuse_digest(option: &[u8]) -> Result<(), InvalidRequest> {
+fn refuse_digest(option: &[u8]) -> Parsed<()> {
     if is(option, "IFDEQ") || is(option, "IFDNE") {
         let text = "IFDEQ and IFDNE are not supported: compare the value with IFEQ or IFNE";
         return Err(InvalidRequest::Other(text.to_owned()));
@@ -324,14 +324,14 @@ fn refuse_digest(option: &[u8]) -> Result<(), InvalidRequest> {
 }
 
 /// SETNX key value
-fn parse_set_if_absent(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_set_if_absent(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let (condition, expiry) = (Condition::IfAbsent, Expiry::Never);
     Ok(Action::Command(Command::Set { key, value, condition, expiry, answer: SetReply::Flag }))
 }
 
 /// SETEX key seconds value, PSETEX key milliseconds value
-fn parse_set_for(limits: ParseLimits, mut arguments: Arguments<'_>, unit_ms: i64) -> ParsedAction {
+fn parse_set_for(limits: ParseLimits, mut arguments: Arguments<'_>, unit_ms: i64) -> Parsed {
     let (key, number) = (arguments.key(limits)?, arguments.integer()?);
     let expiry = positive_expiry(arguments.command(), number, unit_ms, false)?;
     let (condition, answer) = (Condition::Always, SetReply::Done);
@@ -340,7 +340,7 @@ fn parse_set_for(limits: ParseLimits, mut arguments: Arguments<'_>, unit_ms: i64
 }
 
 /// GETSET key value
-fn parse_get_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_get_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let (condition, expiry) = (Condition::Always, Expiry::Never);
     Ok(Action::Command(Command::Set { key, value, condition, expiry, answer: SetReply::Old }))
@@ -462,11 +462,7 @@ fn logged_expiry(mut arguments: Arguments<'_>) -> Result<Expiry, Failure> {
 }
 
 /// MSET, MSETNX: key value…
-fn parse_set_many(
-    limits: ParseLimits,
-    mut arguments: Arguments<'_>,
-    if_absent: bool,
-) -> ParsedAction {
+fn parse_set_many(limits: ParseLimits, mut arguments: Arguments<'_>, if_absent: bool) -> Parsed {
     let count = arguments.len();
     if !count.is_multiple_of(2) {
         return Err(InvalidRequest::Pairs { command: arguments.command(), got: count });
@@ -477,7 +473,7 @@ fn parse_set_many(
 }
 
 /// MGET key…
-fn parse_get_many(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_get_many(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     Ok(Action::Query(Query::GetMany { keys: arguments.keys(limits)? }))
 }
 
@@ -528,14 +524,14 @@ impl Store {
 }
 
 /// APPEND key value
-fn parse_append(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_append(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let value_bytes_max = created_value_bytes_max(limits);
     Ok(Action::Command(Command::Append { key, value, value_bytes_max }))
 }
 
 /// SETRANGE key offset value
-fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let key = arguments.key(limits)?;
     let offset = u64::try_from(arguments.integer()?);
     let offset =
@@ -546,7 +542,7 @@ fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedA
 }
 
 /// GETRANGE key start end
-fn parse_get_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_get_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let key = arguments.key(limits)?;
     let (start, end) = (arguments.integer()?, arguments.integer()?);
     Ok(Action::Query(Query::GetRange { key, start, end }))
@@ -636,22 +632,18 @@ impl Store {
 }
 
 /// INCR, DECR: key
-fn parse_increment_by_one(
-    limits: ParseLimits,
-    mut arguments: Arguments<'_>,
-    delta: i64,
-) -> ParsedAction {
+fn parse_increment_by_one(limits: ParseLimits, mut arguments: Arguments<'_>, delta: i64) -> Parsed {
     Ok(Action::Command(Command::Increment { key: arguments.key(limits)?, delta }))
 }
 
 /// INCRBY key number
-fn parse_increment(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_increment(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, delta) = (arguments.key(limits)?, arguments.integer()?);
     Ok(Action::Command(Command::Increment { key, delta }))
 }
 
 /// DECRBY key number
-fn parse_decrement(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_decrement(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, number) = (arguments.key(limits)?, arguments.integer()?);
     let delta = number.checked_neg().ok_or(InvalidRequest::Overflow)?;
     Ok(Action::Command(Command::Increment { key, delta }))
@@ -698,14 +690,14 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
 }
 
 /// CAS key old new
-fn parse_compare_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_compare_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, old, new) =
         (arguments.key(limits)?, arguments.value(limits)?, arguments.value(limits)?);
     Ok(Action::Command(Command::CompareAndSet { key, old, new }))
 }
 
 /// DELEX key [IFEQ old|IFNE old]
-fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, got) = (arguments.key(limits)?, arguments.len() + 1);
     let Some(option) = arguments.optional() else {
         return Ok(Action::Command(Command::Delete { keys: vec![key] }));
@@ -769,7 +761,7 @@ fn delete_if(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
 }
 
 /// GETEX key [PERSIST|EX s|PX ms|EXAT s|PXAT ms]
-fn parse_get_and_expire(limits: ParseLimits, mut arguments: Arguments<'_>) -> ParsedAction {
+fn parse_get_and_expire(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let key = arguments.key(limits)?;
     let mut expiry = None;
     while let Some(option) = arguments.optional() {

@@ -3,9 +3,7 @@
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::support::{
-    Arguments, CommandRow, Flag, Keys, ParseLimits, ParsedAction, Run, Section, Spec,
-};
+use super::support::{Arguments, CommandRow, Flag, Keys, ParseLimits, Parsed, Run, Section, Spec};
 use super::{
     bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, list, range, redelivery, scan,
     set, settings, sort, sorted_set, stream, string,
@@ -96,7 +94,7 @@ fn find_call(name: &[u8]) -> Option<usize> {
 }
 
 /// Turns the arguments of the command in `row` into an action. Their number fits its arity.
-pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> ParsedAction {
+pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> Parsed {
     let CommandRow { spec, run } = TABLE[row];
     match run {
         Run::ParseRead(parse) | Run::ParseWrite(parse) => {
@@ -112,17 +110,13 @@ pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> ParsedA
 
 /// Turns the command that is being parsed into its call in [`Section::Log`], with `words` as the
 /// arguments.
-pub(crate) fn form(
-    limits: ParseLimits,
-    arguments: Arguments<'_>,
-    words: Vec<Bytes>,
-) -> ParsedAction {
+pub(crate) fn form(limits: ParseLimits, arguments: Arguments<'_>, words: Vec<Bytes>) -> Parsed {
     let row = find_call(arguments.command().as_bytes());
     let row = row.filter(|row| TABLE[*row].spec.arity.allows(words.len()));
     call(row.expect("the command has such a form"), limits, words)
 }
 
-fn call(row: usize, limits: ParseLimits, arguments: Vec<Bytes>) -> ParsedAction {
+fn call(row: usize, limits: ParseLimits, arguments: Vec<Bytes>) -> Parsed {
     let call = Call { row, arguments, value_bytes_max: limits.value_bytes as u64 };
     call.keys().try_for_each(|(key, _)| limits.check_key(key))?;
     Ok(Action::Call(call))

@@ -57,7 +57,7 @@ const LOG_ENTRIES_SHOWN: usize = 10;
 const PASSWORD_BITS: usize = 256;
 
 /// ACL subcommand [argument…]
-fn acl(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn acl(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     match arguments.subcommand()? {
         "SETUSER" => set_user(arguments),
         "DELUSER" => delete_users(arguments),
@@ -73,12 +73,12 @@ fn acl(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     }
 }
 
-fn request(command: AclCommand) -> Parsed {
+fn request(command: AclCommand) -> Parsed<Invocation> {
     Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Acl(command))))
 }
 
 /// If the name or the space after it was forgotten, a password would be stored or quoted as a name.
-fn user_name(arguments: &mut Arguments<'_>) -> Result<Bytes, InvalidRequest> {
+fn user_name(arguments: &mut Arguments<'_>) -> Parsed<Bytes> {
     let name = arguments.word()?;
     if unknown::holds_password_rule(name) {
         let text = "the user's name comes first, and cannot contain > or <, or start with # or !";
@@ -88,27 +88,27 @@ fn user_name(arguments: &mut Arguments<'_>) -> Result<Bytes, InvalidRequest> {
 }
 
 /// ACL DELUSER name…
-fn delete_users(arguments: Arguments<'_>) -> Parsed {
+fn delete_users(arguments: Arguments<'_>) -> Parsed<Invocation> {
     // No user has such a name, and it must stay out of the log.
     let names = arguments.rest().iter().filter(|name| !unknown::holds_password_rule(name));
     request(AclCommand::DeleteUsers { names: names.cloned().collect() })
 }
 
 /// ACL SETUSER name rule…
-fn set_user(mut arguments: Arguments<'_>) -> Parsed {
+fn set_user(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let name = user_name(&mut arguments)?;
     request(AclCommand::SetUser { name, rules: rules::parse(arguments.rest())? })
 }
 
 /// ACL DRYRUN user command [argument…]
-fn dry_run(mut arguments: Arguments<'_>) -> Parsed {
+fn dry_run(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let user = user_name(&mut arguments)?;
     let arguments = arguments.rest().iter().cloned().map(Into::into).collect();
     request(AclCommand::DryRun { user, arguments })
 }
 
 /// ACL LOG [count|RESET]
-fn log(mut arguments: Arguments<'_>) -> Parsed {
+fn log(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let count = match arguments.optional() {
         None => LOG_ENTRIES_SHOWN,
         Some(word) if is(word, "RESET") => return request(AclCommand::ResetLog),
@@ -121,7 +121,7 @@ fn log(mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// ACL CAT [category]
-fn categories(mut arguments: Arguments<'_>) -> Parsed {
+fn categories(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let names: Vec<Bytes> = match arguments.optional() {
         None => AclCategory::ALL.iter().map(|category| category.name().into()).collect(),
         Some(word) => {
@@ -136,7 +136,7 @@ fn categories(mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// ACL GENPASS [bits]
-fn generate_password(mut arguments: Arguments<'_>) -> Parsed {
+fn generate_password(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let max = GENERATED_PASSWORD_BITS_MAX;
     let bits = match arguments.len() {
         0 => Some(PASSWORD_BITS),

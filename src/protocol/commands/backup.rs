@@ -1,7 +1,7 @@
 //! BACKUP, with which `raft-server backup` reads a snapshot.
 
 use super::server::admin;
-use super::{Context, Parsed, Server};
+use super::{Context, Invocation, Parsed, Server};
 use crate::config::limits::BACKUP_READ_BYTES_MAX;
 use crate::kv::commands::{Arguments, CommandRow, commands};
 use crate::protocol::types::{AdminCommand, InvalidRequest};
@@ -23,7 +23,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 };
 
 /// BACKUP BEGIN index | BACKUP READ index offset count
-fn backup(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn backup(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     if arguments.subcommand()? == "BEGIN" {
         return admin(AdminCommand::BackupBegin { index: arguments.position(0)? });
     }

@@ -134,7 +134,7 @@ impl Credentials {
     }
 
     /// The verdict of Redis when `default` is the only user and has no password.
-    pub fn check_without_users(&self) -> Result<(), InvalidRequest> {
+    pub fn check_without_users(&self) -> Parsed<()> {
         match self.user {
             None => Err(InvalidRequest::Other(
                 "AUTH <password> called without any password configured for the default user. Are \
@@ -148,27 +148,27 @@ impl Credentials {
 }
 
 /// PING [message]
-fn ping(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn ping(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     Ok(Invocation::Session(SessionCommand::Ping { message: arguments.optional().cloned() }))
 }
 
 /// ECHO message
-fn echo(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn echo(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     Ok(Invocation::Session(SessionCommand::Echo { message: arguments.word()?.clone() }))
 }
 
 /// HELP [command]
-fn help(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn help(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     Ok(Invocation::Session(SessionCommand::Help { command: arguments.optional().cloned() }))
 }
 
 /// READONLY, READWRITE: no-ops, because every server accepts both reads and writes.
-fn no_op(_: &Context<'_>, _: Arguments<'_>) -> Parsed {
+fn no_op(_: &Context<'_>, _: Arguments<'_>) -> Parsed<Invocation> {
     Ok(Invocation::Reply(Reply::Ok))
 }
 
 /// SELECT index
-fn select(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn select(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let number = arguments.integer()?;
     if number != 0 && context.cluster_version < since::DATABASES {
         return Err(InvalidRequest::DatabaseIndex);
@@ -181,7 +181,7 @@ fn select(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// HELLO [version [AUTH username password] [SETNAME name]]
-fn hello(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn hello(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let version = match arguments.optional() {
         None => None,
         Some(word) => match parse_integer(word) {
@@ -221,14 +221,14 @@ fn invalid_hello_option(word: &[u8], has_users: bool) -> InvalidRequest {
 }
 
 /// AUTH [username] password
-fn auth(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn auth(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let user = (arguments.len() > 1).then(|| arguments.word()).transpose()?.cloned();
     let password = arguments.word()?.clone().into();
     Ok(Invocation::Session(SessionCommand::Auth(Credentials { user, password })))
 }
 
 /// A name must be printable in CLIENT LIST, where spaces separate fields.
-fn connection_name(name: &Bytes) -> Result<Bytes, InvalidRequest> {
+fn connection_name(name: &Bytes) -> Parsed<Bytes> {
     if !name.iter().all(u8::is_ascii_graphic) {
         let text = "Client names cannot contain spaces, newlines or special characters.";
         return Err(InvalidRequest::Other(text.to_owned()));
@@ -243,7 +243,7 @@ fn connection_name(name: &Bytes) -> Result<Bytes, InvalidRequest> {
 }
 
 /// CLIENT subcommand …
-fn client(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn client(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let command = match arguments.subcommand()? {
         "ID" => SessionCommand::Id,
         "INFO" => SessionCommand::Info,
@@ -269,7 +269,7 @@ fn client(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// Whether the next argument is `yes`. Otherwise it must be `no`.
-fn choice(arguments: &mut Arguments<'_>, yes: &str, no: &str) -> Result<bool, InvalidRequest> {
+fn choice(arguments: &mut Arguments<'_>, yes: &str, no: &str) -> Parsed<bool> {
     match arguments.word()? {
         word if is(word, yes) => Ok(true),
         word if is(word, no) => Ok(false),
@@ -279,7 +279,7 @@ fn choice(arguments: &mut Arguments<'_>, yes: &str, no: &str) -> Result<bool, In
 
 /// CLIENT REPLY must be honored: after one unexpected reply, the client would match every later
 /// reply to the wrong command.
-fn reply_mode(mut arguments: Arguments<'_>) -> Parsed {
+fn reply_mode(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let word = arguments.word()?;
     let modes = [("ON", ReplyMode::On), ("SKIP", ReplyMode::Skip), ("OFF", ReplyMode::Off)];
     match modes.into_iter().find(|(name, _)| is(word, name)) {
@@ -289,7 +289,7 @@ fn reply_mode(mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// Client libraries send their name and version. CLIENT LIST shows them.
-fn set_info(mut arguments: Arguments<'_>) -> Parsed {
+fn set_info(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let attribute = arguments.word()?;
     if !is(attribute, "LIB-NAME") && !is(attribute, "LIB-VER") {
         return Err(InvalidRequest::Other(format!("Unrecognized option '{}'", excerpt(attribute))));

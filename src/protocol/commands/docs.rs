@@ -18,7 +18,7 @@ use super::{AclCategory, CommandId, Context, Invocation, Parsed, help, key_posit
 const SINCE: &str = "1.0.0";
 
 /// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]|GETKEYS command…]
-pub(super) fn command(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+pub(super) fn command(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let word = arguments.optional();
     let names = arguments.rest();
     let reply = match word {
@@ -39,7 +39,7 @@ pub(super) fn command(context: &Context<'_>, mut arguments: Arguments<'_>) -> Pa
     Ok(Invocation::Reply(reply))
 }
 
-fn within_limit(names: &[Bytes]) -> Result<&[Bytes], InvalidRequest> {
+fn within_limit(names: &[Bytes]) -> Parsed<&[Bytes]> {
     if names.len() > DESCRIBED_COMMANDS_MAX {
         let text = format!("command names: {}, the limit is {DESCRIBED_COMMANDS_MAX}", names.len());
         return Err(InvalidRequest::TooBig(text));
@@ -53,7 +53,7 @@ fn count() -> Reply {
 }
 
 /// COMMAND LIST [FILTERBY MODULE name|ACLCAT category|PATTERN glob]. It includes the subcommands.
-fn list(context: &Context<'_>, words: &[Bytes]) -> Result<Reply, InvalidRequest> {
+fn list(context: &Context<'_>, words: &[Bytes]) -> Parsed<Reply> {
     let mut commands: Vec<CommandId> = CommandId::all().collect();
     match words {
         [] => {}

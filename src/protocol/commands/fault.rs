@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use super::server::admin;
-use super::{Context, Parsed, Server};
+use super::{Context, Invocation, Parsed, Server};
 use crate::config::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
 use crate::kv::bytes::parse_integer;
 use crate::kv::commands::{Arguments, CommandRow, commands, is};
@@ -43,7 +43,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 };
 
 /// FAULT [HERE | ON id] action
-fn fault(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn fault(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let too_few =
         |command, count, got| InvalidRequest::Arity { command, arity: Arity::at_least(count), got };
     let (mut word, mut scope) = (arguments.word()?, None);
@@ -76,7 +76,7 @@ fn action(
     name: &[u8],
     mut arguments: Arguments<'_>,
     scope: &mut Option<FaultScope>,
-) -> Result<FaultAction, InvalidRequest> {
+) -> Parsed<FaultAction> {
     use FaultAction::*;
     let ms = |arguments, command| number(arguments, command, 0..=FAULT_MS_MAX, milliseconds);
     Ok(match &name.to_ascii_uppercase()[..] {
@@ -126,11 +126,11 @@ fn target(
     arguments: Arguments<'_>,
     command: &'static str,
     scope: &mut Option<FaultScope>,
-) -> Result<(), InvalidRequest> {
+) -> Parsed<()> {
     servers(arguments, command).and_then(|[id]| set_target(id, scope))
 }
 
-fn set_target(id: u32, scope: &mut Option<FaultScope>) -> Result<(), InvalidRequest> {
+fn set_target(id: u32, scope: &mut Option<FaultScope>) -> Parsed<()> {
     match scope.replace(FaultScope::Server(id)) {
         None => Ok(()),
         Some(_) => {
@@ -139,7 +139,7 @@ fn set_target(id: u32, scope: &mut Option<FaultScope>) -> Result<(), InvalidRequ
     }
 }
 
-fn server(word: &[u8], command: &str) -> Result<u32, InvalidRequest> {
+fn server(word: &[u8], command: &str) -> Parsed<u32> {
     server_id(word).ok_or_else(|| {
         let word = excerpt(word);
         InvalidRequest::Syntax(format!("{command}: expected a server as in 2 or n2, got {word}"))
@@ -179,7 +179,7 @@ fn groups(arguments: Arguments<'_>) -> Result<Vec<BTreeSet<u32>>, InvalidRequest
 fn servers<const N: usize>(
     mut arguments: Arguments<'_>,
     command: &'static str,
-) -> Result<[u32; N], InvalidRequest> {
+) -> Parsed<[u32; N]> {
     let got = arguments.len();
     if got != N {
         return Err(InvalidRequest::Arity { command, arity: Arity::exactly(N), got });
@@ -197,7 +197,7 @@ fn number(
     command: &'static str,
     range: RangeInclusive<u64>,
     parse: fn(&[u8]) -> Option<u64>,
-) -> Result<u64, InvalidRequest> {
+) -> Parsed<u64> {
     let got = arguments.len();
     if got != 1 {
         return Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got });

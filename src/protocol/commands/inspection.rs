@@ -57,7 +57,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 const SLOW_ENTRIES_SHOWN: usize = 10;
 
 /// SLOWLOG GET [count] | LEN | RESET | HELP
-fn slow_log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn slow_log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     match arguments.subcommand()? {
         "GET" => {
             let count = match arguments.optional().map(|word| parse_integer(word)) {
@@ -74,7 +74,7 @@ fn slow_log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// MEMORY USAGE key [SAMPLES count] | STATS | DOCTOR | MALLOC-STATS | PURGE | HELP
-fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let text = |line: &str| Ok(Invocation::Reply(Reply::Lines(vec![line.to_owned()])));
     let (limits, words) = (context.parse_limits(), arguments.rest());
     match arguments.subcommand()? {
@@ -95,7 +95,7 @@ fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// CLIENT LIST [TYPE type] [ID id…]
-pub fn client_list(mut arguments: Arguments<'_>) -> Parsed {
+pub fn client_list(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     if arguments.is_empty() {
         return introspect(Introspection::ClientList);
     }
@@ -117,7 +117,7 @@ pub fn client_list(mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// CLIENT KILL address, or CLIENT KILL with at least one pair of a filter and its value.
-pub fn client_kill(mut arguments: Arguments<'_>) -> Parsed {
+pub fn client_kill(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let returns_count = arguments.len() > 1;
     let mut filter = ClientFilter { skips_caller: returns_count, ..ClientFilter::default() };
     if !returns_count {
@@ -150,7 +150,7 @@ pub fn client_kill(mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// CLIENT UNBLOCK id [TIMEOUT|ERROR]
-pub fn client_unblock(mut arguments: Arguments<'_>) -> Parsed {
+pub fn client_unblock(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let id = parse_integer(arguments.word()?);
     let with_error = match arguments.optional() {
         Some(reason) if is(reason, "ERROR") => true,
@@ -164,7 +164,7 @@ pub fn client_unblock(mut arguments: Arguments<'_>) -> Parsed {
     admin(AdminCommand::UnblockClient { id: u64::try_from(id).unwrap_or(0), with_error })
 }
 
-fn client_kind(word: &[u8]) -> Result<ClientKind, InvalidRequest> {
+fn client_kind(word: &[u8]) -> Parsed<ClientKind> {
     match word.to_ascii_lowercase().as_slice() {
         b"normal" => Ok(ClientKind::Normal),
         b"pubsub" => Ok(ClientKind::Subscriber),

@@ -46,9 +46,9 @@ mod unknown;
 
 pub(crate) use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
-use crate::kv::commands::Arguments;
+use crate::kv::commands::{Arguments, Parsed};
 use crate::kv::database::Database;
-use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, TrackingOptions};
+use crate::protocol::types::{ClientRequest, Reply, TrackingOptions};
 
 #[doc(hidden)]
 pub use crate::compat::protocol::commands::*;
@@ -68,9 +68,7 @@ pub(crate) use table::CommandId;
 
 /// The function of a command about a connection or a server. The number of its arguments has been
 /// checked, and so has its subcommand.
-struct Server(fn(&Context<'_>, Arguments<'_>) -> Parsed);
-
-type Parsed = Result<Invocation, InvalidRequest>;
+struct Server(fn(&Context<'_>, Arguments<'_>) -> Parsed<Invocation>);
 
 /// A parsed command, classified by what handles it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +84,7 @@ pub(crate) enum Invocation {
 impl Invocation {
     /// Fails for an AUTH or HELLO that cannot succeed in a cluster without users. Where such a
     /// command is not executed, this error takes precedence over the reason for that.
-    pub(super) fn check_without_users(&self) -> Result<(), InvalidRequest> {
+    pub(super) fn check_without_users(&self) -> Parsed<()> {
         match self {
             Invocation::Session(
                 SessionCommand::Auth(credentials) | SessionCommand::Hello(_, Some(credentials)),

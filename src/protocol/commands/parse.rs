@@ -77,7 +77,7 @@ pub(super) fn parse_arguments(
 }
 
 /// Calls the function in the command's row.
-fn invoke(id: CommandId, words: &[Bytes], context: &Context<'_>) -> Parsed {
+fn invoke(id: CommandId, words: &[Bytes], context: &Context<'_>) -> Parsed<Invocation> {
     let (spec, limits) = (id.spec(), context.parse_limits());
     if let Some(subcommand) = id.part() {
         check_subcommand_arity(id, subcommand, words.len() - 1)?;
@@ -115,11 +115,7 @@ pub(super) fn request(action: Action) -> Invocation {
 }
 
 /// A call would get the same error when it is executed. As in Redis, it aborts a transaction here.
-fn check_subcommand_arity(
-    id: CommandId,
-    subcommand: &Subcommand,
-    got: usize,
-) -> Result<(), InvalidRequest> {
+fn check_subcommand_arity(id: CommandId, subcommand: &Subcommand, got: usize) -> Parsed<()> {
     subcommand.check_arity(got).map_err(|error| match id.spec().is_call {
         true => {
             InvalidRequest::Other(format!("wrong number of arguments for '{}' command", id.name()))
@@ -132,7 +128,7 @@ fn check_subcommand_arity(
 pub(super) fn take_command(
     context: &Context<'_>,
     arguments: &mut Arguments<'_>,
-) -> Result<CommandId, InvalidRequest> {
+) -> Parsed<CommandId> {
     let words = arguments.rest();
     CommandId::find(arguments.word()?).ok_or_else(|| unknown_command(words, context.has_users))
 }

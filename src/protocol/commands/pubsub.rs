@@ -43,16 +43,16 @@ const SUBSCRIBE_HELP: &[&str] = &[
 ];
 
 /// SUBSCRIBE channel… | PSUBSCRIBE pattern… | SSUBSCRIBE channel…
-fn subscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed {
+fn subscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed<Invocation> {
     Ok(Invocation::Session(SessionCommand::Subscribe(kind, names(arguments)?)))
 }
 
 /// UNSUBSCRIBE [channel…] | PUNSUBSCRIBE [pattern…] | SUNSUBSCRIBE [channel…]
-fn unsubscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed {
+fn unsubscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed<Invocation> {
     Ok(Invocation::Session(SessionCommand::Unsubscribe(kind, names(arguments)?)))
 }
 
-fn names(arguments: Arguments<'_>) -> Result<Vec<Bytes>, InvalidRequest> {
+fn names(arguments: Arguments<'_>) -> Parsed<Vec<Bytes>> {
     check_subscription_count(arguments.len())?;
     let (bytes, max) = (arguments.rest().iter().map(|it| it.len()).max(), CHANNEL_BYTES_MAX);
     if let Some(bytes) = bytes.filter(|bytes| *bytes > max) {
@@ -64,7 +64,7 @@ fn names(arguments: Arguments<'_>) -> Result<Vec<Bytes>, InvalidRequest> {
 }
 
 /// Fails if one connection may not have this many subscriptions.
-pub fn check_subscription_count(count: usize) -> Result<(), InvalidRequest> {
+pub fn check_subscription_count(count: usize) -> Parsed<()> {
     if count > SUBSCRIPTIONS_MAX {
         let text = format!(
             "channels and patterns: {count}, the limit is {SUBSCRIPTIONS_MAX}; unsubscribe from \

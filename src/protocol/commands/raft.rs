@@ -2,7 +2,7 @@
 
 use super::fault::server_id;
 use super::server::admin;
-use super::{Context, Parsed, Server};
+use super::{Context, Invocation, Parsed, Server};
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::kv::roster::Addresses;
@@ -40,7 +40,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 };
 
 /// RAFT subcommand [argument…]
-fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let (name, all) = (arguments.subcommand()?, arguments.rest());
     // RELAY asks a follower to pass the command on to the leader.
     let (words, is_relayed) = match all {
@@ -81,21 +81,21 @@ fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     })
 }
 
-fn none(command: &'static str, words: &[Bytes]) -> Result<(), InvalidRequest> {
+fn none(command: &'static str, words: &[Bytes]) -> Parsed<()> {
     match words.len() {
         0 => Ok(()),
         got => Err(InvalidRequest::Arity { command, arity: Arity::exactly(0), got }),
     }
 }
 
-fn one(command: &'static str, words: &[Bytes]) -> Result<u32, InvalidRequest> {
+fn one(command: &'static str, words: &[Bytes]) -> Parsed<u32> {
     match words {
         [word] => server_id(word).ok_or(InvalidRequest::NotInteger),
         _ => Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got: words.len() }),
     }
 }
 
-fn optional(command: &'static str, words: &[Bytes]) -> Result<Option<u32>, InvalidRequest> {
+fn optional(command: &'static str, words: &[Bytes]) -> Parsed<Option<u32>> {
     match words.len() {
         0 => Ok(None),
         1 => one(command, words).map(Some),
@@ -108,7 +108,7 @@ fn place_request(
     command: &'static str,
     is_admission: bool,
     mut arguments: Arguments<'_>,
-) -> Result<MemberRequest, InvalidRequest> {
+) -> Parsed<MemberRequest> {
     let id = |word: &Bytes| server_id(word).ok_or(InvalidRequest::NotInteger);
     let place = id(arguments.word()?)?;
     let mut values = [("CLIENT", None), ("PEER", None), ("HTTP", None), ("REPLACES", None)];

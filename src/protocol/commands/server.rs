@@ -120,16 +120,16 @@ const FEED_PROGRESS_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 /// The default count of LOG.
 const LOG_ENTRIES_SHOWN: usize = 10;
 
-pub fn introspect(introspection: Introspection) -> Parsed {
+pub fn introspect(introspection: Introspection) -> Parsed<Invocation> {
     Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Introspect(introspection))))
 }
 
-pub fn admin(command: AdminCommand) -> Parsed {
+pub fn admin(command: AdminCommand) -> Parsed<Invocation> {
     Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Admin(command))))
 }
 
 /// EXPLAIN command…: parses the command without executing it.
-fn explain(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn explain(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let id = take_command(context, &mut arguments)?;
     let spec = id.spec();
     // Checked before parsing the inner command, so that nested EXPLAINs cannot recurse deeply.
@@ -174,12 +174,12 @@ fn route_of(invocation: &Invocation) -> Route {
 }
 
 /// INFO [section…]
-fn info(_: &Context<'_>, arguments: Arguments<'_>) -> Parsed {
+fn info(_: &Context<'_>, arguments: Arguments<'_>) -> Parsed<Invocation> {
     introspect(Introspection::Info { sections: arguments.rest().to_vec() })
 }
 
 /// LOG from [count]
-fn log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let from = arguments.position(1)?;
     let max = LOG_ENTRIES_SHOWN_MAX;
     let count = match arguments.optional() {
@@ -196,7 +196,7 @@ fn log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// WAITINDEX index ms
-fn wait_index(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn wait_index(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let (index, wait_ms) = (arguments.position(0)?, arguments.position(0)?);
     if wait_ms > WAIT_INDEX_MS_MAX {
         let text = format!("WAITINDEX waits for at most {WAIT_INDEX_MS_MAX} ms");
@@ -206,7 +206,7 @@ fn wait_index(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// WAIT replicas timeout | WAITAOF local replicas timeout
-fn wait(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn wait(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let error = |text: &str| InvalidRequest::Other(text.to_owned());
     let local = (arguments.len() == 3).then(|| arguments.position(0)).transpose()?;
     if local > Some(1) {
@@ -223,7 +223,7 @@ fn wait(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// FUNCTION FLUSH [ASYNC|SYNC] | LIST [LIBRARYNAME glob] [WITHCODE] | HELP. There are no functions.
-fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let subcommand = arguments.subcommand()?;
     let reply = if subcommand == "FLUSH" {
         if arguments.optional().is_some_and(|mode| !is(mode, "ASYNC") && !is(mode, "SYNC")) {
@@ -247,7 +247,7 @@ fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// CONFIG GET pattern… | CONFIG SET name value… | CONFIG RESETSTAT
-fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     match arguments.subcommand()? {
         "SET" => settings::set(context, arguments.rest()),
         "RESETSTAT" => admin(AdminCommand::ResetStatistics),
@@ -260,7 +260,7 @@ fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// FEED prefix [FROM index] [PROGRESS ms]
-fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let prefix = arguments.key(context.parse_limits())?;
     let (mut from, mut progress_ms) = (None, None);
     while let Some(word) = arguments.optional() {

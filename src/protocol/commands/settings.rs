@@ -71,7 +71,7 @@ const MAX_MEMORY: &str = "maxmemory";
 const TEXT_BYTES_MAX: usize = 128;
 
 /// CONFIG SET name value [name value …]. Sets all, or none.
-pub(super) fn set(context: &Context<'_>, words: &[Bytes]) -> Parsed {
+pub(super) fn set(context: &Context<'_>, words: &[Bytes]) -> Parsed<Invocation> {
     let find = |word: &Bytes| {
         names().find(|name| is(word, name)).ok_or_else(|| {
             let word = unknown::shown(word, context.has_users);

@@ -52,7 +52,7 @@ const SAVE_HELP: &[&str] = &[
 ];
 
 /// No latency events are recorded, as in Redis with `latency-monitor-threshold 0`.
-fn latency(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn latency(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     Ok(Invocation::Reply(match arguments.subcommand()? {
         "HISTOGRAM" => {
             let commands = arguments.rest().to_vec();
@@ -71,7 +71,7 @@ fn latency(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// MODULE LIST | HELP
-fn module(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn module(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     Ok(Invocation::Reply(match arguments.subcommand()? {
         "LIST" => Reply::List(Vec::new()),
         _ => help::subcommands(arguments.spec),
@@ -79,7 +79,7 @@ fn module(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// A snapshot always waits for the one in progress, so SCHEDULE changes nothing.
-fn background_save(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn background_save(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     match arguments.optional() {
         Some(option) if !is(option, "SCHEDULE") => Err(arguments.unexpected("SCHEDULE", option)),
         _ => admin(AdminCommand::Save { waits: false }),
@@ -87,7 +87,7 @@ fn background_save(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// LOLWUT. In Redis the arguments shape a picture above this line.
-fn versions(_: &Context<'_>, _: Arguments<'_>) -> Parsed {
+fn versions(_: &Context<'_>, _: Arguments<'_>) -> Parsed<Invocation> {
     let own = env!("CARGO_PKG_VERSION");
     let line = format!("Raft Server {own}, compatible with Redis ver. {REDIS_VERSION}");
     Ok(Invocation::Reply(Reply::Lines(vec![line])))

@@ -62,7 +62,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 pub const HASH_SLOTS: u16 = 16_384;
 
 /// SENTINEL subcommand [name]
-fn sentinel(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn sentinel(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let query = match arguments.subcommand()? {
         "MASTERS" => SentinelQuery::Masters,
         "MASTER" => SentinelQuery::Master,
@@ -79,7 +79,7 @@ fn sentinel(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// CLUSTER subcommand [key]
-fn cluster(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn cluster(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let query = match arguments.subcommand()? {
         "SLOTS" => ClusterQuery::Slots,
         "SHARDS" => ClusterQuery::Shards,

@@ -61,7 +61,7 @@ const ONCE_CANNOT_WAIT: &str = "ONCE cannot wait; use the command that does not 
     LPOP, LMOVE or XREADGROUP without BLOCK";
 
 /// WATCH key…
-fn watch(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn watch(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     Ok(Invocation::Request(ClientRequest::Watch {
         database: Database::FIRST,
         keys: arguments.keys(context.parse_limits())?,
@@ -69,7 +69,7 @@ fn watch(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// ONCE client sequence command…
-fn once(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn once(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let client = arguments.key(context.parse_limits())?;
     if client.is_empty() {
         return Err(InvalidRequest::Other("ONCE: the client name is empty".to_owned()));

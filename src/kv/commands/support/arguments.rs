@@ -8,8 +8,8 @@ use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Action;
 
-/// The result of parsing a command on data.
-pub(crate) type ParsedAction = Result<Action, InvalidRequest>;
+/// The result of parsing a command or a part of one. A command on data becomes an action.
+pub(crate) type Parsed<T = Action> = Result<T, InvalidRequest>;
 
 /// What parsing accepts. The sizes are settings of the server that accepts a request, so an entry
 /// whose commands are parsed when it is applied must carry them.
@@ -34,17 +34,17 @@ impl ParseLimits {
         self.cluster_version >= since::CALLS
     }
 
-    pub(crate) fn check_key(self, key: &[u8]) -> Result<(), InvalidRequest> {
+    pub(crate) fn check_key(self, key: &[u8]) -> Parsed<()> {
         check_length(key.len(), self.key_bytes, "the key", "key_bytes")
     }
 
-    pub(crate) fn check_value(self, value: &[u8]) -> Result<(), InvalidRequest> {
+    pub(crate) fn check_value(self, value: &[u8]) -> Parsed<()> {
         check_length(value.len(), self.value_bytes, "the value", "value_bytes")
     }
 
     /// The total length of globs is limited like that of a single glob, because matching is slow
     /// and runs on a thread that may serve many clients.
-    pub(crate) fn check_patterns(self, patterns: &[Bytes]) -> Result<(), InvalidRequest> {
+    pub(crate) fn check_patterns(self, patterns: &[Bytes]) -> Parsed<()> {
         let bytes = patterns.iter().map(|pattern| pattern.len()).sum();
         check_length(bytes, self.key_bytes, "the patterns", "key_bytes")
     }
@@ -79,12 +79,12 @@ impl<'a> Arguments<'a> {
     }
 
     /// The next argument, or a syntax error.
-    pub(crate) fn word(&mut self) -> Result<&'a Bytes, InvalidRequest> {
+    pub(crate) fn word(&mut self) -> Parsed<&'a Bytes> {
         self.optional().ok_or_else(|| self.invalid("an argument is missing"))
     }
 
     /// The next `count` arguments, or a syntax error.
-    pub(crate) fn words(&mut self, count: usize) -> Result<&'a [Bytes], InvalidRequest> {
+    pub(crate) fn words(&mut self, count: usize) -> Parsed<&'a [Bytes]> {
         self.rest.split_off(..count).ok_or_else(|| self.invalid("an argument is missing"))
     }
 
@@ -94,72 +94,67 @@ impl<'a> Arguments<'a> {
     }
 
     /// A syntax error unless the next argument is this keyword.
-    pub(crate) fn require(&mut self, keyword: &str) -> Result<(), InvalidRequest> {
+    pub(crate) fn require(&mut self, keyword: &str) -> Parsed<()> {
         let word = self.word()?;
         if is(word, keyword) { Ok(()) } else { Err(self.unexpected(keyword, word)) }
     }
 
     /// Consumes a subcommand, and returns its name as the row has it.
-    pub(crate) fn subcommand(&mut self) -> Result<&'static str, InvalidRequest> {
+    pub(crate) fn subcommand(&mut self) -> Parsed<&'static str> {
         let word = self.word()?;
         let found = self.spec.subcommand(word).map(|it| it.name);
         found.ok_or_else(|| self.unexpected("a subcommand", word))
     }
 
-    pub(crate) fn key(&mut self, limits: ParseLimits) -> Result<Bytes, InvalidRequest> {
+    pub(crate) fn key(&mut self, limits: ParseLimits) -> Parsed<Bytes> {
         self.at_most(limits.key_bytes, "the key", "key_bytes")
     }
 
     /// The remaining arguments as keys.
-    pub(crate) fn keys(&mut self, limits: ParseLimits) -> Result<Vec<Bytes>, InvalidRequest> {
+    pub(crate) fn keys(&mut self, limits: ParseLimits) -> Parsed<Vec<Bytes>> {
         let keys = self.words(self.len())?;
         keys.iter().try_for_each(|key| limits.check_key(key)).map(|()| keys.to_vec())
     }
 
-    pub(crate) fn value(&mut self, limits: ParseLimits) -> Result<Bytes, InvalidRequest> {
+    pub(crate) fn value(&mut self, limits: ParseLimits) -> Parsed<Bytes> {
         self.at_most(limits.value_bytes, "the value", "value_bytes")
     }
 
     /// The next argument, unless it is longer than `setting` allows.
-    pub(crate) fn at_most(
-        &mut self,
-        bytes_max: usize,
-        what: &str,
-        setting: &str,
-    ) -> Result<Bytes, InvalidRequest> {
+    pub(crate) fn at_most(&mut self, bytes_max: usize, what: &str, setting: &str) -> Parsed<Bytes> {
         let word = self.word()?;
         check_length(word.len(), bytes_max, what, setting)?;
         Ok(word.clone())
     }
 
-    pub(crate) fn integer(&mut self) -> Result<i64, InvalidRequest> {
+    pub(crate) fn integer(&mut self) -> Parsed<i64> {
         parse_integer(self.word()?).ok_or(InvalidRequest::NotInteger)
     }
 
     /// An unsigned number of at least `min`, such as a log index or a sequence number.
-    pub(crate) fn position(&mut self, min: u64) -> Result<u64, InvalidRequest> {
+    pub(crate) fn position(&mut self, min: u64) -> Parsed<u64> {
         let number = u64::try_from(self.integer()?).ok();
         number.filter(|number| *number >= min).ok_or(InvalidRequest::NotInteger)
     }
 
     /// An integer of at least `min`. Anything else gets the error `message`.
-    pub(crate) fn count(&mut self, min: usize, message: &str) -> Result<usize, InvalidRequest> {
+    pub(crate) fn count(&mut self, min: usize, message: &str) -> Parsed<usize> {
         let count = parse_integer(self.word()?).and_then(|count| usize::try_from(count).ok());
         count.filter(|count| *count >= min).ok_or_else(|| InvalidRequest::Other(message.to_owned()))
     }
 
     /// The required argument of the option `name`.
-    pub(crate) fn argument_of(&mut self, name: &str) -> Result<&'a Bytes, InvalidRequest> {
+    pub(crate) fn argument_of(&mut self, name: &str) -> Parsed<&'a Bytes> {
         self.optional().ok_or_else(|| self.invalid(&format!("{name} takes an argument")))
     }
 
     /// The required integer argument of the option `name`.
-    pub(crate) fn integer_of(&mut self, name: &str) -> Result<i64, InvalidRequest> {
+    pub(crate) fn integer_of(&mut self, name: &str) -> Parsed<i64> {
         parse_integer(self.argument_of(name)?).ok_or(InvalidRequest::NotInteger)
     }
 
     /// A syntax error unless all arguments have been read.
-    pub(crate) fn finish(self) -> Result<(), InvalidRequest> {
+    pub(crate) fn finish(self) -> Parsed<()> {
         self.rest.first().map_or(Ok(()), |word| Err(self.unexpected("no more arguments", word)))
     }
 
@@ -179,7 +174,7 @@ pub(in crate::kv::commands) fn check_length(
     max: usize,
     what: &str,
     setting: &str,
-) -> Result<(), InvalidRequest> {
+) -> Parsed<()> {
     if bytes > max {
         let text = format!("bytes of {what}: {bytes}, the limit is {max} (limits.{setting})");
         return Err(InvalidRequest::TooBig(text));

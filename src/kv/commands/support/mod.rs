@@ -24,7 +24,7 @@ mod row;
 pub(super) mod scan;
 
 pub use arguments::excerpt;
-pub(crate) use arguments::{Arguments, ParseLimits, ParsedAction, is};
+pub(crate) use arguments::{Arguments, ParseLimits, Parsed, is};
 pub(super) use arguments::{check_length, index_range};
 pub(in crate::kv) use budget::Budget;
 pub(super) use context::{Reader, Writer};

@@ -7,8 +7,7 @@ use std::iter::StepBy;
 use std::ops::Range;
 
 use super::{
-    Arguments, Budget, Executed, Flag, FlagSet, ParseLimits, ParsedAction, Reader, Secrets, Writer,
-    is,
+    Arguments, Budget, Executed, Flag, FlagSet, ParseLimits, Parsed, Reader, Secrets, Writer, is,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::arity::Arity;
@@ -82,10 +81,10 @@ pub(crate) struct Subcommand {
 #[derive(Clone, Copy)]
 pub(crate) enum Run {
     /// It only reads, and is parsed into a `Query` before it is submitted.
-    ParseRead(fn(ParseLimits, Arguments<'_>) -> ParsedAction),
+    ParseRead(fn(ParseLimits, Arguments<'_>) -> Parsed),
     /// It may write, and is parsed before it is proposed, because the log holds the commands of
     /// cluster version 1 as a `Command`. The remaining kinds are calls.
-    ParseWrite(fn(ParseLimits, Arguments<'_>) -> ParsedAction),
+    ParseWrite(fn(ParseLimits, Arguments<'_>) -> Parsed),
     Read(fn(Reader<'_>, Arguments<'_>) -> Executed),
     /// It may need more memory, and is refused while the store is full unless it has `MovesData`.
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),

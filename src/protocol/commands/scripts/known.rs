@@ -207,7 +207,7 @@ fn look_up(name: &[u8], cache: &dyn ScriptCache) -> Option<ScriptKind> {
 }
 
 /// EVAL script 1 key argument…
-pub(super) fn eval(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+pub(super) fn eval(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let script = arguments.word()?;
     let (kind, name) =
         recognize(script).ok_or(InvalidRequest::UnknownScript { command: "EVAL" })?;
@@ -216,14 +216,14 @@ pub(super) fn eval(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parse
 }
 
 /// EVALSHA name 1 key argument…
-pub(super) fn eval_sha(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+pub(super) fn eval_sha(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let name = arguments.word()?;
     let kind = look_up(name, context.scripts).ok_or(InvalidRequest::NoScript)?;
     translate(kind, context, arguments)
 }
 
 /// SCRIPT LOAD script
-pub(super) fn load(script: &[u8]) -> Parsed {
+pub(super) fn load(script: &[u8]) -> Parsed<Invocation> {
     let unknown = InvalidRequest::UnknownScript { command: "SCRIPT LOAD" };
     let (kind, name) = recognize(script).ok_or(unknown)?;
     Ok(Invocation::Session(SessionCommand::LoadScript { name, kind }))
@@ -246,7 +246,11 @@ pub fn writing_commands(command: &Command) -> &'static [&'static str] {
 }
 
 /// Parses `1 key argument…` into the command that the script stands for.
-fn translate(kind: ScriptKind, context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn translate(
+    kind: ScriptKind,
+    context: &Context<'_>,
+    mut arguments: Arguments<'_>,
+) -> Parsed<Invocation> {
     let expected = if kind == ScriptKind::Release { 2 } else { 3 };
     if arguments.integer()? != 1 || arguments.len() != expected {
         let arity = Arity::exactly(expected - 1);

@@ -67,7 +67,11 @@ const EVAL_HELP: &[&str] = &[
 ];
 
 /// EVAL|EVALSHA|EVAL_RO|EVALSHA_RO script numkeys [key …] [argument …]
-fn eval(context: &Context<'_>, mut arguments: Arguments<'_>, is_by_digest: bool) -> Parsed {
+fn eval(
+    context: &Context<'_>,
+    mut arguments: Arguments<'_>,
+    is_by_digest: bool,
+) -> Parsed<Invocation> {
     let is_read_only = !arguments.spec.writes;
     if context.cluster_version < since::SCRIPTS && !is_read_only {
         return if is_by_digest {
@@ -96,7 +100,7 @@ fn eval(context: &Context<'_>, mut arguments: Arguments<'_>, is_by_digest: bool)
 }
 
 /// SCRIPT LOAD script | EXISTS digest… | FLUSH [ASYNC|SYNC] | KILL | HELP
-fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let name = arguments.subcommand()?;
     if context.cluster_version < since::SCRIPTS {
         match (name, arguments.rest()) {
@@ -128,7 +132,7 @@ fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// Hashing a long text would hold up the other clients of this thread.
-fn check_length(text: Bytes) -> Result<Bytes, InvalidRequest> {
+fn check_length(text: Bytes) -> Parsed<Bytes> {
     let (bytes, max) = (text.len(), SCRIPT_TEXT_BYTES_MAX);
     match bytes <= max {
         true => Ok(text),
