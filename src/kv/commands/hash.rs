@@ -67,22 +67,15 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (pairs, []) = arguments.rest().as_chunks::<2>() else {
         return Err(Failure::arity(arguments.command()));
     };
-    let mut added = 0;
-    writer.update_as("hset", key, |hash: &mut Hash| {
-        added = pairs.iter().filter(|[field, value]| hash.insert(field, value)).count();
-        true
-    })?;
-    Ok(integer(added))
+    let set =
+        |hash: &mut Hash| pairs.iter().filter(|[field, value]| hash.insert(field, value)).count();
+    writer.write_as("hset", key, set).map(integer)
 }
 
 fn set_if_absent(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, field, value) = (arguments.word()?, arguments.word()?, arguments.word()?);
-    let mut is_new = false;
-    writer.update_as("hset", key, |hash: &mut Hash| {
-        is_new = hash.get(field).is_none() && hash.insert(field, value);
-        is_new
-    })?;
-    Ok(flag(is_new))
+    let add = |hash: &mut Hash| (hash.get(field).is_none() && hash.insert(field, value)).into();
+    writer.update_as("hset", key, add).map(integer)
 }
 
 fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -112,12 +105,8 @@ fn list(
 
 fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, fields) = (arguments.word()?, arguments.rest());
-    let mut deleted = 0;
-    writer.update_as("hdel", key, |hash: &mut Hash| {
-        deleted = fields.iter().filter(|field| hash.remove(field)).count();
-        deleted > 0
-    })?;
-    Ok(integer(deleted))
+    let delete = |hash: &mut Hash| fields.iter().filter(|field| hash.remove(field)).count();
+    writer.update_as("hdel", key, delete).map(integer)
 }
 
 fn exists(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -138,7 +127,10 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let current = value_of(writer.reader(), key, field)?.map_or(Some(0), |it| parse_integer(&it));
     let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
     let sum = current.checked_add(delta).ok_or(Failure::Error(Reply::overflow()))?;
-    set_field(writer, arguments.command(), key, field, sum.to_string().as_bytes())?;
+    let text = sum.to_string();
+    writer.write_as(arguments.command(), key, |hash: &mut Hash| {
+        hash.insert(field, text.as_bytes())
+    })?;
     Ok(Reply::Integer(sum))
 }
 
@@ -155,7 +147,7 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     };
     let current = value_of(writer.reader(), key, field)?.map(parse).transpose()?;
     let sum = delta.add_to(current, writer.budget)?;
-    set_field(writer, arguments.command(), key, field, &sum)?;
+    writer.write_as(arguments.command(), key, |hash: &mut Hash| hash.insert(field, &sum))?;
     Ok(Reply::Value(sum))
 }
 
@@ -187,17 +179,4 @@ fn value_of<'a>(
     field: &[u8],
 ) -> Result<Option<Slice<'a>>, Failure> {
     Ok(reader.get::<Hash>(key)?.and_then(|hash| hash.get(field)))
-}
-
-fn set_field(
-    writer: &mut Writer<'_, '_>,
-    event: &str,
-    key: &Bytes,
-    field: &[u8],
-    value: &[u8],
-) -> Result<(), Failure> {
-    writer.update_as(event, key, |hash: &mut Hash| {
-        hash.insert(field, value);
-        true
-    })
 }

@@ -123,11 +123,9 @@ impl End {
 
 fn push(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> Executed {
     let (key, elements) = (arguments.word()?, arguments.rest());
-    let mut len = 0;
-    writer.update_as(end.push_event(), key, |list: &mut List| {
+    let len = writer.write_as(end.push_event(), key, |list: &mut List| {
         elements.iter().for_each(|element| end.push(list, element));
-        len = list.len();
-        true
+        list.len()
     })?;
     Ok(integer(len))
 }
@@ -188,7 +186,7 @@ pub(super) fn take(
     }
     writer.update_as(end.pop_event(), key, |list: &mut List| {
         list.remove_range(end.positions(list, count));
-        count > 0
+        count
     })?;
     Ok(Some(popped))
 }
@@ -218,13 +216,9 @@ fn transfer(
     writer.budget.charge(Step::CopyBlock, element.len() / BLOCK_BYTES)?;
     let outcome = writer.budget.value(Slice::Shared(&element))?;
     // The push comes first, so that a list that is rotated never gets empty and loses its deadline.
-    writer.update_as(to.push_event(), destination, |list: &mut List| {
-        to.push(list, &element);
-        true
-    })?;
-    writer.update_as(from.pop_event(), source, |list: &mut List| {
-        list.remove_range(from.positions(list, 1));
-        true
+    writer.write_as(to.push_event(), destination, |list: &mut List| to.push(list, &element))?;
+    writer.write_as(from.pop_event(), source, |list: &mut List| {
+        list.remove_range(from.positions(list, 1))
     })?;
     Ok(outcome)
 }
@@ -290,10 +284,7 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let list = writer.get::<List>(key)?.ok_or(Failure::Error(Reply::no_such_key()))?;
     let at = position(list, arguments.integer()?);
     let (at, element) = (at.ok_or_else(|| Failure::new("index out of range"))?, arguments.word()?);
-    writer.update_as("lset", key, |list: &mut List| {
-        list.replace(at, element);
-        true
-    })?;
+    writer.write_as("lset", key, |list: &mut List| list.replace(at, element))?;
     Ok(Reply::Ok)
 }
 
@@ -309,9 +300,8 @@ fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
     let [at] = occurrences(End::Left.elements(list, len), pivot, 1, writer.budget)?[..] else {
         return Ok(Reply::Integer(-1));
     };
-    writer.update_as("linsert", key, |list: &mut List| {
-        list.insert(at + usize::from(is_after), element);
-        true
+    writer.write_as("linsert", key, |list: &mut List| {
+        list.insert(at + usize::from(is_after), element)
     })?;
     Ok(integer(len + 1))
 }
@@ -333,7 +323,7 @@ fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
         for run in runs().rev() {
             list.remove_range(run[0]..run[0] + run.len());
         }
-        !found.is_empty()
+        found.len()
     })?;
     Ok(integer(found.len()))
 }
@@ -350,10 +340,9 @@ fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         return Ok(Reply::Ok);
     }
     writer.budget.visit_to_remove(len - kept.len())?;
-    writer.update_as("ltrim", key, |list: &mut List| {
+    writer.write_as("ltrim", key, |list: &mut List| {
         list.remove_range(kept.end..len);
         list.remove_range(0..kept.start);
-        true
     })?;
     Ok(Reply::Ok)
 }

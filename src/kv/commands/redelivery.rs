@@ -153,21 +153,22 @@ fn put_back(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> bool {
 }
 
 fn push_elements(writer: &mut Writer<'_, '_>, pop: &HeldPop, end: End) -> Result<(), Failure> {
-    writer.update_as(end.push_event(), &pop.key, |list: &mut List| {
-        pop.elements.iter().rev().for_each(|(_, element)| end.push(list, element));
-        true
+    writer.write_as(end.push_event(), &pop.key, |list: &mut List| {
+        pop.elements.iter().rev().for_each(|(_, element)| end.push(list, element))
     })
 }
 
 /// A member that was added again in the meantime keeps its newer score.
 fn add_members(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> Result<(), Failure> {
-    writer.update_as("zadd", &pop.key, |set: &mut SortedSet| {
-        let len_before = set.len();
-        for (origin, member) in &pop.elements {
-            if let (PopOrigin::Score(bits), None) = (origin, set.score(member)) {
-                set.insert(member, f64::from_le_bytes(*bits));
+    writer
+        .update_as("zadd", &pop.key, |set: &mut SortedSet| {
+            let len_before = set.len();
+            for (origin, member) in &pop.elements {
+                if let (PopOrigin::Score(bits), None) = (origin, set.score(member)) {
+                    set.insert(member, f64::from_le_bytes(*bits));
+                }
             }
-        }
-        set.len() > len_before
-    })
+            set.len() - len_before
+        })
+        .map(drop)
 }

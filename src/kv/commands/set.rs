@@ -78,12 +78,8 @@ fn change_each(
     change: fn(&mut Set, &[u8]) -> bool,
 ) -> Executed {
     let (key, members) = (arguments.word()?, arguments.rest());
-    let mut changed = 0;
-    writer.update_as(arguments.command(), key, |set: &mut Set| {
-        changed = members.iter().filter(|member| change(set, member)).count();
-        changed > 0
-    })?;
-    Ok(integer(changed))
+    let change = |set: &mut Set| members.iter().filter(|member| change(set, member)).count();
+    writer.update_as(arguments.command(), key, change).map(integer)
 }
 
 fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -104,7 +100,7 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     }
     writer.update_as("spop", key, |set: &mut Set| {
         let is_removed = |it: &&Reply| matches!(it, Reply::Value(it) if set.remove(it));
-        popped.iter().filter(is_removed).count() > 0
+        popped.iter().filter(is_removed).count()
     })?;
     Ok(match count {
         Some(_) => Reply::Set(popped),
@@ -118,8 +114,8 @@ fn move_member(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exe
     writer.get::<Set>(destination)?;
     let exists = set.contains(member);
     if exists && source != destination {
-        writer.update_as("srem", source, |set: &mut Set| set.remove(member))?;
-        writer.update_as("sadd", destination, |set: &mut Set| set.insert(member))?;
+        writer.write_as("srem", source, |set: &mut Set| set.remove(member))?;
+        writer.update_as("sadd", destination, |set: &mut Set| set.insert(member).into())?;
     }
     Ok(flag(exists))
 }

@@ -221,7 +221,7 @@ fn add(
                 changed += 1;
             }
         }
-        changed > 0
+        changed
     })?;
     Ok(sum.unwrap_or(integer(if options.counts_changes { changed } else { added })))
 }
@@ -237,12 +237,8 @@ fn stored_score(score: f64) -> f64 {
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, members) = (arguments.word()?, arguments.rest());
-    let mut removed = 0;
-    writer.update_as("zrem", key, |set: &mut SortedSet| {
-        removed = members.iter().filter_map(|member| set.remove(member)).count();
-        removed > 0
-    })?;
-    Ok(integer(removed))
+    let remove = |set: &mut SortedSet| members.iter().filter_map(|it| set.remove(it)).count();
+    writer.update_as("zrem", key, remove).map(integer)
 }
 
 fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -420,10 +416,10 @@ fn remove_ranks(
     event: &str,
     key: &Bytes,
     ranks: &Range<usize>,
-) -> Result<(), Failure> {
+) -> Result<usize, Failure> {
     writer.update_as(event, key, |set: &mut SortedSet| {
         set.remove_range(ranks.clone());
-        !ranks.is_empty()
+        ranks.len()
     })
 }
 

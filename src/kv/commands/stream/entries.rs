@@ -147,11 +147,9 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     let id = id.resolve(last, writer.reader().unix_ms())?;
     words::check_entry(arguments.rest())?;
     writer.budget.charge(Step::CreateStream, usize::from(writer.get::<Stream>(key)?.is_none()))?;
-    let mut trimmed = 0;
-    writer.update_as("xadd", key, |stream: &mut Stream| {
+    let trimmed = writer.write_as("xadd", key, |stream: &mut Stream| {
         stream.append(id, fields);
-        trimmed = trim.apply(stream);
-        true
+        trim.apply(stream)
     })?;
     if trimmed > 0 {
         writer.notify(Class::Stream, "xtrim", key);
@@ -187,30 +185,21 @@ pub(super) fn range(
 
 /// XDEL
 pub(super) fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, mut deleted) = (arguments.word()?, 0);
-    if writer.get::<Stream>(key)?.is_some() {
-        let ids = words::ids(arguments.rest())?;
-        writer.update_as("xdel", key, |stream: &mut Stream| {
-            deleted = ids.iter().filter(|id| stream.remove(**id)).count();
-            deleted > 0
-        })?;
-    }
-    Ok(integer(deleted))
+    let key = arguments.word()?;
+    let Some(_) = writer.get::<Stream>(key)? else { return Ok(integer(0)) };
+    let ids = words::ids(arguments.rest())?;
+    let delete = |stream: &mut Stream| ids.iter().filter(|id| stream.remove(**id)).count();
+    writer.update_as("xdel", key, delete).map(integer)
 }
 
 /// XTRIM
 pub(super) fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, mut trim, mut removed) = (arguments.word()?, Trim::default(), 0);
+    let (key, mut trim) = (arguments.word()?, Trim::default());
     while trim.take_option(&mut arguments)? {}
     arguments.finish()?;
     trim.check(true)?;
-    if writer.get::<Stream>(key)?.is_some() {
-        writer.update_as("xtrim", key, |stream: &mut Stream| {
-            removed = trim.apply(stream);
-            removed > 0
-        })?;
-    }
-    Ok(integer(removed))
+    let Some(_) = writer.get::<Stream>(key)? else { return Ok(integer(0)) };
+    writer.update_as("xtrim", key, |stream: &mut Stream| trim.apply(stream)).map(integer)
 }
 
 /// XSETID
@@ -250,9 +239,8 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     if max_deleted_id == StreamId::MIN {
         max_deleted_id = stream.counters().max_deleted_id;
     }
-    writer.update_as("xsetid", key, |stream: &mut Stream| {
-        stream.set_counters(StreamCounters { last_id, max_deleted_id, entries_added });
-        true
+    writer.write_as("xsetid", key, |stream: &mut Stream| {
+        stream.set_counters(StreamCounters { last_id, max_deleted_id, entries_added })
     })?;
     Ok(Reply::Ok)
 }

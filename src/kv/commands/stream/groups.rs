@@ -88,9 +88,8 @@ fn create(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2], start: Start<'_
     words::check_name(name)?;
     writer.budget.charge(Step::CreateStream, 1 + usize::from(stream.is_none()))?;
     let cursor = Cursor { last_id, entries_read: start.entries_read };
-    writer.update_as("xgroup-create", key, |stream: &mut Stream| {
-        stream.set_group(name, Some(Group::new(cursor)));
-        true
+    writer.write_as("xgroup-create", key, |stream: &mut Stream| {
+        stream.set_group(name, Some(Group::new(cursor)))
     })?;
     Ok(Reply::Ok)
 }
@@ -114,10 +113,7 @@ fn destroy(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2]) -> Executed {
     // collections, so the group is put into an empty stream.
     let mut garbage = Stream::default();
     garbage.set_group(name, Some(group.clone()));
-    writer.update_as("xgroup-destroy", key, |stream: &mut Stream| {
-        stream.set_group(name, None);
-        true
-    })?;
+    writer.write_as("xgroup-destroy", key, |stream: &mut Stream| stream.set_group(name, None))?;
     writer.select(writer.database).0.garbage().add_collection(garbage.into());
     Ok(flag(true))
 }

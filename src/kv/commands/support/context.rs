@@ -144,23 +144,38 @@ impl<'entry> Writer<'_, 'entry> {
         }
     }
 
-    /// Like `update`. If the key was written, this publishes `event` in the class of its type, and
-    /// then `del` if the key is gone.
+    /// Like `update`, but `modify` returns the number of elements that it has changed. Unless that
+    /// is 0, this publishes `event` in the class of the type, and then `del` if the key is gone.
     pub(in crate::kv::commands) fn update_as<C: CollectionType>(
         &mut self,
         event: &str,
         key: &Bytes,
-        mut modify: impl FnMut(&mut C) -> bool,
-    ) -> Result<(), Failure> {
-        let mut is_written = false;
+        mut modify: impl FnMut(&mut C) -> usize,
+    ) -> Result<usize, Failure> {
+        let mut changed = 0;
         self.update(key, |collection: &mut C| {
-            is_written = modify(collection);
-            is_written
+            changed = modify(collection);
+            changed > 0
         })?;
-        if is_written && self.entry.is_notifying() {
+        if changed > 0 && self.entry.is_notifying() {
             self.notify_update(&C::default().into(), event, key);
         }
-        Ok(())
+        Ok(changed)
+    }
+
+    /// Like `update_as`, for a write that always counts. Returns the result of `modify`.
+    pub(in crate::kv::commands) fn write_as<C: CollectionType, T: Default>(
+        &mut self,
+        event: &str,
+        key: &Bytes,
+        mut modify: impl FnMut(&mut C) -> T,
+    ) -> Result<T, Failure> {
+        let mut result = T::default();
+        self.update_as(event, key, |collection| {
+            result = modify(collection);
+            1
+        })?;
+        Ok(result)
     }
 
     fn notify_update(&mut self, like: &Collection, event: &str, key: &[u8]) {
