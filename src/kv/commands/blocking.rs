@@ -71,28 +71,20 @@ impl Pop {
         let all = arguments.rest();
         let (demand, ends) = match arguments.spec.is_in(AclCategory::SortedSet) {
             true => (Demand::SortedSet, ["MIN", "MAX"]),
-            false => (Demand::List, ["LEFT", "RIGHT"]),
-        };
-        let end = |arguments: &mut Arguments<'_>| {
-            ends.iter().any(|end| arguments.keyword(end)).then_some(()).ok_or_else(Failure::syntax)
+            false => (Demand::List, End::KEYWORDS),
         };
         let (mut count, mut timeout_at) = (1, all.len() - 1);
         let keys = match arguments.spec.keys.listed() {
             [(Positions::Counted(_), _)] => {
                 arguments.word()?;
-                let key_count = arguments.count(1, "numkeys should be greater than 0")?;
-                arguments.words(key_count)?;
-                end(&mut arguments)?;
-                if arguments.keyword("COUNT") {
-                    count = arguments.count(1, "count should be greater than 0")?;
-                }
-                arguments.finish()?;
+                let keys;
+                (keys, _, count) = arguments.multi_pop(ends)?;
                 timeout_at = 0;
-                2..2 + key_count
+                2..2 + keys.len()
             }
             [_source, _destination] => {
                 arguments.words(2)?;
-                (2..timeout_at).try_for_each(|_| end(&mut arguments))?;
+                (2..timeout_at).try_for_each(|_| arguments.either(ends).map(drop))?;
                 0..1
             }
             _ => 0..timeout_at,

@@ -3,7 +3,7 @@
 use super::support::float::Extended;
 use super::support::random::Sample;
 use super::support::{
-    Arguments, CommandRow, Executed, Failure, Reader, Writer, commands, flag, integer, scan,
+    Arguments, CommandRow, Executed, Failure, Reader, Writer, commands, flag, integer, length, scan,
 };
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::collections::Hash;
@@ -42,7 +42,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "HEXISTS" "key field", exactly(2), Read(exists),
         [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns 1 if the field exists, otherwise 0";
-    "HLEN" "key", exactly(1), Read(length),
+    "HLEN" "key", exactly(1), Read(length::<Hash>),
         [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of fields";
     "HSTRLEN" "key field", exactly(2), Read(value_length),
@@ -111,10 +111,6 @@ fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
 
 fn exists(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     Ok(flag(value_of(reader, arguments.word()?, arguments.word()?)?.is_some()))
-}
-
-fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    Ok(integer(reader.get(arguments.word()?)?.map_or(0, Hash::len)))
 }
 
 fn value_length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {

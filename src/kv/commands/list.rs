@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::support::{
     Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
-    commands, index_range, integer,
+    all_if_zero, commands, index_range, integer, length,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::since;
@@ -43,7 +43,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "RPOPLPUSH" "key newkey", exactly(2), Grow(move_right_to_left),
         [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "the same as LMOVE key newkey RIGHT LEFT";
-    "LLEN" "key", exactly(1), Read(length),
+    "LLEN" "key", exactly(1), Read(length::<List>),
         [Read List Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of elements";
     "LINDEX" "key index", exactly(2), Read(get),
@@ -76,12 +76,10 @@ pub(super) enum End {
 }
 
 impl End {
+    pub(super) const KEYWORDS: [&str; 2] = ["LEFT", "RIGHT"];
+
     fn parse(arguments: &mut Arguments<'_>) -> Result<End, Failure> {
-        if arguments.keyword("LEFT") {
-            Ok(End::Left)
-        } else {
-            arguments.keyword("RIGHT").then_some(End::Right).ok_or_else(Failure::syntax)
-        }
+        Ok(if arguments.either(End::KEYWORDS)? { End::Right } else { End::Left })
     }
 
     /// A negative count or rank starts at the right.
@@ -139,27 +137,18 @@ fn push_if_present(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>, end: E
 
 fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> Executed {
     let key = arguments.word()?;
-    match arguments.rest().len() {
-        0 => {
-            let popped = take(writer, key, end, 1)?.and_then(|mut popped| popped.pop());
-            Ok(popped.unwrap_or(Reply::Nothing))
-        }
-        1 => {
-            let count = arguments.count(0, "value is out of range, must be positive")?;
-            Ok(take(writer, key, end, count)?.map_or(Reply::NullList, Reply::List))
-        }
-        _ => Err(Failure::arity(arguments.command())),
+    if arguments.len() > 1 {
+        return Err(Failure::arity(arguments.command()));
     }
+    Ok(match arguments.pop_count()? {
+        Some(count) => take(writer, key, end, count)?.map_or(Reply::NullList, Reply::List),
+        None => take(writer, key, end, 1)?.and_then(|mut it| it.pop()).unwrap_or(Reply::Nothing),
+    })
 }
 
-pub(super) fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let key_count = arguments.count(1, "numkeys should be greater than 0")?;
-    let (keys, end) = (arguments.words(key_count)?, End::parse(&mut arguments)?);
-    let count = match arguments.keyword("COUNT") {
-        true => arguments.count(1, "count should be greater than 0")?,
-        false => 1,
-    };
-    arguments.finish()?;
+pub(super) fn pop_first(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
+    let (keys, is_right, count) = arguments.multi_pop(End::KEYWORDS)?;
+    let end = if is_right { End::Right } else { End::Left };
     for key in keys {
         if writer.get::<List>(key)?.is_some() {
             let name = writer.budget.value(Slice::Packed(key))?;
@@ -221,10 +210,6 @@ fn transfer(
         list.remove_range(from.positions(list, 1))
     })?;
     Ok(outcome)
-}
-
-fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    Ok(integer(reader.get(arguments.word()?)?.map_or(0, List::len)))
 }
 
 fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -289,11 +274,7 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let key = arguments.word()?;
-    let is_after = arguments.keyword("AFTER");
-    if !is_after && !arguments.keyword("BEFORE") {
-        return Err(Failure::syntax());
-    }
+    let (key, is_after) = (arguments.word()?, arguments.either(["BEFORE", "AFTER"])?);
     let (pivot, element) = (arguments.word()?, arguments.word()?);
     let Some(list) = writer.get::<List>(key)? else { return Ok(integer(0)) };
     let len = list.len();
@@ -377,8 +358,4 @@ fn position(list: &List, index: i64) -> Option<usize> {
         (End::Left, index) => Some(index).filter(|index| *index < list.len()),
         (End::Right, index) => list.len().checked_sub(index),
     }
-}
-
-fn all_if_zero(count: usize) -> usize {
-    if count == 0 { usize::MAX } else { count }
 }

@@ -2,8 +2,8 @@
 
 use super::support::random::Sample;
 use super::support::{
-    Arguments, BLOCK_BYTES, Budget, CommandRow, Executed, Failure, Reader, Step, Writer, commands,
-    flag, integer, scan, stored_bytes,
+    Arguments, BLOCK_BYTES, Budget, CommandRow, Executed, Failure, Reader, Step, Writer,
+    all_if_zero, commands, flag, integer, length, scan, stored_bytes,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Member, Set};
@@ -23,7 +23,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "SMOVE" "key newkey member", exactly(3), Grow(move_member),
         [Write Set Fast] [At(0): ReadAndWrite, At(1): Write] Arguments + MovesData,
         "moves the member to another set: 1 if it existed, otherwise 0";
-    "SCARD" "key", exactly(1), Read(length),
+    "SCARD" "key", exactly(1), Read(length::<Set>),
         [Read Set Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of members";
     "SISMEMBER" "key member", exactly(2), Read(contains),
@@ -83,12 +83,7 @@ fn change_each(
 }
 
 fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let key = arguments.word()?;
-    let count = match arguments.rest().len() {
-        0 => None,
-        1 => Some(arguments.count(0, "value is out of range, must be positive")?),
-        _ => return Err(Failure::syntax()),
-    };
+    let (key, count) = (arguments.word()?, arguments.pop_count()?);
     let mut popped = Vec::new();
     if let Some(set) = writer.get::<Set>(key)? {
         let count = count.unwrap_or(1).min(set.len());
@@ -118,10 +113,6 @@ fn move_member(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exe
         writer.update_as("sadd", destination, |set: &mut Set| set.insert(member).into())?;
     }
     Ok(flag(exists))
-}
-
-fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    Ok(integer(reader.get(arguments.word()?)?.map_or(0, Set::len)))
 }
 
 fn contains(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -203,8 +194,8 @@ fn intersection_length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Exec
         limit = arguments.count(0, "LIMIT can't be negative")?;
     }
     arguments.finish()?;
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    Ok(integer(intersection_up_to(limit, operands(reader, keys)?, reader.budget)?.len()))
+    let sets = operands(reader, keys)?;
+    Ok(integer(intersection_up_to(all_if_zero(limit), sets, reader.budget)?.len()))
 }
 
 fn intersection<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {

@@ -9,7 +9,7 @@ use super::support::float::{format_double, parse_double};
 use super::support::random::Sample;
 use super::support::{
     Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
-    commands, integer, is, scan,
+    all_if_zero, commands, integer, is, length, scan,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
@@ -31,7 +31,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "ZREM" "key member [member ...]", at_least(2), Shrink(remove),
         [Write SortedSet Fast] [At(0): Write] Arguments,
         "removes the members and returns how many existed";
-    "ZCARD" "key", exactly(1), Read(length),
+    "ZCARD" "key", exactly(1), Read(length::<SortedSet>),
         [Read SortedSet Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of members";
     "ZSCORE" "key member", exactly(2), Read(score),
@@ -241,10 +241,6 @@ fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
     writer.update_as("zrem", key, remove).map(integer)
 }
 
-fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    Ok(integer(reader.get(arguments.word()?)?.map_or(0, SortedSet::len)))
-}
-
 fn score(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     score_of(reader.budget, reader.get(arguments.word()?)?, arguments.word()?)
 }
@@ -426,12 +422,7 @@ fn remove_ranks(
 // Pops
 
 fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, is_max: bool) -> Executed {
-    let key = arguments.word()?;
-    let count = match arguments.rest() {
-        [] => None,
-        [_] => Some(arguments.count(0, "value is out of range, must be positive")?),
-        _ => return Err(Failure::syntax()),
-    };
+    let (key, count) = (arguments.word()?, arguments.pop_count()?);
     let pairs = take(writer, key, is_max, count.unwrap_or(1))?.into_iter();
     Ok(match count {
         Some(_) => Reply::Scored(pairs.collect()),
@@ -440,18 +431,8 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, is_max: bool) 
 }
 
 /// ZMPOP
-pub(super) fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let keys = arguments.count(1, "numkeys should be greater than 0")?;
-    let keys = arguments.words(keys)?;
-    let is_max = arguments.keyword("MAX");
-    if !is_max && !arguments.keyword("MIN") {
-        return Err(Failure::syntax());
-    }
-    let count = match arguments.keyword("COUNT") {
-        true => arguments.count(1, "count should be greater than 0")?,
-        false => 1,
-    };
-    arguments.finish()?;
+pub(super) fn pop_first(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
+    let (keys, is_max, count) = arguments.multi_pop(["MIN", "MAX"])?;
     for key in keys {
         if writer.get::<SortedSet>(key)?.is_some() {
             writer.budget.reply(1, key.len())?;
@@ -536,8 +517,7 @@ fn combination<'a>(
             return Err(Failure::syntax());
         }
     }
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    Ok((operator.apply(sources, aggregate, limit, reader.budget)?, with_scores))
+    Ok((operator.apply(sources, aggregate, all_if_zero(limit), reader.budget)?, with_scores))
 }
 
 fn combine(reader: Reader<'_>, arguments: Arguments<'_>, operator: Operator) -> Executed {

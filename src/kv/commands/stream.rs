@@ -21,7 +21,8 @@ pub(super) mod words;
 pub(super) use lag::undelivered;
 pub(in crate::kv) use read::StreamRead;
 
-use super::support::{CommandRow, commands};
+use super::support::{CommandRow, commands, length};
+use crate::kv::collections::Stream;
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Stream;
@@ -30,7 +31,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [field value ...]", at_least(4), Grow(entries::add),
         [Write Stream Fast] [At(0): Write] Arguments + CreatesStream + AddsEntry + WritesAtEnd,
         "appends an entry and returns its id; the id * is chosen from the time";
-    "XLEN" "key", exactly(1), Read(entries::length),
+    "XLEN" "key", exactly(1), Read(length::<Stream>),
         [Read Stream Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of entries";
     "XRANGE" "key first last [COUNT n]", at_least(3),

@@ -821,7 +821,7 @@ impl Store {
     }
 
     /// A key's string, if the key exists.
-    fn string(&self, key: &[u8]) -> Result<Option<StoredString<'_>>, WrongType> {
+    pub(super) fn string(&self, key: &[u8]) -> Result<Option<StoredString<'_>>, WrongType> {
         string_of(self.find(key))
     }
 }

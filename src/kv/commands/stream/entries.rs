@@ -157,11 +157,6 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     Ok(id_reply(id))
 }
 
-/// XLEN
-pub(super) fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    Ok(integer(reader.get::<Stream>(arguments.word()?)?.map_or(0, Stream::len)))
-}
-
 /// XRANGE and XREVRANGE
 pub(super) fn range(
     reader: Reader<'_>,

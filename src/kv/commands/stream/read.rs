@@ -14,7 +14,7 @@ use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::{Delivery, Group, Stream, StreamId};
 use crate::kv::commands::Demand;
 use crate::kv::commands::support::{
-    Arguments, Budget, Executed, Failure, Reader, Step, Writer, is,
+    Arguments, Budget, Executed, Failure, Reader, Step, Writer, all_if_zero, is,
 };
 use crate::kv::reply::{Reply, in_pairs};
 use crate::kv::request::Call;
@@ -129,7 +129,7 @@ impl StreamRead {
     }
 
     pub(in crate::kv::commands) fn count_max(&self) -> usize {
-        if self.count == 0 { usize::MAX } else { self.count }
+        all_if_zero(self.count)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::Spec;
+use super::{Failure, Spec};
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::reply::InvalidRequest;
@@ -141,6 +141,42 @@ impl<'a> Arguments<'a> {
     pub(crate) fn count(&mut self, min: usize, message: &str) -> Parsed<usize> {
         let count = parse_integer(self.word()?).and_then(|count| usize::try_from(count).ok());
         count.filter(|count| *count >= min).ok_or_else(|| InvalidRequest::Other(message.to_owned()))
+    }
+
+    /// Reads one of two keywords, and returns whether it is the second.
+    pub(in crate::kv::commands) fn either(
+        &mut self,
+        [first, second]: [&str; 2],
+    ) -> Result<bool, Failure> {
+        if self.keyword(first) {
+            return Ok(false);
+        }
+        self.keyword(second).then_some(true).ok_or_else(Failure::syntax)
+    }
+
+    /// Reads the rest of LMPOP or ZMPOP: `numkeys key [key ...] end [COUNT n]`. Returns the keys,
+    /// whether the end is the second of `ends`, and the count.
+    pub(in crate::kv::commands) fn multi_pop(
+        mut self,
+        ends: [&str; 2],
+    ) -> Result<(&'a [Bytes], bool, usize), Failure> {
+        let key_count = self.count(1, "numkeys should be greater than 0")?;
+        let (keys, is_second) = (self.words(key_count)?, self.either(ends)?);
+        let count = match self.keyword("COUNT") {
+            true => self.count(1, "count should be greater than 0")?,
+            false => 1,
+        };
+        self.finish()?;
+        Ok((keys, is_second, count))
+    }
+
+    /// Reads the rest of SPOP or ZPOPMIN, which is a count or nothing.
+    pub(in crate::kv::commands) fn pop_count(mut self) -> Result<Option<usize>, Failure> {
+        match self.rest {
+            [] => Ok(None),
+            [_] => Ok(Some(self.count(0, "value is out of range, must be positive")?)),
+            _ => Err(Failure::syntax()),
+        }
     }
 
     /// The required argument of the option `name`.

@@ -70,11 +70,7 @@ impl<'a> Reader<'a> {
         self,
         key: &[u8],
     ) -> Result<Option<StoredString<'a>>, Failure> {
-        match self.value(key) {
-            None => Ok(None),
-            Some(Value::String(string)) => Ok(Some(string)),
-            Some(Value::Collection(_)) => Err(Failure::wrong_type()),
-        }
+        Ok(self.store.string(key)?)
     }
 }
 

@@ -38,7 +38,26 @@ use std::ops::Deref;
 
 pub(super) use super::execute::{flag, integer};
 pub(super) use super::table::form;
+use crate::kv::collections::CollectionType;
 pub(super) use crate::kv::store::Class;
+use crate::kv::store::Value;
+
+/// HLEN, LLEN, SCARD, ZCARD and XLEN.
+pub(super) fn length<C: CollectionType>(
+    reader: Reader<'_>,
+    mut arguments: Arguments<'_>,
+) -> Executed {
+    match reader.value(arguments.word()?) {
+        None => Ok(integer(0)),
+        Some(Value::Collection(it)) if C::of(it).is_some() => Ok(integer(it.len())),
+        Some(_) => Err(Failure::wrong_type()),
+    }
+}
+
+/// For a count or a limit whose value 0 means that there is none.
+pub(super) fn all_if_zero(count: usize) -> usize {
+    if count == 0 { usize::MAX } else { count }
+}
 
 /// About what these elements add to a collection, for [`Budget::create`].
 pub(super) fn stored_bytes(elements: &[impl Deref<Target = [u8]>]) -> usize {
