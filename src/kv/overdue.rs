@@ -107,17 +107,6 @@ impl Store {
             affected.enumerate().any(|(seen, key)| seen == OVERDUE_KEYS_MAX || is_in_range(&key))
         };
         match query {
-            Query::Get { key }
-            | Query::GetVersioned { key }
-            | Query::GetRange { key, .. }
-            | Query::Type { key }
-            | Query::Length { key }
-            | Query::TimeToLive { key, .. } => is_affected(key),
-            Query::Exists { keys }
-            | Query::GetMany { keys }
-            | Query::GetEach { keys }
-            | Query::Watch { keys } => keys.iter().any(is_affected),
-            Query::Time => false,
             Query::Range { from, to, .. } => {
                 scans(&|key| *key >= **from && to.as_ref().is_none_or(|to| *key < **to))
                     && self.may_return(query, outcome, &is_affected)
@@ -131,7 +120,7 @@ impl Store {
                 scans(&|_| true) && self.may_return(query, outcome, &is_affected)
             }
             Query::Count => scans(&|_| true),
-            Query::AppliedIndex | Query::Echo { .. } | Query::Acknowledge => false,
+            _ => query.keys().iter().any(is_affected),
         }
     }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::access::AclCategory;
 use super::bytes::Bytes;
 use super::request::{Action, Query};
-use super::rights::{Target, query_target};
 use crate::config::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES};
 
 impl Action {
@@ -13,9 +12,7 @@ impl Action {
     pub(crate) fn for_each_read_key(&self, visit: impl FnMut(&Bytes)) {
         match self {
             Action::Query(Query::Watch { .. }) => {}
-            Action::Query(query) if let Target::Keys(keys) = query_target(query) => {
-                keys.iter().for_each(visit);
-            }
+            Action::Query(query) => query.keys().iter().for_each(visit),
             Action::Call(call) if !call.spec().is_in(AclCategory::Write) => {
                 call.keys().map(|(key, _)| key).for_each(visit);
             }

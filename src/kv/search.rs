@@ -8,7 +8,6 @@ use super::bytes::Bytes;
 use super::glob::Pattern;
 use super::request::encoding::{self, EntryBody};
 use super::request::{Action, Proposal, ScriptAction, Statement};
-use super::scripting::for_each_key;
 
 /// Commands that the log holds under another name, and that name. Pipelined SETs become an MSET.
 const LOGGED_AS: [(&[&str], &str); 9] = [
@@ -66,15 +65,14 @@ impl Search {
     }
 
     fn has_key(&self, statement: &Statement) -> bool {
-        let mut is_found = self.keys.is_empty();
-        let mut check = |key: &Bytes| {
-            is_found |= self.keys.iter().any(|(given, glob)| **key == **given || glob.matches(key));
+        let keys = match &statement.action {
+            Action::Script(ScriptAction::Run(call)) => call.keys.iter().collect(),
+            action => action.keys(),
         };
-        match &statement.action {
-            Action::Script(ScriptAction::Run(call)) => call.keys.iter().for_each(check),
-            action => drop(for_each_key(action, &mut check)),
-        }
-        is_found
+        let is_wanted = |key: &Bytes| {
+            self.keys.iter().any(|(given, glob)| **key == **given || glob.matches(key))
+        };
+        self.keys.is_empty() || keys.into_iter().any(is_wanted)
     }
 }
 

@@ -82,6 +82,26 @@ pub(crate) enum Query {
     Time,
 }
 
+impl Query {
+    /// The keys that it names. The match has no wildcard, so a new query must list its keys.
+    pub(crate) fn keys(&self) -> &[Bytes] {
+        match self {
+            Query::Get { key }
+            | Query::GetVersioned { key }
+            | Query::GetRange { key, .. }
+            | Query::Type { key }
+            | Query::Length { key }
+            | Query::TimeToLive { key, .. } => std::slice::from_ref(key),
+            Query::Exists { keys }
+            | Query::GetMany { keys }
+            | Query::Watch { keys }
+            | Query::GetEach { keys } => keys,
+            Query::Range { .. } | Query::Scan { .. } | Query::Keys { .. } | Query::Count => &[],
+            Query::Time | Query::AppliedIndex | Query::Echo { .. } | Query::Acknowledge => &[],
+        }
+    }
+}
+
 /// The keys to which a SCAN or KEYS is restricted.
 pub(crate) struct KeySubset<'a> {
     /// Each key in the subset starts with exactly one of these.

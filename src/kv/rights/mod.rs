@@ -14,7 +14,7 @@ mod keys;
 mod patterns;
 mod target;
 
-pub(crate) use target::{Target, command_target, query_target};
+pub(crate) use target::{Target, command_target};
 
 use super::access::AclCategory;
 use super::bytes::Bytes;

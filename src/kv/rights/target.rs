@@ -1,9 +1,9 @@
 //! The keys that a command or a query refers to.
 //!
-//! The matches have no wildcard, so a new command does not compile until its keys are listed.
+//! The match on commands has no wildcard, so a new one must list its keys.
 
 use crate::kv::bytes::Bytes;
-use crate::kv::request::{Command, Condition, Query, SetReply};
+use crate::kv::request::{Action, Command, Condition, Query, SetReply};
 
 /// The keys that a request refers to.
 pub(crate) enum Target<'a> {
@@ -47,21 +47,27 @@ pub(crate) fn command_target(command: &Command) -> Target<'_> {
 
 pub(crate) fn query_target(query: &Query) -> Target<'_> {
     match query {
-        Query::Get { key }
-        | Query::GetVersioned { key }
-        | Query::GetRange { key, .. }
-        | Query::Type { key }
-        | Query::Length { key }
-        | Query::TimeToLive { key, .. } => Target::Keys(std::slice::from_ref(key)),
-        Query::Exists { keys }
-        | Query::GetMany { keys }
-        | Query::Watch { keys }
-        | Query::GetEach { keys } => Target::Keys(keys),
-        Query::Time => Target::Nothing,
         Query::Range { from, to, .. } => Target::Range(from, to.as_ref()),
         Query::Scan { .. } | Query::Keys { .. } => Target::Listing,
-        Query::Count | Query::AppliedIndex | Query::Echo { .. } | Query::Acknowledge => {
-            Target::Nothing
+        _ if query.keys().is_empty() => Target::Nothing,
+        _ => Target::Keys(query.keys()),
+    }
+}
+
+impl Action {
+    /// The keys that it names. A script may use any key, and counts as naming none.
+    pub(in crate::kv) fn keys(&self) -> Vec<&Bytes> {
+        match self {
+            Action::Command(command) => match command_target(command) {
+                Target::Keys(keys) => keys.iter().collect(),
+                Target::Inspected(key) => vec![key],
+                Target::Pairs(pairs) => pairs.iter().map(|(key, _)| key).collect(),
+                Target::FromTo(from, to) => vec![from, to],
+                _ => Vec::new(),
+            },
+            Action::Query(query) => query.keys().iter().collect(),
+            Action::Call(call) => call.keys().map(|(key, _)| key).collect(),
+            Action::Script(_) => Vec::new(),
         }
     }
 }

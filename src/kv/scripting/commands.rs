@@ -1,13 +1,12 @@
-//! What the host needs to know of a script's command: its kind, its keys and its errors.
+//! What the host needs to know of a script's command: its kind and its errors.
 
 use super::parse::ParseError;
 use crate::kv::access::AclCategory;
-use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::bytes::parse_integer;
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::commands::is;
 use crate::kv::reply::Reply;
-use crate::kv::request::Action;
-use crate::kv::rights::{Denied, Target, command_target, query_target};
+use crate::kv::rights::Denied;
 
 pub(super) const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from script";
 
@@ -73,32 +72,6 @@ pub(super) fn wait(replicas: &[u8], timeout_ms: &[u8]) -> Reply {
         (_, Some(..0)) => Reply::error("ERR timeout is negative"),
         _ => Reply::Integer(0),
     }
-}
-
-/// Passes on the keys that an action names. Returns whether there are any.
-pub(in crate::kv) fn for_each_key(action: &Action, each: &mut dyn FnMut(&Bytes)) -> bool {
-    let mut has_keys = false;
-    let mut each = |key: &Bytes| {
-        has_keys = true;
-        each(key);
-    };
-    let target = match action {
-        Action::Command(command) => command_target(command),
-        Action::Query(query) => query_target(query),
-        Action::Call(call) => {
-            call.keys().for_each(|(key, _)| each(key));
-            Target::Nothing
-        }
-        Action::Script(_) => Target::Nothing,
-    };
-    match target {
-        Target::Keys(keys) => keys.iter().for_each(each),
-        Target::Inspected(key) => each(key),
-        Target::Pairs(pairs) => pairs.iter().for_each(|(key, _)| each(key)),
-        Target::FromTo(from, to) => [from, to].into_iter().for_each(each),
-        _ => {}
-    }
-    has_keys
 }
 
 pub(super) fn parse_error(error: &ParseError) -> String {

@@ -7,7 +7,7 @@
 
 use std::mem;
 
-use super::commands::{self, Local, WRONG_ARITY, for_each_key, parse_error};
+use super::commands::{self, Local, WRONG_ARITY, parse_error};
 use super::flags::Flags;
 use super::footprint::{Footprint, Write};
 use super::lua::{Host, Limit, Remainder, Resp, RespValue};
@@ -235,8 +235,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     ) -> Result<(Write, Vec<Bytes>), Exceeded> {
         let (budget, store) = (self.execution.budget(), self.databases.get(database));
         let write = cost::charge_write(budget, parsed, words, bytes)?;
-        let mut keys = Vec::new();
-        for_each_key(&parsed.action, &mut |key| keys.push(key.clone()));
+        let keys: Vec<Bytes> = parsed.action.keys().into_iter().cloned().collect();
         for key in &keys {
             budget.visit(cost::KEY_WORK)?;
             let value = store.find(key).map(|found| found.value);
@@ -309,12 +308,10 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     fn charge_for_rights(&self, parsed: &ScriptCommand) -> Result<(), Exceeded> {
         let user = self.caller.users.author_of(self.caller.revision);
         let patterns = user.key_patterns().len() + user.channel_patterns().len();
-        let mut bytes = 0;
-        if !for_each_key(&parsed.action, &mut |key| bytes += 16 + key.len())
-            && let Action::Call(call) = &parsed.action
-        {
-            bytes = call.arguments().first().map_or(0, |channel| channel.len());
-        }
+        let bytes = match (&parsed.action.keys()[..], &parsed.action) {
+            ([], Action::Call(call)) => call.arguments().first().map_or(0, |channel| channel.len()),
+            (keys, _) => keys.iter().map(|key| 16 + key.len()).sum(),
+        };
         self.execution.charge_work((user.command_rules().len() + patterns * bytes) / 32, 0)
     }
 
@@ -340,13 +337,15 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 
     /// Saves what a write may change. A message changes nothing but the entry's events.
     fn save(&mut self, database: Database, parsed: &ScriptCommand) -> Result<(), Exceeded> {
-        let checkpoint = &mut self.progress.checkpoint;
-        let mut save_key = |key: &Bytes| checkpoint.save_key(self.databases, database, key);
-        let is_message = !parsed.spec.is_in(AclCategory::Write);
-        let may_leave_database = parsed.spec.has(Flag::CrossesDatabases);
-        if !is_message && (may_leave_database || !for_each_key(&parsed.action, &mut save_key)) {
+        if !parsed.spec.is_in(AclCategory::Write) {
+            return Ok(());
+        }
+        let (checkpoint, keys) = (&mut self.progress.checkpoint, parsed.action.keys());
+        if keys.is_empty() || parsed.spec.has(Flag::CrossesDatabases) {
             self.execution.charge_work(DATABASE_WORK, 0)?;
             checkpoint.save_all(self.databases);
+        } else {
+            keys.into_iter().for_each(|key| checkpoint.save_key(self.databases, database, key));
         }
         Ok(())
     }

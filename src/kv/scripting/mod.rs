@@ -33,7 +33,6 @@ mod tests;
 
 use std::cell::OnceCell;
 
-pub(super) use self::commands::for_each_key;
 pub(crate) use self::log::{ScriptLog, StopReason};
 use self::lua::Host;
 use super::bytes::Bytes;

@@ -8,7 +8,6 @@
 //! highest price that any such statement pays for a byte.
 
 use crate::config::limits::ENTRY_REPLY_BYTES_MAX;
-use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Budget, Flag};
 use crate::kv::request::{Action, Command, Complexity, Query, Statement};
 use crate::kv::store::Databases;
@@ -71,7 +70,7 @@ fn may_handle_more(databases: &Databases, statements: &[Statement], bytes_max: u
         }
         let (keys, uses) = match action.complexity() {
             Complexity::Arguments => continue,
-            Complexity::Element | Complexity::Linear => handled_keys(action),
+            Complexity::Element | Complexity::Linear => (action.keys(), uses(action)),
             Complexity::Unbounded => return true,
         };
         let store = databases.get(statement.database);
@@ -89,27 +88,10 @@ fn may_handle_more(databases: &Databases, statements: &[Statement], bytes_max: u
     total_bytes > bytes_max
 }
 
-/// The keys whose contents an action may return or copy, and how many times.
-fn handled_keys(action: &Action) -> (Vec<&Bytes>, usize) {
-    let keys = match action {
-        Action::Call(call) => {
-            let uses =
-                if call.spec().has(Flag::RepeatsValues) { call.arguments().len() } else { 1 };
-            return (call.keys().map(|(key, _)| key).collect(), uses);
-        }
-        Action::Command(Command::Rename { key, new_key, .. }) => vec![key, new_key],
-        Action::Command(
-            Command::Set { key, .. }
-            | Command::GetAndDelete { key }
-            | Command::GetAndExpire { key, .. }
-            | Command::Append { key, .. }
-            | Command::SetRange { key, .. },
-        )
-        | Action::Query(
-            Query::Get { key } | Query::GetVersioned { key } | Query::GetRange { key, .. },
-        ) => vec![key],
-        Action::Query(Query::GetMany { keys } | Query::GetEach { keys }) => keys.iter().collect(),
-        _ => Vec::new(),
-    };
-    (keys, 1)
+/// How many times an action may return or copy the contents of each of its keys.
+fn uses(action: &Action) -> usize {
+    match action {
+        Action::Call(call) if call.spec().has(Flag::RepeatsValues) => call.arguments().len(),
+        _ => 1,
+    }
 }
