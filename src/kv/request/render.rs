@@ -56,10 +56,7 @@ impl fmt::Display for Statement {
             }
             Action::Command(command) => command.fmt(formatter),
             Action::Query(query) => query.fmt(formatter),
-            Action::Call(call) => {
-                formatter.write_str(call.name())?;
-                show_all(formatter, call.arguments().iter())
-            }
+            Action::Call(call) => show(formatter, call.name(), call.arguments()),
             Action::Script(action) => action.fmt(formatter),
         }
     }
@@ -76,14 +73,14 @@ impl fmt::Display for ScriptAction {
                     ScriptSource::Text(text) => shown(text).fmt(formatter)?,
                     _ => formatter.write_str(&digest_to_hex(&call.digest))?,
                 }
-                write!(formatter, " {}", call.keys.len())?;
-                show_all(formatter, call.keys.iter().chain(&call.arguments))
+                show(
+                    formatter,
+                    &format!(" {}", call.keys.len()),
+                    call.keys.iter().chain(&call.arguments),
+                )
             }
             ScriptAction::Load { text, .. } => write!(formatter, "SCRIPT LOAD {}", shown(text)),
-            ScriptAction::Exists { names } => {
-                formatter.write_str("SCRIPT EXISTS")?;
-                show_all(formatter, names.iter())
-            }
+            ScriptAction::Exists { names } => show(formatter, "SCRIPT EXISTS", names),
             ScriptAction::Flush => formatter.write_str("SCRIPT FLUSH"),
         }
     }
@@ -112,10 +109,7 @@ impl fmt::Display for Command {
                 write!(formatter, "{expiry}")?;
                 if *answer == SetReply::Old { formatter.write_str(" GET") } else { Ok(()) }
             }
-            Command::Delete { keys } => {
-                formatter.write_str("DEL")?;
-                show_all(formatter, keys.iter())
-            }
+            Command::Delete { keys } => show(formatter, "DEL", keys),
             Command::DeleteIfEqual { key, old } => {
                 write!(formatter, "DELEX {} IFEQ {}", shown(key), shown(old))
             }
@@ -126,19 +120,16 @@ impl fmt::Display for Command {
             Command::GetAndExpire { key, expiry } => {
                 write!(formatter, "GETEX {}{expiry}", shown(key))
             }
-            Command::Append { key, value, .. } => {
-                write!(formatter, "APPEND {} {}", shown(key), shown(value))
-            }
-            Command::CompareAndSet { key, old, new } => {
-                write!(formatter, "CAS {} {} {}", shown(key), shown(old), shown(new))
-            }
+            Command::Append { key, value, .. } => show(formatter, "APPEND", [key, value]),
+            Command::CompareAndSet { key, old, new } => show(formatter, "CAS", [key, old, new]),
             Command::Increment { key, delta } => {
                 write!(formatter, "INCRBY {} {delta}", shown(key))
             }
-            Command::SetMany { pairs, if_absent } => {
-                formatter.write_str(if *if_absent { "MSETNX" } else { "MSET" })?;
-                show_all(formatter, pairs.iter().flat_map(|(key, value)| [key, value]))
-            }
+            Command::SetMany { pairs, if_absent } => show(
+                formatter,
+                if *if_absent { "MSETNX" } else { "MSET" },
+                pairs.iter().flat_map(|(key, value)| [key, value]),
+            ),
             Command::Expire { key, deadline, condition } => {
                 let (word, number) = match deadline {
                     Deadline::In(number) => ("PEXPIRE", number),
@@ -160,8 +151,7 @@ impl fmt::Display for Command {
                 write!(formatter, "SETRANGE {} {offset} {}", shown(key), shown(value))
             }
             Command::Rename { key, new_key, if_absent } => {
-                let word = if *if_absent { "RENAMENX" } else { "RENAME" };
-                write!(formatter, "{word} {} {}", shown(key), shown(new_key))
+                show(formatter, if *if_absent { "RENAMENX" } else { "RENAME" }, [key, new_key])
             }
             Command::Copy { key, new_key, replace } => {
                 let replace = if *replace { " REPLACE" } else { "" };
@@ -186,21 +176,17 @@ impl fmt::Display for Expiry {
 impl fmt::Display for Query {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = Shown::for_formatter(formatter);
-        let many = |formatter: &mut fmt::Formatter<'_>, word, keys: &[Bytes]| {
-            formatter.write_str(word)?;
-            show_all(formatter, keys.iter())
-        };
         match self {
             Query::Get { key } => write!(formatter, "GET {}", shown(key)),
             Query::GetVersioned { key } => write!(formatter, "GETV {}", shown(key)),
             Query::GetRange { key, start, end } => {
                 write!(formatter, "GETRANGE {} {start} {end}", shown(key))
             }
-            Query::Exists { keys } => many(formatter, "EXISTS", keys),
+            Query::Exists { keys } => show(formatter, "EXISTS", keys),
             Query::Type { key } => write!(formatter, "TYPE {}", shown(key)),
             Query::Length { key } => write!(formatter, "STRLEN {}", shown(key)),
-            Query::GetEach { keys } => many(formatter, "GET", keys),
-            Query::GetMany { keys } => many(formatter, "MGET", keys),
+            Query::GetEach { keys } => show(formatter, "GET", keys),
+            Query::GetMany { keys } => show(formatter, "MGET", keys),
             Query::Time => formatter.write_str("TIME"),
             Query::Range { from, to, limit } => {
                 write!(formatter, "RANGE {}", shown(from))?;
@@ -228,7 +214,7 @@ impl fmt::Display for Query {
                 };
                 write!(formatter, "{word} {}", shown(key))
             }
-            Query::Watch { keys } => many(formatter, "WATCH", keys),
+            Query::Watch { keys } => show(formatter, "WATCH", keys),
             Query::AppliedIndex => formatter.write_str("LASTINDEX"),
             Query::Echo { message: None } => formatter.write_str("PING"),
             Query::Echo { message: Some(message) } => write!(formatter, "ECHO {}", shown(message)),
@@ -241,13 +227,15 @@ impl fmt::Display for Query {
 const SHOWN_ITEMS_MAX: usize = 8;
 
 /// Writes the first few items and the number of omitted ones.
-fn show_all<'a>(
+fn show<'a>(
     formatter: &mut fmt::Formatter<'_>,
-    items: impl Iterator<Item = &'a Bytes>,
+    start: &str,
+    items: impl IntoIterator<Item = &'a Bytes>,
 ) -> fmt::Result {
+    formatter.write_str(start)?;
     let (shown, items_max) = (Shown::for_formatter(formatter), limit(formatter, SHOWN_ITEMS_MAX));
     let mut hidden = 0_usize;
-    for (position, item) in items.enumerate() {
+    for (position, item) in items.into_iter().enumerate() {
         if position < items_max {
             write!(formatter, " {}", shown(item))?;
         } else {

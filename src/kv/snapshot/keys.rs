@@ -7,7 +7,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterState;
 use crate::kv::collections::{Builder, Collection, Element, Form, StreamBuilder, StreamPart};
 use crate::kv::database::Database;
-use crate::kv::store::{Databases, Loader, StoredDeadline};
+use crate::kv::store::{Databases, LoadedValue, Loader, StoredDeadline};
 use crate::kv::validate::{Validation, ensure};
 
 /// The databases so far.
@@ -89,7 +89,7 @@ impl Keys {
             Contents::Stream(builder) => builder.finish().into(),
         };
         ensure(collection.len() as u64 == full.len, "a stream has a wrong number of entries")?;
-        self.store.collection(&full.key, collection, full.version, full.deadline)
+        self.store.key(&full.key, LoadedValue::Collection(collection), full.version, full.deadline)
     }
 
     pub(super) fn finish(mut self) -> Result<Databases, &'static str> {

@@ -8,7 +8,9 @@ use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, since};
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
-use crate::kv::store::{Channels, Loader, Notifications, Reserve, ScriptTable, StoredScript};
+use crate::kv::store::{
+    Channels, LoadedValue, Loader, Notifications, Reserve, ScriptTable, StoredScript,
+};
 use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
 
@@ -180,12 +182,12 @@ impl Restore {
         match record {
             Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline } => {
                 self.advance(Stage::Pairs)?;
-                self.keys.store.pair(key, value, version, deadline)
+                self.keys.store.key(key, LoadedValue::String(value), version, deadline)
             }
             Record::PatchedPair { key, value, version, deadline } => {
                 self.advance(Stage::Pairs)?;
                 ensure(self.cluster.version() >= since::PATCHED_STRINGS, "a record is too new")?;
-                self.keys.store.patched_pair(key.0, value.0, version, deadline)
+                self.keys.store.key(key.0, LoadedValue::Patched(value.0), version, deadline)
             }
             Record::Tombstone { key: ByteSlice(key), index } => {
                 self.advance(Stage::Tombstones)?;

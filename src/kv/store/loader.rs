@@ -24,6 +24,14 @@ pub(in crate::kv) struct Loader {
     open_pop: Option<(PopId, HeldPop)>,
 }
 
+/// A value as a snapshot has it.
+pub(in crate::kv) enum LoadedValue<'a> {
+    String(&'a [u8]),
+    /// A string that is hashed page by page.
+    Patched(&'a [u8]),
+    Collection(Collection),
+}
+
 impl Loader {
     /// Starts an empty store with the values from a snapshot's header.
     pub(in crate::kv) fn new(applied_index: u64, clock_ms: u64, horizon: u64) -> Loader {
@@ -38,49 +46,25 @@ impl Loader {
         (self.store.clock.offset_ms, self.store.clock.offset_since) = (offset_ms, since);
     }
 
-    /// Validates and adds the next pair.
-    pub(in crate::kv) fn pair(
+    /// Validates and adds the next key.
+    pub(in crate::kv) fn key(
         &mut self,
         key: &[u8],
-        value: &[u8],
+        value: LoadedValue<'_>,
         version: u64,
         deadline: Option<StoredDeadline>,
     ) -> Validation {
-        self.add(key, NewValue::string(value, || Bytes::from(value)), version, deadline)
-    }
-
-    /// Validates and adds the next key, which holds a patched string.
-    pub(in crate::kv) fn patched_pair(
-        &mut self,
-        key: &[u8],
-        value: &[u8],
-        version: u64,
-        deadline: Option<StoredDeadline>,
-    ) -> Validation {
-        ensure(value.len() > COPIED_STRING_BYTES_MAX, "a patched string is too short")?;
-        let value = Large::Patched(PatchedString::new(value.into()));
-        self.add(key, NewValue::Large(value), version, deadline)
-    }
-
-    /// Validates and adds the next key, which holds a collection.
-    pub(in crate::kv) fn collection(
-        &mut self,
-        key: &[u8],
-        collection: Collection,
-        version: u64,
-        deadline: Option<StoredDeadline>,
-    ) -> Validation {
-        ensure(!collection.is_void(), "a collection is empty")?;
-        self.add(key, NewValue::Large(Large::Collection(collection)), version, deadline)
-    }
-
-    fn add(
-        &mut self,
-        key: &[u8],
-        value: NewValue<'_>,
-        version: u64,
-        deadline: Option<StoredDeadline>,
-    ) -> Validation {
+        let value = match value {
+            LoadedValue::String(it) => NewValue::string(it, || Bytes::from(it)),
+            LoadedValue::Patched(it) => {
+                ensure(it.len() > COPIED_STRING_BYTES_MAX, "a patched string is too short")?;
+                NewValue::Large(Large::Patched(PatchedString::new(it.into())))
+            }
+            LoadedValue::Collection(it) => {
+                ensure(!it.is_void(), "a collection is empty")?;
+                NewValue::Large(Large::Collection(it))
+            }
+        };
         ensure(self.is_applied(version), "a key's version is out of range")?;
         self.check_deadline(deadline)?;
         let store = &mut self.store;

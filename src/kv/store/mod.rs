@@ -61,7 +61,7 @@ pub(super) use databases::Databases;
 pub use garbage::Garbage;
 pub(super) use held_pops::PopOrigin;
 pub(crate) use held_pops::{HeldPop, HeldPops, PopId};
-pub(super) use loader::Loader;
+pub(super) use loader::{LoadedValue, Loader};
 pub(super) use notifications::Class;
 pub(crate) use notifications::Notifications;
 pub(crate) use patched::PatchedString;

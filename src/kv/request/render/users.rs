@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Shown, limit, show_all};
+use super::{Shown, limit, show};
 use crate::kv::users::{Commands, KeyPattern, Rule, UserChange};
 
 /// A longer list of rules is truncated.
@@ -23,10 +23,7 @@ impl fmt::Display for UserChange {
                 let hidden = rules.len().saturating_sub(rules_max);
                 if hidden > 0 { write!(formatter, " …(+{hidden})") } else { Ok(()) }
             }
-            UserChange::Delete { names } => {
-                formatter.write_str("ACL DELUSER")?;
-                show_all(formatter, names.iter())
-            }
+            UserChange::Delete { names } => show(formatter, "ACL DELUSER", names),
             UserChange::FirstPassword(_) => formatter.write_str("(first password of user default)"),
             UserChange::ResetDefault(_) => formatter.write_str("(reset of user default)"),
         }

@@ -155,16 +155,8 @@ fn with_position(call: &Arguments<'_>) -> Result<Value> {
     }
     // Lua walks the stack up to the level. This function and `error` are on it too.
     meter::charge(lua, level.min(i16::MAX.into()) as u64 / 4)?;
-    let position = lua.inspect_stack(level as usize + 1, |frame| {
-        let source = frame.source();
-        if source.what == "tail" && level == 1 {
-            return meter::position(lua);
-        }
-        Some((source.short_src?.into_owned(), frame.current_line().filter(|&line| line > 0)?))
-    });
-    let position = position.flatten().map(|(chunk, line)| format!("{chunk}:{line}: "));
+    let prefix = meter::prefix(lua, level as usize + 1, level == 1);
     let text = call.string(1)?;
     meter::check_buffer(lua, text.len())?;
-    meter::string(lua, &[position.unwrap_or_default().as_bytes(), &text].concat())
-        .map(Value::String)
+    meter::string(lua, &[prefix.as_bytes(), &text].concat()).map(Value::String)
 }

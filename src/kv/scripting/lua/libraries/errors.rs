@@ -32,15 +32,8 @@ impl std::error::Error for Raised {}
 
 /// An error whose text starts with the position of the call, like that of `luaL_error`.
 pub(super) fn at_caller(lua: &Lua, message: &[u8]) -> Error {
-    let position = lua.inspect_stack(called_level(lua) + 1, |frame| {
-        let source = frame.source();
-        if source.what == "tail" {
-            return meter::position(lua);
-        }
-        Some((source.short_src?.into_owned(), frame.current_line().filter(|&line| line > 0)?))
-    });
-    let position = position.flatten().map(|(chunk, line)| format!("{chunk}:{line}: "));
-    Error::external(Raised::Text([position.unwrap_or_default().as_bytes(), message].concat()))
+    let prefix = meter::prefix(lua, called_level(lua) + 1, true);
+    Error::external(Raised::Text([prefix.as_bytes(), message].concat()))
 }
 
 /// An error that reaches the client as it is. The text starts with its code.

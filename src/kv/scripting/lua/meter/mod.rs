@@ -33,7 +33,7 @@ pub(super) use heap::Heap;
 pub(super) use memory::{
     allocate, check_buffer, check_memory, check_result, collect, count_name, hold,
 };
-pub(super) use position::{LINE_OF_TAIL_CALL, fail, position};
+pub(super) use position::{LINE_OF_TAIL_CALL, fail, position, prefix};
 pub(super) use strings::{Constants, count_comparison, count_constants, count_string, string};
 pub(super) use tables::{
     FEW_SLOTS, assign, check_writable, count_length, count_lookup, count_next, count_slots,

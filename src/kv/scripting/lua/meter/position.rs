@@ -31,6 +31,23 @@ pub(in crate::kv::scripting::lua) fn position(lua: &Lua) -> Option<(String, usiz
     None
 }
 
+/// `chunk:line: ` for the function at this level of the stack, or nothing if that is unknown. A tail
+/// call has removed its caller, which is replaced by the script's position if `follows_tail_call`.
+pub(in crate::kv::scripting::lua) fn prefix(
+    lua: &Lua,
+    level: usize,
+    follows_tail_call: bool,
+) -> String {
+    let found = lua.inspect_stack(level, |frame| {
+        let source = frame.source();
+        if source.what == "tail" && follows_tail_call {
+            return position(lua);
+        }
+        Some((source.short_src?.into_owned(), frame.current_line().filter(|&line| line > 0)?))
+    });
+    found.flatten().map_or(String::new(), |(chunk, line)| format!("{chunk}:{line}: "))
+}
+
 /// An error that the script sees as a string that starts with its position.
 pub(in crate::kv::scripting::lua) fn fail(lua: &Lua, message: &str) -> Error {
     match position(lua) {
