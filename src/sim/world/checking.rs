@@ -129,7 +129,7 @@ impl World {
             Event::MembersAre { .. } => self.stats.memberships += 1,
             _ => {}
         }
-        process.checker.on_event(event, raft, &self.plan.raft)?;
+        process.checker.on_event(event, raft)?;
         if matches!(event, Event::MembersAre { .. }) && raft.is_leader() {
             self.aim_wipe_at_change(host);
         }

@@ -28,9 +28,9 @@ impl World {
         let now_ms = self.advance_clock(host);
         let process = self.hosts[usize::from(host)].running();
         process.ticks += 1;
-        let before = process.checker.before_tick(&process.server, &self.plan.raft)?;
+        let before = process.checker.before_tick(&process.server)?;
         process.server.tick(now_ms);
-        process.checker.after_tick(before, &process.server, &self.plan.raft)?;
+        process.checker.after_tick(before, &process.server)?;
         process.server.check_invariants();
         process.waiters.check_invariants();
         let committed = process.server.last_durable_commit().index;
@@ -63,8 +63,7 @@ impl World {
         self.advance_clock(to);
         let forwarded = forwarded_requests(&batch.gateway);
         let process = self.hosts[usize::from(to)].running();
-        let expected =
-            process.checker.before_receive(process.server.raft(), sender, &batch, &self.plan.raft);
+        let expected = process.checker.before_receive(process.server.raft(), sender, &batch);
         notice_incoming(&process.server, &batch);
         process.server.receive(sender, batch);
         // First, because a server that has found a loss does not reply.

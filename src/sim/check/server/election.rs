@@ -9,7 +9,7 @@
 use crate::raft::event::Event;
 use crate::raft::message::{Message, PreVoteReply};
 use crate::raft::types::{ServerId, Term};
-use crate::raft::{Options, Raft, Role};
+use crate::raft::{Raft, Role};
 use crate::sim::base::{CheckResult, HostId, HostSet, ensure, host_of};
 
 /// Mirrors a server's election timer and vote counts.
@@ -29,12 +29,12 @@ pub(super) struct ElectionChecker {
 }
 
 impl ElectionChecker {
-    pub(super) fn before_tick(&mut self, raft: &Raft, options: &Options) -> CheckResult {
+    pub(super) fn before_tick(&mut self, raft: &Raft) -> CheckResult {
         // A non-member does not campaign, so its timer is irrelevant.
         self.allow_fast_retry(!raft.membership().contains(raft.id()));
         // While a lease postpones it, the timer runs out unseen.
         self.allow_fast_retry(raft.is_candidacy_postponed());
-        let timeout_ticks = self.backoff_max() * options.election_max_ticks;
+        let timeout_ticks = self.backoff_max() * raft.options().election_max_ticks;
         let in_time = raft.is_leader() || self.elapsed_ticks <= timeout_ticks;
         ensure(in_time, "A server without a leader campaigns", || {
             format!("{} has not campaigned after {} ticks", raft.id(), self.elapsed_ticks)
@@ -83,19 +83,14 @@ impl ElectionChecker {
         }
     }
 
-    pub(super) fn on_event(
-        &mut self,
-        event: &Event,
-        raft: &Raft,
-        options: &Options,
-    ) -> CheckResult {
+    pub(super) fn on_event(&mut self, event: &Event, raft: &Raft) -> CheckResult {
         let (members, id) = (raft.membership(), raft.id());
         match event {
             Event::BecamePreCandidate { .. } => {
                 let elapsed = self.elapsed_ticks;
                 let may_campaign = self.fast_retry
                     || members.servers().count() == 1
-                    || elapsed >= options.election_min_ticks;
+                    || elapsed >= raft.options().election_min_ticks;
                 ensure(may_campaign, "An election waits for its timeout", || {
                     format!("{id} campaigns after only {elapsed} ticks")
                 })?;
@@ -184,8 +179,8 @@ pub(super) struct ExpectedTerm {
 }
 
 impl ExpectedTerm {
-    pub(super) fn new(raft: &Raft, from: ServerId, batch: &[Message], options: &Options) -> Self {
-        let keeps_term = must_keep_term(raft, batch, options);
+    pub(super) fn new(raft: &Raft, from: ServerId, batch: &[Message]) -> Self {
+        let keeps_term = must_keep_term(raft, batch);
         let must_adopt = |message: &&Message| match message {
             // In a longer batch, an earlier message may have changed whether there is a leader.
             Message::RequestVote(_) => batch.len() == 1 && !keeps_term,
@@ -221,11 +216,11 @@ impl ExpectedTerm {
 
 /// Whether `batch` is a single message that must not change its receiver's term: a PreVote, or a
 /// RequestVote while the receiver is the leader or has recently received a message from it.
-fn must_keep_term(raft: &Raft, batch: &[Message], options: &Options) -> bool {
+fn must_keep_term(raft: &Raft, batch: &[Message]) -> bool {
     match (batch, raft.role()) {
         ([Message::PreVote(_)], _) | ([Message::RequestVote(_)], Role::Leader(_)) => true,
         ([Message::RequestVote(_)], Role::Follower(follower)) => {
-            follower.heard_ago_ticks.is_some_and(|ticks| ticks < options.election_min_ticks)
+            follower.heard_ago_ticks.is_some_and(|ticks| ticks < raft.options().election_min_ticks)
         }
         _ => false,
     }

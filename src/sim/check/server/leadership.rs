@@ -7,7 +7,7 @@
 use crate::raft::event::{Event, StepDownReason};
 use crate::raft::message::Message;
 use crate::raft::types::Term;
-use crate::raft::{DISK_STALL_TIMEOUTS, Options, Raft};
+use crate::raft::{DISK_STALL_TIMEOUTS, Raft};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, host_of};
 
 /// Checks that a leader does not step down too late. Any message counts as contact.
@@ -24,7 +24,7 @@ impl QuorumChecker {
         self.ticks_since_message[usize::from(from)] = 0;
     }
 
-    pub(super) fn after_tick(&mut self, raft: &Raft, options: &Options) -> CheckResult {
+    pub(super) fn after_tick(&mut self, raft: &Raft) -> CheckResult {
         self.ticks_since_message.iter_mut().for_each(|ticks| *ticks = ticks.saturating_add(1));
         let led_term = raft.is_leader().then(|| raft.current_term());
         if led_term != self.led_term {
@@ -35,14 +35,14 @@ impl QuorumChecker {
         if led_term.is_none() {
             return Ok(());
         }
-        let has_quorum = is_in_contact(raft, &self.ticks_since_message, options);
+        let has_quorum = is_in_contact(raft, &self.ticks_since_message);
         ensure(has_quorum, "A leader without a quorum steps down", || {
             let silence = self.ticks_since_message;
             format!("{} still leads; ticks since each peer's last message: {silence:?}", raft.id())
         })?;
         // One tick of slack: a server that completes the majority may have joined in this tick.
         ensure(
-            stall_ticks <= stall_ticks_max(options) + 1,
+            stall_ticks <= stall_ticks_max(raft) + 1,
             "A leader with a hung disk steps down",
             || {
                 format!(
@@ -74,8 +74,8 @@ impl StepDownChecker {
         &self.ticks_since_reply
     }
 
-    pub(super) fn before_tick(&mut self, raft: &Raft, options: &Options) {
-        self.disk_is_hung = self.disk_stall.tick(raft) > stall_ticks_max(options);
+    pub(super) fn before_tick(&mut self, raft: &Raft) {
+        self.disk_is_hung = self.disk_stall.tick(raft) > stall_ticks_max(raft);
         if raft.is_leader() {
             self.ticks_since_reply.iter_mut().for_each(|ticks| *ticks += 1);
         }
@@ -93,18 +93,13 @@ impl StepDownChecker {
         self.ticks_since_reply[usize::from(from)] = 0;
     }
 
-    pub(super) fn on_event(
-        &mut self,
-        event: &Event,
-        raft: &Raft,
-        options: &Options,
-    ) -> CheckResult {
+    pub(super) fn on_event(&mut self, event: &Event, raft: &Raft) -> CheckResult {
         match event {
             Event::BecameLeader { .. } => self.ticks_since_reply = [0; HOSTS_MAX],
             Event::SteppedDown { reason, .. } => {
                 let silence = &self.ticks_since_reply;
                 let is_justified = match reason {
-                    StepDownReason::NoMajority => !is_in_contact(raft, silence, options),
+                    StepDownReason::NoMajority => !is_in_contact(raft, silence),
                     StepDownReason::HungDisk => self.disk_is_hung,
                     StepDownReason::Asked => self.requested,
                 };
@@ -145,14 +140,14 @@ impl DiskStall {
     }
 }
 
-fn stall_ticks_max(options: &Options) -> u32 {
-    DISK_STALL_TIMEOUTS * options.election_max_ticks
+fn stall_ticks_max(raft: &Raft) -> u32 {
+    DISK_STALL_TIMEOUTS * raft.options().election_max_ticks
 }
 
 /// Whether the server and the peers that were active within an election timeout form a majority.
-fn is_in_contact(raft: &Raft, silent_ticks: &[u32; HOSTS_MAX], options: &Options) -> bool {
+fn is_in_contact(raft: &Raft, silent_ticks: &[u32; HOSTS_MAX]) -> bool {
     raft.membership().has_majority(|server| {
         server == raft.id()
-            || silent_ticks[usize::from(host_of(server))] <= options.election_max_ticks
+            || silent_ticks[usize::from(host_of(server))] <= raft.options().election_max_ticks
     })
 }

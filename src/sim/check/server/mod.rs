@@ -16,9 +16,9 @@ mod timestamps;
 
 pub(crate) use forwarding::{check_forwarded, forwarded_requests};
 
+use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
-use crate::raft::{Options, Raft};
 use crate::server::Server;
 use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{CheckResult, Violation, ensure, host_of};
@@ -69,27 +69,18 @@ impl ServerChecker {
     }
 
     /// Call before a tick, and pass the result to [`ServerChecker::after_tick`].
-    pub(crate) fn before_tick(
-        &mut self,
-        server: &Server,
-        options: &Options,
-    ) -> Result<BeforeTick, Violation> {
-        self.step_down.before_tick(server.raft(), options);
+    pub(crate) fn before_tick(&mut self, server: &Server) -> Result<BeforeTick, Violation> {
+        self.step_down.before_tick(server.raft());
         self.replication.before_tick(server.raft());
-        self.election.before_tick(server.raft(), options)?;
+        self.election.before_tick(server.raft())?;
         Ok(BeforeTick::of(server))
     }
 
-    pub(crate) fn after_tick(
-        &mut self,
-        before: BeforeTick,
-        server: &Server,
-        options: &Options,
-    ) -> CheckResult {
+    pub(crate) fn after_tick(&mut self, before: BeforeTick, server: &Server) -> CheckResult {
         before.check(server)?;
         self.health.after_tick(server)?;
-        self.replication.after_tick(server.raft(), options, self.step_down.ticks_since_reply())?;
-        self.quorum.after_tick(server.raft(), options)
+        self.replication.after_tick(server.raft(), self.step_down.ticks_since_reply())?;
+        self.quorum.after_tick(server.raft())
     }
 
     /// Call before the server receives `batch`, and check the result afterwards.
@@ -98,7 +89,6 @@ impl ServerChecker {
         raft: &Raft,
         from: ServerId,
         batch: &MessageBatch,
-        options: &Options,
     ) -> Expected {
         let host = host_of(from);
         self.quorum.on_receive(host);
@@ -113,7 +103,7 @@ impl ServerChecker {
                 self.replication.on_receive(raft, host, message, &mut reply);
             }
         }
-        Expected { from, term: ExpectedTerm::new(raft, from, &batch.raft, options), reply }
+        Expected { from, term: ExpectedTerm::new(raft, from, &batch.raft), reply }
     }
 
     /// Part of a long message has arrived, which shows that its sender is alive.
@@ -129,14 +119,9 @@ impl ServerChecker {
     }
 
     /// Checks an event that the core has emitted.
-    pub(crate) fn on_event(
-        &mut self,
-        event: &Event,
-        raft: &Raft,
-        options: &Options,
-    ) -> CheckResult {
-        self.election.on_event(event, raft, options)?;
-        self.step_down.on_event(event, raft, options)?;
+    pub(crate) fn on_event(&mut self, event: &Event, raft: &Raft) -> CheckResult {
+        self.election.on_event(event, raft)?;
+        self.step_down.on_event(event, raft)?;
         self.replication.on_event(event, raft)
     }
 }

@@ -11,10 +11,10 @@
 //! A message that is queued for a peer counts as sent.
 
 use crate::kv::request::encoding;
+use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::message::{HeartbeatSeq, Message};
 use crate::raft::types::{Index, Payload, ServerId, Term};
-use crate::raft::{Options, Raft};
 use crate::server::gateway::message::PeerMessage;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, host_of, id_of};
 
@@ -51,13 +51,12 @@ impl ReplicationChecker {
     pub(super) fn after_tick(
         &mut self,
         raft: &Raft,
-        options: &Options,
         ticks_since_reply: &[u32; HOSTS_MAX],
     ) -> CheckResult {
         if !raft.is_leader() {
             return Ok(());
         }
-        self.check_heartbeats(raft, options, ticks_since_reply)?;
+        self.check_heartbeats(raft, ticks_since_reply)?;
         check_entries_sent(raft)?;
         self.check_slow_read(raft)?;
         self.check_commit_sent(raft.commit_index(), raft, |_| true)
@@ -170,10 +169,9 @@ impl ReplicationChecker {
     fn check_heartbeats(
         &mut self,
         raft: &Raft,
-        options: &Options,
         ticks_since_reply: &[u32; HOSTS_MAX],
     ) -> CheckResult {
-        let interval_max = options.idle_heartbeat_ticks();
+        let interval_max = raft.options().idle_heartbeat_ticks();
         for id in raft.membership().peers_of(raft.id()) {
             let host = usize::from(host_of(id));
             let peer = &mut self.peers[host];
