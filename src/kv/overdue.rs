@@ -15,52 +15,34 @@ use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
 use crate::kv::store::{Store, StoredDeadline};
 
-/// Why a state is too old for a read. See [`TooOld`] for the fields.
-pub(in crate::kv) struct Staleness {
-    clock: ReadClock,
-    applied_index: u64,
-    overdue_at_ms: Option<u64>,
-    lacks_correction: bool,
-    lacks_time_of_day: bool,
-}
-
-impl Staleness {
-    /// Wraps the outcome. Only the gateway knows whether the read must be linearizable.
-    pub(in crate::kv) fn mark(self, statement: Statement, result: ReadResult) -> ReadResult {
-        let too_old = TooOld {
-            statement,
-            result,
-            clock: self.clock,
-            applied_index: self.applied_index,
-            overdue_at_ms: self.overdue_at_ms,
-            lacks_correction: self.lacks_correction,
-            lacks_time_of_day: self.lacks_time_of_day,
-        };
-        ReadResult::TooOld(Box::new(too_old))
-    }
-}
-
 impl Store {
-    /// `Some` if the outcome of `read` depends on an entry that is still to come.
-    pub(in crate::kv) fn staleness(
+    /// Wraps the result in [`TooOld`] if it depends on an entry that is still to come. Only the
+    /// gateway knows whether the read must be linearizable.
+    pub(in crate::kv) fn mark_if_too_old(
         &self,
-        read: &Action,
-        outcome: &ReadResult,
+        statement: Statement,
+        result: ReadResult,
         clock: ReadClock,
         applied_index: u64,
-    ) -> Option<Staleness> {
-        let is_overdue = self.reads_overdue_key(read, outcome, clock.now_ms);
+    ) -> ReadResult {
+        let read = &statement.action;
+        let is_overdue = self.reads_overdue_key(read, &result, clock.now_ms);
         let lacks_correction =
-            applied_index < clock.correction_index && self.reads_time_of_day(read, outcome);
+            applied_index < clock.correction_index && self.reads_time_of_day(read, &result);
         let is_time = matches!(read, Action::Query(Query::Time));
         let lacks_time_of_day = is_time && self.clock().offset_ms.is_none();
-        (is_overdue || lacks_correction || lacks_time_of_day).then(|| Staleness {
+        if !(is_overdue || lacks_correction || lacks_time_of_day) {
+            return result;
+        }
+        ReadResult::TooOld(Box::new(TooOld {
+            statement,
+            result,
             clock,
             applied_index,
             overdue_at_ms: is_overdue.then(|| self.clock_ms()),
             lacks_correction,
             lacks_time_of_day,
-        })
+        }))
     }
 
     fn reads_overdue_key(&self, read: &Action, outcome: &ReadResult, now_ms: u64) -> bool {

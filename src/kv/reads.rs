@@ -32,11 +32,9 @@ impl StateMachine {
         let may_be_too_old = is_key_overdue
             || self.applied_index < clock.correction_index
             || matches!(statement.action, Action::Query(Query::Time));
-        if may_be_too_old
-            && let Some(staleness) =
-                store.staleness(&statement.action, &result, clock, self.applied_index)
-        {
-            return staleness.mark(statement, result); // ext::overdue
+        if may_be_too_old {
+            // ext::overdue
+            return store.mark_if_too_old(statement, result, clock, self.applied_index);
         }
         result
     }
