@@ -43,6 +43,7 @@ const LAYERS: [(&str, &[&str]); 32] = [
             "kv::store::Effect",
             "kv::store::Notifications",
             "kv::cluster::ClusterVersion",
+            "kv::cluster::since",
             "kv::reply",
             "kv::rights",
             "kv::glob",

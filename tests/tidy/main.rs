@@ -12,3 +12,4 @@ mod public_paths;
 mod purity;
 mod scenarios;
 mod source;
+mod versions;

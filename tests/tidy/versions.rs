@@ -1,0 +1,79 @@
+//! A rule that depends on the cluster version has a name, in `kv/cluster/since.rs`.
+
+use crate::source::{assert_none, shipped_code};
+
+/// The table of rules, the definition of the versions, the codecs and the released API.
+const EXEMPT: [&str; 6] = [
+    "src/kv/cluster/since.rs",
+    "src/kv/cluster.rs",
+    "src/kv/request/encoding",
+    "src/kv/request/encoding.rs",
+    "src/kv/snapshot",
+    "src/compat",
+];
+
+/// The simulator's list of the old binaries that it runs.
+const RELEASES: &str = "const RELEASED:";
+
+/// Whether the line tests for a version by its number. Passing a version to a function such as
+/// `log_has_version` is a test too. Version 1 and the latest may be used as values: for the start
+/// of a log, and for this build.
+fn is_bare(line: &str) -> bool {
+    let operators = ["<", ">", "<=", ">=", "==", "!=", "=>", "..", "..="];
+    let uses =
+        line.match_indices("ClusterVersion").map(|(at, it)| (&line[..at], &line[at + it.len()..]));
+    let mut uses = uses.filter_map(|(before, rest)| {
+        let rest = rest.strip_prefix("::").or_else(|| rest.strip_prefix('('))?;
+        let end = rest.find(|it: char| !it.is_alphanumeric() && it != '_').unwrap_or(rest.len());
+        Some((before.trim_end_matches("Some("), &rest[..end], &rest[end..]))
+    });
+    uses.any(|(before, name, after)| match name {
+        "V1" | "LATEST" => {
+            let previous = before.split_whitespace().next_back().filter(|it| *it != "=>");
+            let next = after.trim_start_matches(".0").split_whitespace().next();
+            [previous, next].into_iter().flatten().any(|word| operators.contains(&word))
+        }
+        _ => name.trim_start_matches('V').parse::<u32>().is_ok(),
+    })
+}
+
+#[test]
+fn no_code_tests_a_cluster_version_by_its_number() {
+    let mut violations = Vec::new();
+    for (file, code) in shipped_code("src") {
+        if EXEMPT.iter().any(|exempt| file.starts_with(exempt)) {
+            continue;
+        }
+        for (number, line) in (1..).zip(code.lines()) {
+            if is_bare(line) && !line.starts_with(RELEASES) {
+                let file = file.display();
+                violations.push(format!("{file}:{number}: name the rule in kv/cluster/since.rs"));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn a_bare_version_is_recognized() {
+    for line in [
+        "if version >= ClusterVersion::V7 {",
+        "self.log_has_version(ClusterVersion::V12)",
+        "version < ClusterVersion(8)",
+        "version == ClusterVersion::V1",
+        "supported >= Some(ClusterVersion::LATEST)",
+        "ClusterVersion::V1 => old(),",
+        "ClusterVersion::LATEST.0 > found",
+    ] {
+        assert!(is_bare(line), "{line}");
+    }
+    for line in [
+        "if version >= since::LEASES {",
+        "ClusterVersion(report.cluster_version) < since::ROSTER",
+        "Action::Query(_) => ClusterVersion::V1,",
+        "let version = ClusterVersion::LATEST;",
+        "fn since(&self) -> ClusterVersion {",
+    ] {
+        assert!(!is_bare(line), "{line}");
+    }
+}
