@@ -4,7 +4,6 @@
 //! refuses stays pending at its gateway, which offers it again.
 
 use super::Server;
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::types::{Command, ServerId};
@@ -38,7 +37,7 @@ impl Server {
         let bytes = command.len();
         let blocked = |refusal| Blocked { bytes, cause: Cause::Core(refusal) };
         // ext::upgrade: an old member could not decode the entry.
-        if self.cluster.version() < ClusterVersion::LATEST && !self.log_allows(&command) {
+        if !self.cluster.version().is_latest() && !self.log_allows(&command) {
             coverage::reached(Branch::WriteAheadOfVersion);
             return Err(Blocked { bytes, cause: Cause::VersionTooLow });
         }

@@ -12,14 +12,15 @@ const EXEMPT: [&str; 6] = [
     "src/compat",
 ];
 
-/// The simulator's list of the old binaries that it runs.
-const RELEASES: &str = "const RELEASED:";
+/// The starts of lines that decide nothing at run time: the simulator's list of old binaries, and
+/// an assertion of the build.
+const EXEMPT_LINES: [&str; 2] = ["const RELEASED:", "const _: () = assert!("];
 
 /// Whether the line tests for a version by its number. Passing a version to a function such as
 /// `log_has_version` is a test too. Version 1 and the latest may be used as values: for the start
 /// of a log, and for this build.
 fn is_bare(line: &str) -> bool {
-    let operators = ["<", ">", "<=", ">=", "==", "!=", "=>", "..", "..="];
+    let operators = ["<", ">", "<=", ">=", "==", "!=", "=>"];
     let uses =
         line.match_indices("ClusterVersion").map(|(at, it)| (&line[..at], &line[at + it.len()..]));
     let mut uses = uses.filter_map(|(before, rest)| {
@@ -45,7 +46,7 @@ fn no_code_tests_a_cluster_version_by_its_number() {
             continue;
         }
         for (number, line) in (1..).zip(code.lines()) {
-            if is_bare(line) && !line.starts_with(RELEASES) {
+            if is_bare(line) && !EXEMPT_LINES.iter().any(|it| line.starts_with(it)) {
                 let file = file.display();
                 violations.push(format!("{file}:{number}: name the rule in kv/cluster/since.rs"));
             }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use crate::config::naming::configured_cluster;
 use crate::config::{ClusterConfig, is_standard_stream, parse_duration};
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::roster::Addresses;
 use crate::server::AdmissionError;
 use clap::{Args, Subcommand};
@@ -260,7 +260,7 @@ impl Context {
         loop {
             let view = self.cluster.view()?;
             let version = ClusterVersion(view.report.cluster_version);
-            if version >= ClusterVersion::V7 {
+            if version >= since::READ_REPLICAS {
                 return Ok(view);
             }
             if view.watched > VERSION_RISE {

@@ -47,8 +47,7 @@ fn details(server: &Server) -> StatusDetails {
     let (raft, version) = (server.raft(), server.cluster().version());
     let members = raft.membership().servers().chain(raft.learner());
     let is_awaited = |member: &ServerId| {
-        version < ClusterVersion::LATEST
-            && server.supported_version(*member).is_none_or(|it| it <= version)
+        !version.is_latest() && server.supported_version(*member).is_none_or(|it| it <= version)
     };
     let is_admitted =
         |id: &u32| server.roster().is_admitted(*id) && !raft.membership().contains(ServerId(*id));

@@ -8,7 +8,7 @@ use super::progress::Progress;
 use crate::config::naming::{place, replaces_cluster};
 use crate::config::{Reads, ServerConfig};
 use crate::kv::StateMachine;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
 use crate::node::error::{RolledBack, ServeError};

@@ -96,8 +96,9 @@ impl PeerSender<'_> {
             let connected_at = Instant::now();
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
-            let has_pings = self.server.read(|server| server.accepts_pings(self.peer));
-            let is_sentinel_due = self.server.read(|it| it.accepts_sentinel_address(self.peer));
+            let has_pings = self.server.read(|server| server.peer_has(self.peer, since::PINGS));
+            let is_sentinel_due =
+                self.server.read(|it| it.peer_has(self.peer, since::SENTINEL_ADDRESSES));
             let version = connection.version;
             let mut notices = Notices {
                 version,

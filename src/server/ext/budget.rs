@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use super::upgrade::last_control;
 use crate::config::limits::ENTRY_MEMORY_BYTES_MIN;
 use crate::kv::budget::{EntryBudget, MemberBudget, MemberBudgets};
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{Control, since};
 use crate::raft::Refused;
 use crate::raft::types::{ServerId, Term};
 use crate::server::Server;
@@ -59,7 +59,7 @@ impl Server {
     }
 
     pub(in crate::server) fn attach_budget(&self, to: ServerId, outgoing: &mut MessageBatch) {
-        if !outgoing.raft.is_empty() && self.accepts_budgets(to) {
+        if !outgoing.raft.is_empty() && self.peer_has(to, since::ENTRY_BUDGETS) {
             outgoing.gateway.extend(self.budgets.own.map(PeerMessage::Budget));
         }
     }
@@ -112,7 +112,7 @@ impl Server {
     /// On the leader, the records to append if those in its log are out of date.
     pub(super) fn budgets_due(&self) -> Option<MemberBudgets> {
         let own = self.budgets.own?;
-        if !self.raft.is_leader() || !self.log_has_version(ClusterVersion::V7) {
+        if !self.raft.is_leader() || !self.log_has_version(since::ENTRY_BUDGETS) {
             return None;
         }
         let logged = match &self.budgets.logged {

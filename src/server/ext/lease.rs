@@ -24,7 +24,7 @@
 //! | settings differ | every server waits, whether or not it would take a lease itself |
 
 use crate::config::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{Control, since};
 use crate::kv::request::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, Payload};
@@ -146,7 +146,7 @@ impl Server {
     pub(in crate::server) fn renew_lease_if_due(&mut self) {
         let now_ms = self.clock.monotonic_ms();
         if self.leases.is_renewal_due(&self.raft, now_ms)
-            && self.log_has_version(ClusterVersion::V6)
+            && self.log_has_version(since::LEASES)
             && self.gateway.all_have_space()
             && let Ok(entry) = self.propose_control(&Control::TakeLease)
         {

@@ -10,7 +10,7 @@
 //! before it (Log Matching), and a cluster that an earlier release has restored and used is left
 //! as it is.
 
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{Control, since};
 use crate::kv::request::encoding;
 use crate::kv::restore_index::Backup;
 use crate::raft::Refused;
@@ -69,7 +69,7 @@ impl Server {
             }
             _ => false,
         };
-        let is_new = |server| !self.was_older_than(server, ClusterVersion::V7);
+        let is_new = |server| !self.was_older_than(server, since::INDEX_OFFSET);
         self.raft.is_leader()
             && log.base().index == restored.index
             && self.raft.membership().servers().all(is_new)
@@ -82,8 +82,8 @@ impl Server {
         else {
             return Ok(());
         };
-        if !self.log_has_version(ClusterVersion::V7) {
-            self.propose_version(ClusterVersion::V7)?;
+        if !self.log_has_version(since::INDEX_OFFSET) {
+            self.propose_version(since::INDEX_OFFSET)?;
         }
         let now = self.read_clocks();
         let visible_index = index.0 + self.cluster.index_offset();

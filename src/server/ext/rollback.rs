@@ -16,7 +16,7 @@
 
 use std::fmt;
 
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::raft::Role;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, Index, ServerId};
@@ -131,8 +131,8 @@ impl Server {
     pub(in crate::server) fn attach_term_start(&self, to: ServerId, outgoing: &mut MessageBatch) {
         if let Some(Message::InstallSnapshot(_)) = outgoing.raft.last()
             && let Role::Leader(leader) = self.raft.role()
-            && self.log_has_version(ClusterVersion::V7)
-            && self.supported_version(to) >= Some(ClusterVersion::V7)
+            && self.log_has_version(since::TERM_START)
+            && self.supported_version(to) >= Some(since::TERM_START)
         {
             let first = EntryId::new(self.raft.current_term(), leader.noop_index);
             outgoing.gateway.push(PeerMessage::TermStart(first));

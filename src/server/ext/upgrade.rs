@@ -17,7 +17,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
+use crate::kv::cluster::{ClusterState, ClusterVersion, Control, since};
 use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::log::Log;
@@ -137,22 +137,12 @@ impl Server {
     /// Whether large commands may be sent to `peer` in fragments. If not, the cluster is at
     /// version 1, and every command fits in a frame.
     pub(crate) fn accepts_fragments(&self, peer: ServerId) -> bool {
-        self.versions.peers.get(&peer).is_none_or(|it| *it >= ClusterVersion::V6)
+        !self.was_older_than(peer, since::LARGE_ENTRIES)
     }
 
-    /// Whether `peer` can decode the notices that measure a round trip.
-    pub(crate) fn accepts_pings(&self, peer: ServerId) -> bool {
-        self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V6)
-    }
-
-    /// Whether `peer` can decode the notice of this server's Sentinel address.
-    pub(crate) fn accepts_sentinel_address(&self, peer: ServerId) -> bool {
-        self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V7)
-    }
-
-    /// Whether `peer` has a use for this server's budget.
-    pub(super) fn accepts_budgets(&self, peer: ServerId) -> bool {
-        self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V7)
+    /// Whether `peer` supported `version` at its last handshake.
+    pub(crate) fn peer_has(&self, peer: ServerId, version: ClusterVersion) -> bool {
+        self.versions.peers.get(&peer).is_some_and(|it| *it >= version)
     }
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.
@@ -175,7 +165,7 @@ impl Server {
     /// later leader has it, and can append the change.
     pub fn check_users_supported(&self) -> Result<(), ClusterVersion> {
         let version = self.cluster.version();
-        if version >= ClusterVersion::V6 { Ok(()) } else { Err(version) }
+        if version >= since::USERS { Ok(()) } else { Err(version) }
     }
 
     /// On the leader, appends a control entry. Check `log_has_version` first.
@@ -205,7 +195,7 @@ impl Server {
         if version.is_supported()
             && !self.log_has_version(version)
             && version >= self.versions.required
-            && (version < ClusterVersion::V7 || self.have_all_reported_budgets())
+            && (version < since::ENTRY_BUDGETS || self.have_all_reported_budgets())
             && self.raft.log().membership_index() <= self.raft.commit_index()
             && self.majority_can_write()
         {

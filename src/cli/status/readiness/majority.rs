@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use crate::cli::status::probe::{Probe, statuses};
 use crate::config::naming::place;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::protocol::introspect::{ServerStatus, StatusDetails, StatusReport};
 
 /// The fewest voters that keep a majority while one is stopped.
@@ -107,7 +107,7 @@ impl<'a> Voters<'a> {
             return Ok(None);
         }
         // An older cluster does not record whether a server was removed to be replaced.
-        let is_older = ClusterVersion(self.details.cluster_version) < ClusterVersion::V7;
+        let is_older = ClusterVersion(self.details.cluster_version) < since::VACATED_PLACES;
         match others.iter().find(|it| is_older && it.is_listening && it.status.is_none()) {
             Some(it) => Err(format!("a server at {} is starting, and has no vote", it.address)),
             None => Ok(Some(format!(
@@ -122,7 +122,7 @@ impl<'a> Voters<'a> {
     pub(super) fn check_none_expected(&self, listed: &[u32]) -> Result<(), String> {
         let StatusDetails { read_replicas, removed, cluster_version, .. } = self.details;
         if self.ids.len() >= FAULT_TOLERANT_VOTERS_MIN
-            || ClusterVersion(*cluster_version) < ClusterVersion::V7
+            || ClusterVersion(*cluster_version) < since::VACATED_PLACES
         {
             return Ok(());
         }

@@ -15,7 +15,7 @@ use std::{iter, mem};
 use super::{Item, SubscriberIndex};
 use crate::config::limits::PATTERN_STEPS_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};

@@ -2,7 +2,7 @@
 
 use super::{Admission, AdmissionError, AdmissionStep, Contact};
 use crate::config::naming;
-use crate::kv::cluster::{ClusterVersion, Control, IdUse};
+use crate::kv::cluster::{Control, IdUse, since};
 use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
@@ -34,7 +34,7 @@ impl Server {
         }
         let occupant = self.occupant(request.place);
         if request.is_read_replica {
-            if !self.log_has_version(ClusterVersion::V7) {
+            if !self.log_has_version(since::READ_REPLICAS) {
                 return Err(AdmissionError::NoReadReplicas(self.cluster.version()));
             }
             if let Some(other) = occupant.filter(|it| !self.is_read_replica(*it)) {
@@ -187,14 +187,14 @@ impl Server {
         &self,
         former: Option<ServerId>,
     ) -> Result<Option<ServerId>, AdmissionError> {
-        if self.log_has_version(ClusterVersion::V6) {
+        if self.log_has_version(since::ROSTER) {
             return Ok(None);
         }
         let (mut unknown, mut down) = (None, None);
         let members = self.raft.membership().servers().chain(self.raft.learner());
         for server in members.filter(|&server| Some(server) != former) {
             match (self.supported_version(server), self.contact(server)) {
-                (Some(version), _) if version < ClusterVersion::V6 => {
+                (Some(version), _) if version < since::ROSTER => {
                     return Err(AdmissionError::TooOld { server, version });
                 }
                 (_, Some(Contact::Silent)) => down = Some(server),
@@ -213,7 +213,7 @@ impl Server {
             return Ok(AdmissionStep::Committing);
         }
         self.check_removal(former)?;
-        if self.log_has_version(ClusterVersion::V7) {
+        if self.log_has_version(since::VACATED_PLACES) {
             // The record precedes the removal in the log, so whoever sees the smaller membership
             // can tell that it is not final. If the removal is lost, `reconcile` corrects it.
             self.propose_roster(vec![RosterChange::Vacate(former.0)])?;

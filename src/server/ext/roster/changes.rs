@@ -3,7 +3,7 @@
 use super::admit::is_transient;
 use super::{AdmissionError, AdmissionStep};
 use crate::config::naming;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{Control, since};
 use crate::kv::request::encoding;
 use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::raft::Refused;
@@ -15,7 +15,7 @@ impl Server {
     /// `ChangeUnderWay` while the server's place has another [`occupant`](Self::occupant).
     pub fn add_server(&mut self, server: ServerId) -> Result<(), Refused> {
         if self.raft.is_leader()
-            && self.log_has_version(ClusterVersion::V6)
+            && self.log_has_version(since::ROSTER)
             && naming::is_server_id(server.0)
             && !self.raft.membership().contains(server)
             && self.is_place_taken(server)
@@ -53,9 +53,7 @@ impl Server {
 
     pub(super) fn remove_member(&mut self, server: ServerId) -> Result<(), Refused> {
         let is_voter = self.raft.membership().contains(server);
-        if self.raft.is_leader()
-            && server != self.raft.id()
-            && self.log_has_version(ClusterVersion::V6)
+        if self.raft.is_leader() && server != self.raft.id() && self.log_has_version(since::ROSTER)
         {
             self.prepare_removal(server, is_voter)?;
         }

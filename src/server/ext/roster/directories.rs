@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::cluster::{ClusterVersion, Control, IdUse};
+use crate::kv::cluster::{Control, IdUse, since};
 use crate::raft::types::{ServerId, Term};
 use crate::server::Server;
 
@@ -99,7 +99,7 @@ impl Server {
             }
         }
         if !due.is_empty()
-            && self.log_has_version(ClusterVersion::V6)
+            && self.log_has_version(since::DIRECTORY_IDS)
             && self.majority_can_write()
             && self.propose_control(&Control::RecordDirectories(due.clone())).is_ok()
         {

@@ -37,7 +37,7 @@ use self::contact::Joiner;
 use self::directories::Directories;
 pub use self::request::{Admission, AdmissionError, AdmissionStep};
 use crate::config::naming;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::{Control, since};
 use crate::kv::roster::{Addresses, Roster, RosterChange};
 use crate::raft::Refused;
 use crate::raft::types::{Index, ServerId, Term};
@@ -133,7 +133,7 @@ impl Server {
     }
 
     fn has_roster(&self) -> bool {
-        self.cluster.version() >= ClusterVersion::V6
+        self.cluster.version() >= since::ROSTER
     }
 
     fn propose_roster(&mut self, changes: Vec<RosterChange>) -> Result<(), Refused> {

@@ -44,7 +44,7 @@ fn ask_leader(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
     // An older leader could not decode these.
     let version = node.server.read(Server::required_version);
     if matches!(request, MemberRequest::AdmitReadReplica { .. } | MemberRequest::Promote { .. })
-        && version < ClusterVersion::V7
+        && version < since::READ_REPLICAS
     {
         return Ok(Outcome::Refused(AdmissionError::NoReadReplicas(version).to_string()));
     }
