@@ -193,6 +193,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_command_in_the_category_write_has_a_function_that_may_write() {
+        for spec in (0..ROWS).map(|row| CommandId::at(row).spec()) {
+            assert!(spec.writes || !spec.is_in(AclCategory::Write), "{}", spec.name);
+        }
+    }
+
+    #[test]
     fn the_name_of_each_command_leads_to_its_row_and_no_other() {
         for id in LISTED {
             let name = id.spec().name;

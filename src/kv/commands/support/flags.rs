@@ -83,7 +83,7 @@ pub(crate) enum Flag {
     KeepsCachingOverride,
     /// Its arguments are patterns of channels to subscribe to.
     SubscribesToPatterns,
-    /// Its reply counts subscribers, to which the server adds those that are not in the log.
+    /// Its reply counts the subscribers of all servers, which only one server of a Cluster reports.
     CountsSubscribers,
     /// It returns the connection to its initial state.
     ResetsConnection,

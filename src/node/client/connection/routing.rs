@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::requests::Turn;
 use super::{Blocked, Connection, LoginRequest};
 use crate::config::limits::TICK_MS;
+use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Cost, Proposal, Query, Statement};

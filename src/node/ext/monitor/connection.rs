@@ -7,6 +7,7 @@ use super::{MonitorQueue, Monitors, excerpt};
 use crate::config::limits::MONITOR_BACKLOG_BYTES_MAX;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{Flag, Secrets};
 use crate::kv::reply::Reply;
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::client::reply_queue::{PendingReply, Response};
@@ -48,7 +49,8 @@ impl Connection {
                 self.ext.monitor.held = arguments;
             }
             // Any word of an invalid or forbidden request may be a misplaced password.
-            (Step::Reply(Reply::Error(_)), Some(command), _) if command.spec().name != "AUTH" => {}
+            (Step::Reply(Reply::Error(_)), Some(command), _)
+                if command.spec().secrets != Secrets::All => {}
             (step, Some(command), Some(arguments))
                 if !command.categories().contains(&AclCategory::Admin) =>
             {

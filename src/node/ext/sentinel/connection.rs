@@ -17,9 +17,6 @@ use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::Protocol;
 use crate::protocol::topology::Event;
 
-/// A connection counts as an operator's while its last command is one of these.
-const OPERATOR_COMMANDS: [&str; 7] = ["STATUS", "WHY", "LOG", "EXPLAIN", "RAFT", "BACKUP", "FAULT"];
-
 impl Connection {
     /// Queues the events of Sentinel that the client has subscribed to, behind the pending replies.
     /// Returns whether there were any, in which case the caller must wake the driver.
@@ -90,10 +87,10 @@ impl Connection {
         self.phase == Phase::Open
             && self.replies.meter.last().is_some()
             && self.session.is_redis_client()
-            && !self.last_command().is_some_and(|name| OPERATOR_COMMANDS.contains(&name))
+            && !self.last_command_has(Flag::ForOperators)
     }
 
-    fn last_command(&self) -> Option<&'static str> {
-        Some(self.replies.meter.last()?.0?.spec().name)
+    fn last_command_has(&self, flag: Flag) -> bool {
+        matches!(self.replies.meter.last(), Some((Some(command), ..)) if command.has(flag))
     }
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use super::requests::{Counters, RequestStats};
 use super::{SlowEntry, Stats, slow_log};
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::Secrets;
 use crate::kv::reply::{Error, Reply};
 use crate::protocol::commands::CommandId;
 
@@ -135,7 +136,7 @@ impl RequestMeter {
     /// may be a misplaced password. Of AUTH, all words are hidden anyway.
     pub fn begin(&mut self, command: Option<CommandId>, is_rejected: bool) -> Arrival {
         let mut bytes = take(&mut self.newest_bytes);
-        if is_rejected && command.is_none_or(|command| command.spec().name != "AUTH") {
+        if is_rejected && command.is_none_or(|command| command.spec().secrets != Secrets::All) {
             self.arguments.pop_back(take(&mut bytes));
         }
         let record_bytes = u16::try_from(bytes).expect("a record is a few KiB at most");

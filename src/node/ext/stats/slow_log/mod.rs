@@ -13,6 +13,8 @@ use parking_lot::Mutex;
 
 use crate::config;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::{Secrets, is};
+use crate::protocol::commands::CommandId;
 
 /// Stands for an argument that may be a password.
 const REDACTED: &str = "(redacted)";
@@ -124,16 +126,14 @@ pub fn shown_request(mut kept: Vec<Bytes>, count: usize) -> Vec<Bytes> {
 
 /// Hides whatever may be a password. Except for AUTH, the request is known to be valid.
 fn redact(arguments: &mut [Bytes]) {
-    let Some(name) = arguments.first() else { return };
-    let is = |word: &Bytes, keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
-    let public = if is(name, "AUTH") {
-        1
-    } else if is(name, "HELLO") {
-        arguments.iter().position(|it| is(it, "AUTH")).map_or(arguments.len(), |at| at + 1)
-    } else if is(name, "ACL") || is(name, "EXPLAIN") {
-        2
-    } else {
-        return;
+    let Some(command) = arguments.first().and_then(|name| CommandId::find(name)) else { return };
+    let public = match command.spec().secrets {
+        Secrets::None => return,
+        Secrets::All => 1,
+        Secrets::AfterFirst => 2,
+        Secrets::After(keyword) => {
+            arguments.iter().position(|it| is(it, keyword)).map_or(arguments.len(), |at| at + 1)
+        }
     };
     arguments.iter_mut().skip(public).for_each(|argument| *argument = REDACTED.into());
 }
