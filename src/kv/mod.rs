@@ -43,7 +43,8 @@
 //! | `rdb` | Redis' serialization format, for DUMP, RESTORE, `import` and `export` |
 //! | `numeral` | reads floating-point numbers alike on every host |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
-//! | `access`, `arity`, `read_context` | a command's rights and arguments; a read's clock |
+//! | `access`, `arity`, `command_flags` | a command's rights, arguments and other properties |
+//! | `read_context` | the clock and the limits of a read |
 
 pub(crate) mod access;
 pub(crate) mod arity;
@@ -52,6 +53,7 @@ pub(crate) mod bytes;
 #[doc(hidden)]
 pub mod cluster;
 mod collections;
+mod command_flags;
 pub(crate) mod commands;
 mod compound;
 pub(crate) mod database;

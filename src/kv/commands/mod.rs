@@ -10,7 +10,7 @@
 //! | `redelivery` | popped elements that are held until their client has them |
 //! | `table` | all rows, and their index by name |
 //! | `execute` | from an action to its function |
-//! | `support` | the row and its flags, the argument cursor, the budget and the errors |
+//! | `support` | the row, the argument cursor, the budget and the errors |
 //!
 //! The log holds a command as a [`Call`](super::request::Call): its name and arguments. Only those
 //! of cluster version 1 are parsed first. A script's commands are parsed while its entry is

@@ -14,7 +14,7 @@ use crate::config::limits::{
 };
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::{ClusterVersion, since};
-use crate::kv::commands::Flag;
+use crate::kv::command_flags::Flag;
 use crate::kv::rdb;
 
 /// Estimated fixed size of a command or query, excluding its keys and values.

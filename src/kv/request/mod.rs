@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bytes::Bytes;
 use super::database::Database;
-use crate::kv::commands::Flag;
+use crate::kv::command_flags::Flag;
 
 pub(crate) use command::Command;
 pub use command::{Condition, Deadline, ExpireCondition, Expiry, SetReply};

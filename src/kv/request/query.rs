@@ -39,8 +39,8 @@ pub(crate) enum Query {
     Length { key: Bytes },
     /// MGET key… → `List` with `Nothing` for absent ones.
     GetMany { keys: Vec<Bytes> },
-    /// RANGE and PREFIX → `List`: key, value, key, value … in order; or TOOBIG if they do not fit in
-    /// a reply. With CURSOR → `List` of the next cursor and such a list.
+    /// RANGE and PREFIX → `List`: key, value, key, value … in order; or TOOBIG if they do not fit
+    /// in a reply. With CURSOR → `List` of the next cursor and such a list.
     Range {
         /// The inclusive lower bound.
         from: Bytes,

@@ -31,8 +31,8 @@ pub(in crate::kv::scripting::lua) fn position(lua: &Lua) -> Option<(String, usiz
     None
 }
 
-/// `chunk:line: ` for the function at this level of the stack, or nothing if that is unknown. A tail
-/// call has removed its caller, which is replaced by the script's position if `follows_tail_call`.
+/// `chunk:line: ` for the function at this level of the stack, or nothing if that is unknown. Where
+/// a tail call has removed that function, `follows_tail_call` selects the script's position.
 pub(in crate::kv::scripting::lua) fn prefix(
     lua: &Lua,
     level: usize,
