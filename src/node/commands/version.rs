@@ -27,9 +27,8 @@ const NOT_KNOWN: &str =
     "this server does not know the cluster version yet; nothing was executed, try again";
 
 fn is_about_to_rise(server: &Server) -> bool {
-    let latest = ClusterVersion::LATEST;
     let mut peers = server.raft().membership().peers_of(server.raft().id());
-    server.cluster().version() < latest
-        && (server.log_has_version(latest)
-            || peers.all(|peer| server.supported_version(peer) >= Some(latest)))
+    !server.cluster().version().is_latest()
+        && (server.log_has_version(ClusterVersion::LATEST)
+            || peers.all(|peer| server.supported_version(peer).is_some_and(|it| it.is_latest())))
 }

@@ -8,7 +8,7 @@ use super::progress::Progress;
 use crate::config::naming::{place, replaces_cluster};
 use crate::config::{Reads, ServerConfig};
 use crate::kv::StateMachine;
-use crate::kv::cluster::since;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
 use crate::node::error::{RolledBack, ServeError};
@@ -115,7 +115,7 @@ pub fn recover(
     let run_id = random_id()?;
     let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
     if identity.format >= DIRECTORY_FORMAT_OF_VERSION_6
-        && machine.cluster().version() == ClusterVersion::V1
+        && machine.cluster().version() < since::CONTROL_ENTRIES
     {
         check_log_versions(config, directory, snapshot_id)?;
     }

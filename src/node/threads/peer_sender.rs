@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use self::outage::{Outage, is_refusal};
 use crate::config::limits::REMOVAL_NOTICE_EVERY_MS;
+use crate::kv::cluster::since;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::links::{Link, Links};

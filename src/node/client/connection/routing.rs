@@ -38,7 +38,7 @@ impl Connection {
                     self.ext.pubsub.is_publishing |= incoming.profile.is_publishing;
                     if let Some(filter) = incoming.filter {
                         pending.purpose = Purpose::Listing(filter);
-                    } else if incoming.command.is_some_and(|it| it.spec().name == "PUBSUB") {
+                    } else if incoming.command.is_some_and(|it| it.has(Flag::CountsSubscribers)) {
                         pending.purpose = Purpose::SubscriberCounts;
                     }
                     self.route_request(request, incoming.profile.cost, pending, turn);

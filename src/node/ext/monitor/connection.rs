@@ -54,7 +54,7 @@ impl Connection {
             (step, Some(command), Some(arguments))
                 if !command.categories().contains(&AclCategory::Admin) =>
             {
-                if command.spec().name == "RESET" {
+                if command.has(Flag::ResetsConnection) {
                     self.ext.monitor.queue = None;
                 }
                 let database = match step {

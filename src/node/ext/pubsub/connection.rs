@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::PubSubStatus;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::commands::{SubscriptionEdit, SubscriptionUpdate};
 use crate::kv::reply::Reply;
 use crate::kv::request::{Cost, Proposal};
@@ -80,7 +80,7 @@ impl Connection {
     /// The write for a change that the session has made, or `None` if it is confirmed at once.
     pub fn subscription_write(&mut self, request: SubscriptionRequest) -> Option<Proposal> {
         let SubscriptionRequest { edit, is_for_sentinel } = request;
-        let is_recordable = self.settings.version() >= ClusterVersion::V6 && !self.is_unavailable();
+        let is_recordable = self.settings.version() >= since::CHANNELS && !self.is_unavailable();
         let is_added = matches!(edit, SubscriptionEdit::Add(..));
         if is_for_sentinel && (self.ext.pubsub.is_provisional || is_added && !is_recordable) {
             self.ext.pubsub.make_provisional();

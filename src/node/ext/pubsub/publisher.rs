@@ -264,7 +264,7 @@ impl Publisher<'_> {
         if let Err(removal @ Unhealthy::Excluded(_)) = health {
             self.end(self.clients_where(Connection::awaits_messages), &removal.to_string());
         }
-        if health.is_err() || !has_master || node.settings.version() < ClusterVersion::V6 {
+        if health.is_err() || !has_master || node.settings.version() < since::CHANNELS {
             self.leaderless_at = self.checked_at;
         } else if self.leaderless_at.elapsed() >= SETTLING_TIME
             && status.has_provisional.swap(false, Relaxed)

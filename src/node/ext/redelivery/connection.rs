@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::SharedLedger;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
 use crate::node::client::connection::Connection;
@@ -96,7 +96,7 @@ impl Connection {
     ) -> Result<Option<PopHold>, Reply> {
         self.abandon_pop(slot); // an earlier attempt of a blocking pop, which has found nothing
         let Some(ledger) = &self.ext.redelivery.ledger else { return Ok(None) };
-        let has_version = ledger.log_had_version || self.settings.version() >= ClusterVersion::V7;
+        let has_version = ledger.log_had_version || self.settings.version() >= since::REDELIVERY;
         if !has_version || self.replies.is_silent(slot) {
             return Ok(None);
         }

@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use parking_lot::Mutex;
 
 use crate::kv::StateMachine;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::store::Host;
 use crate::node::context::{Node, Setup};
 use crate::node::ext::stats::metrics::scrape::Scrape;
@@ -36,7 +36,7 @@ pub fn start(setup: &Setup) -> Redelivery {
              that is lost in the network may count as received: {error}"
         );
     });
-    let log_had_version = setup.server.read(|it| it.log_has_version(ClusterVersion::V7));
+    let log_had_version = setup.server.read(|it| it.log_has_version(since::REDELIVERY));
     Redelivery {
         is_enabled,
         host: setup.host,

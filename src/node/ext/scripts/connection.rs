@@ -1,6 +1,6 @@
 //! What a [`Connection`] adds to its writes from the [applied scripts](super::AppliedScripts).
 
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::request::{Proposal, StoreLimit};
 use crate::node::client::Connection;
 
@@ -12,6 +12,6 @@ impl Connection {
 
     /// The limit for a write that drains the store, if there is one and the log can carry it.
     pub fn store_limit(&self) -> Option<StoreLimit> {
-        self.ext.scripts.store_limit().filter(|_| self.settings.version() >= ClusterVersion::V7)
+        self.ext.scripts.store_limit().filter(|_| self.settings.version() >= since::STORE_RESERVE)
     }
 }

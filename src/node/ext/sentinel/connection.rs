@@ -10,6 +10,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::kv::commands::Flag;
 use crate::kv::reply::Reply;
 use crate::node::client::connection::blocked::Blocked;
 use crate::node::client::connection::{Connection, Phase};
@@ -65,7 +66,7 @@ impl Connection {
 
     /// A refused pipeline has ended. A removed server refuses even PING, with which tools begin.
     pub fn close_if_cut_off(&mut self) {
-        let is_probe = self.is_excluded && self.last_command() == Some("PING");
+        let is_probe = self.is_excluded && self.last_command_has(Flag::IsProbe);
         if self.ext.sentinel.is_cut_off.load(Relaxed) && self.is_application() && !is_probe {
             self.close_after_reply();
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::members;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
 use crate::node::ext::membership::commands;
