@@ -107,6 +107,14 @@ impl Wakeups {
     }
 }
 
+/// Blocks until `condition` holds or the timeout has passed, for a state that notifies nobody.
+pub fn poll_until(timeout: Duration, condition: impl Fn() -> bool) {
+    let start = Instant::now();
+    while !condition() && start.elapsed() < timeout {
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

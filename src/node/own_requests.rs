@@ -2,10 +2,10 @@
 //!
 //! Each has a client id of its own. It is therefore part of no pipeline, and can be abandoned.
 
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::context::Node;
+use super::notifier::poll_until;
 use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::server::Server;
 use crate::server::gateway::answer::Answer;
@@ -65,9 +65,6 @@ impl Node {
 
     /// Blocks until `condition` holds or the timeout has passed.
     pub fn wait_until(&self, timeout: Duration, condition: impl Fn(&Server) -> bool) {
-        let start = Instant::now();
-        while !self.server.read(&condition) && start.elapsed() < timeout {
-            thread::sleep(Duration::from_millis(1));
-        }
+        poll_until(timeout, || self.server.read(&condition));
     }
 }

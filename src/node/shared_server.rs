@@ -37,8 +37,10 @@ pub struct SharedServer {
     /// Whether the server has an [`Exclusion`], for threads that do not take the mutex.
     is_excluded: AtomicBool,
     pub channels: Channels,
-    measurements: Measurements,
-    timeline: Arc<Timeline>,
+    /// The counters and histograms about this server. They need no lock.
+    pub measurements: Measurements,
+    /// The recent events, for the dashboard.
+    pub timeline: Arc<Timeline>,
 }
 
 /// How the worker threads are reached.
@@ -116,16 +118,6 @@ impl SharedServer {
         let is_excluded = AtomicBool::new(false);
         let measurements = Measurements::default();
         SharedServer { id, state, is_excluded, started, channels, measurements, timeline }
-    }
-
-    /// The counters and histograms about this server. They need no lock.
-    pub fn measurements(&self) -> &Measurements {
-        &self.measurements
-    }
-
-    /// The recent events, for the dashboard.
-    pub fn timeline(&self) -> &Arc<Timeline> {
-        &self.timeline
     }
 
     /// Gives the server an input and passes the resulting work to the other threads.
@@ -246,7 +238,7 @@ impl SharedServer {
             || self.is_excluded.load(Relaxed)
             || events.iter().any(|event| self.is_of_interest(event));
         if has_news || timer.is_running || timer.last_index != server.raft().log().last_index() {
-            timer.observe(server.raft(), *locked_at, &self.measurements); // ext::metrics
+            timer.observe(server.raft(), *locked_at, &self.measurements); // ext::stats
         }
         if has_news {
             self.unlock_and_report(state, &events, difference);

@@ -103,7 +103,7 @@ pub fn start_threads(
         sentinel: sentinel::start(),
         stats: stats::start(setup),
         tls: inputs.tls,
-        tracking: tracking::start(memory.budget.limit_bytes()),
+        tracking: tracking::start(memory.budget.limit_bytes),
         memory,
 
         server,

@@ -150,7 +150,7 @@ pub(crate) fn run_tasks(
                 let elapsed_us = observer.now_us() - started_us;
                 was_slow = elapsed_us >= REPORT_AFTER_US;
                 if machine.has_garbage() {
-                    handoff.discard(machine.take_garbage()); // ext::garbage
+                    handoff.discard(machine.take_garbage());
                 }
                 done.map(|Applied { request, reply }| Finished::Applied {
                     request,

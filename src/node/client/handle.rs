@@ -177,7 +177,7 @@ impl Client {
         connection
             .copy_output(buffer, if is_short { SHORT_WRITE_BYTES_MAX } else { WRITE_BYTES_MAX });
         if can_block {
-            connection.set_write_buffer_bytes(buffer.len());
+            connection.ext.memory.write_buffer_bytes = buffer.len();
             connection.charge_memory();
         }
         if self.socket.tls().is_some() {
@@ -217,8 +217,8 @@ impl Client {
                 connection.abort();
             }
         }
-        connection.set_write_buffer_bytes(0);
-        connection.set_tls_buffer_bytes(self.socket.buffered_bytes());
+        connection.ext.memory.write_buffer_bytes = 0;
+        connection.ext.memory.tls_buffer_bytes = self.socket.buffered_bytes();
         connection.charge_memory();
         if is_stalled {
             let now = Instant::now();

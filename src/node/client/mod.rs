@@ -22,7 +22,7 @@ mod poll_queue;
 mod registry;
 pub mod reply_queue;
 pub mod settings;
-mod socket;
+pub mod socket;
 
 pub use self::answer::to_reply;
 pub use self::connection::{Connection, DriverAction, Submission, TurnReport};
@@ -31,7 +31,7 @@ pub use self::ids::ClientIds;
 pub use self::poll_queue::{PollEvent, PollQueue};
 pub use self::registry::Clients;
 pub use self::settings::RuntimeSettings;
-pub use self::socket::ClientSocket;
+pub use self::socket::{ClientHost, ClientSocket};
 pub use super::ext::auth::connection::login::LoginVerdict;
 pub use super::ext::blocking::connection::WaitRequest;
 pub use super::ext::client_list::connection::ConnectionReport;

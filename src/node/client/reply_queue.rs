@@ -6,14 +6,12 @@
 
 use std::collections::VecDeque;
 use std::iter;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::output::{Output, OutputBuffer};
+use super::output::Output;
 use crate::config::LimitsSection;
 use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
-use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::Watch;
@@ -52,7 +50,8 @@ pub struct ReplyQueue {
     places_bytes: usize,
     /// The sum of `Output::shared_bytes` in the places.
     places_shared_bytes: usize,
-    output: Output,
+    /// Encode a message here if it answers no request and may precede the pending replies.
+    pub output: Output,
     window: ReadWindow,
     places_max: usize,
     places_bytes_max: usize,
@@ -278,8 +277,8 @@ impl ReplyQueue {
     /// While the memory budget is exceeded, it may keep only `share_bytes`.
     pub fn is_too_slow_for_messages(&self, share_bytes: usize) -> bool {
         let budget = self.budget();
-        let is_exceeded = budget.used_bytes() > budget.limit_bytes();
-        let bytes_max = if is_exceeded { share_bytes } else { budget.limit_bytes() };
+        let is_exceeded = budget.used_bytes() > budget.limit_bytes;
+        let bytes_max = if is_exceeded { share_bytes } else { budget.limit_bytes };
         self.backlog_bytes() > bytes_max.min(SUBSCRIBER_BACKLOG_BYTES_MAX)
     }
 
@@ -381,11 +380,6 @@ impl ReplyQueue {
         matches!(self.places[self.offset(slot)].protocol, Protocol::Silence)
     }
 
-    /// See [`Output::unsent_positions`].
-    pub fn unsent_positions(&self) -> Range<u64> {
-        self.output.unsent_positions()
-    }
-
     /// The slot that the next request will get.
     pub fn next_slot(&self) -> Slot {
         Slot(self.first_slot + self.places.len() as u64)
@@ -401,25 +395,6 @@ impl ReplyQueue {
         self.places.front()?.arrival?.command
     }
 
-    pub fn output_buffer(&self) -> OutputBuffer {
-        self.output.size()
-    }
-
-    /// Encodes a message that answers no request, ahead of the replies that are still pending.
-    pub fn push_unsolicited(&mut self, protocol: Protocol, message: &Reply) {
-        protocol.encode_into(message, &mut self.output);
-    }
-
-    /// Encodes a feed's progress message, like [`push_unsolicited`](Self::push_unsolicited).
-    pub fn push_progress(&mut self, protocol: Protocol, resume_from: u64) {
-        protocol.encode_progress(resume_from, self.output.buffer());
-    }
-
-    /// Encodes a feed's message for a collection, like [`push_progress`](Self::push_progress).
-    pub fn push_modified(&mut self, protocol: Protocol, index: u64, key: &Bytes, kind: &str) {
-        protocol.encode_modified(index, key, kind, self.output.buffer());
-    }
-
     /// Whether every request has been answered and its reply encoded.
     pub fn is_answered(&self) -> bool {
         self.places.is_empty()
@@ -428,16 +403,6 @@ impl ReplyQueue {
     /// About how many bytes are ready to be sent; 0 only if there are none.
     pub fn unsent_bytes(&self) -> usize {
         self.output.unsent_bytes()
-    }
-
-    /// See [`Output::copy_to`].
-    pub fn copy_output(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
-        self.output.copy_to(out, bytes_max);
-    }
-
-    /// The first `bytes` from [`copy_output`](Self::copy_output) have been sent.
-    pub fn consume(&mut self, bytes: usize) {
-        self.output.consume(bytes);
     }
 
     /// The memory that must be charged to the connection.

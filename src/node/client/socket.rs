@@ -1,7 +1,7 @@
 //! A client's socket, with or without TLS. The drivers see the same calls either way.
 
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{IpAddr, Ipv6Addr, Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::AtomicBool;
@@ -160,5 +160,19 @@ impl ClientSocket {
 impl Drop for ClientSocket {
     fn drop(&mut self) {
         self.end_tls();
+    }
+}
+
+/// An IPv4 address or an IPv6 /64 network, which is what one host can typically use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ClientHost(IpAddr);
+
+impl ClientHost {
+    /// The host that `address` belongs to.
+    pub fn of(address: IpAddr) -> ClientHost {
+        ClientHost(match address.to_canonical() {
+            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+            address => address,
+        })
     }
 }

@@ -24,6 +24,10 @@ use crate::protocol::ClientKind;
 use crate::protocol::session::Incoming;
 use crate::server::gateway::Slot;
 
+/// The commands that start or end a stream of messages, and so have no single reply.
+pub const LISTENING_COMMANDS: [&str; 6] =
+    ["FEED", "MONITOR", "SUBSCRIBE", "PSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE"];
+
 /// Each field has the name of its feature's folder.
 #[cfg_attr(test, derive(Default))]
 pub struct Features {
@@ -150,7 +154,7 @@ impl Connection {
 
     /// The flags in CLIENT LIST that come before those of the session.
     pub(super) fn role_flags(&self) -> [(bool, char); 2] {
-        [(self.is_monitor(), 'O'), (self.kind() == ClientKind::Subscriber, 'P')]
+        [(self.is_monitor(), 'O'), (self.client_kind() == ClientKind::Subscriber, 'P')]
     }
 
     pub fn feature_report(&self) -> FeatureReport {

@@ -11,9 +11,9 @@ use super::inputs::{self, Inputs};
 use super::{host_names, listen, options};
 use crate::config::{ConfigError, Origin, ServerConfig, small_file};
 use crate::kv::StateMachine;
-use crate::node::error::{RolledBack, ServeError};
+use crate::node::error::ServeError;
 use crate::node::ext::membership::bootstrap::WhenEmpty;
-use crate::node::ext::tls;
+use crate::node::ext::{rollback, tls};
 use crate::raft::types::Payload;
 use crate::storage::directory::{self, JOURNAL, Occupancy, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
@@ -79,9 +79,7 @@ fn is_for_this_host(config: &ServerConfig, when_empty: WhenEmpty) -> bool {
 /// Checks the data directory and the listen addresses, and returns the warnings.
 fn check_host(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Vec<String>, ServeError> {
     let occupancy = directory::check(&config.data, &options::expected(config))?;
-    if let Some((file, evidence)) = directory::read_rollback(&config.data)? {
-        return Err(RolledBack { evidence, file }.into());
-    }
+    rollback::check_may_start(&config.data)?; // ext::rollback
     let mut warnings = directory::warnings(&config.data);
     if occupancy == Occupancy::Empty && when_empty == WhenEmpty::Refuse {
         let data = config.data.display();

@@ -11,8 +11,9 @@ use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
-use crate::node::error::{RolledBack, ServeError};
+use crate::node::error::ServeError;
 use crate::node::ext::membership::founding::FoundingFacts;
+use crate::node::ext::rollback;
 use crate::node::logging::logger;
 use crate::raft;
 use crate::raft::quorum::Membership;
@@ -21,8 +22,7 @@ use crate::server::executed::Executed;
 use crate::server::{Server, StoreStats};
 use crate::storage::directory::{
     ClockFile, CommittedFile, Conflicts, DIRECTORY_FORMAT_OF_VERSION_6, DataDirectory,
-    DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, read_rollback,
-    unreleased_version,
+    DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, unreleased_version,
 };
 use crate::storage::disk::{RealDisk, Throttle, Urgency};
 use crate::storage::journal::{Journal, recovery};
@@ -100,9 +100,7 @@ pub fn recover(
 ) -> Result<(RecoveredState, Storage), ServeError> {
     let _logging = progress.log_periodically();
     let identity = directory.identity();
-    if let Some((file, evidence)) = read_rollback(&config.data)? {
-        return Err(RolledBack { evidence, file }.into());
-    }
+    rollback::check_may_start(&config.data)?; // ext::rollback
     if let Some(origin) = &identity.restored {
         let (cluster, snapshot) = (&origin.cluster_id, origin.snapshot);
         log::info!("restored from cluster={cluster}: the log continues after {snapshot}");

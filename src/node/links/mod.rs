@@ -10,7 +10,6 @@ pub mod round_trip;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
@@ -18,12 +17,12 @@ use parking_lot::{Mutex, RwLock};
 use self::encryption::LinkEncryption;
 use self::presence::Presence;
 use self::round_trip::RoundTrip;
-use super::notifier::Notifier;
+use super::notifier::{Notifier, poll_until};
 use crate::raft::types::ServerId;
 use crate::transport::link::PeerLink;
 
 /// How long a server that stops waits for its goodbyes to be sent.
-const GOODBYE_MS_MAX: u64 = 250;
+const GOODBYE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// All links, by server id. Discovery adds and removes them.
 #[derive(Default)]
@@ -91,11 +90,8 @@ impl Links {
 
     /// Waits briefly until the senders have done that.
     pub fn wait_for_goodbyes(&self) {
-        let deadline = Instant::now() + Duration::from_millis(GOODBYE_MS_MAX);
         let is_done = |link: &Arc<Link>| link.has_said_goodbye.load(Ordering::Relaxed);
-        while !self.links.read().values().all(is_done) && Instant::now() < deadline {
-            thread::sleep(Duration::from_millis(1));
-        }
+        poll_until(GOODBYE_TIMEOUT, || self.links.read().values().all(is_done));
     }
 
     /// Whether this server is shutting down.

@@ -36,8 +36,7 @@ pub struct LogSampler {
 #[derive(Debug, Default)]
 struct State {
     events: BTreeMap<String, Event>,
-    /// A leaky bucket: each line adds [`LINE_INTERVAL`], and it is empty at this time.
-    empty_at: Option<Instant>,
+    lines: LeakyBucket,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -58,22 +57,27 @@ impl LogSampler {
             state.events.clear();
         }
         let (times, logged_times) = known.map_or((1, 0), |it| (it.times + 1, it.logged_times));
-        let is_logged = times >= 2 * logged_times && state.take_line(now);
+        let is_logged = times >= 2 * logged_times
+            && state.lines.admits(now, LINE_INTERVAL, SAMPLED_LINES_BURST);
         let logged_times = if is_logged { times } else { logged_times };
         state.events.insert(text.to_owned(), Event { times, logged_times, last: now });
         is_logged.then_some(times)
     }
 }
 
-impl State {
-    /// Whether the rate allows another line.
-    fn take_line(&mut self, now: Instant) -> bool {
-        let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + LINE_INTERVAL;
-        let is_allowed = empty_at - now <= LINE_INTERVAL * SAMPLED_LINES_BURST;
-        if is_allowed {
-            self.empty_at = Some(empty_at);
+/// Limits a rate. Each admission adds one interval to the bucket, which is empty at this time.
+#[derive(Debug, Default)]
+pub struct LeakyBucket(Option<Instant>);
+
+impl LeakyBucket {
+    /// Admits one event in each `interval`, after a `burst`.
+    pub fn admits(&mut self, now: Instant, interval: Duration, burst: u32) -> bool {
+        let empty_at = self.0.map_or(now, |at| at.max(now)) + interval;
+        let has_space = empty_at <= now + interval * burst;
+        if has_space {
+            self.0 = Some(empty_at);
         }
-        is_allowed
+        has_space
     }
 }
 

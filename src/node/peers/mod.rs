@@ -46,7 +46,7 @@ pub struct Peers {
     sentinel_addresses: Mutex<BTreeMap<u32, String>>,
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
-    founding: Founding,
+    pub founding: Founding,
     tls: Option<PeerTls>,
 }
 
@@ -90,11 +90,6 @@ impl Peers {
     /// Makes connections to `peer`, with this timeout for each attempt.
     pub fn dialler(&self, peer: ServerId, timeout: Duration) -> Dialler<'_> {
         Dialler { ours: &self.identity, peer, timeout, tls: self.tls() }
-    }
-
-    /// Whether the cluster is still being founded.
-    pub fn founding(&self) -> &Founding {
-        &self.founding
     }
 
     /// The addresses in force for a server, unless it is unknown or has been replaced. This

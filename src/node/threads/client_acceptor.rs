@@ -11,6 +11,7 @@ use crate::config::LimitsSection;
 use crate::node::client::{Client, ClientSocket};
 use crate::node::context::Node;
 use crate::node::ext;
+use crate::node::ext::auth::unauthenticated;
 use crate::protocol::{self, Session};
 use crate::server::gateway::ClientId;
 use crate::transport::listener::{Accepted, Listener};
@@ -41,7 +42,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = create_client(node, socket, address);
-    let refusal = if !node.clients.add(&client) && !replace_unauthenticated(node, &client) {
+    let refusal = if !node.clients.add(&client) && !unauthenticated::replace_oldest(node, &client) {
         "limits.connections is reached"
     } else if let Some(poller) = client_driver::poller_if_busy(node) {
         return client.use_polling_driver(poller);
@@ -93,25 +94,6 @@ fn protocol_limits(limits: &LimitsSection) -> protocol::Limits {
         transaction_commands: limits.transaction_commands,
         transaction_bytes: limits.transaction_bytes,
     }
-}
-
-/// Gives `client` the place of the oldest connection that has not authenticated, so that such
-/// connections cannot keep users out. It must not wait: the handshake thread calls it.
-fn replace_unauthenticated(node: &Node, client: &Arc<Client>) -> bool {
-    let oldest = node.auth.unauthenticated.oldest_except(&node.clients.evicted());
-    let Some(oldest) = oldest.and_then(|id| node.clients.get(id)) else {
-        return node.clients.add(client); // it may have closed in the meantime
-    };
-    let event = "evicted before authentication";
-    if let Some(times) = node.client_warnings.count(event, Instant::now()) {
-        log::warn!(
-            "closing client {} times={times}: it has not authenticated, and limits.connections is \
-             reached",
-            oldest.address
-        );
-    }
-    node.clients.evict(&oldest);
-    node.clients.add(client)
 }
 
 /// Keeps the acceptor of a plain port from taking descriptors faster than evicted connections

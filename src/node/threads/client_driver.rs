@@ -63,7 +63,7 @@ pub fn advance(
     let exclusion = node.server.exclusion();
     let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
-        connection.set_tls_buffer_bytes(client.socket.buffered_bytes());
+        connection.ext.memory.tls_buffer_bytes = client.socket.buffered_bytes();
         let action = connection.advance(received, now, requests);
         (action, connection.take_turn_report())
     });

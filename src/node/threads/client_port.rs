@@ -13,15 +13,14 @@
 
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use super::client_acceptor;
+use crate::config::ServerConfig;
 use crate::config::limits::CLIENT_HANDSHAKES_MAX;
-use crate::config::{self, ServerConfig, TlsMode};
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
-use crate::node::ext::tls::handshaker::{Handshaker, Handshakes, Policy};
+use crate::node::ext::tls::handshaker;
 use crate::node::lifecycle::descriptors::Budget;
 use crate::node::lifecycle::listen;
 use crate::node::lifecycle::progress::Progress;
@@ -57,12 +56,10 @@ impl ClientPort {
             closers: sentinel.iter().chain([&listener]).map(Listener::closer).collect(),
             node: OnceLock::new(),
         });
-        let handshakes = match (&config.tls, credentials) {
-            (Some(tls), Some(credentials)) if config.client_tls() != TlsMode::Off => {
-                Some(port.start_handshaker(tls, credentials, budget)?)
-            }
-            _ => None,
-        };
+        let (counter, entry) = (Arc::clone(&port), Arc::clone(&port));
+        let pending_max = Box::new(move || counter.handshakes_max(budget));
+        let admit = Box::new(move |socket, address| entry.enter(socket, address));
+        let handshakes = handshaker::start(config, credentials, pending_max, admit)?; // ext::tls
         for (name, listener) in [("client-accept", Some(listener)), ("sentinel-accept", sentinel)] {
             let Some(listener) = listener else { continue };
             let (entry, handshakes) = (Arc::clone(&port), handshakes.clone());
@@ -106,26 +103,6 @@ impl ClientPort {
         if let Some(node) = self.node.get() {
             client_acceptor::wait_for_evicted(node);
         }
-    }
-
-    fn start_handshaker(
-        self: &Arc<Self>,
-        tls: &config::Tls,
-        credentials: &Arc<TlsCredentials>,
-        budget: Budget,
-    ) -> Result<Arc<Handshakes>, ServeError> {
-        let (counter, entry) = (Arc::clone(self), Arc::clone(self));
-        let policy = Policy {
-            credentials: Arc::clone(credentials),
-            timeout: Duration::from_millis(tls.handshake_ms),
-            allows_plain_text: tls.clients == TlsMode::Optional,
-            pending_max: Box::new(move || counter.handshakes_max(budget)),
-            admit: Box::new(move |socket, address| entry.enter(socket, address)),
-        };
-        let (handshaker, handshakes) = Handshaker::new(policy)
-            .map_err(|source| ServeError::System { doing: "creating a poller", source })?;
-        spawn("client-handshake", move || handshaker.run())?;
-        Ok(handshakes)
     }
 
     /// Handshakes have descriptors of their own, and may use those of clients that are not there.

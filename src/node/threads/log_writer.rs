@@ -133,7 +133,7 @@ impl LogWriter<'_> {
             self.node.faults.delay_disk_write(); // ext::faults
             end = Instant::now();
         }
-        self.node.server.measurements().record_fsync(start, end); // ext::stats
+        self.node.server.measurements.record_fsync(start, end); // ext::stats
         Ok(end)
     }
 

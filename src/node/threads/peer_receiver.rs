@@ -147,7 +147,7 @@ impl Receiver<'_> {
             return Some(Input::End(format!("refused: {error}")));
         }
         self.is_recorded = true;
-        node.dashboard.record_messages(peer, &frame.raft, &frame.gateway, delay, is_lost);
+        node.dashboard.timeline.record_messages(peer, &frame.raft, &frame.gateway, delay, is_lost);
         if is_lost {
             self.inbound.take_received_bytes();
             return None;
@@ -196,7 +196,7 @@ fn deliver(node: &Node, link: &Link, peer: ServerId, input: Input) -> Result<(),
     match input {
         _ if link.is_removed() => return Err(REPLACED.to_owned()),
         Input::Frame(mut frame) => {
-            if node.peers.founding().delays_election() {
+            if node.peers.founding.delays_election() {
                 frame.raft.retain(|message| !matches!(message, Message::PreVoteReply(_)));
             }
             fast_path::update(node, |server| server.receive(peer, frame));

@@ -58,7 +58,7 @@ impl Snapshotter<'_> {
             Ok(file) => {
                 let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
                 log::debug!("wrote snapshot={id} keys={keys} ms={ms}");
-                node.server.measurements().snapshot.record(start.elapsed(), 1);
+                node.server.measurements.snapshot.record(start.elapsed(), 1);
                 node.snapshot_files.add(file.clone());
                 let in_use = node.server.update(|server| {
                     server.snapshot_saved(id, file.length_bytes());
@@ -70,7 +70,7 @@ impl Snapshotter<'_> {
                 log::error!("no snapshot={id}; the log is kept until one succeeds: {error}");
                 node.server.update(|server| server.snapshot_failed(id));
                 node.snapshot_files.record_failure();
-                node.server.measurements().snapshot_failures.fetch_add(1, Ordering::Relaxed);
+                node.server.measurements.snapshot_failures.fetch_add(1, Ordering::Relaxed);
             }
         }
     }

@@ -41,7 +41,7 @@ impl Connection {
         if self.is_suspended() {
             return Some(DriverAction::Wait);
         }
-        if self.pipeline.take_end() {
+        if std::mem::take(&mut self.pipeline.has_ended) {
             return Some(DriverAction::EndPipeline);
         }
         let is_ready = |blocked: &mut Blocked| match blocked {

@@ -322,7 +322,7 @@ impl Connection {
 
     /// Replaces the contents of `out` with the next bytes to be sent, about `bytes_max` at most.
     pub fn copy_output(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
-        self.replies.copy_output(out, if self.is_withholding() { 0 } else { bytes_max });
+        self.replies.output.copy_to(out, if self.is_withholding() { 0 } else { bytes_max });
     }
 
     /// All bytes that are ready to be sent.
@@ -349,7 +349,7 @@ impl Connection {
         if self.is_closed() {
             return;
         }
-        self.replies.consume(bytes);
+        self.replies.output.consume(bytes);
         self.on_bytes_sent(bytes);
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;

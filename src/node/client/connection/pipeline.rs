@@ -63,11 +63,6 @@ impl Pipeline {
         self.refusal.is_some()
             && !matches!(step, Step::Execute(ClientRequest::Server(ServerCommand::Introspect(_))))
     }
-
-    /// Whether a refused pipeline has ended since the last call.
-    pub(super) fn take_end(&mut self) -> bool {
-        std::mem::take(&mut self.has_ended)
-    }
 }
 
 impl Connection {

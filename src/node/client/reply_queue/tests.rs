@@ -12,8 +12,8 @@ fn reserve(queue: &mut ReplyQueue, merged: Merged) -> Slot {
 
 fn take_output(queue: &mut ReplyQueue) -> String {
     let mut output = Vec::new();
-    queue.copy_output(&mut output, usize::MAX);
-    queue.consume(output.len());
+    queue.output.copy_to(&mut output, usize::MAX);
+    queue.output.consume(output.len());
     String::from_utf8_lossy(&output).into_owned()
 }
 

@@ -10,12 +10,13 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 
-use super::{Attempt, ClientHost, Fingerprint, Lookup, Requester, Throttle, passwords};
+use super::{Attempt, Fingerprint, Lookup, Requester, Throttle, passwords};
 use crate::config::limits::{
     AUTHENTICATION_READ_MS_MAX, CONNECTIONS_FOR_OPERATORS, HASH_QUEUE_MAX, THROTTLE_DELAY_MS,
 };
 use crate::kv::reply::Reply;
 use crate::kv::users::PasswordHash;
+use crate::node::client::socket::ClientHost;
 use crate::node::client::{Connection, LoginVerdict};
 use crate::node::context::Node;
 use crate::server::gateway::ClientId;

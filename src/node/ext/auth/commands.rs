@@ -1,7 +1,6 @@
 //! The ACL subcommands that need the server. Those that show or change users block their thread.
 
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use super::passwords::file::PasswordFile;
@@ -12,6 +11,7 @@ use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Rule, UserChange, UsersError};
 use crate::node::client::{Client, Connection, to_reply};
 use crate::node::context::Node;
+use crate::node::notifier::poll_until;
 use crate::protocol::acl::{self, AclCommand, Credential, ParsedRule};
 use crate::server::gateway::Refusal;
 use crate::server::gateway::answer::Answer;
@@ -63,13 +63,9 @@ fn current_users(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
 
 /// The users in force, if the client still has the rights under which its command was parsed.
 fn authorize(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
-    let (accounts, start) = (node.auth.directory.current(), Instant::now());
-    client.with_connection(|connection| connection.follow_users(start));
-    while client.with_connection(|connection| connection.is_suspended())
-        && start.elapsed() < node.gateway_timeout()
-    {
-        thread::sleep(Duration::from_millis(1));
-    }
+    let accounts = node.auth.directory.current();
+    client.with_connection(|connection| connection.follow_users(Instant::now()));
+    poll_until(node.gateway_timeout(), || !client.with_connection(|it| it.is_suspended()));
     client.with_connection(|connection| connection.authorized_revision())?;
     Ok(accounts)
 }

@@ -38,7 +38,7 @@ pub(crate) mod connection;
 mod denials;
 mod directory;
 pub mod passwords;
-mod unauthenticated;
+pub mod unauthenticated;
 pub mod users;
 
 use std::net::SocketAddr;
@@ -55,7 +55,7 @@ pub use self::directory::{Accounts, Directory};
 pub use self::passwords::cache::{Fingerprint, Lookup, PasswordCache};
 use self::passwords::file::PasswordFile;
 pub use self::passwords::hash_queue::{HashQueue, Requester};
-pub use self::passwords::throttle::{ClientHost, Throttle};
+pub use self::passwords::throttle::Throttle;
 use self::passwords::{Digest, default_password};
 pub use self::unauthenticated::{Registration, Unauthenticated};
 use crate::config::limits::ATTEMPT_QUEUE_MAX;

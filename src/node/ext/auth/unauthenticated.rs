@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::node::client::Client;
+use crate::node::context::Node;
 use crate::server::gateway::ClientId;
 
 /// Those connections, ordered by deadline.
@@ -71,4 +73,23 @@ impl Drop for Registration {
         self.list.deadlines.lock().remove(&self.entry);
         self.list.count.fetch_sub(1, Ordering::Relaxed);
     }
+}
+
+/// Gives `client` the place of the oldest connection that has not authenticated, so that such
+/// connections cannot keep users out. It must not wait: the handshake thread calls it.
+pub fn replace_oldest(node: &Node, client: &Arc<Client>) -> bool {
+    let oldest = node.auth.unauthenticated.oldest_except(&node.clients.evicted());
+    let Some(oldest) = oldest.and_then(|id| node.clients.get(id)) else {
+        return node.clients.add(client); // it may have closed in the meantime
+    };
+    let event = "evicted before authentication";
+    if let Some(times) = node.client_warnings.count(event, Instant::now()) {
+        log::warn!(
+            "closing client {} times={times}: it has not authenticated, and limits.connections is \
+             reached",
+            oldest.address
+        );
+    }
+    node.clients.evict(&oldest);
+    node.clients.add(client)
 }

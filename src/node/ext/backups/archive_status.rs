@@ -9,7 +9,7 @@ use crate::raft::types::Index;
 use crate::storage::archive::file::Start;
 
 /// How far the log has been archived.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ArchiveStatus {
     progress: Mutex<Progress>,
     /// The attempts that have failed since the start.
@@ -26,11 +26,9 @@ struct Progress {
     chain: Option<Start>,
 }
 
-impl Default for ArchiveStatus {
-    fn default() -> ArchiveStatus {
-        let progress =
-            Progress { last_index: Index::ZERO, complete_at: Instant::now(), chain: None };
-        ArchiveStatus { progress: Mutex::new(progress), failures: 0.into(), gaps: 0.into() }
+impl Default for Progress {
+    fn default() -> Progress {
+        Progress { last_index: Index::ZERO, complete_at: Instant::now(), chain: None }
     }
 }
 

@@ -106,7 +106,7 @@ fn back_up_if_due(
             // An early backup would take the space of a scheduled one, and no log could follow it.
             let due_unix_s = unix_s + interval_s;
             if now_unix_s < due_unix_s
-                && space::check_archive_fits(node, directory.path(), 0).is_err()
+                && space::check_archive_fits(node, &directory.path, 0).is_err()
             {
                 return Ok(due_unix_s.min(now_unix_s + EARLY_BACKUP_INTERVAL_S));
             }
@@ -178,7 +178,7 @@ fn write(
     unix_s: u64,
     snapshot: &SnapshotFile<RealDisk>,
 ) -> io::Result<PathBuf> {
-    let (path, servers, keep) = (directory.path(), space::servers(node), node.config.backup.keep);
+    let (path, servers, keep) = (&directory.path, space::servers(node), node.config.backup.keep);
     let bytes = snapshot.length_bytes() + BACKUP_OVERHEAD_BYTES;
     let attempt = |free_bytes| {
         let files = directory.make_space(free_bytes, bytes, servers, keep)?;

@@ -17,7 +17,7 @@ use crate::storage::snapshot::{self, SnapshotFile};
 /// The backup directory, as one server sees it.
 #[derive(Debug)]
 pub struct BackupDirectory {
-    path: PathBuf,
+    pub path: PathBuf,
     names: Names,
     server: u32,
     log: LogDirectory,
@@ -29,10 +29,6 @@ impl BackupDirectory {
         let names = Names::new(cluster, naming::place(server));
         let log = LogDirectory::new(path, cluster, server);
         BackupDirectory { path: path.to_owned(), names, server, log }
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.path
     }
 
     /// This place's files up to a time, oldest first. Creates the directory if it is missing.
@@ -259,7 +255,7 @@ mod tests {
         let directory = with_log(path.path(), 6, backups);
         let settings = Backup { keep: 2, interval_s: 10, ..Backup::default() };
         directory.prune(now_unix_s, &settings).expect("a writable directory");
-        let (kept, log) = (directory.list(u64::MAX), file::list(directory.log.path()));
+        let (kept, log) = (directory.list(u64::MAX), file::list(&directory.log.path));
         [
             kept.expect("readable").iter().filter_map(|it| it.kind.index()).collect(),
             log.expect("readable").iter().map(|it| it.index.0).collect(),
@@ -292,7 +288,7 @@ mod tests {
         }
         let left_after = |free_bytes, bytes| -> (usize, Vec<u64>) {
             directory.make_space(free_bytes, bytes, 1, 2).expect("a writable directory");
-            let log = file::list(directory.log.path()).expect("readable");
+            let log = file::list(&directory.log.path).expect("readable");
             let backups = directory.list(u64::MAX).expect("readable");
             (backups.len(), log.iter().map(|it| it.index.0).collect())
         };

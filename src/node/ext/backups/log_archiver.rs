@@ -82,7 +82,7 @@ impl LogArchiver {
             if let Err(error) = self.archive(node) {
                 node.backups.archive.failures.fetch_add(1, Relaxed);
                 if logged_at.is_none_or(|time| time.elapsed() >= ERROR_LOG_INTERVAL) {
-                    let (directory, index) = (self.directory.path(), self.position.index());
+                    let (directory, index) = (&self.directory.path, self.position.index());
                     log::error!(
                         "cannot archive the log after index={index} in {directory:?}: {error}"
                     );
@@ -192,7 +192,7 @@ impl LogArchiver {
         let chain = self.newest.as_ref().map(|it| it.header.chain);
         let header = Header::new(&node.config.cluster, chain, previous, &entries);
         let bytes: usize = entries.iter().map(Entry::bytes).sum();
-        space::check_archive_fits(node, self.directory.path(), bytes as u64)?;
+        space::check_archive_fits(node, &self.directory.path, bytes as u64)?;
         self.directory.write(name, &header, &entries)?;
 
         if bytes > EXTENDED_FILE_BYTES_MAX || extensions >= EXTENSIONS_MAX {
@@ -217,7 +217,7 @@ impl LogArchiver {
         log::warn!(
             "the archive in {:?} has a gap: this server no longer has the entries from index={} to \
              index={}; a new backup will make later points restorable",
-            self.directory.path(),
+            &self.directory.path,
             archived.index().next(),
             resumed.index(),
         );

@@ -16,7 +16,7 @@ const PARTIAL: &str = ".partial";
 /// The archived log of one place.
 #[derive(Debug)]
 pub struct LogDirectory {
-    path: PathBuf,
+    pub path: PathBuf,
 }
 
 impl LogDirectory {
@@ -24,10 +24,6 @@ impl LogDirectory {
     pub fn new(backups: &Path, cluster: &str, server: u32) -> LogDirectory {
         let place = naming::place(server);
         LogDirectory { path: backups.join(format!("{cluster}-{place}{DIRECTORY_SUFFIX}")) }
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.path
     }
 
     /// The newest file that is intact. Creates the directory if it is missing.

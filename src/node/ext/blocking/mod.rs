@@ -10,6 +10,8 @@ pub mod waiters;
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
+
 pub use self::waiters::SharedWaiters;
 use crate::kv::request::Annotations;
 use crate::node::client::{Client, Connection, Submission, WaitRequest, wake_all};
@@ -20,7 +22,7 @@ use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answered;
 
 pub fn start() -> SharedWaiters {
-    SharedWaiters::new()
+    SharedWaiters { waiters: Mutex::default(), is_empty: true.into(), started: Instant::now() }
 }
 
 /// Begins a client's wait. Returns its first request, which is a read.

@@ -16,18 +16,13 @@ const TICK_WAIT_MAX: Duration = Duration::from_millis(1);
 
 /// The [`Waiters`] of a running server, and their clock.
 pub struct SharedWaiters {
-    waiters: Mutex<Waiters>,
+    pub(super) waiters: Mutex<Waiters>,
     /// Nobody waits, so the lock need not be taken.
-    is_empty: AtomicBool,
-    started: Instant,
+    pub(super) is_empty: AtomicBool,
+    pub(super) started: Instant,
 }
 
 impl SharedWaiters {
-    pub fn new() -> SharedWaiters {
-        let (waiters, is_empty) = (Mutex::default(), AtomicBool::new(true));
-        SharedWaiters { waiters, is_empty, started: Instant::now() }
-    }
-
     pub fn is_empty(&self) -> bool {
         self.is_empty.load(Ordering::Acquire)
     }

@@ -29,7 +29,7 @@ pub struct ConnectionReport {
 }
 
 impl Connection {
-    pub fn kind(&self) -> ClientKind {
+    pub fn client_kind(&self) -> ClientKind {
         let is_subscriber = self.ext.feed.is_some()
             || self.session.subscription_counts() != (0, 0)
             || self.session.shard_subscription_count() > 0;
@@ -43,7 +43,7 @@ impl Connection {
         let shard_channels = self.session.shard_subscription_count();
         (!self.is_closed()).then(|| ConnectionReport {
             session: self.session.report(),
-            kind: self.kind(),
+            kind: self.client_kind(),
             role_flags: self.role_flags(),
             channels,
             patterns,
@@ -52,7 +52,7 @@ impl Connection {
             is_blocked: awaited.is_some_and(CommandId::waits) || self.is_blocked_on_keys(),
             is_closing: self.phase != Phase::Open && !self.outlives_input(),
             is_reading: !self.is_waiting,
-            output: self.replies.output_buffer(),
+            output: self.replies.output.size(),
             held_bytes: self.held_bytes() + self.replies.shared_bytes(),
         })
     }

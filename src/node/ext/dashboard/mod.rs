@@ -46,7 +46,7 @@ pub fn start(setup: &Setup) -> Result<Records, ServeError> {
     if setup.config.dashboard.enabled {
         setup.threads.spawn("sampler", |node| run_sampler(node))?;
     }
-    Ok(Records::new(Arc::clone(setup.server.timeline())))
+    Ok(Records::new(Arc::clone(&setup.server.timeline)))
 }
 
 /// Measures for the charts, and notices that the viewers have gone. The ticker cannot do that,

@@ -61,7 +61,7 @@ pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Repor
         messages,
         messages_skipped: 0,
         samples: wants_history.then(samples),
-        timings: node.server.measurements().latest.read(),
+        timings: node.server.measurements.latest.read(),
         position: Position { message: received, ..start },
     };
     report.advance(after);

@@ -47,7 +47,7 @@ impl Sampler {
             request.sum += totals.latency.sum;
             request.buckets.iter_mut().zip(totals.latency.buckets).for_each(|(all, n)| *all += n);
         }
-        let measured = node.server.measurements();
+        let measured = &node.server.measurements;
         let (commit, fsync) = (measured.commit.read(), measured.fsync.read());
         Sampler { at: Instant::now(), reads, writes, request, commit, fsync }
     }
@@ -60,7 +60,7 @@ impl Sampler {
         let [request_p50_us, request_p99_us] = percentiles_us(&self.request, &before.request);
         let [commit_p50_us, commit_p99_us] = percentiles_us(&self.commit, &before.commit);
         let [fsync_p50_us, fsync_p99_us] = percentiles_us(&self.fsync, &before.fsync);
-        let (time_ms, measured) = (unix_time_ms() as u64, node.server.measurements());
+        let (time_ms, measured) = (unix_time_ms() as u64, &node.server.measurements);
         let gauges = node.server.try_read(Duration::from_millis(REPORT_LOCK_MS_MAX), Gauges::of);
         let limit = |bytes: u64| (bytes != 0 && bytes != u64::MAX).then_some(bytes);
         let process_bytes = ProcessUsage::read().resident_bytes;

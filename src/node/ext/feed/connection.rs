@@ -13,6 +13,7 @@ use crate::kv::store::{Change, Effect, Event};
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::Protocol;
+use crate::protocol::wire::Sink;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
 
@@ -117,22 +118,23 @@ impl Connection {
                 Err(gone) => return self.end_feed(format!("has fallen too far behind: {gone}")),
             };
         (feed.has_changes, feed.is_postponed) = (!is_caught_up && !is_postponed, is_postponed);
+        let output = &mut self.replies.output;
         for Event { index, key, effect, .. } in changes {
             let value = match effect {
                 Effect::String(value) => Some(value),
                 Effect::Deleted => None,
                 Effect::Collection(type_name) => {
-                    self.replies.push_modified(feed.protocol, index, &key, type_name);
+                    feed.protocol.encode_modified(index, &key, type_name, output.buffer());
                     continue;
                 }
                 Effect::Gap => unreachable!("a page ends before a gap"),
                 _ => unreachable!("the change buffer holds no messages"),
             };
             let change = Reply::Change(Box::new(Change { index, key, value }));
-            self.replies.push_unsolicited(feed.protocol, &change);
+            feed.protocol.encode_into(&change, output);
         }
         if is_progress_due {
-            self.replies.push_progress(feed.protocol, resume_from);
+            feed.protocol.encode_progress(resume_from, output.buffer());
         }
         while let Some((slot, _)) = feed.held_replies.pop_front_if(|(_, read)| *read < resume_from)
         {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::Response;
-use crate::node::ext::auth::ClientHost;
+use crate::node::client::socket::ClientHost;
 use crate::transport::socket;
 
 /// At the limit, a connection is evicted only once it is this old for each connection that the

@@ -38,7 +38,6 @@ use crate::node::lifecycle::descriptors::Budget;
 use crate::node::lifecycle::listen;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::spawner::spawn;
-use crate::node::threads::client_acceptor;
 use crate::transport::tls::TlsCredentials;
 
 /// Binds the port and starts its acceptor. It answers before the server has started, so that a
@@ -54,7 +53,7 @@ pub fn start(
         return Ok(HttpPort(None));
     };
     let tls = credentials.filter(|_| config.client_tls() != TlsMode::Off).cloned();
-    let dashboard = Dashboard::new(config, client_address.ip(), client_acceptor::admit);
+    let dashboard = Dashboard::new(config, client_address.ip());
     let routes = Arc::new(Routes::new(Policy::of(config), dashboard, progress));
     let port = HttpPort(Some((listen::address(&listener)?, Arc::clone(&routes))));
     spawn("http-accept", move || {

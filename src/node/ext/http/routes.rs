@@ -9,6 +9,7 @@ use super::{Caller, Policy, Registration, Request, Response, access};
 use crate::node::commands::status_lines;
 use crate::node::context::Node;
 use crate::node::ext::dashboard::api::{Call, Dashboard};
+use crate::node::ext::readiness::Unready;
 use crate::node::ext::stats::metrics::{self, Format};
 use crate::node::lifecycle::progress::Progress;
 use crate::protocol::introspect::{StatusDetails, StatusReport};
@@ -46,8 +47,13 @@ impl Routes {
         let page = |page| self.page(page, request, caller, connection);
         // A health check of HAProxy is `OPTIONS /`, unless it is configured otherwise.
         let result = match (request.method.as_str(), request.path.as_str()) {
-            ("GET" | "HEAD" | "OPTIONS", "/livez") => self.live(),
-            ("GET" | "HEAD" | "OPTIONS", "/readyz") | ("OPTIONS", "/" | "*") => self.ready(),
+            ("GET" | "HEAD" | "OPTIONS", "/livez") => {
+                // A server that is starting is live: recovery may take long, and a restart would repeat it.
+                probe(self.node.get().map_or(Ok(()), |node| node.readiness.check_live()))
+            }
+            ("GET" | "HEAD" | "OPTIONS", "/readyz") | ("OPTIONS", "/" | "*") => {
+                self.node().and_then(|node| probe(node.readiness.check_ready()))
+            }
             ("GET" | "HEAD", "/status") => page(status),
             ("GET" | "HEAD", "/metrics") => page(scrape),
             (_, "/livez" | "/readyz") => Err(Response::not_allowed("GET, HEAD, OPTIONS")),
@@ -58,17 +64,6 @@ impl Routes {
             _ => Err(Response::text(404, "the paths are /, /livez, /readyz, /status and /metrics")),
         };
         result.unwrap_or_else(|refusal| refusal)
-    }
-
-    /// A server that is starting is live: recovery may take long, and a restart would repeat it.
-    fn live(&self) -> Result<Response, Response> {
-        let verdict = self.node.get().map_or(Ok(()), |node| node.readiness.check_live());
-        verdict.map(|()| Response::text(200, "ok")).map_err(|why| Response::text(503, why))
-    }
-
-    fn ready(&self) -> Result<Response, Response> {
-        let verdict = self.node()?.readiness.check_ready();
-        verdict.map(|()| Response::text(200, "ok")).map_err(|why| Response::text(503, why))
     }
 
     fn page(
@@ -116,6 +111,10 @@ fn status(node: &Arc<Node>, _: &Request) -> Response {
         }
         Err(error) => Response::text(500, error),
     }
+}
+
+fn probe(verdict: Result<(), Unready>) -> Result<Response, Response> {
+    verdict.map(|()| Response::text(200, "ok")).map_err(|why| Response::text(503, why))
 }
 
 fn scrape(node: &Arc<Node>, request: &Request) -> Response {

@@ -108,7 +108,7 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
 /// waiting, because a single GET needs no reservation.
 fn do_others_need_memory(budget: &MemoryBudget, stall: Stall) -> bool {
     budget.waiting() > usize::from(stall.is_waiting)
-        || budget.used_bytes().saturating_sub(stall.bytes) > budget.limit_bytes()
+        || budget.used_bytes().saturating_sub(stall.bytes) > budget.limit_bytes
 }
 
 /// Checks the socket. On a busy server, a connection also stalls while it waits for its driver.
@@ -136,7 +136,7 @@ fn evict(node: &Node, client: &Client, stall: Stall, now: Instant) {
              limits.client_memory_bytes ({}) is used up",
             client.address,
             stall.bytes,
-            budget.limit_bytes()
+            budget.limit_bytes
         );
     }
     client.abort();

@@ -54,6 +54,6 @@ impl Memory {
 
     /// The budget, divided evenly among the connections.
     pub fn share_bytes(&self, clients: &Clients) -> usize {
-        self.budget.limit_bytes() / clients.count().max(1)
+        self.budget.limit_bytes / clients.count().max(1)
     }
 }

@@ -136,7 +136,7 @@ impl Connection {
     pub fn observe_pops_sent(&mut self, bytes: usize) {
         let Pops { in_transit, sent_bytes, .. } = &mut self.ext.redelivery;
         *sent_bytes += bytes as u64;
-        let unsent = self.replies.unsent_positions();
+        let unsent = self.replies.output.unsent_positions();
         let first_pending = in_transit.partition_point(|pop| pop.stage != Stage::Pending);
         let pending = in_transit.range_mut(first_pending..);
         for pop in pending.take_while(|pop| self.replies.has_encoded(pop.slot)) {

@@ -4,6 +4,7 @@
 //! The ticker wakes it when either has changed. No request waits for it, so after `kill -9` the
 //! file may be a tick behind.
 
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use crate::node::context::{Node, Setup};
 use crate::node::error::{RolledBack, ServeError, ShutdownReason};
 use crate::node::notifier::{Notifier, notifier};
 use crate::raft::types::{EntryId, Index};
-use crate::storage::directory::{CommittedFile, write_rollback};
+use crate::storage::directory::{CommittedFile, read_rollback, write_rollback};
 
 /// How long a server whose state has diverged waits for a leader to confirm its log.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -70,10 +71,20 @@ pub fn record(node: &Node) -> Result<(), RolledBack> {
     let (entry, lost) = node.server.read(|it| (it.last_durable_commit(), it.lost_entries()));
     let mut committed = node.rollback.file.lock();
     committed.record(entry);
-    let Some(evidence) = lost.map(|lost| lost.to_string()) else { return Ok(()) };
-    let file = write_rollback(&node.config.data, &evidence).unwrap_or_else(|error| {
+    lost.map_or(Ok(()), |lost| Err(keep_out(&node.config.data, lost.to_string())))
+}
+
+/// Records the evidence of a rollback, so that the server does not start again.
+pub fn keep_out(data: &Path, evidence: String) -> RolledBack {
+    let file = write_rollback(data, &evidence).unwrap_or_else(|error| {
         log::error!("{error}: do not start this server again");
-        node.config.data.clone()
+        data.to_owned()
     });
-    Err(RolledBack { evidence, file })
+    RolledBack { evidence, file }
+}
+
+/// Fails if [`keep_out`] has been called in an earlier run.
+pub fn check_may_start(data: &Path) -> Result<(), ServeError> {
+    read_rollback(data)?
+        .map_or(Ok(()), |(file, evidence)| Err(RolledBack { evidence, file }.into()))
 }

@@ -23,7 +23,7 @@ pub struct MasterWatch {
     /// The wait for a leader has ended without one.
     is_down: bool,
     /// At most one query per connection.
-    waiting: Vec<(ClientId, TopologyQuery)>,
+    pub waiting: Vec<(ClientId, TopologyQuery)>,
 }
 
 impl MasterWatch {
@@ -64,11 +64,6 @@ impl MasterWatch {
         self.leaderless_ticks
     }
 
-    /// Keeps a query until the master is settled.
-    pub fn add_waiting(&mut self, client: ClientId, query: TopologyQuery) {
-        self.waiting.push((client, query));
-    }
-
     /// The queries that can be answered after the last tick.
     pub fn take_settled(&mut self) -> Vec<(ClientId, TopologyQuery)> {
         let is_settled = self.leaderless_ticks == 0 || self.is_down;
@@ -101,7 +96,7 @@ mod tests {
     fn a_query_waits_until_the_next_leader_has_been_announced() {
         let mut watch = watching_server_1();
         assert!(!watch.is_settled(None));
-        watch.add_waiting(ClientId(7), TopologyQuery::Role);
+        watch.waiting.push((ClientId(7), TopologyQuery::Role));
         assert_eq!((watch.tick(None, WAIT_TICKS), watch.take_settled()), (None, vec![]));
         assert!(!watch.is_settled(leader(2).as_ref()));
         let switch = MasterChange::Switched { old: endpoint(1), new: endpoint(2) };
@@ -112,7 +107,7 @@ mod tests {
     #[test]
     fn without_a_leader_the_wait_ends_and_the_master_is_reported_down_once() {
         let mut watch = watching_server_1();
-        watch.add_waiting(ClientId(7), TopologyQuery::Role);
+        watch.waiting.push((ClientId(7), TopologyQuery::Role));
         let changes = [(); 5].map(|()| watch.tick(None, WAIT_TICKS));
         assert_eq!(changes, [None, None, None, Some(MasterChange::Down(endpoint(1))), None]);
         assert!(watch.is_settled(None) && watch.take_settled().len() == 1);

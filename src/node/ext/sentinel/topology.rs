@@ -22,7 +22,7 @@ const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
 
 /// Answers a query from the present view.
 pub fn answer(node: &Node, client: &Client, query: &TopologyQuery) -> Reply {
-    Topology { is_sentinel_port: client.socket.is_sentinel, ..topology(node) }.answer(query)
+    topology(node, client.socket.is_sentinel).answer(query)
 }
 
 /// Takes a command whose reply names the master, and returns whether it is one. During an election
@@ -38,9 +38,9 @@ pub fn take_query(node: &Node, client: &Client, command: &ServerCommand) -> bool
     let mut watch = node.sentinel.watch.lock();
     if watch.is_settled(leader.as_ref()) {
         drop(watch);
-        answer_now(node, client, query, &mut topology(node));
+        answer_now(node, client, query, &mut topology(node, false));
     } else {
-        watch.add_waiting(client.id, query.clone());
+        watch.waiting.push((client.id, query.clone()));
     }
     true
 }
@@ -87,7 +87,7 @@ pub fn tick(node: &Node) {
     let mut view = None;
     for (client, query) in queries {
         let Some(client) = node.clients.get(client) else { continue };
-        answer_now(node, &client, &query, view.get_or_insert_with(|| topology(node)));
+        answer_now(node, &client, &query, view.get_or_insert_with(|| topology(node, false)));
         clients.push(client);
     }
     wake_all(clients.iter().map(Arc::as_ref));
@@ -131,8 +131,8 @@ struct Sighting {
     offset: u64,
 }
 
-/// This server's view of the cluster, as the client port shows it.
-pub fn topology(node: &Node) -> Topology {
+/// This server's view of the cluster.
+pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
     let last_master = node.sentinel.watch.lock().master().map(|(id, _)| *id);
     let (myself, master, voters, epoch) = node.server.read(|server| {
         let (raft, leader) = (server.raft(), live_leader(server));
@@ -160,7 +160,7 @@ pub fn topology(node: &Node) -> Topology {
     Topology {
         name: node.config.redis.sentinel_name.clone(),
         is_cluster_mode: node.config.redis.cluster_mode,
-        is_sentinel_port: false,
+        is_sentinel_port,
         has_tls: node.config.client_tls() != TlsMode::Off,
         epoch,
         down_after_ms: node.config.raft.election_ms[1],

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::requests::{Counters, RequestStats};
-use super::{SlowEntry, Stats, slow_log};
+use super::{Stats, slow_log};
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::Secrets;
 use crate::kv::reply::{Error, Reply};
@@ -210,7 +210,7 @@ impl RequestMeter {
         }
         if !self.slow.is_empty() {
             for (latency, words) in take(&mut self.slow) {
-                slow_log.push(SlowEntry::new(latency, words, client_address, client_name.into()));
+                slow_log.push(latency, words, (client_address, client_name));
             }
         }
     }

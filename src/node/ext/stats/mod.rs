@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 
 pub use self::rates::Rates;
 use self::requests::RequestStats;
-pub use self::slow_log::{SlowEntry, SlowLog};
+pub use self::slow_log::SlowLog;
 use crate::config::limits::DATABASES;
 use crate::kv::StateMachine;
 use crate::node::context::Setup;

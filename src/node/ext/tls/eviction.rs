@@ -15,7 +15,7 @@ use mio::Token;
 
 use super::handshake::Handshake;
 use crate::config::limits::{CLIENT_HANDSHAKE_GRACE_MS, CLIENT_HANDSHAKES_MAX};
-use crate::node::ext::auth::ClientHost;
+use crate::node::client::socket::ClientHost;
 
 /// The age below which no handshake is evicted. At most `pending_max` stalled connections leave
 /// the listen backlog in each such period. The period shrinks with the limit, so that the wait

@@ -8,7 +8,7 @@
 //! Stalled clients would make them wait for long, so `eviction.rs` picks a handshake to end early.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
@@ -21,8 +21,11 @@ use parking_lot::{Condvar, Mutex};
 
 use super::eviction::{self, Candidates, Group};
 use super::handshake::{Failure, Handshake, Step};
+use crate::config::{ServerConfig, TlsMode};
 use crate::node::client::ClientSocket;
+use crate::node::error::ServeError;
 use crate::node::logging::sampler::LogSampler;
+use crate::node::spawner::spawn;
 use crate::transport::tls::TlsCredentials;
 
 /// How often a blocked acceptor checks whether the limit has risen.
@@ -34,23 +37,55 @@ const EVENTS_MAX: usize = 1024;
 /// The tokens of handshakes start at 1.
 const WAKER: Token = Token(0);
 
-/// How the thread treats connections.
-pub struct Policy {
-    /// The certificate. Each handshake uses the one that is current at its first byte.
-    pub credentials: Arc<TlsCredentials>,
-    /// `tls.handshake_ms`.
-    pub timeout: Duration,
-    /// Clients without TLS are served too.
-    pub allows_plain_text: bool,
-    /// How many handshakes may be pending now.
-    pub pending_max: Box<dyn Fn() -> usize + Send + Sync>,
-    /// Takes a connection that is ready for requests. It must not wait for a client.
-    pub admit: Box<dyn Fn(ClientSocket, SocketAddr) + Send + Sync>,
+/// How many handshakes may be pending now.
+type PendingMax = Box<dyn Fn() -> usize + Send + Sync>;
+/// Takes a connection that is ready for requests. It must not wait for a client.
+type Admit = Box<dyn Fn(ClientSocket, SocketAddr) + Send + Sync>;
+
+/// Starts the thread, if clients may use TLS.
+pub fn start(
+    config: &ServerConfig,
+    credentials: Option<&Arc<TlsCredentials>>,
+    pending_max: PendingMax,
+    admit: Admit,
+) -> Result<Option<Arc<Handshakes>>, ServeError> {
+    let settings = config.tls.as_ref().filter(|tls| tls.clients != TlsMode::Off);
+    let Some((tls, credentials)) = settings.zip(credentials) else { return Ok(None) };
+    let failure = |source| ServeError::System { doing: "creating a poller", source };
+    let (poll, (connections, queue)) = (Poll::new().map_err(failure)?, unbounded());
+    let shared = Arc::new(Handshakes {
+        credentials: Arc::clone(credentials),
+        timeout: Duration::from_millis(tls.handshake_ms),
+        allows_plain_text: tls.clients == TlsMode::Optional,
+        pending_max,
+        admit,
+        connections,
+        waker: Waker::new(poll.registry(), WAKER).map_err(failure)?,
+        count: Mutex::new(0),
+        ended: Condvar::new(),
+    });
+    let thread = Handshaker {
+        shared: Arc::clone(&shared),
+        poll,
+        queue,
+        pending: BTreeMap::new(),
+        candidates: Candidates::default(),
+        last_token: WAKER,
+        signing_time: Duration::ZERO,
+        warnings: LogSampler::default(),
+    };
+    spawn("client-handshake", move || thread.run()).map(|()| Some(shared))
 }
 
 /// What the acceptor and the handshake thread share.
 pub struct Handshakes {
-    policy: Policy,
+    /// Each handshake uses the certificate that is current at its first byte.
+    credentials: Arc<TlsCredentials>,
+    /// `tls.handshake_ms`.
+    timeout: Duration,
+    allows_plain_text: bool,
+    pending_max: PendingMax,
+    admit: Admit,
     connections: Sender<(TcpStream, SocketAddr)>,
     waker: Waker,
     /// Those in the channel and those in progress.
@@ -69,7 +104,7 @@ impl Handshakes {
             log::error!("cannot wake the handshake thread: {error}");
         }
         let mut count = self.count.lock();
-        while *count > (self.policy.pending_max)() {
+        while *count > (self.pending_max)() {
             self.ended.wait_for(&mut count, LIMIT_CHECK_INTERVAL);
         }
     }
@@ -96,28 +131,8 @@ pub struct Handshaker {
 }
 
 impl Handshaker {
-    /// A thread without handshakes, and the acceptor's handle to it.
-    pub fn new(policy: Policy) -> io::Result<(Handshaker, Arc<Handshakes>)> {
-        let poll = Poll::new()?;
-        let waker = Waker::new(poll.registry(), WAKER)?;
-        let (connections, queue) = unbounded();
-        let (count, ended) = (Mutex::new(0), Condvar::new());
-        let shared = Arc::new(Handshakes { policy, connections, waker, count, ended });
-        let thread = Handshaker {
-            shared: Arc::clone(&shared),
-            poll,
-            queue,
-            pending: BTreeMap::new(),
-            candidates: Candidates::default(),
-            last_token: WAKER,
-            signing_time: Duration::ZERO,
-            warnings: LogSampler::default(),
-        };
-        Ok((thread, shared))
-    }
-
     /// The body of the thread.
-    pub fn run(mut self) {
+    fn run(mut self) {
         let mut events = Events::with_capacity(EVENTS_MAX);
         loop {
             let timeout = self.next_deadline().map(|(_, time_left, _)| time_left);
@@ -144,7 +159,7 @@ impl Handshaker {
 
     /// The handshake that must end first, the time that it has left, and why it fails then.
     fn next_deadline(&self) -> Option<(Token, Duration, Failure)> {
-        let Policy { timeout, pending_max, .. } = &self.shared.policy;
+        let Handshakes { timeout, pending_max, .. } = &*self.shared;
         let (now, pending_max) = (self.now(), pending_max());
         let time_left =
             |token, age_max: Duration| age_max.saturating_sub(now - self.pending[&token].started);
@@ -180,7 +195,7 @@ impl Handshaker {
     fn advance(&mut self, token: Token) {
         let Some(handshake) = self.pending.get_mut(&token) else { return };
         let (began, group) = (Instant::now(), Group::of(handshake));
-        let step = handshake.advance(&self.shared.policy.credentials);
+        let step = handshake.advance(&self.shared.credentials);
         if handshake.has_answered() && !group.is_answered {
             self.signing_time += began.elapsed();
             self.candidates.remove(group, token);
@@ -190,7 +205,7 @@ impl Handshaker {
             Step::Pending => return,
             Step::Closed => return drop(self.remove(token)),
             Step::Established => return self.admit(token),
-            Step::PlainText if self.shared.policy.allows_plain_text => return self.admit(token),
+            Step::PlainText if self.shared.allows_plain_text => return self.admit(token),
             Step::PlainText => Failure::PlainText,
             Step::Failed(failure) => failure,
         };
@@ -207,10 +222,10 @@ impl Handshaker {
             return;
         }
         let Some(handshake) = self.remove(token) else { return };
-        if handshake.is_silent() && self.shared.policy.allows_plain_text {
+        if handshake.is_silent() && self.shared.allows_plain_text {
             // A TLS client would have begun by now, and a plain one may idle indefinitely.
             let address = handshake.address;
-            (self.shared.policy.admit)(handshake.finish(), address);
+            (self.shared.admit)(handshake.finish(), address);
         } else if !handshake.is_refused() {
             warn(&self.warnings, handshake.address, failure);
         }
@@ -219,7 +234,7 @@ impl Handshaker {
     fn admit(&mut self, token: Token) {
         if let Some(handshake) = self.remove(token) {
             let address = handshake.address;
-            (self.shared.policy.admit)(handshake.finish(), address);
+            (self.shared.admit)(handshake.finish(), address);
         }
     }
 

@@ -8,7 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use parking_lot::{Condvar, Mutex};
 
 use crate::config::limits::{HASH_QUEUE_MAX, HASH_QUEUE_PER_REQUESTER_MAX};
-use crate::node::ext::auth::ClientHost;
+use crate::node::client::socket::ClientHost;
 
 /// Work that computes a slow hash.
 pub type Job = Box<dyn FnOnce() + Send>;

@@ -5,10 +5,10 @@
 //! right password: otherwise a guesser would take a moment's silence for a no, and reconnect.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
 use crate::config::limits::THROTTLE_DELAY_MS;
+use crate::node::client::ClientHost;
 
 /// The replies to an address are delayed while it has this many recent failures.
 const FAILURES_BEFORE_THROTTLING: u32 = 5;
@@ -25,20 +25,6 @@ const FAILURE: Duration = Duration::from_millis(FAILURE_FORGOTTEN_MS);
 
 /// Further failures are not counted, so that throttling ends soon after a flood.
 const FAILURES_MAX: u32 = FAILURES_BEFORE_THROTTLING + 4;
-
-/// An IPv4 address or an IPv6 /64 network, which is what one host can typically use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct ClientHost(IpAddr);
-
-impl ClientHost {
-    /// The host that `address` belongs to.
-    pub fn of(address: IpAddr) -> ClientHost {
-        ClientHost(match address.to_canonical() {
-            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-            address => address,
-        })
-    }
-}
 
 /// Recent failures, as a leaky bucket per host.
 #[derive(Default)]

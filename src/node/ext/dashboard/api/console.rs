@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::relay::{Admit, Relay};
+use super::relay::Relay;
 use super::script::Script;
 use super::{Call, replies};
 use crate::node::client::ClientSocket;
@@ -36,8 +36,8 @@ const CONSOLE_REQUESTS_FOR_FAULT: usize = 4;
 const CONSOLE_BYTES_PER_REQUEST: usize = 512 * 1024;
 
 /// Executes the commands of HTTP requests.
+#[derive(Default)]
 pub struct Console {
-    admit: Admit,
     /// The requests in progress, weighted by their size.
     load: AtomicUsize,
 }
@@ -49,10 +49,6 @@ struct Share<'a> {
 }
 
 impl Console {
-    pub fn new(admit: Admit) -> Console {
-        Console { admit, load: AtomicUsize::new(0) }
-    }
-
     /// `/api/command`. An error of a command is a reply like any other, and has the status 200.
     pub fn execute(
         &self,
@@ -136,7 +132,7 @@ impl Console {
         call.connection.wait_with_descriptor(|| {
             let (socket, own_end) = ClientSocket::relayed(call.is_local())
                 .map_err(|error| Response::text(503, format!("cannot open a socket: {error}")))?;
-            (self.admit)(node, socket, call.caller.address);
+            client_acceptor::admit(node, socket, call.caller.address);
             let mut relay = Relay::new(own_end);
             if let Some(credentials) = Credentials::of(call.request)
                 && let Err(refusal) = relay.log_in(&credentials)

@@ -11,9 +11,10 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::node::client::socket::ClientHost;
 use crate::node::context::Node;
 use crate::node::ext::auth::passwords::Digest;
-use crate::node::ext::auth::{Accounts, ClientHost, Lookup, Throttle};
+use crate::node::ext::auth::{Accounts, Lookup, Throttle};
 use crate::node::ext::http::access::{Credentials, no_credentials};
 use crate::node::ext::http::{Caller, Request, Response};
 use crate::protocol::acl::Rights;

@@ -34,7 +34,6 @@ use serde_json::json;
 
 use self::console::Console;
 use self::logins::Logins;
-use self::relay::Admit;
 use self::sites::Sites;
 use super::cluster_json;
 use crate::config::ServerConfig;
@@ -65,8 +64,8 @@ pub struct Call<'a> {
 }
 
 impl Dashboard {
-    pub fn new(config: &ServerConfig, client_ip: IpAddr, admit: Admit) -> Dashboard {
-        let (policy, console) = (Policy::of(config), Console::new(admit));
+    pub fn new(config: &ServerConfig, client_ip: IpAddr) -> Dashboard {
+        let (policy, console) = (Policy::of(config), Console::default());
         Dashboard { config: config.clone(), policy, client_ip, logins: Logins::default(), console }
     }
 

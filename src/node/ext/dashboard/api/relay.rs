@@ -5,8 +5,7 @@
 //! can give up on one that is paused.
 
 use std::io::{self, ErrorKind, Read};
-use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::sync::Arc;
+use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -14,8 +13,6 @@ use serde_json::Value;
 use super::replies::{self, Replies};
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::node::client::ClientSocket;
-use crate::node::context::Node;
 use crate::node::ext::http::access::Credentials;
 use crate::protocol::Protocol;
 use crate::transport::socket::send_nonblocking;
@@ -26,9 +23,6 @@ const CONSOLE_WAIT_MS_MAX: u64 = 60_000;
 /// How often the rest of a long script is offered. Replies must be read in the meantime, because
 /// the server stops reading from a client that does not read.
 const SEND_INTERVAL: Duration = Duration::from_millis(1);
-
-/// Begins to serve a client connection.
-pub type Admit = fn(&Arc<Node>, ClientSocket, SocketAddr);
 
 /// The HTTP thread's end of the connection.
 pub struct Relay {

@@ -5,6 +5,7 @@
 //! for the user's convenience: the connection checks all rights by itself.
 
 use crate::config::limits::ARGUMENTS_MAX;
+use crate::node::ext::connection::LISTENING_COMMANDS;
 use crate::protocol::wire::quoting;
 
 /// Maximum number of commands in one request.
@@ -59,10 +60,10 @@ fn first_words(line: &str) -> [String; 2] {
 }
 
 fn refusal(name: &str, subcommand: &str) -> Option<String> {
+    const USE_CLIENT_PORT: &str = "use netcat or redis-cli on the client port";
     let advice = match (name, subcommand) {
-        ("FEED" | "SUBSCRIBE" | "PSUBSCRIBE" | "UNSUBSCRIBE" | "PUNSUBSCRIBE", _)
-        | ("HELLO" | "MONITOR" | "RESET", _)
-        | ("CLIENT", "REPLY") => "use netcat or redis-cli on the client port",
+        _ if LISTENING_COMMANDS.contains(&name) => USE_CLIENT_PORT,
+        ("HELLO" | "RESET", _) | ("CLIENT", "REPLY") => USE_CLIENT_PORT,
         ("AUTH", _) => "commands run as the user who has logged in to this page",
         ("QUIT", _) => "there is nothing to close",
         ("BACKUP", _) => "use `raft-server backup`",

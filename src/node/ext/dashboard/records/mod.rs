@@ -17,7 +17,6 @@ pub mod timeline;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -27,10 +26,7 @@ use self::report::{Sample, unix_time_ms};
 use self::store::LatestStore;
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
-use crate::raft::message::Message;
-use crate::raft::types::ServerId;
 use crate::server::Server;
-use crate::server::gateway::message::PeerMessage;
 
 /// No thread waits for the server mutex while it holds one of these locks.
 pub struct Records {
@@ -53,20 +49,6 @@ impl Records {
     /// Adds a sentence about a fault to the timeline.
     pub fn narrate_fault(&self, text: String) {
         self.timeline.narrate(Narration::new(None, "fault", text), unix_time_ms());
-    }
-
-    /// Records the messages of a frame that has come off the socket, if there is a viewer.
-    pub fn record_messages(
-        &self,
-        from: ServerId,
-        raft: &[Message],
-        gateway: &[PeerMessage],
-        delay: Duration,
-        is_lost: bool,
-    ) {
-        if self.timeline.is_watched() {
-            self.timeline.record_messages(from, raft, gateway, delay, is_lost);
-        }
     }
 
     /// Call it at the start of a pause. Reports show this state while the mutex is held.

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::report::{self, Position, ReportedEvent, ReportedMessage, unix_time_ms};
 use crate::dashboard::{MessageSummary, Narration};
+use crate::node::logging::sampler::LeakyBucket;
 use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::message::Message;
@@ -22,10 +23,10 @@ use crate::server::gateway::message::PeerMessage;
 
 /// Messages of one class from one peer are recorded at this interval, after a burst. It is below
 /// the default heartbeat interval, so an idle cluster is shown completely.
-const REPORT_MESSAGE_INTERVAL_MS: u64 = 25;
+const REPORT_MESSAGE_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The same for commits.
-const REPORT_COMMIT_INTERVAL_MS: u64 = 1000;
+const REPORT_COMMIT_INTERVAL: Duration = Duration::from_millis(1000);
 
 /// The length of such a burst.
 const REPORT_BURST: u32 = 12;
@@ -47,8 +48,8 @@ struct State {
     messages: VecDeque<ReportedMessage>,
     /// The messages received while there was a viewer, recorded or not.
     received: u64,
-    commit_rate: RateLimit,
-    message_rates: BTreeMap<(ServerId, Class), RateLimit>,
+    commit_rate: LeakyBucket,
+    message_rates: BTreeMap<(ServerId, Class), LeakyBucket>,
 }
 
 /// When some events have happened, and which leader the server knew after them.
@@ -67,10 +68,6 @@ enum Class {
     Replication,
     Gateway,
 }
-
-/// A leaky bucket: each admission adds one interval, and it is empty at this time.
-#[derive(Default)]
-struct RateLimit(Option<Instant>);
 
 impl Timeline {
     pub fn new(id: ServerId) -> Timeline {
@@ -108,8 +105,13 @@ impl Timeline {
 
     /// Records events of the core, outside the server mutex.
     pub fn record(&self, events: &[Event], Moment { time_ms, leader }: Moment) {
-        let is_due =
-            || self.state.lock().commit_rate.admits(Instant::now(), REPORT_COMMIT_INTERVAL_MS);
+        let is_due = || {
+            self.state.lock().commit_rate.admits(
+                Instant::now(),
+                REPORT_COMMIT_INTERVAL,
+                REPORT_BURST,
+            )
+        };
         for event in events.iter().filter(|it| !is_commit(it) || self.is_watched() && is_due()) {
             self.narrate(Narration::under(self.id, leader, event), time_ms);
         }
@@ -136,7 +138,8 @@ impl Timeline {
         report::push_event(events, event);
     }
 
-    pub(super) fn record_messages(
+    /// Records the messages of a frame that has come off the socket, if there is a viewer.
+    pub fn record_messages(
         &self,
         from: ServerId,
         raft: &[Message],
@@ -144,11 +147,14 @@ impl Timeline {
         delay: Duration,
         is_lost: bool,
     ) {
+        if !self.is_watched() {
+            return;
+        }
         let (now, state) = (Instant::now(), &mut *self.state.lock());
         let mut record = |class, summarize: &dyn Fn() -> MessageSummary| {
             state.received += 1;
             let rate = state.message_rates.entry((from, class)).or_default();
-            if !rate.admits(now, REPORT_MESSAGE_INTERVAL_MS) {
+            if !rate.admits(now, REPORT_MESSAGE_INTERVAL, REPORT_BURST) {
                 return;
             }
             let MessageSummary { kind, term, entries, is_refusal, text } = summarize();
@@ -185,18 +191,6 @@ impl Timeline {
         report::trim_messages(&mut state.messages, unix_time_ms());
         let events = report::newer(&state.events, after.event, |it| it.sequence);
         (events, report::newer(&state.messages, after.message, |it| it.sequence), state.received)
-    }
-}
-
-impl RateLimit {
-    fn admits(&mut self, now: Instant, interval_ms: u64) -> bool {
-        let interval = Duration::from_millis(interval_ms);
-        let empty_at = self.0.map_or(now, |at| at.max(now)) + interval;
-        let has_space = empty_at <= now + interval * REPORT_BURST;
-        if has_space {
-            self.0 = Some(empty_at);
-        }
-        has_space
     }
 }
 
@@ -244,7 +238,7 @@ mod tests {
     fn serve(dashboard: &Records, from: u32, count: usize) {
         let question = ReadRequestId { incarnation: 1, serial: 1 };
         let requests = vec![PeerMessage::ReadQuestion { question }; count];
-        dashboard.record_messages(ServerId(from), &[], &requests, Duration::ZERO, false);
+        dashboard.timeline.record_messages(ServerId(from), &[], &requests, Duration::ZERO, false);
         (0..count).for_each(|_| record(&dashboard.timeline, Event::Committed { index: Index(1) }));
     }
 
@@ -274,7 +268,7 @@ mod tests {
         serve(&dashboard, 3, 1);
         let vote = crate::raft::message::RequestVoteReply { term: Term(2), granted: true };
         let votes = [Message::RequestVoteReply(vote)];
-        dashboard.record_messages(ServerId(2), &votes, &[], Duration::ZERO, false);
+        dashboard.timeline.record_messages(ServerId(2), &votes, &[], Duration::ZERO, false);
         let (_, messages, received) = dashboard.timeline.read(Position::default());
         assert_eq!((messages.len(), received), (REPORT_BURST as usize + 2, 1002));
     }

@@ -40,7 +40,6 @@ const FREED_BYTES_PER_S: u64 = 32 * 1024 * 1024;
 /// The shortest interval between two snapshots requested for lack of space.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Monitors one data directory.
 #[derive(Debug)]
 pub struct DiskMonitor {
     data: PathBuf,
@@ -321,7 +320,7 @@ impl DiskMonitor {
 
     fn report(&mut self, server: &SharedServer, space: Space, needs: Needs) {
         let Space { level, used_bytes: used, limit_bytes: limit } = space;
-        server.measurements().set_disk_usage(used, limit);
+        server.measurements.set_disk_usage(used, limit);
         let has_changed = mem::replace(&mut self.space, space).level != level;
         let cause = match self.quota_bytes == limit {
             true => "the limit is storage.quota_bytes",

@@ -8,13 +8,13 @@ use std::path::Path;
 use super::{Unnamed, WhenEmpty};
 use crate::config::ServerConfig;
 use crate::kv::snapshot::RestoreError;
-use crate::node::error::{RolledBack, ServeError};
+use crate::node::error::ServeError;
+use crate::node::ext::rollback;
 use crate::node::lifecycle::recovery::wait_for_lock;
 use crate::node::peers::addresses;
 use crate::server::bootstrap::{Answer, Former};
 use crate::storage::directory::{
-    self, CommittedFile, DamagedDirectory, DirectoryError, read_identity, read_rollback,
-    write_rollback,
+    self, CommittedFile, DamagedDirectory, DirectoryError, read_identity,
 };
 use crate::storage::journal::{Damage, JournalError};
 use crate::storage::snapshot::SnapshotError;
@@ -39,10 +39,7 @@ pub(super) fn accept(
         return Err(error);
     }
     // What is left may be the only copy of entries that the cluster has lost.
-    if let Some((file, evidence)) = read_rollback(&config.data)? {
-        log::error!("{}", finding(&error));
-        return Err(RolledBack { evidence, file }.into());
-    }
+    rollback::check_may_start(&config.data).inspect_err(|_| log::error!("{}", finding(&error)))?;
     if config.members.len() < 2 {
         log::warn!("this server cannot rejoin as a replacement: it knows of no other server");
         return Err(error);
@@ -103,11 +100,7 @@ pub(super) fn check_answer(
         "the log of this damaged server is committed up to {committed}, but the leader {leader} \
          has an entry that rules that out, {theirs}"
     );
-    let file = write_rollback(&config.data, &evidence).unwrap_or_else(|error| {
-        log::error!("{error}: do not start this server again");
-        config.data.clone()
-    });
-    Err(RolledBack { evidence, file }.into())
+    Err(rollback::keep_out(&config.data, evidence).into())
 }
 
 pub(super) fn report_set_aside(aside: &Path) {

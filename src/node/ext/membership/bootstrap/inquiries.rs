@@ -52,7 +52,7 @@ fn answer_empty_server(node: &Node, inquiry: &Inquiry, former: Option<Former>) -
     let known = known_servers(node);
     let profile = Profile {
         cluster: node.config.cluster.clone(),
-        founding: node.peers.founding().founders().map(|tokens| FoundingRecord { tokens }),
+        founding: node.peers.founding.founders().map(|tokens| FoundingRecord { tokens }),
         peer_addresses: known.iter().map(|it| (it.place(), it.addresses.peer.clone())).collect(),
     };
     let (answer, roster) = node.server.update(|server| {

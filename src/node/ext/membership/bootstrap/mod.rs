@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::{env, io};
 
 use self::rounds::Conclusion;
-use crate::config::{self, Addresses, ServerConfig, naming};
+use crate::config::{self, ServerConfig, naming};
 use crate::kv::roster::Record;
 use crate::node::error::ServeError;
 use crate::node::lifecycle::progress::Progress;
@@ -191,7 +191,7 @@ fn join(
     // Before the identity: the server must be able to find a leader that its file lacks.
     let write_addresses = |path: PathBuf, config: &mut ServerConfig| {
         config.data.clone_from(&path);
-        let written = addresses::write_cache(config, records.into_iter().map(listing));
+        let written = addresses::write_cache(config, records.iter().map(Listing::from));
         written.map_err(|source| DirectoryError::Io { doing: "writing into", path, source })
     };
     match directory {
@@ -206,12 +206,6 @@ fn join(
             Ok(directory)
         }
     }
-}
-
-fn listing(record: Record) -> Listing {
-    let Record { server, addresses, is_pinned, state } = record;
-    let addresses = Addresses::new(addresses.client, addresses.peer, addresses.http);
-    Listing { server, addresses, is_pinned, is_removed: state.is_removed() }
 }
 
 /// Starts the program again in this process, because the cluster knows this server by other

@@ -4,6 +4,7 @@ use crate::config;
 use crate::kv::cluster::IdUse;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::{Addresses, State};
+use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::ext::membership::commands;
 use crate::protocol::introspect::MembersReport;
@@ -13,7 +14,7 @@ use crate::server::{Admission, AdmissionError, AdmissionStep};
 
 /// This server's view of the members, as JSON.
 pub fn report(node: &Node) -> String {
-    let (status, details) = crate::node::commands::status::with_details(node);
+    let (status, details) = status::with_details(node);
     let mut report = MembersReport::from_status(&status, &details);
     report.election_timeout_ms = Some(node.config.raft.election_ms[1]);
     let (cluster, progress) =

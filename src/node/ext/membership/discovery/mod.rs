@@ -13,7 +13,6 @@
 //! next start.
 
 mod acceptance;
-pub mod thread;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

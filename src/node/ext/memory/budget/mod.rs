@@ -44,7 +44,7 @@ const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
 
 /// The memory of all client connections.
 pub struct MemoryBudget {
-    limit_bytes: usize,
+    pub limit_bytes: usize,
     used_bytes: AtomicUsize,
     /// The part of `used_bytes` that is charged to small connections.
     small_bytes: AtomicUsize,
@@ -81,11 +81,6 @@ impl MemoryBudget {
     #[cfg(test)]
     pub fn unlimited() -> Arc<MemoryBudget> {
         MemoryBudget::new(usize::MAX, crate::node::notifier::notifier().0)
-    }
-
-    /// The size of the budget.
-    pub fn limit_bytes(&self) -> usize {
-        self.limit_bytes
     }
 
     /// The part of the budget that large connections cannot reserve.

@@ -157,16 +157,6 @@ impl Connection {
         self.replies.budget().is_plentiful(0)
     }
 
-    /// Charges a buffer that the driver holds for this connection while a write blocks.
-    pub fn set_write_buffer_bytes(&mut self, bytes: usize) {
-        self.ext.memory.write_buffer_bytes = bytes;
-    }
-
-    /// Charges the buffers of the connection's TLS layer.
-    pub fn set_tls_buffer_bytes(&mut self, bytes: usize) {
-        self.ext.memory.tls_buffer_bytes = bytes;
-    }
-
     pub fn held_bytes(&self) -> usize {
         let paused_bytes = self.ext.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
         self.session.held_bytes()

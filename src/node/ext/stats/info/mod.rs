@@ -4,7 +4,6 @@
 
 mod resources;
 mod statistics;
-mod topology;
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -15,6 +14,7 @@ use crate::kv::bytes::Bytes;
 use crate::node::commands::saving::last_save_unix_s;
 use crate::node::commands::status::status;
 use crate::node::context::Node;
+use crate::node::ext::sentinel::topology::topology;
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::introspect::{RoleName, StatusReport};
 
@@ -22,18 +22,23 @@ use crate::protocol::introspect::{RoleName, StatusReport};
 type Section = (&'static str, fn(&Node, &StatusReport) -> Vec<String>);
 
 const SECTIONS: [Section; 14] = [
-    ("Server", |node, _| server_section(node, topology::mode(node), &node.config.client_listen)),
+    ("Server", |node, _| {
+        let mode = if node.config.redis.cluster_mode { "cluster" } else { "standalone" };
+        server_section(node, mode, &node.config.client_listen)
+    }),
     ("Clients", resources::clients),
     ("Memory", |node, _| resources::memory(node)),
     ("Persistence", persistence_section),
     ("Stats", |node, _| statistics::stats(node)),
-    ("Replication", topology::replication),
+    ("Replication", replication_section),
     ("CPU", |_, _| resources::cpu()),
     ("Modules", |_, _| Vec::new()),
     ("Commandstats", |node, _| statistics::command_stats(node)),
     ("Errorstats", |node, _| statistics::error_stats(node)),
-    ("Sentinel", |node, _| topology::sentinel(node, false)),
-    ("Cluster", |node, _| topology::cluster(node)),
+    ("Sentinel", |node, _| topology(node, false).sentinel_info()),
+    ("Cluster", |node, _| {
+        vec![format!("cluster_enabled:{}", u8::from(node.config.redis.cluster_mode))]
+    }),
     ("Raft", raft_section),
     ("Keyspace", |node, _| keyspace_section(node)),
 ];
@@ -46,7 +51,7 @@ const SENTINEL_SECTIONS: [Section; 5] = [
     ("Clients", resources::clients),
     ("Stats", |node, _| statistics::stats(node)),
     ("CPU", |_, _| resources::cpu()),
-    ("Sentinel", |node, _| topology::sentinel(node, true)),
+    ("Sentinel", |node, _| topology(node, true).sentinel_info()),
 ];
 
 /// The lines of the requested sections. As in Redis, the default is all but `commandstats`.
@@ -106,7 +111,7 @@ fn persistence_section(node: &Node, status: &StatusReport) -> Vec<String> {
         format!("rdb_bgsave_in_progress:{}", u8::from(is_saving)),
         format!("rdb_last_save_time:{}", last_save_unix_s(node)),
         format!("rdb_last_bgsave_status:{}", outcome(node.snapshot_files.last_save().has_failed)),
-        format!("rdb_saves:{}", node.server.measurements().snapshots_saved.load(Relaxed)),
+        format!("rdb_saves:{}", node.server.measurements.snapshots_saved.load(Relaxed)),
         "aof_enabled:1".to_owned(),
         "aof_rewrite_in_progress:0".to_owned(),
         "aof_rewrite_scheduled:0".to_owned(),
@@ -115,6 +120,18 @@ fn persistence_section(node: &Node, status: &StatusReport) -> Vec<String> {
         "aof_last_bgrewrite_status:ok".to_owned(),
         "aof_rewrites:0".to_owned(),
         format!("aof_last_write_status:{}", outcome(status.disk_full)),
+    ]
+}
+
+/// Every server accepts writes, which is what clients mean by master.
+fn replication_section(_node: &Node, status: &StatusReport) -> Vec<String> {
+    vec![
+        "role:master".to_owned(),
+        "connected_slaves:0".to_owned(),
+        format!("master_repl_offset:{}", status.applied),
+        "repl_backlog_active:0".to_owned(),
+        "repl_backlog_size:0".to_owned(),
+        "repl_backlog_histlen:0".to_owned(),
     ]
 }
 

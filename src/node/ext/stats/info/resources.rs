@@ -36,7 +36,7 @@ pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
         format!("pending_requests:{}", status.pending),
         format!("pending_bytes:{}", status.pending_bytes),
         format!("client_memory_used:{}", memory.used_bytes()),
-        format!("client_memory_limit:{}", memory.limit_bytes()),
+        format!("client_memory_limit:{}", memory.limit_bytes),
         format!("clients_waiting_for_memory:{}", memory.waiting()),
     ]
 }

@@ -11,7 +11,7 @@ use crate::raft::types::ServerId;
 use crate::server::Server;
 
 pub fn collect(node: &Node, out: &mut Scrape) {
-    let (status, measured) = (status(node), node.server.measurements());
+    let (status, measured) = (status(node), &node.server.measurements);
     role(&status, out);
     let replicas: Vec<u32> = node.server.read(|it| it.read_replicas().map(|id| id.0).collect());
     let is_replica = replicas.contains(&status.server);

@@ -33,7 +33,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("store_memory_bytes", "The memory of keys and values.", memory_bytes);
     out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
 
-    let measured = node.server.measurements();
+    let measured = &node.server.measurements;
     let (used, limit) = (&measured.disk_used_bytes, &measured.disk_limit_bytes);
     out.gauge("disk_used_bytes", "The size of the data directory.", used.load(Relaxed));
     let help = "The size that the quota or the free space allows the directory to reach.";
@@ -109,7 +109,7 @@ fn connections(node: &Node, out: &mut Scrape) {
     ] {
         out.counter(name, help, counter.load(Relaxed));
     }
-    let (used, limit) = (memory.used_bytes() as u64, memory.limit_bytes() as u64);
+    let (used, limit) = (memory.used_bytes() as u64, memory.limit_bytes as u64);
     out.gauge("client_memory_bytes", "The memory of requests and unsent replies.", used);
     out.gauge("client_memory_limit_bytes", "The memory at which clients must wait.", limit);
     let help = "Connections that were closed to free their memory.";

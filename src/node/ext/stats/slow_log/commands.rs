@@ -1,14 +1,18 @@
 //! SLOWLOG, and its settings in CONFIG.
 
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::SlowEntry;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
-use crate::node::ext::stats::SlowEntry;
 use crate::protocol::SlowLogSettings;
 
 /// SLOWLOG GET
 pub fn entries(node: &Node, count: usize) -> Reply {
     let (mut replies, mut bytes) = (Vec::new(), 0);
-    for (id, entry) in node.stats.slow_log.newest(count) {
+    let newest =
+        Vec::from_iter(node.stats.slow_log.entries.lock().kept.iter().take(count).cloned());
+    for (id, entry) in newest {
         let reply = entry_reply(id, &entry);
         bytes += reply.heap_bytes();
         if bytes > node.config.limits.reply_bytes {
@@ -24,12 +28,12 @@ pub fn entries(node: &Node, count: usize) -> Reply {
 
 /// SLOWLOG LEN
 pub fn length(node: &Node) -> Reply {
-    integer(node.stats.slow_log.count() as u128)
+    integer(node.stats.slow_log.entries.lock().kept.len() as u128)
 }
 
-/// SLOWLOG RESET
+/// SLOWLOG RESET. The ids are not used again, so a tool can see which entries are new.
 pub fn reset(node: &Node) -> Reply {
-    node.stats.slow_log.clear();
+    node.stats.slow_log.entries.lock().kept.clear();
     Reply::Ok
 }
 
@@ -37,8 +41,8 @@ pub fn reset(node: &Node) -> Reply {
 pub fn settings(node: &Node) -> [(String, String); 2] {
     let slow_log = &node.stats.slow_log;
     [
-        (SlowLogSettings::THRESHOLD.to_owned(), slow_log.threshold_us().to_string()),
-        (SlowLogSettings::ENTRIES_MAX.to_owned(), slow_log.entries_max().to_string()),
+        (SlowLogSettings::THRESHOLD.to_owned(), slow_log.threshold_us.load(Relaxed).to_string()),
+        (SlowLogSettings::ENTRIES_MAX.to_owned(), slow_log.entries_max.load(Relaxed).to_string()),
     ]
 }
 
@@ -46,7 +50,7 @@ pub fn settings(node: &Node) -> [(String, String); 2] {
 pub fn configure(node: &Node, settings: SlowLogSettings) -> Reply {
     let slow_log = &node.stats.slow_log;
     if let Some(threshold_us) = settings.threshold_us {
-        slow_log.set_threshold_us(threshold_us);
+        slow_log.threshold_us.store(threshold_us, Relaxed);
     }
     if let Some(entries_max) = settings.entries_max {
         slow_log.set_entries_max(entries_max);

@@ -47,36 +47,12 @@ pub struct SlowEntry {
     pub client_name: Bytes,
 }
 
-impl SlowEntry {
-    /// A request that has just been answered.
-    pub fn new(
-        latency: Duration,
-        arguments: Vec<Bytes>,
-        client_address: SocketAddr,
-        client_name: Bytes,
-    ) -> SlowEntry {
-        let unix_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        SlowEntry { unix_s, latency, arguments, client_address, client_name }
-    }
-}
-
 impl SlowLog {
     /// Takes the settings of `[log]`.
     pub fn configure(&self, settings: &config::Log) {
-        self.set_threshold_us(settings.slow_ms.saturating_mul(1000).try_into().unwrap_or(i64::MAX));
-        self.set_entries_max(settings.slow_entries);
-    }
-
-    pub fn threshold_us(&self) -> i64 {
-        self.threshold_us.load(Relaxed)
-    }
-
-    pub fn set_threshold_us(&self, threshold_us: i64) {
+        let threshold_us = settings.slow_ms.saturating_mul(1000).try_into().unwrap_or(i64::MAX);
         self.threshold_us.store(threshold_us, Relaxed);
-    }
-
-    pub fn entries_max(&self) -> usize {
-        self.entries_max.load(Relaxed)
+        self.set_entries_max(settings.slow_entries);
     }
 
     pub fn set_entries_max(&self, entries_max: usize) {
@@ -85,25 +61,15 @@ impl SlowLog {
         entries.kept.truncate(entries_max);
     }
 
-    pub fn push(&self, entry: SlowEntry) {
+    /// Adds a request that has just been answered.
+    pub fn push(&self, latency: Duration, arguments: Vec<Bytes>, client: (SocketAddr, &[u8])) {
+        let unix_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let (client_address, client_name) = (client.0, client.1.into());
+        let entry = SlowEntry { unix_s, latency, arguments, client_address, client_name };
         let Entries { kept, next_id } = &mut *self.entries.lock();
         kept.push_front((*next_id, Arc::new(entry)));
-        kept.truncate(self.entries_max());
+        kept.truncate(self.entries_max.load(Relaxed));
         *next_id += 1;
-    }
-
-    /// At most `count` entries with their ids, the newest first.
-    pub fn newest(&self, count: usize) -> Vec<(u64, Arc<SlowEntry>)> {
-        self.entries.lock().kept.iter().take(count).cloned().collect()
-    }
-
-    pub fn count(&self) -> usize {
-        self.entries.lock().kept.len()
-    }
-
-    /// Removes all entries. Their ids are not used again, so a tool can tell which ones are new.
-    pub fn clear(&self) {
-        self.entries.lock().kept.clear();
     }
 }
 
