@@ -23,7 +23,6 @@ use crate::kv::store::Host;
 use crate::server::Unhealthy;
 use crate::transport::tls::TlsCredentials;
 
-/// One running server.
 pub struct Node {
     pub config: ServerConfig,
     /// When the server began to serve.

@@ -13,26 +13,20 @@
 //!
 //! | folder or file | contents |
 //! |---|---|
-//! | `threads/` | one file per thread; `start.rs` starts them all |
-//! | `shared/` | the mutex (`server.rs`), the channels, and the other shared state |
-//! | `client/` | a client connection as a state machine without I/O |
-//! | `client_port.rs` | the way of a new connection: accept, TLS handshake, startup gate |
-//! | `auth/`, `users.rs` | passwords, and the replicated users as this server enforces them |
-//! | `addresses/` | which server is in each place, and where |
+//! | `run.rs`, `start.rs` | the main thread; the channels and the other threads |
+//! | `context.rs`, `shared_server.rs` | what the threads share; the one mutex |
+//! | `threads/` | one file for each kind of thread in the diagram, and the acceptors |
 //! | `apply.rs` | what the applier does with a batch |
-//! | `blocking.rs` | the requests and answers of clients that wait for a key |
-//! | `tracking/` | the invalidations for clients that cache values |
-//! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
-//! | `cut_off.rs` | disconnects Redis clients while there is no leader |
-//! | `http_port.rs`, `http/`, `metrics/` | probes, status and metrics over HTTP |
-//! | `dashboard/` | the servers' reports for the live picture |
-//! | `disk_monitor/` | disk space reservation, and the response to a full disk |
-//! | `scheduled_backups/` | the directory of `[backup]`: names, verification, retention |
+//! | `client/` | a client connection as a state machine without I/O, and its socket |
+//! | `commands/` | STATUS, CONFIG and the other commands that are not about keys |
+//! | `peers/`, `links/` | the other servers and the peer port; the connection to each |
+//! | `snapshots/` | the open snapshot files |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
-//! | `inputs.rs`, `dry_run.rs` | the certificates and the password; `serve --check-config` |
-//! | `bootstrap/`, `inquiries.rs` | how an empty or damaged server gets an id, and the answers |
-//! | `crash.rs` | the wait between FAULT CRASH and FAULT RESTART |
+//! | `logging/` | the log for operators |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
+//! | `ext/` | the features, one folder each: backups, passwords, pub/sub, TLS and more |
+//!
+//! A line outside `ext/` that reaches a feature is marked `// ext::name`, and a reader can skip it.
 //!
 //! There are two departures from the diagram: those shortcuts, and a polling thread that replaces
 //! the client threads and writers while many connections are open. `[tuning] fast_paths = false`

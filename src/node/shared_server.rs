@@ -4,6 +4,9 @@
 //! input has created, unlock, and pass that work to other threads over channels. That is
 //! [`SharedServer::update`]. No I/O, logging or waiting happens under the mutex, so a slow disk,
 //! peer or client delays only the thread that deals with it.
+//!
+//! A peer's link, the state of discovery or the table of blocked clients may be locked while this
+//! mutex is taken. The [architecture](crate::docs::architecture) page has the order of all locks.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -45,13 +48,11 @@ pub struct SharedServer {
 
 /// How the worker threads are reached.
 pub struct Channels {
-    /// Wakes the log writer.
     pub log_writer: Notifier,
     /// Wakes each peer's sender.
     pub links: Arc<Links>,
     /// Carries work to the applier. Its capacity is one: only one batch is ever in flight.
     pub applier: Notifier<ApplyBatch>,
-    /// Wakes the snapshotter.
     pub snapshotter: Notifier,
     /// Tells the main thread to stop the server.
     pub shutdown: Sender<ShutdownReason>,
@@ -64,9 +65,7 @@ pub struct Outputs {
     pub write: bool,
     /// These peers have messages waiting.
     pub send: Vec<ServerId>,
-    /// Work for the applier.
     pub apply: Option<ApplyBatch>,
-    /// The snapshotter has work.
     pub snapshot: bool,
 }
 
@@ -150,7 +149,6 @@ impl SharedServer {
         }
     }
 
-    /// Reads the server's state.
     pub fn read<R>(&self, query: impl FnOnce(&Server) -> R) -> R {
         query(&self.state.lock().server)
     }

@@ -64,7 +64,8 @@ pub(crate) enum Reply {
     Lines(Vec<String>),
     /// The reply to INFO, line by line. Redis clients split it at CR LF.
     Info(Vec<String>),
-    /// The state that WATCH has observed. The client sees only OK.
+    /// The result of `Query::Watch`. A connection passes it to its session, and replies OK. A
+    /// stored transaction may contain that query too, so the result must fit in a list of replies.
     Watched {
         /// The index of the last entry applied.
         seen_at: u64,

@@ -5,7 +5,6 @@ use crate::server::Unhealthy;
 use crate::server::gateway::Refusal;
 use crate::server::gateway::answer::Answer;
 
-/// The reply that a client gets for `answer`.
 pub fn to_reply(answer: Answer) -> Reply {
     match answer {
         Answer::Done(reply) => reply,

@@ -20,19 +20,15 @@ use crate::server::gateway::{ClientId, Slot};
 /// The most that is passed to one write call.
 const WRITE_BYTES_MAX: usize = 256 * 1024;
 
-/// The same for a write that can keep a buffer, because it blocks or encrypts, unless memory is
-/// plentiful.
+/// A write that blocks or encrypts keeps a buffer, so it is this short unless memory is plentiful.
 const SHORT_WRITE_BYTES_MAX: usize = 16 * 1024;
 
-/// An open client connection.
 pub struct Client {
     /// Never reused while the process runs.
     pub id: ClientId,
-    /// The client's address.
     pub address: SocketAddr,
     /// Whether the client is on this host.
     pub is_local: bool,
-    /// Its socket, with or without TLS.
     pub socket: ClientSocket,
     /// When it was accepted.
     pub opened: Instant,
@@ -49,7 +45,7 @@ struct State {
     is_writing: bool,
     /// Since when every write has found the socket full, whichever thread tried.
     full_since: Option<Instant>,
-    /// The same, but it starts again while the client is still sending.
+    /// Like `full_since`, but it starts again while the client is still sending.
     stalled_since: Option<Instant>,
 }
 
@@ -60,7 +56,6 @@ enum Driver {
     Polling { queue: Arc<PollQueue>, is_scheduled: bool },
 }
 
-/// The result of [`Client::flush`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flushed {
     /// There is nothing more to do.
@@ -193,7 +188,6 @@ impl Client {
         self.state.lock().stalled_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Whether a thread is writing to the socket.
     pub fn is_writing(&self) -> bool {
         self.state.lock().is_writing
     }

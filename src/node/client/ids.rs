@@ -17,7 +17,6 @@ const RUNS: u64 = 8000;
 /// A replacement counts its incarnations from 1 again, so it skips this many runs.
 const RUNS_PER_GENERATION: u64 = 1001;
 
-/// The ids of one run of one server.
 #[derive(Clone, Copy, Default)]
 pub struct ClientIds {
     start: u64,

@@ -5,10 +5,9 @@
 //! is a state of that machine, so waiting needs no thread.
 //!
 //! A [`Client`] joins a connection to its socket and to its driver, the threads that read and write
-//! that socket. [`Clients`] is the table in which an answer finds its client. All connections
-//! share one [`MemoryBudget`].
+//! that socket. [`Clients`] is the table in which an answer finds its client.
 //!
-//! TLS ends in [`ClientSocket`], after a [`handshake`]. A `Connection` sees only plain text.
+//! TLS ends in [`ClientSocket`]. A `Connection` sees only plain text.
 
 pub mod answer;
 pub mod callers;

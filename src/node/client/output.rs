@@ -73,7 +73,6 @@ impl Insertion {
 }
 
 impl Output {
-    /// An empty output.
     pub fn new(budget: &Arc<MemoryBudget>) -> Output {
         Output {
             budget: Arc::clone(budget),

@@ -16,15 +16,12 @@ use crate::server::gateway::ClientId;
 
 /// Work for the polling thread. Each client has at most one of each kind in the channel.
 pub enum PollEvent {
-    /// Serve this client from now on.
     Register(Arc<Client>),
     /// This client has replies to send, or can continue parsing.
     Ready(ClientId),
 }
 
-/// The sending end.
 pub struct PollQueue {
-    /// The channel.
     pub events: Sender<PollEvent>,
     /// Interrupts the poll call.
     pub waker: Waker,

@@ -13,7 +13,6 @@ use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::{Answer, Answered};
 
-/// All open client connections.
 pub struct Clients {
     /// It may be lower than `limits.connections`, for lack of descriptors.
     pub connections_max: usize,
@@ -27,7 +26,7 @@ pub struct Clients {
 #[derive(Default)]
 struct Table {
     open: BTreeMap<ClientId, Arc<Client>>,
-    /// Those in `open` that have lost their places, and that their drivers have yet to close.
+    /// The clients in `open` that have lost their places, and that their drivers have yet to close.
     evicted: BTreeSet<ClientId>,
 }
 
@@ -38,7 +37,6 @@ impl Table {
 }
 
 impl Clients {
-    /// An empty table.
     pub fn new(connections_max: usize, ids: ClientIds) -> Clients {
         let (accepted, table) = Default::default();
         Clients { connections_max, accepted, own_requests: Callers::new(), ids, table }
@@ -62,7 +60,6 @@ impl Clients {
         has_capacity
     }
 
-    /// Removes a closed connection.
     pub fn remove(&self, client: ClientId) {
         let mut table = self.table.write();
         table.open.remove(&client);

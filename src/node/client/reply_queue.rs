@@ -30,7 +30,6 @@ const IDLE_PLACES_MAX: usize = 16;
 /// The memory of a request apart from its arguments: its place, a short reply, the gateway's state.
 const PLACE_BYTES: usize = 256;
 
-/// The [`ReadWindow`] of a new connection.
 const INITIAL_READS: usize = 8;
 
 /// The window holds this much, if the replies are as long as the last one.
@@ -46,7 +45,7 @@ pub struct ReplyQueue {
     places: VecDeque<PendingReply>,
     /// The messages that wait for the reply in a slot, ordered by that slot.
     held_messages: VecDeque<(Slot, Protocol, Reply)>,
-    /// The memory of the places and of those messages.
+    /// The memory of `places` and `held_messages`.
     places_bytes: usize,
     /// The sum of `Output::shared_bytes` in the places.
     places_shared_bytes: usize,
@@ -60,9 +59,7 @@ pub struct ReplyQueue {
     pub meter: RequestMeter,
 }
 
-/// The place of one request in the queue.
 pub struct PendingReply {
-    /// How to encode the reply.
     pub protocol: Protocol,
     /// The memory of the request and, as far as it can be predicted, of its reply.
     pub bytes: usize,
@@ -116,10 +113,11 @@ pub enum Purpose {
     Reply,
     /// WATCH: the session must know what the read has found.
     Watch,
-    /// EXEC
     Exec(Box<ExecNotes>),
     /// MEMORY USAGE, which is derived from the key's value.
-    MemoryUsage { key_bytes: usize },
+    MemoryUsage {
+        key_bytes: usize,
+    },
     /// A SCAN or KEYS that must skip the keys that its user cannot read.
     Listing(KeyFilter),
     /// LASTINDEX during a feed, whose reply must follow the changes up to that index.
@@ -128,7 +126,6 @@ pub enum Purpose {
     Subscription,
     /// PUBSUB, whose counts depend on the role of this server in Cluster mode.
     SubscriberCounts,
-    /// A blocking command.
     Wait,
     /// The read that confirms the connection's rights.
     ConfirmingRead,
@@ -141,9 +138,7 @@ pub struct ExecNotes {
     pub usage_steps: Vec<UsageStep>,
 }
 
-/// What is sent for a request.
 pub enum Response {
-    /// An ordinary reply.
     Reply(Reply),
     /// The confirmations of a SUBSCRIBE or the like, or published messages.
     Pushes(Vec<Reply>),
@@ -167,7 +162,6 @@ impl Response {
 }
 
 impl ReplyQueue {
-    /// An empty queue.
     pub fn new(
         limits: &LimitsSection,
         budget: &Arc<MemoryBudget>,
@@ -321,7 +315,6 @@ impl ReplyQueue {
         self.places[offset].purpose = purpose;
     }
 
-    /// Whether this unanswered request is a write.
     pub fn is_write(&self, slot: Slot) -> bool {
         self.places[self.offset(slot)].is_write
     }
@@ -359,7 +352,6 @@ impl ReplyQueue {
         self.first_slot >= slot.0
     }
 
-    /// Whether the reply in `slot` has been encoded.
     pub fn has_encoded(&self, slot: Slot) -> bool {
         self.first_slot > slot.0
     }
@@ -370,7 +362,6 @@ impl ReplyQueue {
         Slot(slot.0 + later.take_while(|place| place.merged != Merged::No).count() as u64)
     }
 
-    /// The slot of the latest request.
     pub fn last_slot(&self) -> Option<Slot> {
         self.next_slot().0.checked_sub(1).map(Slot)
     }
@@ -413,7 +404,6 @@ impl ReplyQueue {
             + self.meter.held_bytes()
     }
 
-    /// See [`Output::shared_bytes`].
     pub fn shared_bytes(&self) -> usize {
         self.places_shared_bytes + self.output.shared_bytes()
     }

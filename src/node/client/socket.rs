@@ -67,7 +67,6 @@ impl ClientSocket {
         self.relay.is_some()
     }
 
-    /// Whether the client, which has this address, is on this host.
     pub fn is_local(&self, address: SocketAddr) -> bool {
         self.relay.as_ref().map_or_else(|| is_local(&self.tcp, address), |it| it.is_client_local)
     }
@@ -168,7 +167,6 @@ impl Drop for ClientSocket {
 pub struct ClientHost(IpAddr);
 
 impl ClientHost {
-    /// The host that `address` belongs to.
     pub fn of(address: IpAddr) -> ClientHost {
         ClientHost(match address.to_canonical() {
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),

@@ -11,7 +11,6 @@ use crate::node::ext::{backups, client_list, faults};
 use crate::protocol::{AdminCommand, FaultAction, FaultScope};
 use crate::server::Server;
 
-/// Executes an admin command.
 pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     match *command {
         AdminCommand::Transfer { to } => membership::transfer(node, to),

@@ -7,6 +7,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::node::client::Client;
 use crate::node::context::Node;
+use crate::node::ext::sentinel::topology;
 use crate::node::ext::stats::info::{info, latency_histograms, memory_stats, sentinel_info};
 use crate::node::ext::stats::slow_log;
 use crate::node::ext::{client_list, monitor};
@@ -17,13 +18,10 @@ use crate::raft::types::{Entry, Index, Payload};
 /// Bytes of commands that one LOG decodes. Of later commands it shows only the size.
 const LOG_BYTES_MAX: usize = 1024 * 1024;
 
-/// Answers a query about this server.
 pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
     match query {
         Introspection::Status => Reply::Lines(status_lines(node)),
-        Introspection::Topology(query) => {
-            crate::node::ext::sentinel::topology::answer(node, client, query)
-        }
+        Introspection::Topology(query) => topology::answer(node, client, query),
         Introspection::Why => Reply::Lines(node.server.read(Facts::of).explain(node)),
         Introspection::Explain { command, route } => {
             Reply::Lines(explain(command, *route, &status(node)))

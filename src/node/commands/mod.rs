@@ -1,4 +1,5 @@
-//! Commands that a server answers by itself. Only ACL and CONFIG make requests to the gateway.
+//! Commands that a server answers by itself. A feature's commands are in its folder of `ext`, and
+//! each has one line in `admin.rs` or `introspect.rs`.
 
 mod admin;
 mod introspect;
@@ -17,7 +18,6 @@ use crate::kv::reply::{InvalidRequest, Reply};
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{AdminCommand, Introspection};
 
-/// Executes a command for `client`.
 pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
     let permission = check_administrator(client, command);
     if let ServerCommand::Admin(AdminCommand::Configure(changes)) = command

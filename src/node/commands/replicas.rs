@@ -16,7 +16,8 @@ use crate::server::{Server, Unhealthy};
 /// The interval between checks doubles from 1 ms up to this.
 const INTERVAL_MAX: Duration = Duration::from_millis(STATE_HASH_EVERY_MS / 4);
 
-/// Waits until `wanted` other servers hold the writes. `on_disk` is that of WAITAOF.
+/// Waits until `wanted` other servers hold the writes. `on_disk` is `None` for WAIT. For WAITAOF it
+/// says whether this server's own disk must have them too.
 pub fn wait(node: &Node, wanted: usize, on_disk: Option<bool>, wait_ms: u64) -> Reply {
     let wait_max = Duration::from_millis(wait_ms.min(node.config.limits.request_deadline_ms));
     let (deadline, mut interval) = (Instant::now() + wait_max, Duration::from_millis(1));

@@ -27,7 +27,6 @@ pub fn status_lines(node: &Node) -> Vec<String> {
     lines
 }
 
-/// All that STATUS reports.
 pub fn with_details(node: &Node) -> (StatusReport, StatusDetails) {
     let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
     let (report, mut details) =

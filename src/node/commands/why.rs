@@ -18,7 +18,6 @@ impl Facts {
         Facts { status, full_server: server.gateway().full_server() }
     }
 
-    /// The lines of the reply.
     pub fn explain(mut self, node: &Node) -> Vec<String> {
         self.status.cluster.clone_from(&node.config.cluster);
         self.status.connections = node.clients.count() as u64;

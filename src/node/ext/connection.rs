@@ -93,7 +93,7 @@ impl Connection {
         Ok(Annotations { hold, limit })
     }
 
-    /// The same for each attempt of a blocking command.
+    /// Like `on_write`, for each attempt of a blocking command.
     pub(super) fn on_attempt(
         &mut self,
         slot: Slot,
@@ -122,7 +122,6 @@ impl Connection {
         }
     }
 
-    /// A write to the socket has failed.
     pub fn on_socket_error(&mut self, kind: ErrorKind) {
         self.observe_socket_error(kind);
     }

@@ -44,7 +44,6 @@ const OPTIONAL_SHARE: usize = 16;
 /// How many descriptors each use may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// Client connections.
     pub clients: usize,
     /// Pending handshakes on the client port, even while all client connections are open.
     pub client_handshakes: usize,
@@ -52,7 +51,6 @@ pub struct Budget {
     pub peer_handshakes: usize,
     /// Obsolete segments kept for reuse.
     pub recycled_segments: usize,
-    /// Connections to the HTTP port.
     pub http_connections: usize,
 }
 

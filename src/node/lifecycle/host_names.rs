@@ -10,12 +10,11 @@ use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, WAIT_REMINDER_MS};
 use crate::config::naming::place;
 use crate::transport::bind;
 
-/// The configured listen addresses.
 pub fn listen_addresses(config: &ServerConfig) -> Vec<&String> {
     ports(config).map(|(_, address)| address).collect()
 }
 
-/// The same, each after the name of its port in the file.
+/// The listen addresses, each after the name of its port in the file.
 pub fn ports(config: &ServerConfig) -> impl Iterator<Item = (&'static str, &String)> {
     let ports = [
         ("client", Some(&config.client_listen)),

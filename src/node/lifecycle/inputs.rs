@@ -46,7 +46,6 @@ impl Inputs {
     }
 }
 
-/// The error of a server that needs its password file.
 pub fn unusable_password(error: ConfigError) -> ServeError {
     ServeError::System { doing: "[auth] password_file", source: io::Error::other(error) }
 }

@@ -129,7 +129,6 @@ fn http_exposure(tls: TlsMode, is_authenticated: bool, has_console: bool) -> Opt
     }
 }
 
-/// The address that a listener is bound to.
 pub fn address(listener: &Listener) -> Result<SocketAddr, ServeError> {
     let address = listener.local_address();
     address.map_err(|source| ServeError::System { doing: "reading the listen address", source })

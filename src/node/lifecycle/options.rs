@@ -59,7 +59,6 @@ pub fn expected(config: &ServerConfig) -> ExpectedIdentity {
     }
 }
 
-/// The options of the Raft core and of the gateway.
 pub fn server_options(config: &ServerConfig) -> (raft::Options, gateway::Options) {
     let ticks = |ms: u64| u32::try_from(ms.div_ceil(TICK_MS)).expect("timeouts were validated");
     let memory_bytes = memory_bytes(config);
@@ -109,7 +108,6 @@ fn snapshot_options(config: &ServerConfig, memory_bytes: u64) -> raft::SnapshotO
     }
 }
 
-/// The memory budget of all client connections.
 pub fn client_memory_bytes(config: &ServerConfig) -> usize {
     match config.limits.client_memory_bytes {
         0 => default_client_memory_bytes(&config.limits, memory_bytes(config)),

@@ -26,17 +26,14 @@ impl Progress {
     /// The stage between FAULT CRASH and FAULT RESTART.
     pub const CRASHED: &'static str = "crashed by FAULT CRASH";
 
-    /// Starts in this stage, now.
     pub fn new(stage: &'static str) -> Progress {
         Progress { started: Instant::now(), stage: Arc::new(Mutex::new(stage)) }
     }
 
-    /// The current stage.
     pub fn stage(&self) -> &'static str {
         *self.stage.lock()
     }
 
-    /// Enters the next stage.
     pub fn set_stage(&self, stage: &'static str) {
         *self.stage.lock() = stage;
     }

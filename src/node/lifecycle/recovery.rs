@@ -36,7 +36,6 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(5500);
 
 /// The state that the threads will share.
 pub struct RecoveredState {
-    /// The Raft state.
     pub server: Server,
     /// The store as of the newest snapshot. The log after it is applied once it is known to be
     /// committed.
@@ -47,7 +46,6 @@ pub struct RecoveredState {
     pub known_peers: KnownPeers,
     /// Whether its cluster is still being founded.
     pub founding: FoundingFacts,
-    /// The newest snapshot.
     pub snapshot: Option<SnapshotFile<RealDisk>>,
 }
 
@@ -57,7 +55,6 @@ pub struct Storage {
     pub snapshots: Snapshots<RealDisk>,
 }
 
-/// The files of the log writer.
 pub struct LogFiles {
     /// The write-ahead log.
     pub journal: Journal<RealDisk>,
@@ -71,7 +68,6 @@ pub struct LogFiles {
     pub snapshot_urgency: Urgency,
 }
 
-/// Opens and locks the data directory.
 pub fn open_directory(config: &ServerConfig) -> Result<DataDirectory, DirectoryError> {
     wait_for_lock(|| DataDirectory::open(&config.data, &options::expected(config)))
 }

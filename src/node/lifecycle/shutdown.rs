@@ -24,7 +24,6 @@ use crate::storage::journal::JournalError;
 /// How long the last log lines may take to be written.
 pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The longest graceful shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(4500);
 
 /// If no feed ends for this long, the remaining ones are not being read.

@@ -58,7 +58,6 @@ struct Waiting {
 }
 
 impl StartupGate {
-    /// A closed gate.
     pub fn new(progress: Progress) -> StartupGate {
         StartupGate { progress, state: Mutex::default(), changed: Condvar::new() }
     }
@@ -71,7 +70,6 @@ impl StartupGate {
         }
     }
 
-    /// How many clients wait.
     pub fn waiting_count(&self) -> usize {
         self.state.lock().waiting.len()
     }

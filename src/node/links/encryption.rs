@@ -25,12 +25,10 @@ impl LinkEncryption {
         self.0.lock().outgoing = is_encrypted;
     }
 
-    /// Records a new incoming connection.
     pub fn add_incoming(&self, id: ConnectionId, is_encrypted: bool) {
         self.0.lock().incoming.insert(id, is_encrypted);
     }
 
-    /// Records the end of an incoming connection.
     pub fn remove_incoming(&self, id: ConnectionId) {
         self.0.lock().incoming.remove(&id);
     }

@@ -28,11 +28,9 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_millis(250);
 #[derive(Default)]
 pub struct Links {
     links: RwLock<BTreeMap<ServerId, Arc<Link>>>,
-    /// This server is shutting down.
     is_stopping: AtomicBool,
 }
 
-/// The link to one peer.
 pub struct Link {
     /// The connection, which may be down.
     pub connection: PeerLink,
@@ -77,7 +75,6 @@ impl Links {
         self.links.read().keys().copied().collect()
     }
 
-    /// The presence of every peer.
     pub fn presences(&self) -> Vec<Presence> {
         self.links.read().values().map(|link| *link.presence.lock()).collect()
     }
@@ -94,7 +91,6 @@ impl Links {
         poll_until(GOODBYE_TIMEOUT, || self.links.read().values().all(is_done));
     }
 
-    /// Whether this server is shutting down.
     pub fn is_stopping(&self) -> bool {
         self.is_stopping.load(Ordering::Relaxed)
     }

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 /// How long a peer that has vanished without a goodbye may be unreachable before a warning.
 const VANISHED_MS: u64 = 1000;
 
-/// The same for a peer that has not been seen yet or has said goodbye, counted from the last time
-/// that any peer arrived or left.
+/// The timeout for a peer that has not been seen yet or has said goodbye, counted from the last
+/// time that any peer arrived or left.
 const ABSENCE_MS: u64 = 10_000;
 
-/// The same at most, so that a peer which keeps restarting does not hide another's absence.
+/// The longest such timeout, so that a peer which keeps restarting does not hide another's absence.
 const ABSENCE_MS_MAX: u64 = 60_000;
 
 const ABSENCE: Duration = Duration::from_millis(ABSENCE_MS);

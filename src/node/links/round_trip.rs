@@ -15,7 +15,6 @@ const PING_SAMPLES: usize = 5;
 /// The election timeout should be an order of magnitude longer than a round trip (§5.6).
 const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 10;
 
-/// The measurement on one link.
 pub struct RoundTrip {
     started: Instant,
     ping_due: Instant,

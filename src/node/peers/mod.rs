@@ -30,7 +30,6 @@ use crate::transport::handshake::{
 use crate::transport::secure::PeerTls;
 use crate::transport::tls::TlsCredentials;
 
-/// The other servers.
 pub struct Peers {
     identity: Identity,
     /// The addresses with which this server was started, and the revision that had them pinned.
@@ -101,17 +100,15 @@ impl Peers {
         self.book.read().addresses(server.0)
     }
 
-    /// The same, with the id.
+    /// Like `addresses`, with the id.
     pub fn member(&self, server: ServerId) -> Option<Member> {
         self.addresses(server).map(|addresses| addresses.member(server.0))
     }
 
-    /// The advertised HTTP address of a server, which may be this one.
     pub fn http_address(&self, server: ServerId) -> Option<String> {
         self.addresses(server)?.http
     }
 
-    /// The advertised Sentinel address of a server, which may be this one.
     pub fn sentinel_address(&self, server: ServerId) -> Option<String> {
         self.sentinel_addresses.lock().get(&place(server.0)).cloned()
     }
@@ -142,7 +139,6 @@ impl Peers {
         &self.identity
     }
 
-    /// The ids of all peers that have a link.
     pub fn ids(&self) -> Vec<ServerId> {
         self.server.channels.links.ids()
     }

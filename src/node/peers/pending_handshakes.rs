@@ -14,14 +14,12 @@ use parking_lot::Mutex;
 use crate::raft::ConnectionId;
 use crate::transport::socket;
 
-/// The sockets of the handshakes in progress.
 pub struct PendingHandshakes {
     sockets: Mutex<BTreeMap<ConnectionId, (IpAddr, Arc<TcpStream>)>>,
     max: usize,
 }
 
 impl PendingHandshakes {
-    /// Allows `max` handshakes at a time.
     pub fn new(max: usize) -> PendingHandshakes {
         PendingHandshakes { sockets: Mutex::default(), max }
     }
@@ -42,7 +40,6 @@ impl PendingHandshakes {
         true
     }
 
-    /// The handshake has ended.
     pub fn remove(&self, id: ConnectionId) {
         self.sockets.lock().remove(&id);
     }

@@ -47,9 +47,7 @@ impl Open {
 /// Why [`SnapshotFiles::wait_for`] returned no snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoSnapshot {
-    /// Writing it failed.
     Failed,
-    /// The deadline passed.
     TimedOut,
 }
 
@@ -60,7 +58,6 @@ impl SnapshotFiles {
         files
     }
 
-    /// Adds a complete snapshot.
     pub fn add(&self, file: SnapshotFile<RealDisk>) {
         self.record_up_to_date();
         self.open.lock().files.push(file);
@@ -127,7 +124,6 @@ impl SnapshotFiles {
         held_elsewhere.chain(&open.files).map(|file| file.id().last).collect()
     }
 
-    /// The newest snapshot.
     pub fn newest(&self) -> Option<SnapshotFile<RealDisk>> {
         self.open.lock().newest().cloned()
     }

@@ -27,7 +27,6 @@ impl SharedHandoff {
         SharedHandoff { states: Mutex::default(), snapshotter, reclaimer }
     }
 
-    /// Takes the state that waits to be written.
     pub fn take_to_write(&self) -> Option<(SnapshotId, StateMachine)> {
         self.states.lock().frozen.take()
     }

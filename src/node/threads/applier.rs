@@ -9,7 +9,6 @@ use crate::node::notifier::Wakeups;
 use crate::node::shared_server::ApplyBatch;
 use crate::node::{apply, fast_path};
 
-/// The body of the thread.
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
     while let Some(batch) = batches.receive(None) {
         apply::execute(node, batch, &|clients| match node.config.tuning.fast_paths {

@@ -23,7 +23,7 @@ const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
 /// How long the acceptor waits for the driver of an evicted one to release its descriptor.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The body of the thread. It runs from before recovery until the listener is closed.
+/// It runs from before recovery until the listener is closed.
 pub fn run(mut listener: Listener, on_connection: impl Fn(TcpStream, SocketAddr)) {
     loop {
         match listener.accept() {

@@ -24,11 +24,10 @@ const BLOCKING_CONNECTIONS_MAX: usize = 8;
 /// What a driver does next. The connection's other actions are handled by [`advance`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// See [`DriverAction::Read`].
-    Read { deadline: Option<Instant> },
-    /// See [`DriverAction::Continue`].
+    Read {
+        deadline: Option<Instant>,
+    },
     Continue,
-    /// See [`DriverAction::Wait`].
     Wait,
     /// Call [`close`].
     Close,

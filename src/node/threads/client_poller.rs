@@ -31,7 +31,6 @@ use crate::node::ext::memory::read_ahead::ReadAheadStatus;
 use crate::node::spawner::Spawner;
 use crate::server::gateway::ClientId;
 
-/// Bytes read from one client per round.
 const READ_BYTES: usize = 64 * 1024;
 
 /// Sockets reported per round.
@@ -150,7 +149,6 @@ impl Entry {
     }
 }
 
-/// Prepares the polling thread, and returns the channel to it.
 pub fn prepare(threads: &Spawner<Node>) -> Result<Arc<PollQueue>, ServeError> {
     let failure = |source| ServeError::System { doing: "creating the poller", source };
     let poll = Poll::new().map_err(failure)?;
@@ -173,7 +171,6 @@ pub fn prepare(threads: &Spawner<Node>) -> Result<Arc<PollQueue>, ServeError> {
 }
 
 impl Poller {
-    /// The body of the thread.
     fn run(mut self, node: &Arc<Node>) {
         let mut events = Events::with_capacity(EVENTS_MAX);
         loop {

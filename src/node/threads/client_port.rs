@@ -1,4 +1,4 @@
-//! The way of a new connection from the client port to its driver.
+//! The path of a new connection from the client port to its driver.
 //!
 //! ```text
 //! client-accept ──▶ client-handshake ──▶ startup gate ──▶ client_acceptor::admit
@@ -29,10 +29,8 @@ use crate::node::spawner::spawn;
 use crate::transport::listener::{Listener, ListenerCloser};
 use crate::transport::tls::TlsCredentials;
 
-/// A client port that accepts connections.
 pub struct ClientPort {
     gate: StartupGate,
-    /// What the Sentinel port is bound to.
     pub sentinel_address: Option<SocketAddr>,
     closers: Vec<ListenerCloser>,
     /// Set when the server begins to serve.

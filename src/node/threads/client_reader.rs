@@ -26,7 +26,8 @@ const READ_BYTES: usize = 16 * 1024;
 /// While one may arrive, no read blocks for longer than this.
 const REFUSAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The same while the client is blocked on a key. Thousands can be, and they are seldom refused.
+/// The interval while the client is blocked on a key. Thousands can be, and they are seldom
+/// refused.
 const BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often a socket that is not being read is checked for an error.
@@ -49,7 +50,6 @@ pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
     spawn("client", run, reader_wakeups)
 }
 
-/// The body of the thread.
 fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let (mut received, mut requests) = (Vec::new(), Vec::new());
     let mut input = Input {

@@ -17,7 +17,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The buffer that is kept between writes, as part of a connection's fixed cost.
 const IDLE_BYTES_MAX: usize = 512;
 
-/// The body of the thread. It ends when the connection closes or moves to the polling thread.
+/// It ends when the connection closes or moves to the polling thread.
 pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
     if client.socket.tcp().set_write_timeout(Some(timeout.min(RETRY_INTERVAL))).is_err() {

@@ -84,7 +84,7 @@ impl Upkeep {
 }
 
 impl LogWriter<'_> {
-    /// The body of the thread. It returns only if a write or sync fails. The process must then
+    /// It returns only if a write or sync fails. The process must then
     /// exit, because the kernel may have dropped the unwritten pages. A full disk is not a failure.
     fn run(mut self) -> Result<Infallible, JournalError> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;

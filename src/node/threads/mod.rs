@@ -1,5 +1,5 @@
-//! The threads of a running server, one file each. The [architecture](crate::docs::architecture)
-//! page has a table of them.
+//! The threads that every server has, one file each. The threads of a feature are in its folder of
+//! `ext`. The [architecture](crate::docs::architecture) page has a table of them all.
 
 pub mod applier;
 pub mod client_acceptor;

@@ -20,10 +20,10 @@ use crate::transport::listener::{Inbound, ReceiveError};
 /// While inputs are held back, a change of the delay is noticed within this time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The peer learns that when it dials again.
+/// Why the connection of a replaced peer ends. The peer is sent the reason when it dials again.
 const REPLACED: &str = "it has been replaced";
 
-/// What the server is told.
+/// An input for the server.
 enum Input {
     Frame(MessageBatch),
     /// Part of a frame, or a fragment. It counts as a heartbeat, since real ones queue behind it.

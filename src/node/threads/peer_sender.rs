@@ -39,7 +39,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(REMOVAL_NOTICE_EVERY_MS);
 /// drops connections is not redialled at full speed.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 
-/// The sender to one peer.
 struct PeerSender<'a> {
     server: &'a SharedServer,
     links: &'a Links,
@@ -76,9 +75,7 @@ struct DialHistory {
     is_slow: bool,
 }
 
-/// The notices that are due on one connection.
 struct Notices {
-    /// The connection's protocol version.
     version: u32,
     removal_due: Instant,
     has_said_goodbye: bool,
@@ -87,9 +84,9 @@ struct Notices {
 }
 
 impl PeerSender<'_> {
-    /// The body of the thread. It ends when the link is removed.
+    /// It ends when the link is removed.
     fn run(self) {
-        self.redial.wait(); // the link is among the links from now on
+        self.redial.wait(); // until `start` has added the link
         let backoff = Backoff::new(u64::from(self.peer.0));
         let mut history = DialHistory { backoff, last_address: None, is_slow: false };
         let link = &*self.link;
@@ -270,7 +267,7 @@ impl PeerSender<'_> {
         }
         let delay = backoff.next_delay();
         if is_refusal(error) {
-            thread::sleep(delay); // a peer that refuses us keeps connecting too
+            thread::sleep(delay); // such a peer keeps connecting to us, which must not end the delay
         } else if self.redial.wait_timeout(delay) {
             backoff.reset();
         }

@@ -15,7 +15,8 @@
 //!
 //! A read or write on an [ordinary](Connection::is_ordinary) connection passes `requests.rs` and
 //! `answers.rs`. Every other request goes through `routing.rs`, and `blocked.rs` decides when the
-//! next one may be parsed. The remaining files are features, each with its own state.
+//! next one may be parsed. Each feature keeps its own state in [`Features`], and is reached through
+//! the methods `on_…`.
 
 mod answers;
 pub mod blocked;
@@ -55,7 +56,6 @@ use crate::server::gateway::{self, ClientId, Slot};
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A request as the gateway takes it.
 pub type Submission = (ClientId, Slot, gateway::request::Request);
 
 /// What the driver must do next.
@@ -93,16 +93,13 @@ pub struct TurnReport {
     pub may_be_refused: bool,
 }
 
-/// The arguments of an AUTH.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LoginRequest {
     /// The name of the user, who may not exist.
     pub user: Bytes,
-    /// The password.
     pub password: Secret,
 }
 
-/// The state of one client connection.
 pub struct Connection {
     pub id: ClientId,
     pub session: Session,
@@ -141,7 +138,6 @@ pub enum Phase {
     Draining {
         then_linger: bool,
     },
-    /// See [`LINGER`].
     Lingering {
         deadline: Instant,
         discarded_bytes: usize,
@@ -387,7 +383,7 @@ impl Connection {
         &mut self.replies.meter
     }
 
-    /// What the driver must know after a call to `advance`.
+    /// Call it after each `advance`.
     pub fn take_turn_report(&mut self) -> TurnReport {
         TurnReport {
             requests_parsed: std::mem::take(&mut self.requests_parsed),

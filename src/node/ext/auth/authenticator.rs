@@ -22,10 +22,8 @@ use crate::node::context::Node;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answer;
 
-/// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The state of the thread.
 struct Authenticator {
     node: Arc<Node>,
     throttle: Throttle,
@@ -49,7 +47,7 @@ struct Pending {
     is_confirmed: bool,
 }
 
-/// What is known about an attempt without a slow hash.
+/// What is known about an attempt before any slow hash is computed.
 enum Check {
     Right(LoginVerdict),
     /// It fails, whatever the slow hash is.
@@ -73,7 +71,6 @@ pub fn run(node: &Arc<Node>, attempts: &Receiver<Attempt>) {
 }
 
 impl Authenticator {
-    /// The body of the thread.
     fn run(mut self, attempts: &Receiver<Attempt>) {
         let mut next_check = Instant::now();
         loop {
@@ -102,8 +99,8 @@ impl Authenticator {
     }
 
     /// Returns whether the users in force are up to date. A server without a leader must still let
-    /// its operator in, so the wait is short, and is not repeated while it is hopeless.
-    /// It is hopeless during FAULT PAUSE and FAULT SLOW, which an operator must be able to end.
+    /// its operator in, so the wait is short, and is skipped while no read can succeed. That
+    /// includes FAULT PAUSE and FAULT SLOW, which an operator must be able to end.
     fn catch_up(&mut self) -> bool {
         let faults = Arc::clone(&self.node.faults);
         faults.slow_factor() == 1 && faults.unless_paused(|| self.read_users()) == Some(true)

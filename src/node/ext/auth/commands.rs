@@ -19,7 +19,6 @@ use crate::server::gateway::answer::Answer;
 /// A new cluster raises its version a moment after its first election.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Executes the subcommand.
 pub fn execute(node: &Node, client: &Client, command: &AclCommand) -> Reply {
     let show = |render: &dyn Fn(&Accounts) -> Reply| {
         current_users(node, client).map(|accounts| render(&accounts))

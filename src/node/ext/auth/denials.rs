@@ -17,7 +17,6 @@ impl Denials {
         self.0.lock().record(denial, unix_ms());
     }
 
-    /// The reply to ACL LOG.
     pub fn reply(&self, count: usize) -> Reply {
         self.0.lock().render(count, unix_ms())
     }

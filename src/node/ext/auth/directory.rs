@@ -20,7 +20,7 @@ use crate::server::RecoveredUsers;
 
 /// Where the applier publishes the users, and connections find them.
 pub struct Directory {
-    /// That of `current`. A connection only loads this, unless it has changed.
+    /// The generation of `current`. A connection locks `current` only if this number has changed.
     generation: AtomicU64,
     current: RwLock<Arc<Accounts>>,
     /// Only the holder of the apply batch locks this.
@@ -40,7 +40,6 @@ struct Published {
 pub struct Accounts {
     /// Counts the changes, from 1.
     pub generation: u64,
-    /// The users.
     pub users: Users,
     /// The password of `default` is this server's own, and not yet replicated.
     pub awaits_first_password: bool,
@@ -68,12 +67,10 @@ impl Directory {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// The users in force.
     pub fn current(&self) -> Arc<Accounts> {
         Arc::clone(&self.current.read())
     }
 
-    /// Whether authentication is on.
     pub fn requires_authentication(&self) -> bool {
         self.current.read().users.requires_authentication()
     }
@@ -126,7 +123,6 @@ impl Accounts {
         }
     }
 
-    /// The rights of the user with this name.
     pub fn rights(&self, name: &[u8]) -> Option<&Arc<Rights>> {
         self.rights.get(name)
     }

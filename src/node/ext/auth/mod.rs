@@ -1,7 +1,7 @@
 //! Authentication: the users in force at this server, and what it takes to check a password.
 //!
 //! The users are [replicated state](crate::kv::users). The applier publishes them here, and each
-//! connection follows them (`client/connection/access.rs`). An AUTH takes this path:
+//! connection follows them (`connection/`). An AUTH takes this path:
 //!
 //! ```text
 //! connection ── Attempt ──▶ authenticator ── linearizable read ──▶ gateway
@@ -22,15 +22,12 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `directory.rs` | the users in force, and their rights |
-//! | `password.rs` | the slow hash |
-//! | `cache.rs` | the passwords that have been verified |
-//! | `hash_queue.rs` | the work of the hashing threads, in turns |
-//! | `throttle.rs` | failed attempts per address |
+//! | `passwords/` | hashing and checking passwords, the first password, and a reset |
+//! | `authenticator.rs` | the thread that decides each AUTH |
+//! | `directory.rs`, `users.rs` | the users in force; publishing and changing them |
+//! | `connection/` | how a connection logs in and follows its user |
 //! | `unauthenticated.rs` | the connections that have yet to authenticate |
-//! | `denials.rs` | ACL LOG |
-//! | `password_file.rs` | the first password |
-//! | `reset.rs` | the way out of a lost password |
+//! | `commands.rs`, `denials.rs` | ACL, and its log |
 
 pub mod authenticator;
 pub(crate) mod commands;
@@ -113,20 +110,17 @@ pub fn authenticate(node: &Node, client: &Client, credentials: LoginRequest, now
 /// What the threads share for authentication. Each part has a lock of its own, and no other lock is
 /// taken while one of these is held.
 pub struct Auth {
-    /// The users in force.
     pub directory: Directory,
     /// The password from this server's configuration.
     pub password_file: PasswordFile,
     /// Set by [`compare_password_file`](Self::compare_password_file): the stored hash of that
     /// password, if there is one.
     stored_file_password: OnceLock<Option<PasswordHash>>,
-    /// The passwords that have been verified.
     pub cache: PasswordCache,
     /// The slow hashes that wait for a thread.
     hash_queue: HashQueue,
     /// The connections that have yet to authenticate.
     pub unauthenticated: Arc<Unauthenticated>,
-    /// ACL LOG.
     pub denials: Denials,
     /// The users of the recovered log are still in force, in place of the state machine's.
     has_recovered_users: AtomicBool,
@@ -144,11 +138,9 @@ pub struct Auth {
 pub struct Attempt {
     /// Only the id, so that a waiting attempt does not keep a closed socket open.
     pub client: ClientId,
-    /// The client's address.
     pub address: SocketAddr,
     /// The user's name, which may be anything.
     pub user: Bytes,
-    /// The password's digest.
     pub password: Digest,
     /// An earlier attempt on this connection has failed.
     pub is_retry: bool,

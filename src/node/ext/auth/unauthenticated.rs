@@ -12,7 +12,7 @@ use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::server::gateway::ClientId;
 
-/// Those connections, ordered by deadline.
+/// The connections, ordered by deadline.
 pub struct Unauthenticated {
     timeout: Duration,
     deadlines: Mutex<BTreeSet<(Instant, ClientId)>>,
@@ -50,7 +50,6 @@ impl Unauthenticated {
         self.deadlines.lock().iter().map(|(_, client)| *client).find(|it| !excluded.contains(it))
     }
 
-    /// How many are listed.
     pub fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }

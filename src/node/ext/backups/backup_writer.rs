@@ -54,7 +54,7 @@ enum Relation {
     Foreign,
 }
 
-/// The body of the thread. No failure ends it. `wakeups` reports each gap in the archive.
+/// No failure ends it. `wakeups` reports each gap in the archive.
 pub fn run(node: &Node, path: &Path, wakeups: &Wakeups) {
     let directory = BackupDirectory::new(path, &node.config.cluster, node.config.id);
     let mut retry_s = *BACKUP_RETRY_S.start();

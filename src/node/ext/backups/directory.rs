@@ -76,10 +76,11 @@ impl BackupDirectory {
         Ok(())
     }
 
-    /// Frees space for a backup of `bytes`, and returns how many files that has cost.
+    /// Frees space for a backup of `bytes`, and returns how many files it has removed.
     ///
-    /// The oldest log goes first, until all `servers` can back up at once. If this server still
-    /// cannot, so do the backups beyond `keep`. Nothing is removed unless the backup then fits.
+    /// It removes the oldest log files until all `servers` can back up at once. If even one backup
+    /// still does not fit, it also removes the backups beyond `keep`. Nothing is removed unless the
+    /// backup then fits.
     pub fn make_space(
         &self,
         mut free_bytes: u64,
@@ -147,7 +148,7 @@ impl BackupDirectory {
         };
         let newest_first = entries.into_iter().rev().take_while(is_current);
         let expired = newest_first.enumerate().filter(is_expired);
-        // One that cannot be removed must not shield the others.
+        // If one file cannot be removed, the others still are.
         let removals = expired.map(|(_, entry)| fs::remove_file(self.path_of(entry)));
         let removed = removals.fold(Ok(()), Result::and);
         self.sync()?; // or a crash could bring back a backup without its log

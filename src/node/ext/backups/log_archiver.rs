@@ -33,11 +33,10 @@ const FILE_BYTES_MAX: usize = 4 << 20;
 const SLICE_BYTES_MAX: usize = 128 << 10;
 
 /// A smaller file is written again with the next entries, so that a quiet cluster does not leave a
-/// file for each interval. Both limits bound the bytes that are written in vain.
+/// file for each interval. Both limits bound the bytes that are written more than once.
 const EXTENDED_FILE_BYTES_MAX: usize = 128 << 10;
 const EXTENSIONS_MAX: u32 = 60;
 
-/// The delay after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A lasting failure is logged this often.
@@ -46,10 +45,8 @@ const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a graceful shutdown waits for the last entries to be archived.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The state of the thread.
 pub struct LogArchiver {
     directory: LogDirectory,
-    /// Notified of each new chain.
     backup_writer: Notifier,
     /// The entry after which to continue.
     position: Position,
@@ -73,7 +70,7 @@ impl LogArchiver {
         LogArchiver { directory, backup_writer, position, newest: None }
     }
 
-    /// The body of the thread. No failure ends it.
+    /// No failure ends it.
     pub fn run(mut self, node: &Node) {
         let interval = Duration::from_millis(node.config.backup.archive_interval_ms);
         let mut logged_at: Option<Instant> = None;
@@ -114,7 +111,6 @@ impl LogArchiver {
                 || waiting_bytes() >= FILE_BYTES_MAX as u64)
     }
 
-    /// Archives all entries that have been executed.
     fn archive(&mut self, node: &Node) -> io::Result<()> {
         let (start, goal) = (Instant::now(), node.server.read(Server::executed_index));
         if !self.newest.as_ref().is_some_and(|it| self.directory.has(it.name, &it.header)) {

@@ -13,7 +13,6 @@ use crate::storage::archive::file::{self, DIRECTORY_SUFFIX, Header, Name};
 /// The file that is being written.
 const PARTIAL: &str = ".partial";
 
-/// The archived log of one place.
 #[derive(Debug)]
 pub struct LogDirectory {
     pub path: PathBuf,
@@ -77,7 +76,7 @@ impl LogDirectory {
         let paths = names.iter().filter(|it| it.index <= oldest_base);
         let paths = paths.map(|name| name.path_in(&self.path));
         let obsolete = paths.filter(|path| file::read_header(path).is_ok_and(is_obsolete));
-        // One that cannot be removed must not shield the others.
+        // If one file cannot be removed, the others still are.
         obsolete.map(|path| remove_if_present(&path)).fold(Ok(()), Result::and)
     }
 

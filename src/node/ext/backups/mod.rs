@@ -1,11 +1,20 @@
-//! Scheduled backups: `[backup]` in `cluster.toml`. `threads/backup_writer.rs` takes them.
+//! Backups: on request with BACKUP, and on the schedule of `[backup]` in `cluster.toml`.
 //!
-//! Each server with the setting backs up by itself, so backups continue whichever servers are down.
-//! The directory is the only record of the schedule: a backup is due when the newest one is older
-//! than the interval. A restart therefore causes no extra backup, which would push out an old one.
+//! Each server with that setting backs up by itself, so backups continue whichever servers are
+//! down. The directory is the only record of the schedule: a backup is due when the newest one is
+//! older than the interval. A restart therefore causes no extra backup, which would push out an old
+//! one.
 //!
-//! `threads/log_archiver.rs` adds the [log](crate::storage::archive) between the backups. A backup
-//! is also due when that log has none to start from.
+//! The archiver adds the [log](crate::storage::archive) between the backups. A backup is also due
+//! when that log has none to start from. The tools `raft-server backup` and `restore` are in `cli`.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `commands.rs` | BACKUP |
+//! | `backup_writer.rs`, `directory.rs`, `names.rs` | scheduled backups: thread, files, retention |
+//! | `log_archiver.rs`, `log_directory.rs`, `archive_status.rs` | the same for the log archive |
+//! | `space.rs` | how the two share their volume |
+//! | `metrics.rs` | what Prometheus sees of them |
 
 mod archive_status;
 pub mod backup_writer;

@@ -13,11 +13,9 @@ use std::time::{Duration, UNIX_EPOCH};
 pub struct Entry {
     /// The time in its name.
     pub unix_s: u64,
-    /// What it is.
     pub kind: Kind,
 }
 
-/// The kinds of finished files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// A backup up to this log index.
@@ -36,7 +34,6 @@ impl Kind {
     }
 }
 
-/// Makes and recognizes the names.
 #[derive(Debug)]
 pub struct Names {
     prefix: String,

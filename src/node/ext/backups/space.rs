@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_archive_leaves_space_for_every_server_and_for_a_data_directory_on_its_volume() {
+    fn the_archive_leaves_space_for_each_server_and_for_a_data_directory_on_its_volume() {
         let volume = Volume { free_bytes: 0, size_bytes: 4000, has_data_directory: false };
         assert_eq!(volume.reserve_bytes(10, 3), 60);
         assert_eq!(Volume { has_data_directory: true, ..volume }.reserve_bytes(10, 3), 1080);

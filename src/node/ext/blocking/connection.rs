@@ -1,4 +1,5 @@
-//! A blocking command on a [`Connection`]: BLPOP and its kin, or XREAD and XREADGROUP with BLOCK.
+//! A blocking command on a [`Connection`]: BLPOP and the other blocking pops, or XREAD and
+//! XREADGROUP with BLOCK.
 //!
 //! The command begins once the earlier requests are answered, and no later one is parsed until it
 //! has ended. The server's [`Waiters`](crate::server::blocking::Waiters) decide what happens in
@@ -33,11 +34,10 @@ pub struct WaitRequest {
     pub slot: Slot,
     pub database: Database,
     pub call: BlockingCall,
-    /// That of the user who has authorized it.
+    /// The revision of the user's rights under which it was authorized.
     pub revision: u64,
 }
 
-/// The connection's part of a wait.
 pub struct Wait {
     slot: Slot,
     /// The command, until the earlier requests are answered.
@@ -105,7 +105,6 @@ pub fn blocking_call(request: &ClientRequest) -> Option<(Database, BlockingCall)
 }
 
 impl Connection {
-    /// Gives a blocking command its place.
     pub fn schedule_wait(&mut self, command: (Database, BlockingCall), place: PendingReply) {
         if command.1.keys().len() > WAITED_KEYS_MAX {
             let text = format!("a command can wait for at most {WAITED_KEYS_MAX} keys; name fewer");

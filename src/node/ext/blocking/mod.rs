@@ -1,4 +1,6 @@
-//! Drives the [`Waiters`]: gives them their answers, and carries out their orders.
+//! BLPOP and the other commands that wait for a key. A blocked client needs no thread.
+//!
+//! This file drives the [`Waiters`]: passes them their answers, and does what they request.
 //!
 //! A waiter's requests have its client's id and the slot of its command. The connection has nothing
 //! else at the gateway meanwhile, so every answer for that client belongs to the wait.

@@ -32,7 +32,6 @@ impl SharedWaiters {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Locks the waiters.
     pub fn update<R>(&self, access: impl FnOnce(&mut Waiters) -> R) -> R {
         let mut waiters = self.waiters.lock();
         let result = access(&mut waiters);

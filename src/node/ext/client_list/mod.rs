@@ -33,7 +33,6 @@ pub fn start() -> Inquiries {
 #[derive(Default)]
 pub struct Inquiries(Mutex<BTreeMap<ServerId, Arc<Mutex<remote::PeerState>>>>);
 
-/// CLIENT LIST, with this server's connections first.
 pub fn list(node: &Node, filter: &ClientFilter) -> Reply {
     let own = local::lines(node, filter, 0).map(|(_, line)| line);
     Reply::Lines(own.chain(remote::lines(node, filter)).collect())

@@ -121,7 +121,6 @@ fn gather(node: &Node, query: &Query) -> Vec<ServerEntry> {
     servers
 }
 
-/// The current peers, each with its mirror.
 fn mirrors(node: &Node) -> Vec<(Member, Arc<Mirror>)> {
     let (peers, mut mirrors) = (node.peers.members(), node.dashboard.mirrors.lock());
     mirrors.retain(|id, _| peers.iter().any(|peer| peer.id == *id));

@@ -23,7 +23,6 @@ const EXPLAIN_READ_MS_MAX: u64 = 2000;
 /// The client's place among the ids of the servers, which start at 1.
 const CLIENT: u32 = 0;
 
-/// The path of one command.
 #[derive(Serialize)]
 pub struct Diagram {
     participants: Vec<Participant>,

@@ -18,7 +18,8 @@
 //! | `peer_report.rs` | the request for a peer's report |
 //! | `samples.rs` | the measurements for the charts |
 //!
-//! What is kept between requests is in [`shared::dashboard`](self::records).
+//! `api/` has the HTTP paths. What is kept between requests is in
+//! [`shared::dashboard`](self::records).
 
 pub(crate) mod api;
 mod cluster;

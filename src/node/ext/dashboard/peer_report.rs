@@ -35,7 +35,7 @@ const REPORT_WAIT_MS_MAX: u64 = 150;
 /// The timeout for each step of requesting a peer's report.
 const REPORT_TIMEOUT_MS: u64 = 2000;
 
-/// The same for a peer that accepts connections and does not answer. Each attempt stays in its
+/// The timeout for a peer that accepts connections and does not answer. Each attempt stays in its
 /// listen backlog, and it answers the pending one as soon as it runs again.
 const REPORT_FROZEN_TIMEOUT_MS: u64 = 10_000;
 

@@ -14,7 +14,6 @@ use crate::node::logging::histogram::{BOUNDS_US, Distribution};
 use crate::protocol::commands::AclCategory;
 use crate::server::Server;
 
-/// The counters at the last sample.
 pub struct Sampler {
     at: Instant,
     reads: u64,

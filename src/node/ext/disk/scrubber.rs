@@ -40,7 +40,6 @@ enum Verdict {
 
 const PARTS: [fn(&Node) -> Verdict; 3] = [check_metadata, check_journal, check_snapshot];
 
-/// The body of the thread.
 pub fn run(node: &Node) {
     let (stats, mut pass_bytes) = (&node.disk, 0);
     let mut damage: [Option<String>; 3] = Default::default();

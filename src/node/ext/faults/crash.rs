@@ -46,7 +46,7 @@ pub fn allow_crash_fault() {
     }
 }
 
-/// Says why this process could not be started again, as a predicate.
+/// Says why this process could not be started again, in words that follow "server N".
 pub fn check_possible(config: &ServerConfig) -> Result<(), &'static str> {
     match PROGRAM.get() {
         None => Err("cannot crash: it was not started by `raft-server serve`"),

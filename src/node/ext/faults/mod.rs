@@ -67,7 +67,6 @@ pub fn start(
     Ok((faults, clients))
 }
 
-/// The faults injected into this server.
 #[derive(Debug, Default)]
 pub struct Faults {
     /// Lets a healthy server skip the lock.
@@ -102,7 +101,6 @@ impl Faults {
         Faults { slow_message_time, ..Faults::default() }
     }
 
-    /// The faults that hold.
     pub fn state(&self) -> FaultState {
         self.read(FaultState::clone).unwrap_or_default()
     }
@@ -150,8 +148,8 @@ impl Faults {
         self.change(|inner| *inner = Inner { is_stopping: true, ..Inner::default() });
     }
 
-    /// Applies an action other than a crash to server `id`, whose peers are `peers`. The errors
-    /// are predicates, like the result of `describe`.
+    /// Applies an action other than a crash to server `id`, whose peers are `peers`. An error is a
+    /// phrase that follows "server N".
     pub fn inject(
         &self,
         action: &FaultAction,
@@ -177,7 +175,7 @@ impl Faults {
         })
     }
 
-    /// The active faults, as the predicate of a sentence; `None` if there are none.
+    /// The active faults, as a phrase that follows "server N"; `None` if there are none.
     pub fn describe(&self) -> Option<String> {
         let inner = self.inner.lock();
         let parts: Vec<_> =

@@ -66,7 +66,6 @@ impl FaultState {
         }
     }
 
-    /// The predicate of a sentence for each fault.
     pub(super) fn predicates(&self) -> Vec<String> {
         let FaultState { cut_off, drop_percent, delay_ms, disk_ms, slow_factor, is_paused } = self;
         let ids: Vec<String> = cut_off.iter().map(u32::to_string).collect();

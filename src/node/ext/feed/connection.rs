@@ -20,7 +20,6 @@ use crate::server::gateway::answer::Answer;
 /// No further changes are pulled while more output than this is unsent.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
 
-/// A connection's subscription.
 pub struct Feed {
     /// Set once the subscription has succeeded.
     buffer: Option<Arc<ChangeBuffer>>,

@@ -12,7 +12,7 @@ use crate::transport::tls::TlsCredentials;
 /// The stack is only reserved; a connection uses a few pages of it.
 const STACK_BYTES: usize = 512 * 1024;
 
-/// The body of the thread. It runs from before recovery until the process ends.
+/// It runs from before recovery until the process ends.
 pub fn run(
     mut listener: Listener,
     connections_max: usize,

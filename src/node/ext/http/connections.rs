@@ -1,4 +1,4 @@
-//! The open HTTP connections, and which of them makes way for a new one.
+//! The open HTTP connections, and which of them is closed for a new one.
 //!
 //! Only a connection that waits for its client is evicted: the oldest of the host that has the
 //! most. A probe sends its request at once and reads a short response, so it does not wait.
@@ -23,7 +23,6 @@ const HTTP_GRACE_US_PER_CONNECTION: u64 = 100;
 /// How often a full table is searched for a connection to evict.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The table of connections.
 pub struct Connections {
     entries: Mutex<BTreeMap<u64, Entry>>,
     has_closed: Condvar,
@@ -49,7 +48,6 @@ enum State {
 pub struct Registration {
     table: Arc<Connections>,
     id: u64,
-    /// The client's address.
     pub address: SocketAddr,
     pub socket: Arc<TcpStream>,
 }
@@ -116,7 +114,8 @@ impl Registration {
         Ok(result)
     }
 
-    /// The same for `work` that opens a file descriptor, which takes a second place in the table.
+    /// Like `wait_for_server`, for `work` that opens a file descriptor, which takes a second place
+    /// in the table.
     pub fn wait_with_descriptor<R>(&self, work: impl FnOnce() -> R) -> Result<R, Response> {
         let second_place = || self.table.insert(Arc::clone(&self.socket), self.address);
         self.wait_for_server(|| second_place().wait_for_server(work))?

@@ -27,7 +27,6 @@ pub struct Request {
     body_start: Vec<u8>,
 }
 
-/// A complete response.
 pub struct Response {
     status: u16,
     content_type: &'static str,
@@ -138,12 +137,10 @@ fn path_of(target: &str) -> &str {
 }
 
 impl Response {
-    /// A successful response.
     pub fn ok(content_type: &'static str, body: String) -> Response {
         Response { status: 200, content_type, fields: Vec::new(), content_policy: None, body }
     }
 
-    /// A successful response in JSON.
     pub fn json(value: &serde_json::Value) -> Response {
         Response::ok("application/json", format!("{value}\n"))
     }

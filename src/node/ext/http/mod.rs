@@ -62,11 +62,9 @@ pub fn start(
     Ok(port)
 }
 
-/// The HTTP port, if the server has one.
 pub struct HttpPort(Option<(SocketAddr, Arc<Routes>)>);
 
 impl HttpPort {
-    /// The address that the port is bound to.
     pub fn address(&self) -> Option<SocketAddr> {
         self.0.as_ref().map(|(address, _)| *address)
     }

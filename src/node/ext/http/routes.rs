@@ -48,7 +48,8 @@ impl Routes {
         // A health check of HAProxy is `OPTIONS /`, unless it is configured otherwise.
         let result = match (request.method.as_str(), request.path.as_str()) {
             ("GET" | "HEAD" | "OPTIONS", "/livez") => {
-                // A server that is starting is live: recovery may take long, and a restart would repeat it.
+                // A server that is starting is live: recovery may take long, and a restart would
+                // repeat it.
                 probe(self.node.get().map_or(Ok(()), |node| node.readiness.check_live()))
             }
             ("GET" | "HEAD" | "OPTIONS", "/readyz") | ("OPTIONS", "/" | "*") => {

@@ -31,7 +31,6 @@ const STALL_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 /// A connection is spared while one that is this many times larger has stalled too.
 const SIZE_RATIO_MAX: usize = 16;
 
-/// The body of the thread.
 pub fn run(node: &Node, wakeups: &Wakeups) {
     let budget = &node.memory.budget;
     let (mut sampled_at, mut evicted_at) = (Instant::now(), Instant::now());
@@ -88,7 +87,7 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
     let evictions = budget.evictions();
     let mut remaining_bytes: usize = stalled.iter().map(|(_, stall)| stall.bytes).sum();
     for (client, stall) in stalled {
-        // Otherwise it is not stalled connections that the others wait for.
+        // If the stalled connections hold little, evicting them would not help the others.
         let helps = stall.bytes >= largest_bytes / SIZE_RATIO_MAX
             && remaining_bytes >= budget.small_share_bytes() / 2;
         remaining_bytes -= stall.bytes;

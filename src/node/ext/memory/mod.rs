@@ -42,7 +42,6 @@ pub fn start(setup: &Setup) -> Result<Memory, ServeError> {
 
 pub struct Memory {
     pub budget: Arc<MemoryBudget>,
-    /// The channel to the reclaimer.
     pub garbage: Sender<Garbage>,
     enforcer: LazyThread,
 }

@@ -14,7 +14,6 @@ use crate::node::client::Client;
 /// The reads in one call, after which other clients get a turn.
 const READS_MAX: usize = 16;
 
-/// The result of [`Client::read_ahead`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadAheadStatus {
     /// There is nothing to do until the driver is woken.

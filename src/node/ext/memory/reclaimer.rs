@@ -21,7 +21,6 @@ const BACKLOG_MAX: usize = 16;
 /// The allocator returns free pages only while it is being used, so an idle server must ask it to.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The body of the thread.
 pub fn run(queue: &Receiver<Garbage>) {
     loop {
         let mut garbage = match queue.recv_timeout(COLLECT_INTERVAL) {

@@ -14,7 +14,6 @@ use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 
-/// A connection's state with regard to MONITOR.
 #[derive(Default)]
 pub struct Monitoring {
     monitors: Arc<Monitors>,
@@ -72,7 +71,6 @@ impl Connection {
         self.ext.monitor.queue.is_some()
     }
 
-    /// Makes this connection the monitor that `queue` belongs to.
     pub fn begin_monitoring(&mut self, queue: &Arc<MonitorQueue>) {
         self.ext.monitor.queue = Some(Arc::clone(queue));
     }

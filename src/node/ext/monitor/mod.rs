@@ -1,4 +1,4 @@
-//! The clients that have sent MONITOR, and the lines on their way to them.
+//! MONITOR: shows each request to the clients that have asked for that.
 //!
 //! A connection must not lock another one. So it puts the line for each request into the queue of
 //! every monitor, and that monitor's own thread passes the line on. Nobody waits for a monitor.

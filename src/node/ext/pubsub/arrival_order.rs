@@ -42,7 +42,8 @@ fn is_busy(client: &Client) -> bool {
     (has_input || is_in_turn) && !client.is_polled() && !client.with_connection(is_held_up)
 }
 
-/// Counts a client thread's turns. It is odd between a read and the submission of its requests.
+/// Counts a client thread's turns, for [`await_earlier_input`]. It is odd between a read and the
+/// submission of its requests.
 #[derive(Default)]
 pub struct InputTurns(AtomicU64);
 

@@ -24,13 +24,11 @@ use crate::protocol::{Protocol, SubscriptionRequest};
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
 
-/// A connection's state as a subscriber.
 #[derive(Default)]
 pub struct Subscriber {
     status: Arc<PubSubStatus>,
     /// The changes that lack their confirmation or the gateway's answer, oldest first.
     pending: VecDeque<PendingChange>,
-    /// The number of the last change.
     number: u64,
     /// The slot of the last confirmation. Messages must follow it.
     confirmed: Option<Slot>,

@@ -1,4 +1,4 @@
-//! What passes between the applier, the connections and the two threads of pub/sub.
+//! Pub/sub: SUBSCRIBE, PUBLISH and keyspace notifications.
 //!
 //! ```text
 //! SUBSCRIBE, PUBLISH ──▶ log ──▶ applier ──▶ [ queue ] ──▶ `publisher` ──▶ connections
@@ -99,7 +99,6 @@ pub struct PubSub {
 /// The part that every connection refers to.
 #[derive(Default)]
 pub struct PubSubStatus {
-    /// This server.
     pub host: Host,
     /// The server has been without a leader for longer than an election takes.
     pub is_unavailable: AtomicBool,

@@ -27,7 +27,6 @@ use crate::node::notifier::Wakeups;
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 
-/// How often the server's health is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// For how long the cluster must have been available before provisional subscribers are
@@ -38,7 +37,6 @@ const SETTLING_TIME: Duration = Duration::from_secs(1);
 const ROUND_BYTES_MAX: usize = 256 * 1024;
 const ROUND_DELIVERIES_MAX: usize = 256 * 1024;
 
-/// The state of the thread.
 struct Publisher<'a> {
     node: &'a Node,
     index: SubscriberIndex,

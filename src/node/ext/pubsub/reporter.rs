@@ -27,7 +27,6 @@ use crate::server::gateway::answer::Answer;
 /// How often the table is compared with the cluster, and a failed update is repeated.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// The body of the thread.
 pub fn run(node: &Node, wakeups: &Wakeups) {
     loop {
         let closed = take_closed(node, wakeups);

@@ -3,7 +3,7 @@
 //! A server is *ready* if it is a voter or a read replica, is in touch with a leader, has caught
 //! up, and is not stopping. It stays ready through an ordinary election, or a load balancer would
 //! drop all servers at once. The timeout is shorter than that of [`Server::health`], which ends
-//! feeds, and a server that has just started is not given the benefit of the doubt.
+//! feeds, and a server that has just started is not ready until it has heard from a leader.
 //!
 //! Readiness is about one server. All servers execute a slow entry at the same time, and a client
 //! gains nothing by moving. So once a server has caught up, its state machine is compared with

@@ -31,7 +31,6 @@ const STALL_MIN: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const POPS_PER_EARLY_CHECK: usize = 3;
 
-/// The pops of one connection that are in transit.
 #[derive(Default)]
 pub struct Pops {
     /// `None` unless `redeliver_pops` is set.
@@ -240,7 +239,6 @@ impl Connection {
         pops.abandon_from(kept);
     }
 
-    /// Whether [`close_pops`](Self::close_pops) has been called.
     pub fn are_pops_closed(&self) -> bool {
         self.ext.redelivery.closed_at.is_some()
     }

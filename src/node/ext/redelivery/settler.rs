@@ -1,5 +1,5 @@
-//! The pop settler: confirms the held pops whose confirmations have found no other entry to ride
-//! on, and returns those that their clients may not have received.
+//! The pop settler: confirms the held pops whose confirmations no other entry has carried, and
+//! returns those that their clients may not have received.
 //!
 //! [`server::redelivery`](crate::server::redelivery) has the rules.
 
@@ -17,16 +17,15 @@ use crate::server::{Server, Unhealthy};
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// The same on a server whose own clients' pops are not held.
+/// The interval on a server whose own clients' pops are not held.
 const DISABLED_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A client that sends nothing for this long after a reply has arrived is working on its job.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// The same during a graceful shutdown, which waits for it.
+/// A graceful shutdown waits for that silence, so it is shorter then.
 const SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
 
-/// The body of the thread.
 pub fn run(node: &Node) {
     let redelivery = &node.redelivery;
     let mut leader_since = None;

@@ -12,7 +12,7 @@ use crate::server::apply::Task;
 /// A snapshot is taken once slow entries, such as scripts, have taken this long to apply.
 const REPLAY_SECONDS_MAX: u64 = 10;
 
-/// Or a second for this many bytes of the store, if that is longer.
+/// A large store is allowed longer: a second for each this many bytes.
 const STORE_BYTES_PER_REPLAY_SECOND: u64 = 10 << 20;
 
 /// The time that slow entries have taken since the last snapshot.

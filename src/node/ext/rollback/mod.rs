@@ -1,5 +1,6 @@
-//! The commit recorder: stores how much of the log is committed, and stops the server if the
-//! leader lacks some of that (`server/ext/rollback.rs`).
+//! Notices that the cluster has lost committed entries. The thread `commit-recorder` stores how
+//! much of the log is committed, and stops the server if the leader lacks some of that
+//! (`server/ext/rollback.rs`).
 //!
 //! The ticker wakes it when either has changed. No request waits for it, so after `kill -9` the
 //! file may be a tick behind.

@@ -1,4 +1,5 @@
-//! What a server adds to a call of a script before it proposes it, and what it leaves out.
+//! Scripts: what a server adds to the call of a script before it proposes it, and what it leaves
+//! out.
 //!
 //! Only the applier may access the state machine. After each batch it copies here what connections
 //! need: which scripts are stored, and how full the store is.

@@ -56,8 +56,8 @@ impl Connection {
         true
     }
 
-    /// A write has timed out. Its connection may have been too young or in a blocking command when
-    /// the server found itself cut off.
+    /// A write has timed out. Its connection may have been spared, as too new or in a blocking
+    /// command, when the server found itself cut off.
     pub fn send_away_if_cut_off(&mut self) {
         if self.ext.sentinel.is_cut_off.load(Relaxed) {
             self.send_away();
@@ -83,7 +83,7 @@ impl Connection {
         }
     }
 
-    /// Before its first request, a connection may be anybody's.
+    /// Before its first request, it is not known whether a connection is an application's.
     fn is_application(&self) -> bool {
         self.phase == Phase::Open
             && self.replies.meter.last().is_some()

@@ -1,5 +1,5 @@
 //! Decides when this server sends its Redis clients away, and closes the connections that it has
-//! then. `client/connection/cut_off.rs` says which ones, and why.
+//! then. `connection.rs` says which ones, and why.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

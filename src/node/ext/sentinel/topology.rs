@@ -20,7 +20,6 @@ use crate::server::{Server, Unhealthy};
 /// one in case it splits the vote.
 const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
 
-/// Answers a query from the present view.
 pub fn answer(node: &Node, client: &Client, query: &TopologyQuery) -> Reply {
     topology(node, client.socket.is_sentinel).answer(query)
 }
@@ -131,7 +130,6 @@ struct Sighting {
     offset: u64,
 }
 
-/// This server's view of the cluster.
 pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
     let last_master = node.sentinel.watch.lock().master().map(|(id, _)| *id);
     let (myself, master, voters, epoch) = node.server.read(|server| {

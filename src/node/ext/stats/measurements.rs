@@ -24,7 +24,6 @@ pub struct Measurements {
     pub fsync: Histogram,
     /// On a leader, from appending a batch of entries to committing it.
     pub commit: Histogram,
-    /// Writing a snapshot.
     pub snapshot: Histogram,
     /// The latest fsync, replication and commit.
     pub latest: LatestTimes,
@@ -41,7 +40,6 @@ pub struct Measurements {
 }
 
 impl Measurements {
-    /// Counts an event of the core.
     pub fn count(&self, event: &Event) {
         let counter = match event {
             Event::BecameCandidate { .. } => &self.elections,
@@ -71,7 +69,6 @@ impl Measurements {
     }
 }
 
-/// A step that a server times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timed {
     /// A write to the journal, with its sync.

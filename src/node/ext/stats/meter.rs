@@ -40,7 +40,6 @@ pub struct Arrival {
     record_bytes: u16,
 }
 
-/// How a request has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestOutcome {
     /// It was executed.
@@ -75,7 +74,6 @@ pub struct RequestMeter {
     groups: Vec<Group>,
     hits: u64,
     misses: u64,
-    /// The last request.
     last: Option<Arrival>,
     arguments: ArgumentQueue,
     /// The length of the record of the request that is being parsed.

@@ -43,7 +43,6 @@ pub fn start(setup: &Setup) -> Arc<Stats> {
 /// The totals of all connections since the start.
 #[derive(Default)]
 pub struct Stats {
-    /// The finished requests, by command.
     pub requests: RequestStats,
     parsed_requests: AtomicU64,
     /// Bytes of requests, after decryption.
@@ -54,7 +53,7 @@ pub struct Stats {
     pub rejected_connections: AtomicU64,
     /// Keys that GET, GETV and MGET have found.
     pub hits: AtomicU64,
-    /// Keys that they have not found.
+    /// Keys that those commands have not found.
     pub misses: AtomicU64,
     /// Error replies by their code in RESP. The codes are the server's own, so there are few.
     pub errors: Mutex<BTreeMap<String, u64>>,

@@ -32,7 +32,6 @@ impl ProcessUsage {
     }
 }
 
-/// The memory of the machine.
 pub fn system_memory_bytes() -> Option<u64> {
     bytes(&read("/proc/meminfo"), "MemTotal:")
 }

@@ -12,7 +12,6 @@ use crate::protocol::commands::CommandId;
 /// The name under which requests are counted that name no command of the table.
 const UNKNOWN_COMMAND: &str = "unknown";
 
-/// The counters of all commands.
 pub struct RequestStats {
     /// By [`CommandId::position`].
     pub(super) commands: Vec<Vec<Counters>>,
@@ -27,7 +26,6 @@ pub(super) struct Counters {
     pub(super) latest_us: AtomicU64,
 }
 
-/// The requests of one command since the start.
 pub struct CommandTotals {
     /// `None` for requests that name no command.
     pub command: Option<CommandId>,

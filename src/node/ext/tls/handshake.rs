@@ -28,7 +28,6 @@ const USE_TLS: &[u8] = b"-ERR this port requires TLS: connect with TLS, as in re
 
 /// A connection that has been accepted and is not served yet.
 pub struct Handshake {
-    /// The client's address.
     pub address: SocketAddr,
     /// The deadline counts from here, however the client spaces its bytes.
     pub started: Instant,
@@ -48,7 +47,6 @@ enum Stage {
     Refused,
 }
 
-/// The result of [`Handshake::advance`].
 pub enum Step {
     /// Call `advance` again when the socket is ready.
     Pending,
@@ -94,7 +92,6 @@ impl Handshake {
         }
     }
 
-    /// For polling.
     pub fn socket(&self) -> &TcpStream {
         &self.socket
     }
@@ -109,7 +106,6 @@ impl Handshake {
         self.has_answered
     }
 
-    /// Whether [`refuse`](Self::refuse) has been called.
     pub fn is_refused(&self) -> bool {
         matches!(self.stage, Stage::Refused)
     }

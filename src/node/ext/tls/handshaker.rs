@@ -88,7 +88,7 @@ pub struct Handshakes {
     admit: Admit,
     connections: Sender<(TcpStream, SocketAddr)>,
     waker: Waker,
-    /// Those in the channel and those in progress.
+    /// The handshakes that are in the channel or in progress.
     count: Mutex<usize>,
     /// Signalled when `count` falls.
     ended: Condvar,
@@ -131,7 +131,6 @@ pub struct Handshaker {
 }
 
 impl Handshaker {
-    /// The body of the thread.
     fn run(mut self) {
         let mut events = Events::with_capacity(EVENTS_MAX);
         loop {

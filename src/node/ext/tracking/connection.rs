@@ -31,7 +31,6 @@ pub struct Tracker {
     excess_bytes: usize,
 }
 
-/// What tracking means for one request.
 #[derive(Clone, Copy, Default)]
 pub struct RequestTracking {
     pub remembers_reads: bool,

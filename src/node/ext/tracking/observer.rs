@@ -21,7 +21,6 @@ use crate::server::gateway::{ClientId, Slot};
 /// invalidates its client's whole cache instead.
 const REQUEST_KEYS_MAX: usize = 10_000;
 
-/// Adds tracking to another observer.
 pub struct TrackingObserver<'a, 'node, O> {
     inner: O,
     node: &'node Node,

@@ -14,7 +14,6 @@ use crate::storage::directory::{ADDRESSES, ADDRESSES_NEW};
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::replace::replace;
 
-/// The content of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cache {
     /// The newest revision of the roster that this server has applied.

@@ -27,11 +27,12 @@ pub enum LoginVerdict {
         /// A linearizable read came before the check.
         is_confirmed: bool,
     },
-    /// WRONGPASS.
-    Wrong { is_known_user: bool },
+    Wrong {
+        is_known_user: bool,
+    },
     /// The attempt gets this reply instead.
     Refused(Reply),
-    /// The same, and the connection is closed.
+    /// The attempt gets this reply, and the connection is closed.
     Closed(Reply),
 }
 
@@ -98,7 +99,6 @@ impl Connection {
         }
     }
 
-    /// Whether the last attempt has failed.
     pub fn has_failed_attempt(&self) -> bool {
         self.ext.auth.failures > 0
     }

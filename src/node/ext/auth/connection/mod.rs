@@ -55,16 +55,16 @@ pub struct AccessState {
     pub(super) failures: u32,
 }
 
-/// How a connection has authenticated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Proof {
     /// The user needs no password.
     #[default]
     None,
-    /// With a password.
     Password,
     /// With this password, according to users that may have been out of date.
-    Unconfirmed { password: Option<PasswordHash> },
+    Unconfirmed {
+        password: Option<PasswordHash>,
+    },
 }
 
 impl Proof {
@@ -89,7 +89,6 @@ impl AccessState {
 }
 
 impl Connection {
-    /// Subjects a new connection to the server's users.
     pub fn with_users(mut self, auth: &Arc<Auth>) -> Connection {
         self.session.set_rights(None);
         self.ext.auth.auth = Some(Arc::clone(auth));
@@ -138,7 +137,8 @@ impl Connection {
         standing != Standing::Invalid && self.session.may_keep_subscriptions()
     }
 
-    /// Those of the connection's user. Being `default` without a password is being anonymous.
+    /// The rights of the connection's user. As `default` without a password, it counts as
+    /// anonymous.
     fn rights_in<'a>(&self, accounts: &'a Accounts) -> Option<&'a Arc<Rights>> {
         let is_named = |name: &[u8]| {
             name != DEFAULT_USER || self.has_proved_password() || self.ext.auth.is_exempt
@@ -154,7 +154,6 @@ impl Connection {
         if self.session.has_logged_in() { self.ext.auth.proof } else { Proof::None }
     }
 
-    /// Whether the connection has authenticated with a password.
     fn has_proved_password(&self) -> bool {
         matches!(self.proof(), Proof::Password | Proof::Unconfirmed { password: Some(_) })
     }
@@ -167,7 +166,6 @@ impl Connection {
             || self.has_proved_password()
     }
 
-    /// ACL DRYRUN.
     pub fn dry_run(&self, users: &Users, user: &[u8], arguments: Vec<Secret>) -> Reply {
         self.session.acl_dry_run(users, user, arguments)
     }

@@ -18,7 +18,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The body of the thread. It is woken at each SIGHUP.
+/// It is woken at each SIGHUP.
 pub fn run(node: &Node, sighups: &Wakeups) {
     reset_if_requested(node);
     if let PasswordFile::Read { hash, .. } = node.auth.password_file {

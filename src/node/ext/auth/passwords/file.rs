@@ -11,10 +11,11 @@ use crate::node::ext::auth::passwords;
 /// What a server has made of its password file.
 #[derive(Clone, Copy)]
 pub enum PasswordFile {
-    /// No file is configured.
     None,
-    /// The password in the file.
-    Read { password: Digest, hash: PasswordHash },
+    Read {
+        password: Digest,
+        hash: PasswordHash,
+    },
     /// The file cannot be read, and the recovered log has a password.
     Unreadable,
 }

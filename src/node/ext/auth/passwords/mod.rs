@@ -1,7 +1,15 @@
-//! The slow hash: PBKDF2-HMAC-SHA256 of the SHA-256 of a password.
+//! Passwords. They are stored as a slow hash: PBKDF2-HMAC-SHA256 of the SHA-256 of a password.
 //!
 //! Starting from the SHA-256 lets ACL SETUSER accept Redis' `#hex` form, and lets a server forget
 //! the password itself as soon as it has been parsed.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `hasher.rs`, `hash_queue.rs` | the threads that compute slow hashes, and their work |
+//! | `cache.rs` | the passwords that have been verified |
+//! | `throttle.rs` | failed attempts per address |
+//! | `file.rs`, `reset.rs` | the first password, and the replacement for a lost one |
+//! | `default_password.rs` | the thread that replicates those two |
 
 pub(crate) mod cache;
 pub mod default_password;
@@ -23,7 +31,6 @@ use crate::kv::users::{PasswordHash, User};
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
-    /// The digest of this password.
     pub fn of(password: &[u8]) -> Digest {
         let mut bytes = [0; 32];
         bytes.copy_from_slice(digest::digest(&digest::SHA256, password).as_ref());
@@ -39,25 +46,24 @@ pub struct Parameters {
 }
 
 impl Parameters {
-    /// A new salt.
     pub fn random() -> Parameters {
         Parameters { iterations: PASSWORD_HASH_ITERATIONS, salt: random() }
     }
 
-    /// Those of a stored hash.
+    /// The parameters with which a stored hash was computed.
     pub fn of(hash: &PasswordHash) -> Parameters {
         Parameters { iterations: hash.iterations, salt: hash.salt }
     }
 
-    /// Those for a user's next password. Its passwords share a salt, so that one slow hash checks
-    /// them all.
+    /// The parameters for a user's next password. Its passwords share a salt, so that one slow hash
+    /// checks them all.
     pub fn for_user(user: Option<&User>) -> Parameters {
         let stored = user.map_or(&[][..], User::passwords);
         let current = stored.iter().find(|hash| hash.iterations >= PASSWORD_HASH_ITERATIONS);
         current.map_or_else(Parameters::random, Parameters::of)
     }
 
-    /// Those of all these hashes, each once.
+    /// The parameters of all these hashes, each once.
     pub fn distinct(hashes: &[PasswordHash]) -> Vec<Parameters> {
         let mut distinct = Vec::new();
         for parameters in hashes.iter().map(Parameters::of) {

@@ -1,4 +1,4 @@
-//! The way out of a lost password, for whoever can write to a server's data directory.
+//! Resets a lost password, for whoever can write to a server's data directory.
 //!
 //! `raft-server reset-password` leaves a hash there. At its next SIGHUP or start, the server
 //! submits it as the only password of `default`, with all rights, and removes the file.
@@ -16,7 +16,6 @@ const FILE: &str = "reset-password.json";
 const FILE_NEW: &str = "reset-password.json.new";
 const FILE_BYTES_MAX: u64 = 4096;
 
-/// The file in the data directory `data`.
 pub fn path(data: &Path) -> PathBuf {
     data.join(FILE)
 }

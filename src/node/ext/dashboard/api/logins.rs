@@ -22,8 +22,8 @@ use crate::protocol::acl::Rights;
 /// Checks the credentials of requests.
 #[derive(Default)]
 pub struct Logins {
-    /// Counts the passwords that were not in the cache. A host that sends many must wait for a
-    /// right one too, or the speed of the cache would tell a guesser all that it needs.
+    /// Counts the passwords that were not in the cache. A host that sends many must wait even with
+    /// the right password. Otherwise a fast reply would show a guesser that it was right.
     throttle: Mutex<Throttle>,
 }
 

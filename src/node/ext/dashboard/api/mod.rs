@@ -39,13 +39,13 @@ use super::cluster_json;
 use crate::config::ServerConfig;
 use crate::dashboard::assets;
 use crate::node::context::Node;
+use crate::node::ext::http::access::check_may_monitor;
 use crate::node::ext::http::{Caller, Policy, Registration, Request, Response};
 use crate::protocol::acl::Rights;
 
 /// A browser lets a page send this field to another origin only after a preflight request.
 const MARKER_FIELD: &str = "X-Raft-Dashboard";
 
-/// Answers the dashboard's requests.
 pub struct Dashboard {
     config: ServerConfig,
     policy: Policy,
@@ -69,7 +69,6 @@ impl Dashboard {
         Dashboard { config: config.clone(), policy, client_ip, logins: Logins::default(), console }
     }
 
-    /// Whether `path` is one of the dashboard's.
     pub fn has_path(path: &str) -> bool {
         path == "/" || path.starts_with("/assets/") || path.starts_with("/api/")
     }
@@ -185,7 +184,7 @@ impl Dashboard {
 
     fn monitor_rights(&self, node: &Node, call: Call<'_>) -> Result<Arc<Rights>, Response> {
         let rights = self.logins.identify(node, call.request, call.caller)?;
-        crate::node::ext::http::access::check_may_monitor(&rights).map(|()| rights)
+        check_may_monitor(&rights).map(|()| rights)
     }
 
     /// Runs before the body is read, so that only a user can make the server hold one.
@@ -214,7 +213,8 @@ impl Call<'_> {
     }
 }
 
-/// The same for a caller on another host, which is known to reach only the address it has `called`.
+/// Whether a caller on another host could connect to `listener`. It is known to reach only the
+/// address it has `called`.
 fn reaches_from_afar(listener: IpAddr, called: Option<IpAddr>) -> bool {
     let listener = listener.to_canonical();
     listener.is_unspecified()

@@ -38,7 +38,6 @@ pub fn error(text: &str) -> Value {
 }
 
 impl Replies {
-    /// Takes the next bytes.
     pub fn push(&mut self, bytes: &[u8]) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             let text = piece.strip_suffix(b"\n").unwrap_or(piece);

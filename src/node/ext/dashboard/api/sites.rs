@@ -22,7 +22,6 @@ const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 pub struct Sites {
     /// The host names that the operator has configured.
     names: Vec<String>,
-    /// The HTTP addresses of the servers.
     servers: Vec<Authority>,
 }
 

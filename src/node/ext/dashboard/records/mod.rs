@@ -1,5 +1,4 @@
-//! What a server keeps for the dashboard. [`node::dashboard`](crate::node::ext::dashboard) fills
-//! it, and answers viewers from it.
+//! What a server keeps for the dashboard between two requests.
 //!
 //! | file | contents |
 //! |---|---|

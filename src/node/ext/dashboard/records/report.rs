@@ -14,13 +14,10 @@ use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::ext::faults::FaultState;
 use crate::node::ext::stats::measurements::Timing;
 
-/// The events that are kept in all.
 const REPORT_EVENTS_MAX: usize = 512;
 
-/// The messages that are kept.
 const REPORT_MESSAGES_MAX: usize = 1024;
 
-/// How long a message is kept.
 const REPORT_MESSAGE_MS_MAX: f64 = 3000.0;
 
 /// The samples that are kept: ten minutes, at one a second.

@@ -13,7 +13,6 @@ use crate::kv::StateMachine;
 use crate::kv::preview::{Excerpt, PreviewedValue};
 use crate::protocol::acl::Rights;
 
-/// The keys that a report shows.
 const REPORT_KEYS_MAX: usize = 32;
 
 /// The bytes that it shows of each key and each value.

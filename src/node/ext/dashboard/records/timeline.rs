@@ -25,7 +25,7 @@ use crate::server::gateway::message::PeerMessage;
 /// the default heartbeat interval, so an idle cluster is shown completely.
 const REPORT_MESSAGE_INTERVAL: Duration = Duration::from_millis(25);
 
-/// The same for commits.
+/// Commits are recorded at this interval, after a burst.
 const REPORT_COMMIT_INTERVAL: Duration = Duration::from_millis(1000);
 
 /// The length of such a burst.
@@ -78,7 +78,6 @@ impl Timeline {
         self.is_watched.load(Relaxed)
     }
 
-    /// A viewer has asked for a report.
     pub fn note_viewer(&self) {
         let mut state = self.state.lock();
         state.viewed_at = Some(Instant::now());

@@ -79,7 +79,6 @@ struct PartialSnapshot {
 }
 
 impl DiskMonitor {
-    /// The monitor for this server's data directory.
     pub fn of(config: &ServerConfig, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
         let (quota_bytes, segment_bytes) =
             (config.storage.quota_bytes, config.storage.segment_bytes);

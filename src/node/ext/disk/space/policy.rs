@@ -25,7 +25,6 @@ const SLOW_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Space is plentiful if it is this many times what a snapshot and the reserve need.
 const PLENTIFUL_FACTOR: u64 = 8;
 
-/// The remaining space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Free {
     /// Under the quota or on the disk, whichever is less.
@@ -38,7 +37,6 @@ pub struct Free {
     pub is_refused: bool,
 }
 
-/// What needs space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Needs {
     /// An upper bound on the next snapshot: the last one plus the log since, or the store if that

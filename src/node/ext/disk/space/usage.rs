@@ -9,7 +9,6 @@ use crate::storage::snapshot::{entry_of_name, is_being_written};
 /// The server creates no deeper directories.
 const DEPTH_MAX: u32 = 3;
 
-/// One measurement.
 #[derive(Default)]
 pub struct Usage {
     /// The size of the data directory.

@@ -59,7 +59,6 @@ pub struct Gone {
     pub complete_from: u64,
 }
 
-/// The result of one read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// Matching changes in log order. May be empty even if the subscriber has not caught up.
@@ -118,7 +117,6 @@ struct Progress {
     due_at: u64,
 }
 
-/// The subscribers of one prefix.
 #[derive(Default)]
 struct Group {
     subscribers: usize,

@@ -37,7 +37,6 @@ pub struct EventQueue {
 }
 
 struct Chunk {
-    /// The log index of the first event.
     first_index: u64,
     /// For each event either [`WHOLE`], or the length of its key, the length of its value, its
     /// database, how far its index is above the previous one, its key and its value.
@@ -193,7 +192,6 @@ impl Queued<'_> {
         matches!(self.effect, QueuedEffect::Whole(Event { effect: Effect::Patched(_), .. }))
     }
 
-    /// See [`Event::bytes`].
     pub fn bytes(self) -> usize {
         match self.effect {
             QueuedEffect::Packed(value) => self.key.len() + value.map_or(0, <[u8]>::len),

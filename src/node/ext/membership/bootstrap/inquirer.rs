@@ -28,7 +28,6 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
 /// How long a round goes on once a leader has answered. Silent places do not matter then.
 const AFTER_LEADER: Duration = Duration::from_millis(100);
 
-/// Starts the inquirers of each round.
 pub struct Inquirers {
     ours: Party,
     tls: Option<PeerTls>,
@@ -53,7 +52,6 @@ impl Inquirers {
         Inquirers { ours, tls, former, last_addresses: BTreeMap::new() }
     }
 
-    /// Runs one round.
     pub fn ask(&mut self, inquiry: &Inquiry, targets: Vec<Target>) -> Replies {
         if inquiry.admission.is_none() {
             self.last_addresses.retain(|target, _| targets.contains(target));

@@ -21,7 +21,6 @@ use crate::transport::secure::PeerTls;
 
 const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
 
-/// How the server gets its id.
 pub(super) enum Conclusion {
     Found(FoundingRecord),
     /// `records` are the servers that the leader knows, including this one.

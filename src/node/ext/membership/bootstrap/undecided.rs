@@ -30,7 +30,6 @@ impl Undecided {
         self.rule.lock().as_ref().expect("no round follows the decision").round()
     }
 
-    /// Ends a round.
     pub fn decide(&self, answers: Vec<(Target, Answer)>) -> Decision {
         let mut rule = self.rule.lock();
         let undecided = rule.as_mut().expect("no round follows the decision");

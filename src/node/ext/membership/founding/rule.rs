@@ -48,7 +48,6 @@ pub(super) enum Conflict<'a> {
     Recorded { voters: &'a BTreeSet<ServerId> },
 }
 
-/// The table above.
 pub(super) fn suspends(ours: Founder, conflict: Conflict) -> bool {
     let is_ours = |server| ours.initial_members.contains(&server);
     let lacks_our_backup = |peer: &Standing| {

@@ -31,7 +31,6 @@ pub struct Account {
 }
 
 impl Account {
-    /// An account without charges.
     pub fn new(budget: &Arc<MemoryBudget>, client: ClientId) -> Account {
         Account {
             budget: Arc::clone(budget),
@@ -47,7 +46,6 @@ impl Account {
         }
     }
 
-    /// The budget that is charged.
     pub fn budget(&self) -> &MemoryBudget {
         &self.budget
     }
@@ -62,7 +60,6 @@ impl Account {
         self.wanted.map_or(0, |(_, bytes)| bytes)
     }
 
-    /// Whether the connection waits for a reservation.
     pub fn is_waiting(&self) -> bool {
         self.wanted.is_some()
     }
@@ -96,7 +93,8 @@ impl Account {
         false
     }
 
-    /// Makes the reservation that the connection waits for, if it fits. Takes no turn.
+    /// Makes the reservation that the connection waits for, if it fits. That does not count as a
+    /// turn in the queue.
     pub fn grant_if_free(&mut self) -> bool {
         let Some((_, total_bytes)) = self.wanted else { return true };
         let budget = Arc::clone(&self.budget);

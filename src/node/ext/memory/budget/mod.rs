@@ -42,7 +42,6 @@ use crate::server::gateway::ClientId;
 /// includes the estimate for a PREFIX without a limit.
 const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
 
-/// The memory of all client connections.
 pub struct MemoryBudget {
     pub limit_bytes: usize,
     used_bytes: AtomicUsize,
@@ -52,7 +51,6 @@ pub struct MemoryBudget {
     waiters: Mutex<Waiters>,
     /// The length of `waiters`, for reading without the lock.
     waiting: AtomicUsize,
-    /// A connection has the overdraft.
     is_overdrawn: AtomicBool,
     /// How many [`ChargedValue`]s exist for each address and length.
     values: Mutex<HashMap<(usize, usize), usize>>,
@@ -98,7 +96,6 @@ impl MemoryBudget {
         self.used_bytes.load(Relaxed)
     }
 
-    /// How many connections wait for a reservation.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Relaxed)
     }

@@ -22,7 +22,7 @@ pub struct Ticket(u64);
 pub struct Waiters {
     by_age: BTreeMap<Ticket, (ClientId, usize)>,
     by_size: BTreeSet<(usize, Reverse<Ticket>)>,
-    /// Those that had no replies outstanding when they began to wait.
+    /// The waiters that had no replies outstanding when they began to wait.
     newcomers: BTreeSet<Ticket>,
     tickets_issued: u64,
     turn: Turn,
@@ -92,7 +92,6 @@ impl Waiters {
         self.extra_turns = self.newcomers.len();
     }
 
-    /// A waiter has got its reservation.
     pub fn end_turn(&mut self) {
         if self.extra_turns > 0 {
             self.extra_turns -= 1;

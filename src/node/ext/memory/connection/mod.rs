@@ -42,7 +42,8 @@ const PROGRESS_BYTES_MAX: usize = 256 * 1024;
 /// No value is estimated at more than this, whatever the limit on values.
 const ESTIMATED_VALUE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The replies that a connection may hold on the strength of what it has read ahead.
+/// The replies that a connection may hold without a reservation, because parsing frees what it has
+/// read ahead.
 const READ_AHEAD_REPLY_BYTES_MAX: usize = 1024 * 1024;
 
 /// A client that does not read is given more time whenever it has sent this much.
@@ -53,7 +54,7 @@ pub struct MemoryUse {
     account: Account,
     pub read_ahead: ReadAhead,
     /// The account is in use, or a request is paused. While this is `false` and memory is
-    /// plentiful, a connection that holds little does not enter this file.
+    /// plentiful, a connection that holds little skips all accounting.
     pub uses_budget: bool,
     /// Values that unanswered writes derive from stored ones, and no later reply was charged for.
     pub derived_values: usize,
@@ -439,7 +440,8 @@ impl Connection {
             !account.is_unused() || *is_finishing || paused.is_some() || refuse_at.is_some();
     }
 
-    /// See [`Account::grant`]. A holder that waits lets go, or its own grant could never come.
+    /// See [`Account::grant`]. A holder that waits gives up the overdraft, or it could never be
+    /// granted its own reservation.
     fn has_repaid_overdraft(&self) -> bool {
         let continues_transaction =
             self.session.has_large_transaction(SLACK_BYTES) && !self.ext.memory.is_waiting();

@@ -34,11 +34,9 @@ const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// read the last reply.
 const DISCARDED_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
-/// What a connection has read ahead.
 #[derive(Default)]
 pub struct ReadAhead {
     chunks: VecDeque<Vec<u8>>,
-    /// The memory of `chunks`.
     pub bytes: usize,
     /// The input ends after `chunks`. The driver reads that end again when its turn has come.
     pub has_ended: bool,

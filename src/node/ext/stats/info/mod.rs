@@ -59,7 +59,7 @@ pub fn info(node: &Node, requested: &[Bytes]) -> Vec<String> {
     select(node, &SECTIONS, requested)
 }
 
-/// The same on the Sentinel port.
+/// INFO on the Sentinel port.
 pub fn sentinel_info(node: &Node, requested: &[Bytes]) -> Vec<String> {
     select(node, &SENTINEL_SECTIONS, requested)
 }

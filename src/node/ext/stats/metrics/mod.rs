@@ -25,7 +25,6 @@ use self::scrape::Scrape;
 use crate::node::context::Node;
 use crate::node::ext;
 
-/// The exposition format.
 #[derive(Clone, Copy)]
 pub enum Format {
     /// The text format 0.0.4, which every tool reads.

@@ -21,14 +21,11 @@ pub struct Family {
     series: Vec<(Vec<(&'static str, String)>, Value)>,
 }
 
-/// The value of one series.
 #[derive(Debug)]
 pub enum Value {
     Gauge(u64),
-    /// A gauge.
     Seconds(f64),
     Counter(u64),
-    /// A counter.
     SecondsTotal(f64),
     Histogram(Distribution),
 }

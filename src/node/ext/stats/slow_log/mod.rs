@@ -36,7 +36,6 @@ struct Entries {
     next_id: u64,
 }
 
-/// One slow request.
 pub struct SlowEntry {
     /// When it was answered, in seconds since the Unix epoch.
     pub unix_s: u64,
@@ -48,7 +47,6 @@ pub struct SlowEntry {
 }
 
 impl SlowLog {
-    /// Takes the settings of `[log]`.
     pub fn configure(&self, settings: &config::Log) {
         let threshold_us = settings.slow_ms.saturating_mul(1000).try_into().unwrap_or(i64::MAX);
         self.threshold_us.store(threshold_us, Relaxed);
