@@ -45,7 +45,7 @@ pub struct Node {
     pub snapshot_files: SnapshotFiles,
     pub snapshot_handoff: SharedHandoff,
 
-    // The features. Each field has the name of its folder in `ext`.
+    // ext::*: each field has the name of its folder in `ext`.
     pub auth: Arc<auth::Auth>,
     pub backups: backups::Backups,
     pub blocking: blocking::SharedWaiters,

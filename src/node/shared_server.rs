@@ -102,7 +102,7 @@ impl SharedServer {
     /// Puts `server` behind the mutex.
     pub fn new(server: Server, channels: Channels) -> SharedServer {
         let (id, started) = (server.raft().id(), Instant::now());
-        let timeline = Arc::new(Timeline::new(id));
+        let timeline = Arc::new(Timeline::new(id)); // ext::dashboard
         timeline.record_start(server.raft());
         let state = State {
             server,
@@ -111,6 +111,7 @@ impl SharedServer {
             locked_at: started,
             next_millisecond: started,
             wall_minus_monotonic_ms: None,
+            // ext::stats
             commit_timer: CommitTimer::default(),
         };
         let state = Mutex::new(state);

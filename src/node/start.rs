@@ -31,8 +31,8 @@ use crate::kv::store::Host;
 pub struct Started {
     pub inputs: Inputs,
     pub budget: Budget,
-    pub faults: Arc<faults::Faults>,
-    pub http: http::HttpPort,
+    pub faults: Arc<faults::Faults>, // ext::faults
+    pub http: http::HttpPort,        // ext::http
     pub shutdown: Sender<ShutdownReason>,
 }
 

@@ -3,6 +3,9 @@
 //!
 //! A *part* is a folder or file directly inside the module, or `mod.rs` itself. A name that
 //! `mod.rs` re-exports counts as a use of the part that defines it.
+//!
+//! A module and its folder `ext` use each other by design, so uses of `ext` are left out here.
+//! `features.rs` has the rules for them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;

@@ -3,6 +3,7 @@
 mod adapters;
 mod assets;
 mod cycles;
+mod features;
 mod figure_2;
 mod layers;
 mod layout;

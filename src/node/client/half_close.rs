@@ -22,28 +22,31 @@ impl Client {
     /// The driver has read the end of the input.
     pub fn end_of_input(&self) {
         self.with_connection(|connection| connection.end_of_input());
+        // ext::feed
         if self.outlives_input() && self.fails_probe() {
             self.abort();
         }
-        self.abort_if_waiter_is_gone();
+        self.abort_if_waiter_is_gone(); // ext::blocking
     }
 
     /// Whether a driver that is not reading must call `abort_if_gone` now and then.
     pub fn may_leave_unnoticed(&self) -> bool {
+        // ext::blocking, ext::feed
         self.with_connection(|it| it.outlives_input() || it.waiting_slot().is_some())
     }
 
     /// Whether only a feed keeps the connection open.
     fn outlives_input(&self) -> bool {
-        self.with_connection(|connection| connection.outlives_input())
+        self.with_connection(|connection| connection.outlives_input()) // ext::feed
     }
 
     /// Closes such a connection if its socket has failed.
     pub fn abort_if_gone(&self) {
+        // ext::feed
         if self.outlives_input() && self.take_socket_error() {
             self.abort();
         }
-        self.abort_if_waiter_is_gone();
+        self.abort_if_waiter_is_gone(); // ext::blocking
     }
 
     pub fn fails_probe(&self) -> bool {

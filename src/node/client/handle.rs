@@ -83,7 +83,7 @@ impl Client {
             full_since: None,
             stalled_since: None,
         });
-        let (opened, turns) = (Instant::now(), InputTurns::default());
+        let (opened, turns) = (Instant::now(), InputTurns::default()); // ext::pubsub
         Client { id, address, is_local, socket, opened, turns, stats, state }
     }
 
@@ -103,7 +103,7 @@ impl Client {
     ) -> R {
         let State { connection, full_since, .. } = &mut *self.state.lock();
         let result = access(connection, *full_since);
-        connection.charge_memory();
+        connection.charge_memory(); // ext::memory
         result
     }
 
@@ -159,6 +159,7 @@ impl Client {
         if state.is_writing {
             return Flushed::Done; // that thread will see the new output
         }
+        // ext::feed
         if state.connection.wants_changes() {
             state.connection.pull_changes();
         }
@@ -167,6 +168,7 @@ impl Client {
         }
         let can_block = matches!(state.driver, Driver::Blocking { .. });
         let connection = &mut state.connection;
+        // ext::memory
         let is_short =
             (can_block || self.socket.tls().is_some()) && !connection.is_memory_plentiful();
         connection
@@ -176,6 +178,7 @@ impl Client {
             connection.charge_memory();
         }
         if self.socket.tls().is_some() {
+            // ext::connection
             self.socket.omits_close_notify.store(connection.awaits_receipt(), Relaxed);
         }
         state.is_writing = true;
@@ -207,10 +210,11 @@ impl Client {
             }
             Err(ErrorKind::Interrupted) => {}
             Err(kind) => {
-                connection.on_socket_error(kind);
+                connection.on_socket_error(kind); // ext::connection
                 connection.abort();
             }
         }
+        // ext::memory
         connection.ext.memory.write_buffer_bytes = 0;
         connection.ext.memory.tls_buffer_bytes = self.socket.buffered_bytes();
         connection.charge_memory();

@@ -33,7 +33,7 @@ pub fn with_details(node: &Node) -> (StatusReport, StatusDetails) {
         node.server.read(|server| (report(server, cluster, connections), details(server)));
     let members = node.peers.members().into_iter().chain([node.config.member().clone()]);
     details.client_addresses = members.map(|member| (member.id, member.client)).collect();
-    details.authentication = node.auth.directory.requires_authentication();
+    details.authentication = node.auth.directory.requires_authentication(); // ext::auth
     if node.config.tls.is_some() {
         let link = |id| node.links.get(ServerId(id)).map_or("down", |it| it.encryption.describe());
         details.peer_links =

@@ -26,6 +26,7 @@ impl Facts {
             lines
                 .push(format!("writes that need space are refused (NOSPACE): server {id} is full"));
         }
+        // ext::faults
         lines.extend(node.faults.describe().map(|it| format!("on purpose (FAULT), it {it}")));
         lines
     }

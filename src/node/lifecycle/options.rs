@@ -171,6 +171,7 @@ fn memory_bytes(config: &ServerConfig) -> u64 {
     let mut system = sysinfo::System::new();
     system.refresh_memory();
     let machine = Some(system.total_memory()).filter(|bytes| *bytes > 0);
+    // ext::memory
     let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
     let share = limits.min().map_or(u64::MAX, |bytes| bytes / servers);
     let own_limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);

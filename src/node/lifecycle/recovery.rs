@@ -134,6 +134,7 @@ pub fn recover(
         has_joined: identity.membership.is_empty(),
     };
     let known_peers = directory.known_peers()?;
+    // ext::membership
     let founding = FoundingFacts::new(directory, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);

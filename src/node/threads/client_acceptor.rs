@@ -42,6 +42,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = create_client(node, socket, address);
+    // ext::auth
     let refusal = if !node.clients.add(&client) && !unauthenticated::replace_oldest(node, &client) {
         "limits.connections is reached"
     } else if let Some(poller) = client_driver::poller_if_busy(node) {
@@ -52,7 +53,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
     } else {
         return;
     };
-    node.stats.rejected_connections.fetch_add(1, Relaxed);
+    node.stats.rejected_connections.fetch_add(1, Relaxed); // ext::stats
     if let Some(times) = node.client_warnings.count(refusal, Instant::now()) {
         log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }

@@ -37,13 +37,14 @@ pub enum Next {
 /// connection that may bring FAULT RESUME keeps its own.
 pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
     let is_busy = || node.clients.count() > BLOCKING_CONNECTIONS_MAX;
+    // ext::faults
     node.poller.as_ref().filter(|it| is_busy() && !node.faults.is_paused() && it.thread.start())
 }
 
 /// A limit on the size of the next read from this client, while memory is scarce or the client
 /// has not authenticated.
 pub fn read_bytes_max(node: &Node, client: &Client, is_unauthenticated: bool) -> Option<usize> {
-    // Saves locking the connection.
+    // ext::memory: saves locking the connection.
     let may_be_limited = is_unauthenticated || node.memory.budget.is_scarce();
     may_be_limited.then(|| client.with_connection(|connection| connection.read_bytes_max()))?
 }
@@ -57,12 +58,12 @@ pub fn advance(
     requests: &mut Vec<Submission>,
 ) -> (Next, TurnReport) {
     if !received.is_empty() {
-        node.stats.input_bytes.fetch_add(received.len() as u64, Relaxed);
+        node.stats.input_bytes.fetch_add(received.len() as u64, Relaxed); // ext::stats
     }
     let exclusion = node.server.exclusion();
     let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
-        connection.ext.memory.tls_buffer_bytes = client.socket.buffered_bytes();
+        connection.ext.memory.tls_buffer_bytes = client.socket.buffered_bytes(); // ext::memory
         let action = connection.advance(received, now, requests);
         (action, connection.take_turn_report())
     });
@@ -79,8 +80,9 @@ pub fn advance(
         DriverAction::Continue => {}
         DriverAction::Execute(command) => execute(node, client, *command),
         DriverAction::Authenticate(credentials) => {
-            auth::authenticate(node, client, *credentials, now)
+            auth::authenticate(node, client, *credentials, now) // ext::auth
         }
+        // ext::blocking
         DriverAction::Join(request) => requests.push(blocking::join(node, client.id, *request)),
         DriverAction::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
         DriverAction::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
@@ -91,6 +93,7 @@ pub fn advance(
 
 /// Call it after [`Next::Wait`]. See [`Client::read_ahead`].
 pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAheadStatus {
+    // ext::memory
     client.read_ahead(scratch, Instant::now()).unwrap_or_else(|error| {
         abort_failed(node, client, &error);
         ReadAheadStatus::Idle
@@ -98,6 +101,7 @@ pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAhead
 }
 
 fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
+    // ext::sentinel
     if topology::take_query(node, client, &command) {
         return;
     }
@@ -109,6 +113,7 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
             connection.meter().set_time(Instant::now());
             connection.complete_command(reply);
         });
+        // ext::faults
         if node.faults.is_paused() {
             // The polling thread would send the reply to FAULT only after the pause.
             client.flush(&mut Vec::new(), ClientSocket::send_nonblocking);
@@ -142,6 +147,7 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
 /// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`, unless
 /// it is still sending. A subscriber is limited by the size of its backlog instead.
 pub fn abort_stalled(client: &Client) {
+    // ext::pubsub
     if client.with_connection(|connection| connection.is_subscribed()) {
         return client.wake();
     }
@@ -164,7 +170,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
 /// Releases everything that the server holds for a client.
 pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
-    blocking::leave(node, client.id);
+    blocking::leave(node, client.id); // ext::blocking
     node.server.update(|server| server.hang_up(client.id));
     if !ext::connection_closed(node, client) {
         node.clients.remove(client.id);

@@ -122,6 +122,7 @@ impl Entry {
             return false;
         }
         match client_driver::read_ahead(node, &self.client, buffer) {
+            // ext::memory
             ReadAheadStatus::Idle => {}
             ReadAheadStatus::Drained => self.is_readable = false,
             ReadAheadStatus::Postponed(time) => self.read_ahead_at = Some(time),

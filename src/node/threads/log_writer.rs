@@ -129,6 +129,7 @@ impl LogWriter<'_> {
             let (ms, entries) = ((end - start).as_millis(), write.entries.len());
             log::warn!("slow disk: a write and its sync took ms={ms} entries={entries}");
         }
+        // ext::faults
         if self.node.faults.is_active.load(Relaxed) {
             self.node.faults.delay_disk_write(); // ext::faults
             end = Instant::now();
@@ -202,7 +203,7 @@ impl LogWriter<'_> {
     fn maintain_segments(&mut self) -> Result<(), JournalError> {
         let newest = self.node.server.read(|server| server.raft().snapshots().newest());
         self.journal.snapshot_published(newest);
-        *self.node.disk.extent.lock() = Some(self.journal.extent());
+        *self.node.disk.extent.lock() = Some(self.journal.extent()); // ext::disk
         self.segment_tasks.exchange(&mut self.journal)
     }
 }

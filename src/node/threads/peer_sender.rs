@@ -267,7 +267,8 @@ impl PeerSender<'_> {
         }
         let delay = backoff.next_delay();
         if is_refusal(error) {
-            thread::sleep(delay); // such a peer keeps connecting to us, which must not end the delay
+            // Such a peer keeps connecting to this server, which must not end the delay.
+            thread::sleep(delay);
         } else if self.redial.wait_timeout(delay) {
             backoff.reset();
         }

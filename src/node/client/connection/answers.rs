@@ -43,6 +43,7 @@ impl Connection {
 
     /// Makes an answer the reply to its request.
     pub fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
+        // ext::auth
         if self.ext.auth.is_revoked {
             answer = self.check_answer(slot, answer); // ext::auth
         }
@@ -68,12 +69,13 @@ impl Connection {
         if matches!(reply, Reply::Error(_)) {
             self.pipeline.observe_reply(&reply);
         }
-        self.on_reply(slot, &reply);
+        self.on_reply(slot, &reply); // ext::connection
         self.replies.fill(slot, reply);
     }
 
     fn complete_watch(&mut self, slot: Slot, answer: Answer) {
         self.blocked = None;
+        // ext::auth
         match self.check_answer(slot, answer) {
             Answer::Done(Reply::Watched { seen_at, existed }) => {
                 self.reply(slot, Reply::Ok);

@@ -38,6 +38,7 @@ impl Connection {
         if self.phase != Phase::Open {
             return Some(DriverAction::Continue);
         }
+        // ext::auth
         if self.is_suspended() {
             return Some(DriverAction::Wait);
         }
@@ -62,6 +63,7 @@ impl Connection {
         {
             self.blocked = None;
             self.select(slot, database);
+            // ext::blocking
             Some(DriverAction::Continue)
         } else if let Some(action) = self.run_local_step().or_else(|| self.advance_wait()) {
             Some(action)
@@ -94,12 +96,12 @@ impl Connection {
         if std::mem::take(&mut self.is_learning_version) && reply != Reply::Ok {
             return self.fail_to_learn_version(slot, reply);
         }
-        // A feed that has started accepts no further commands, so this was its FEED.
+        // ext::feed: a feed that has started accepts no further commands, so this was its FEED.
         if matches!(reply, Reply::Error(_)) && self.ext.feed.take().is_some() {
             self.session.cancel_feed();
         }
         self.reply(slot, reply);
-        self.end_user_change();
+        self.end_user_change(); // ext::auth
     }
 
     /// The end of a subscription can close the connection while its last request waits for the

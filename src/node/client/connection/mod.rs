@@ -193,6 +193,7 @@ impl Connection {
         if self.followed_generation != Some(generation) {
             self.follow_server(generation, now);
         }
+        // ext::memory
         self.ext.memory.count_received(received.len());
         let action = match &mut self.phase {
             Phase::Open => match self.take_requests(received, now, requests) {
@@ -230,6 +231,7 @@ impl Connection {
     /// Whether a read or write can go straight to the gateway: the connection's user is settled,
     /// and it has no feed, no refused pipeline and no request that holds up the next one.
     fn is_ordinary(&self) -> bool {
+        // ext::connection
         self.phase == Phase::Open
             && self.are_features_idle()
             && self.blocked.is_none()
@@ -239,7 +241,7 @@ impl Connection {
 
     /// Gives the session the server's current users, cluster version and settings.
     fn follow_server(&mut self, generation: u64, now: Instant) {
-        self.on_settings_changed(now);
+        self.on_settings_changed(now); // ext::connection
         self.session.set_cluster_version(self.settings.version());
         self.session.set_at_max_memory(self.settings.is_at_max_memory());
         // With `maxmemory` set, every write can change whether the store has reached it.
@@ -257,7 +259,7 @@ impl Connection {
     pub fn end_of_input(&mut self) {
         if self.phase == Phase::Open {
             self.parse_last();
-            self.keep_feed_after_input();
+            self.keep_feed_after_input(); // ext::feed
         }
         self.phase = match self.phase {
             Phase::Open | Phase::Draining { .. } => Phase::Draining { then_linger: false },
@@ -291,7 +293,7 @@ impl Connection {
     /// The socket has failed. All replies are dropped.
     pub fn abort(&mut self) {
         self.phase = Phase::Closed;
-        self.on_abort();
+        self.on_abort(); // ext::connection
         self.replies.discard();
         self.long_queries = VecDeque::new();
     }
@@ -331,13 +333,14 @@ impl Connection {
 
     /// Whether no output may be sent now. No request can follow a FEED.
     fn is_withholding(&self) -> bool {
+        // ext::feed, ext::auth
         self.pipeline.is_withholding && self.phase == Phase::Open && self.ext.feed.is_none()
             || self.ext.auth.is_suspended && !self.is_closed()
     }
 
     /// Whether there are bytes to send, or changes to pull.
     pub fn has_output(&self) -> bool {
-        self.unsent_bytes() > 0 || self.wants_changes()
+        self.unsent_bytes() > 0 || self.wants_changes() // ext::feed
     }
 
     /// The first `bytes` from [`copy_output`](Self::copy_output) have been sent.
@@ -346,7 +349,7 @@ impl Connection {
             return;
         }
         self.replies.output.consume(bytes);
-        self.on_bytes_sent(bytes);
+        self.on_bytes_sent(bytes); // ext::connection
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;
         }
@@ -357,7 +360,7 @@ impl Connection {
         if self.replies.meter.has_news {
             self.replies.meter.publish(address, self.session.name());
         }
-        self.charge_memory();
+        self.charge_memory(); // ext::memory
     }
 
     // ---- Queries. ----
@@ -375,7 +378,7 @@ impl Connection {
     /// Whether the server can stop without losing a reply. Unsent changes of a FEED and messages do
     /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
-        self.is_drained() || (self.is_listening() && self.replies.is_answered())
+        self.is_drained() || (self.is_listening() && self.replies.is_answered()) // ext::connection
     }
 
     /// Measures the requests. Give it the time before each batch of answers.
@@ -389,13 +392,14 @@ impl Connection {
             requests_parsed: std::mem::take(&mut self.requests_parsed),
             protocol_error: self.protocol_error.take(),
             has_output: self.has_output(),
-            features: self.feature_report(),
+            features: self.feature_report(), // ext::connection
             may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
         }
     }
 
     /// Whether every reply has been sent.
     pub fn is_drained(&self) -> bool {
+        // ext::feed
         self.replies.is_answered() && self.replies.unsent_bytes() == 0 && !self.outlives_input()
     }
 

@@ -104,7 +104,7 @@ impl Connection {
     pub(super) fn refuse_command(&self, command: &ServerCommand) -> Option<Reply> {
         let refusal =
             self.pipeline_refusal().filter(|_| !matches!(command, ServerCommand::Introspect(_)));
-        refusal.or_else(|| self.authorized_revision().err())
+        refusal.or_else(|| self.authorized_revision().err()) // ext::auth
     }
 
     /// The reply to the rest of a refused pipeline. That includes AUTH, or the retry would run the
@@ -166,7 +166,7 @@ impl Connection {
         (pipeline.is_withholding, pipeline.close_at) = (false, None);
         if !self.session.has_partial_request() && !self.session.is_in_transaction() {
             (pipeline.refusal, pipeline.has_ended) = (None, true);
-            self.close_if_cut_off();
+            self.close_if_cut_off(); // ext::sentinel
         }
         true
     }

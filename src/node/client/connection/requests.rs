@@ -57,7 +57,7 @@ impl Connection {
         if !received.is_empty() {
             self.observe_input(now);
         }
-        self.on_turn(!received.is_empty());
+        self.on_turn(!received.is_empty()); // ext::connection
         self.pipeline.is_timing_pause = false;
         self.session.lend_buffer(received);
         let action = loop {
@@ -67,6 +67,7 @@ impl Connection {
         };
         self.session.reclaim_buffer(received);
         self.submit_last(&mut turn);
+        // ext::feed, ext::memory
         if self.ext.memory.uses_budget && !self.wants_changes() {
             self.release_reservation(); // ext::memory
         }
@@ -97,6 +98,7 @@ impl Connection {
         if turn.reply_bytes > TURN_BYTES_MAX {
             return Some(DriverAction::Continue);
         }
+        // ext::memory
         let incoming = match self.next_request(now) {
             Ok(incoming) => incoming,
             Err(NoRequest::NeedsInput) => return Some(self.read_more(deadline, now)),
@@ -173,8 +175,10 @@ impl Connection {
     /// Encodes the last read or write, into which nothing more will be merged.
     pub(super) fn submit_last(&mut self, turn: &mut Turn<'_>) {
         let Some(Unsubmitted { slot, request, cost }) = turn.last.take() else { return };
+        // ext::auth
         let revision = self.ext.auth.revision.expect("only a user's request is submitted");
         let request = match request {
+            // ext::connection
             ClientRequest::Write(proposal) => match self.on_write(slot, &proposal) {
                 Ok(annotations) => Request::annotated(&proposal, revision, cost, &annotations),
                 Err(refusal) => return self.accept_answer(slot, Answer::Done(refusal)),

@@ -30,12 +30,12 @@ impl Connection {
             return self.learn_version();
         }
         let mut pending = self.begin_request(&incoming);
-        self.on_request_routed();
+        self.on_request_routed(); // ext::connection
         match incoming.step {
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), pending, turn),
                 None => {
-                    self.ext.pubsub.is_publishing |= incoming.profile.is_publishing;
+                    self.ext.pubsub.is_publishing |= incoming.profile.is_publishing; // ext::pubsub
                     if let Some(filter) = incoming.filter {
                         pending.purpose = Purpose::Listing(filter);
                     } else if incoming.command.is_some_and(|it| it.has(Flag::CountsSubscribers)) {
@@ -44,10 +44,11 @@ impl Connection {
                     self.route_request(request, incoming.profile.cost, pending, turn);
                     if incoming.profile.overrides_caching {
                         self.submit_last(turn); // the next request is tracked differently
-                        self.note_caching_override();
+                        self.note_caching_override(); // ext::tracking
                     }
                 }
             },
+            // ext::pubsub
             Step::Reply(reply) => self.respond_or_subscribe(Response::Reply(reply), pending, turn),
             Step::Push(pushes) => {
                 let pushed_bytes: usize = pushes.iter().map(Reply::heap_bytes).sum();
@@ -69,15 +70,17 @@ impl Connection {
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
+        // ext::blocking
         if let Some(command) = blocking_call(&request) {
             self.submit_last(turn); // only adjacent requests are merged
-            self.confirm_rights(turn);
+            self.confirm_rights(turn); // ext::auth
             return self.schedule_wait(command, pending);
         }
         let slot = self.replies.next_slot();
         match request {
             ClientRequest::Write(proposal) => self.propose(proposal, cost, pending, turn),
             ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
+                // ext::feed
                 if self.ext.feed.is_some() {
                     pending.purpose = Purpose::LastIndex; // a feed allows no other read
                 }
@@ -136,8 +139,8 @@ impl Connection {
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
-        self.prepare_scripts(&mut proposal);
-        self.confirm_rights(turn);
+        self.prepare_scripts(&mut proposal); // ext::scripts
+        self.confirm_rights(turn); // ext::auth
         if let Proposal::Transaction { watches, .. } = &proposal {
             let (watches, usage_steps) = (watches.clone(), self.session.take_usage_steps());
             pending.purpose = Purpose::Exec(Box::new(ExecNotes { watches, usage_steps }));

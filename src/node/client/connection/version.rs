@@ -11,6 +11,7 @@ impl Connection {
     /// Has the driver bring the version up to date. The client has not sent this command, and gets
     /// no reply to it.
     pub(super) fn learn_version(&mut self) {
+        // ext::pubsub
         if self.is_unavailable() && self.session.holds_sentinel_patterns() {
             return;
         }

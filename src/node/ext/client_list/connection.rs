@@ -37,7 +37,7 @@ impl Connection {
     }
 
     /// `None` if the connection has been closed.
-    pub fn report(&self) -> Option<ConnectionReport> {
+    pub fn client_report(&self) -> Option<ConnectionReport> {
         let awaited = self.replies.awaited_command();
         let (channels, patterns) = self.session.subscription_counts();
         let shard_channels = self.session.shard_subscription_count();

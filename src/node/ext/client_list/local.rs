@@ -16,7 +16,7 @@ use crate::protocol::types::TrackingMode;
 /// The open connections, ordered by id.
 pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionReport)> {
     node.clients.all().into_iter().filter_map(|client| {
-        let report = client.with_connection(|connection| connection.report())?;
+        let report = client.with_connection(|connection| connection.client_report())?;
         Some((client, report))
     })
 }
@@ -39,7 +39,7 @@ pub fn lines(
 
 /// CLIENT INFO. Those programs expect it to end with `name` and `resp`.
 pub fn info(client: &Client) -> Reply {
-    let report = client.with_connection(|connection| connection.report());
+    let report = client.with_connection(|connection| connection.client_report());
     let line = |report: &ConnectionReport| {
         let (name, protocol) = (text(&report.session.name), report.session.protocol);
         format!("{} name={name} resp={protocol}", fields(client, report))

@@ -37,7 +37,7 @@ pub fn start(setup: &Setup) -> Redelivery {
         );
     });
     let log_had_version = setup.server.read(|it| it.log_has_version(since::REDELIVERY));
-    Redelivery {
+    let redelivery = Redelivery {
         is_enabled,
         host: setup.host,
         ledger: Arc::new(SharedLedger { log_had_version, pops: Mutex::default() }),
@@ -46,7 +46,9 @@ pub fn start(setup: &Setup) -> Redelivery {
         held_elements: AtomicU64::new(0),
         returned_elements: AtomicU64::new(0),
         dropped_elements: AtomicU64::new(0),
-    }
+    };
+    redelivery.start_settler_if_needed(setup.machine);
+    redelivery
 }
 
 /// The ticker never waits for the applier. A batch that keeps the lock for long checks for itself.
