@@ -239,10 +239,10 @@ fn the_budget_of_an_entry_takes_units_and_has_a_range() {
     let limits = parse(&text).expect("it is valid").limits;
     assert_eq!((limits.entry_time_ms, limits.entry_memory_bytes), (2000, 32 << 20));
     for (setting, expected) in [
-        ("entry_time_ms = 0", "must be in 10..=60000"),
-        ("entry_time_ms = '2m'", "must be in 10..=60000"),
-        ("entry_memory_bytes = 64", "must be in 16777216..=1073741824, or 0"),
-        ("entry_memory_bytes = '2GiB'", "must be in 16777216..=1073741824, or 0"),
+        ("entry_time_ms = 0", "must be between 10 and 60000"),
+        ("entry_time_ms = '2m'", "must be between 10 and 60000"),
+        ("entry_memory_bytes = 64", "must be between 16777216 and 1073741824, or 0"),
+        ("entry_memory_bytes = '2GiB'", "must be between 16777216 and 1073741824, or 0"),
     ] {
         let problem = problem(&with(&format!("[limits]\n{setting}")));
         assert!(problem.contains(expected), "{problem}");

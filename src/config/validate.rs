@@ -207,10 +207,10 @@ impl ClusterConfig {
 }
 
 pub(super) fn within(key: &str, value: u64, allowed: RangeInclusive<u64>) -> Result<(), String> {
-    match allowed.contains(&value) {
-        true => Ok(()),
-        false => Err(format!("{key} is {value}; it must be in {allowed:?}")),
+    if allowed.contains(&value) {
+        return Ok(());
     }
+    Err(format!("{key} is {value}; it must be between {} and {}", allowed.start(), allowed.end()))
 }
 
 fn at_least(key: &str, value: u64, min: u64, why: &str) -> Result<(), String> {
