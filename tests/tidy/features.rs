@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::source::{assert_none, code, contains_word, crate_paths, files, read, root};
+use crate::source::{
+    assert_none, code, contains_word, crate_paths, files, is_for_tests, read, root,
+};
 
 const EXT: &str = "src/node/ext";
 
@@ -33,9 +35,8 @@ const USES: &[(&str, &str)] = &[
 
 /// The files of `node`, without their unit tests.
 fn node_files() -> Vec<(PathBuf, String)> {
-    let is_test = |file: &Path| file.iter().any(|part| part.to_string_lossy().contains("test"));
     let shipped = |text: &str| text.split("\n#[cfg(test)]\nmod tests {").next().map(str::to_owned);
-    let files = files("src/node", ".rs").into_iter().filter(|(file, _)| !is_test(file));
+    let files = files("src/node", ".rs").into_iter().filter(|(file, _)| !is_for_tests(file));
     files.filter_map(|(file, text)| Some((file, shipped(&text)?))).collect()
 }
 

@@ -1,8 +1,9 @@
-//! The top level stays short, and so do lines and the core's files.
+//! The top level stays short, and so do `src`, its modules, lines and the core's files.
 
+use std::collections::BTreeMap;
 use std::fs;
 
-use crate::source::{assert_none, files, root};
+use crate::source::{assert_none, code, files, is_for_tests, module, root};
 
 /// What the top level may hold besides dot files. Building and running create `target` and `data`.
 const TOP_LEVEL: [&str; 9] = [
@@ -17,6 +18,28 @@ const TOP_LEVEL: [&str; 9] = [
     "data",
 ];
 
+/// The most lines of code in each entry of `src`, without tests, comments and blank lines. Each is
+/// just above the module's size. To raise one, say in the commit why the module must grow.
+const CODE_LINES_MAX: [(&str, usize); 17] = [
+    ("cli", 13_000),
+    ("compat", 3_700),
+    ("config", 2_400),
+    ("dashboard", 900),
+    ("docs", 60),
+    ("kv", 30_500),
+    ("lab", 2_100),
+    ("lib", 40),
+    ("main", 40),
+    ("mini", 2_800),
+    ("node", 24_500),
+    ("protocol", 8_700),
+    ("raft", 4_100),
+    ("server", 7_500),
+    ("sim", 14_200),
+    ("storage", 6_100),
+    ("transport", 3_800),
+];
+
 #[test]
 fn the_top_level_is_short() {
     for entry in fs::read_dir(root()).expect("the repository") {
@@ -25,6 +48,21 @@ fn the_top_level_is_short() {
         let known = name.starts_with('.') || TOP_LEVEL.contains(&name.as_ref());
         assert!(known, "{name} does not belong at the top level");
     }
+}
+
+#[test]
+fn each_entry_of_src_stays_within_its_limit() {
+    let mut sizes: BTreeMap<String, usize> = BTreeMap::new();
+    for (file, text) in files("src", ".rs").into_iter().filter(|(file, _)| !is_for_tests(file)) {
+        let lines = code(&text).lines().filter(|line| !line.trim().is_empty()).count();
+        *sizes.entry(module(&file)).or_default() += lines;
+    }
+    let limits = BTreeMap::from(CODE_LINES_MAX);
+    let violation = |(name, lines): (&String, &usize)| match limits.get(name.as_str()) {
+        None => Some(format!("src/{name} has no limit; does it belong in another module?")),
+        Some(limit) => (lines > limit).then(|| format!("src/{name}: {lines} lines, over {limit}")),
+    };
+    assert_none(&Vec::from_iter(sizes.iter().filter_map(violation)));
 }
 
 #[test]

@@ -34,6 +34,11 @@ pub fn module(file: &Path) -> String {
     first.trim_end_matches(".rs").to_owned()
 }
 
+/// Whether a file below `src` holds only unit tests or their fixtures.
+pub fn is_for_tests(file: &Path) -> bool {
+    file.iter().any(|part| part.to_string_lossy().contains("test"))
+}
+
 /// The path of a source file's module: `kv::store` for `src/kv/store/mod.rs`.
 pub fn module_path(file: &Path) -> String {
     let names = file.with_extension("");
