@@ -3,9 +3,9 @@
 //! All servers must understand every entry and give it the same meaning, but a cluster is upgraded
 //! one server at a time. So the log decides which commands and rules are in force, not the binary.
 //! That is the *cluster version*. It starts at [`ClusterVersion::V1`], and the leader raises it
-//! with a [`Control`] entry once every member supports the next one (`server/upgrade.rs`). Entries
-//! before that one keep their old meaning, however often they are replayed. The module `since`
-//! lists the rules of each version.
+//! with a [`Control`] entry once every member supports the next one (`server/ext/upgrade.rs`).
+//! Entries before that one keep their old meaning, however often they are replayed. The module
+//! `since` lists the rules of each version.
 
 pub(crate) mod since;
 

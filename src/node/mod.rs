@@ -1,10 +1,10 @@
 //! A running server: the threads, sockets and files around one [`Server`](crate::server::Server).
 //!
 //! ```text
-//! client thread ── submit ──▶ ┌────────────────┐ ──▶ log writer ───▶ write, fsync
-//! ticker ───────── tick ────▶ │ Mutex<Server>  │ ──▶ peer sender ──▶ socket      (one per peer)
-//! peer receiver ── step ────▶ └────────────────┘ ──▶ applier ──────▶ client writer ──▶ socket
-//!                                          crossbeam channels
+//! client thread ── submit ───▶ ┌────────────────┐ ──▶ log writer ───▶ write, fsync
+//! ticker ───────── tick ─────▶ │ Mutex<Server>  │ ──▶ peer sender ──▶ socket   (one per peer)
+//! peer receiver ── receive ──▶ └────────────────┘ ──▶ applier ──────▶ client writer ──▶ socket
+//!                                           crossbeam channels
 //! ```
 //!
 //! The threads on the left block on a socket or a timer, and give the server an input under its

@@ -23,8 +23,9 @@
 //!   in `tests/raft/scripts/membership/` runs this schedule.
 //! - **A leader never removes itself.** It transfers leadership first, so every leader is a voter.
 //!
-//! The core does not notify a removed server; `server/exclusion.rs` does. It times out and requests
-//! pre-votes, but servers that have a live leader reject them, so it causes no disruption (S81).
+//! The core does not notify a removed server; `server/ext/exclusion.rs` does. It times out and
+//! requests pre-votes, but servers that have a live leader reject them, so it causes no disruption
+//! (S81).
 
 use super::event::Event;
 use super::progress::Progress;

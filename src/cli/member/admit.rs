@@ -1,7 +1,7 @@
 //! `member add` and `member replace`.
 //!
 //! Both only have the leader admit a server to a place. Leaders do the rest by themselves once that
-//! server runs (see `server/roster`), so these commands may be interrupted and repeated.
+//! server runs (see `server/ext/roster`), so these commands may be interrupted and repeated.
 
 use crate::config::naming::PLACE_MAX;
 use crate::kv::roster::Addresses;

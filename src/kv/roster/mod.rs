@@ -3,7 +3,7 @@
 //! Raft's membership lists only the ids of the voters. The roster adds what operators would
 //! otherwise keep in a file on every host, and the servers that are about to join. It is part of
 //! the replicated state from cluster version 6 on, and only a leader changes it, with a
-//! [`RosterChange`] (`server/roster`). It follows the membership and never decides a majority.
+//! [`RosterChange`] (`server/ext/roster`). It follows the membership and never decides a majority.
 //!
 //! ```text
 //!  admit ──▶ Admitted ──────────────▶ Member ──▶ Removed or Vacated ──▶ admit, under the next id

@@ -10,7 +10,7 @@
 //! | GET-MASTER-ADDR-BY-NAME | null | it has no flags |
 //!
 //! No reply to the last works for all clients: Predis raises a null, and redis-rb raises the error
-//! that Predis accepts. So the server may close the connection instead (`node/commands/topology`).
+//! that Predis accepts. So the server may close the connection instead (`node/ext/sentinel`).
 
 use super::{Instance, Topology, map, text};
 use crate::protocol::types::{Reply, SentinelQuery};

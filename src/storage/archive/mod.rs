@@ -24,7 +24,8 @@
 //! | `catalog` | lists a backup directory, and sorts its files into histories |
 //! | `history` | finds a point in one history, and reads its entries in order |
 //!
-//! `node/threads/log_archiver.rs` writes the archive, and `cli/restore` and `cli/journal` read it.
+//! `node/ext/backups/log_archiver.rs` writes the archive, and `cli/restore` and `cli/journal` read
+//! it.
 
 mod catalog;
 pub(crate) mod file;

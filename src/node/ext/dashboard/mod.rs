@@ -19,7 +19,7 @@
 //! | `samples.rs` | the measurements for the charts |
 //!
 //! `api/` has the HTTP paths. What is kept between requests is in
-//! [`shared::dashboard`](self::records).
+//! [`records`].
 
 pub(crate) mod api;
 mod cluster;
