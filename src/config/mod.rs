@@ -14,7 +14,7 @@
 //! applying a log entry must therefore be a constant in [`limits`], or travel in the log:
 //! two values of it in one cluster would make the replicas diverge.
 
-mod backup_directory;
+mod backup;
 mod dashboard;
 mod dependent;
 mod effective;
@@ -38,13 +38,14 @@ mod values;
 
 #[doc(hidden)]
 pub use crate::compat::config::*;
+pub use backup::Backup;
 pub use dashboard::Dashboard;
 pub use effective::Origin;
 pub(crate) use effective::ServerConfig;
 pub use error::ConfigError;
 pub(crate) use file::ClusterConfig;
 pub use file::{Member, PLACEHOLDER_CLUSTER};
-pub use operations::{Backup, Log, LogFormat, Redis};
+pub use operations::{Log, LogFormat, Redis};
 pub(crate) use overrides::ConfigOverrides;
 pub use overrides::ENVIRONMENT_PREFIX;
 pub use password::{Password, read_password};
