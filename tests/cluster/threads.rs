@@ -1,5 +1,7 @@
 //! A feature that is off or unused has no thread.
 
+use rustix::process::{Resource, Rlimit, prlimit};
+
 use crate::support::{Cluster, Connection, REPLY_TIMEOUT, thread_names, wait_for};
 
 /// The threads that start when they are first needed, as far as Linux keeps their names.
@@ -45,4 +47,27 @@ fn a_feature_starts_its_threads_only_where_it_is_used() {
     wait_for("the leader follows the subscriptions", REPLY_TIMEOUT, || {
         (lazy_threads(&cluster, leader) == ["subscription-re"]).then_some(())
     });
+}
+
+/// Starts one server, and connects to it. Its stacks are too large for the C library to reuse.
+fn start_with_large_stacks() -> (Cluster, Connection) {
+    let cluster = Cluster::prepare(1);
+    cluster.init(1);
+    let mut command = cluster.command("serve", 1, &cluster.data(1));
+    command.env("RUST_MIN_STACK", (64 << 20).to_string());
+    cluster.spawn(1, command);
+    cluster.wait_until_settled();
+    let mut client = Connection::open(&cluster.address(1));
+    assert_eq!(client.call("PING"), "+PONG");
+    (cluster, client)
+}
+
+#[test]
+fn a_wait_times_out_although_the_system_refuses_further_threads() {
+    let (cluster, mut client) = start_with_large_stacks();
+    // Leaves no address space for another stack. A limit on processes would not apply to root.
+    let none = Rlimit { current: Some(1), maximum: None };
+    prlimit(Some(cluster.pid(1)), Resource::As, none).expect("prlimit");
+    assert_eq!(client.call("BLPOP nothing 0.1"), "_");
+    cluster.wait_for_log(1, "cannot start the thread client-timer");
 }

@@ -1,6 +1,6 @@
 //! Passes what a tick has produced to the client connections.
 //!
-//! The ticker must not do that itself. A connection is locked while its large request is parsed and
+//! The ticker should not do that itself. A connection is locked while its large request is parsed and
 //! encoded, and no heartbeat would be sent meanwhile.
 
 use std::sync::Arc;
@@ -25,17 +25,26 @@ impl ClientTimer {
         let (work, ticks) = crossbeam_channel::unbounded();
         let thread = threads.lazy("client-timer", move |node| {
             for (answers, due) in ticks {
-                wake_all(ext::serve_due(node, answers, due).iter().map(Arc::as_ref));
+                serve(node, answers, due);
             }
         });
         ClientTimer { work, thread }
     }
 
     /// `answers` are timeouts and refusals that would otherwise wait for a busy applier.
-    pub fn hand_off(&self, answers: Vec<Answered>, due: ext::Due) {
-        if !answers.is_empty() || !due.is_empty() {
-            self.work.send((answers, due)).expect("the thread never ends");
+    pub fn hand_off(&self, node: &Node, answers: Vec<Answered>, due: ext::Due) {
+        if answers.is_empty() && due.is_empty() {
+            return;
         }
-        self.thread.start_if(|| !self.work.is_empty());
+        if self.thread.start() {
+            self.work.send((answers, due)).expect("the thread never ends");
+        } else {
+            // The system refuses the thread. A late heartbeat is better than a client that hangs.
+            serve(node, answers, due);
+        }
     }
+}
+
+fn serve(node: &Node, answers: Vec<Answered>, due: ext::Due) {
+    wake_all(ext::serve_due(node, answers, due).iter().map(Arc::as_ref));
 }

@@ -26,6 +26,6 @@ fn run(node: &Node, client_timer: &ClientTimer) {
         let answers = if is_due { node.server.tick() } else { Vec::new() };
         let health = node.server.read(Server::health);
         *node.health.lock() = health;
-        client_timer.hand_off(answers, ext::tick(node, now, is_due));
+        client_timer.hand_off(node, answers, ext::tick(node, now, is_due));
     }
 }
