@@ -71,3 +71,14 @@ fn a_wait_times_out_although_the_system_refuses_further_threads() {
     assert_eq!(client.call("BLPOP nothing 0.1"), "_");
     cluster.wait_for_log(1, "cannot start the thread client-timer");
 }
+
+#[test]
+fn every_server_is_ready_for_logins_once_there_is_a_password() {
+    let cluster = Cluster::start_with_stable_leader(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let mut client = Connection::open(&cluster.address(leader));
+    assert_eq!(client.call("ACL SETUSER default >a-long-password"), "+OK");
+    wait_for("the follower starts the threads", REPLY_TIMEOUT, || {
+        (lazy_threads(&cluster, follower) == ["authenticator", "password-hasher"]).then_some(())
+    });
+}

@@ -80,11 +80,7 @@ pub fn start(
     let file = PasswordFile::new(password, &recovered.users).map_err(unusable_password)?;
     let timeout = Duration::from_millis(setup.config.auth.timeout_ms);
     let auth = Auth::new(recovered, file, timeout, setup.threads);
-    if auth.directory.requires_authentication() {
-        // An operator must be able to log in even if the system refuses further threads by then.
-        auth.authenticator.start();
-        auth.hashers();
-    }
+    auth.prepare_for_logins();
     let has_file = matches!(file, PasswordFile::Read { .. });
     auth.default_password
         .start_if(|| has_file || passwords::reset::is_requested(&setup.config.data));
@@ -185,6 +181,14 @@ impl Auth {
 
     pub fn has_recovered_users(&self) -> bool {
         self.has_recovered_users.load(Relaxed)
+    }
+
+    /// An operator must be able to log in even if the system refuses further threads by then.
+    fn prepare_for_logins(&self) {
+        if self.directory.requires_authentication() {
+            self.authenticator.start();
+            self.hashers();
+        }
     }
 
     /// The authenticator closes the connections that do not authenticate in time.

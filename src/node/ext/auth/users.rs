@@ -27,6 +27,7 @@ pub fn publish(node: &Node, machine: &StateMachine) {
         is_superseded
     });
     let Some(accounts) = published else { return };
+    node.auth.prepare_for_logins();
     node.settings.advance_generation();
     node.auth.cache.retain(&accounts.users);
     let (clients, now) = (node.clients.all(), Instant::now());
