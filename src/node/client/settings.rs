@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
+use crate::server::executed::StoreStats;
 
 /// The settings last until the server restarts.
 #[derive(Default)]
@@ -33,7 +34,7 @@ impl RuntimeSettings {
         Arc::new(RuntimeSettings {
             version: recovered.cluster().version().0.into(),
             index_offset: recovered.cluster().index_offset().into(),
-            store_bytes: recovered.memory_bytes().into(),
+            store_bytes: StoreStats::of(recovered).memory_bytes().into(),
             ..RuntimeSettings::default()
         })
     }
