@@ -103,7 +103,8 @@ impl Gateway {
         self.take_outgoing(to).into_iter().filter_map(GatewayMessage::of).collect()
     }
 
-    /// Submits a request as a pipeline of its own, so that no earlier refusal extends to it.
+    /// Submits a request to which no past refusal extends. It is still refused together with an
+    /// earlier request of its client that is pending now.
     pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
         self.end_pipeline(client);
         self.submit_request(client, slot, request.into());
