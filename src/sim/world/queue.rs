@@ -9,7 +9,7 @@ use crate::sim::base::{HostId, Micros};
 /// table and is referred to by number.
 ///
 /// The `u32` beside a host is its incarnation. The event is dropped if that process has crashed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
     /// A server's clock ticks.
     Tick(HostId, u32),
@@ -60,7 +60,7 @@ pub enum Event {
 }
 
 /// The worker threads of a server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Worker {
     /// The log writer.
     Write,
@@ -80,7 +80,8 @@ pub struct Queue {
     pushed: u64,
 }
 
-#[derive(Debug)]
+/// Ordered by its fields. No two have the same `sequence`, so `event` never decides.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Scheduled {
     at: Micros,
     sequence: u64,
@@ -98,25 +99,5 @@ impl Queue {
     pub fn pop(&mut self) -> (Micros, Event) {
         let Reverse(next) = self.heap.pop().expect("a tick or a restart is always scheduled");
         (next.at, next.event)
-    }
-}
-
-impl PartialEq for Scheduled {
-    fn eq(&self, other: &Scheduled) -> bool {
-        self.sequence == other.sequence
-    }
-}
-
-impl Eq for Scheduled {}
-
-impl PartialOrd for Scheduled {
-    fn partial_cmp(&self, other: &Scheduled) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Scheduled {
-    fn cmp(&self, other: &Scheduled) -> std::cmp::Ordering {
-        (self.at, self.sequence).cmp(&(other.at, other.sequence))
     }
 }
