@@ -210,21 +210,16 @@ impl World {
     }
 
     fn dispatch(&mut self, event: Event) -> CheckResult {
+        if event.process().is_some_and(|(host, incarnation)| !self.runs(host, incarnation)) {
+            return Ok(());
+        }
         match event {
-            Event::Tick(host, incarnation) if self.runs(host, incarnation) => self.tick(host),
+            Event::Tick(host, _) => self.tick(host),
             Event::Deliver(packet) => self.deliver(packet),
-            Event::Synced(host, incarnation) if self.runs(host, incarnation) => {
-                self.finish_write(host)
-            }
-            Event::Executed(host, incarnation) if self.runs(host, incarnation) => {
-                self.execute_tasks(host)
-            }
-            Event::Snapshot(host, incarnation) if self.runs(host, incarnation) => {
-                self.finish_snapshot_job(host)
-            }
-            Event::Wake(host, incarnation, worker) if self.runs(host, incarnation) => {
-                self.wake(host, worker)
-            }
+            Event::Synced(host, _) => self.finish_write(host),
+            Event::Executed(host, _) => self.execute_tasks(host),
+            Event::Snapshot(host, _) => self.finish_snapshot_job(host),
+            Event::Wake(host, _, worker) => self.wake(host, worker),
             Event::Client(client) => self.run_client(client),
             Event::Fault(number) if self.may_start(number) => {
                 self.start_fault(number);
@@ -233,42 +228,24 @@ impl World {
             Event::FaultEnds(number) => self.end_fault(number),
             Event::Restart(host) => self.start(host),
             Event::Dial(from, to) => self.dial(from, to),
-            Event::HungUp { at, life, from, connection } if self.runs(at, life) => {
-                self.notice_close(at, from, connection)
-            }
-            Event::Part { at, life, from, connection }
-                if self.runs(at, life) && self.network.connection(from, at) == Some(connection) =>
+            Event::HungUp { at, from, connection, .. } => self.notice_close(at, from, connection),
+            Event::Part { at, from, connection, .. }
+                if self.network.connection(from, at) == Some(connection) =>
             {
                 self.deliver_part(at, from)
             }
             Event::Poll => self.fire_timer(),
-            _ => Ok(()), // the event's process or connection is gone, or the faults have stopped
+            _ => Ok(()), // the event's connection is gone, or the faults have stopped
         }
     }
 
     /// When `event` can be handled, if its process is frozen or its message is delayed.
     fn postponed_until(&self, event: Event) -> Option<Micros> {
-        let held_until = match event {
-            Event::Deliver(number) => Some(self.network.held_until(number)),
-            _ => None,
+        let Event::Deliver(number) = event else {
+            return event.process().and_then(|(host, _)| self.frozen_until(host));
         };
-        let frozen_until = self.target_of(event).and_then(|host| self.frozen_until(host));
-        held_until.filter(|until| *until > self.now).or(frozen_until)
-    }
-
-    /// The host whose process handles `event`, for events that wait while that process is frozen.
-    fn target_of(&self, event: Event) -> Option<HostId> {
-        match event {
-            Event::Tick(host, _)
-            | Event::Synced(host, _)
-            | Event::Executed(host, _)
-            | Event::Snapshot(host, _)
-            | Event::Wake(host, ..)
-            | Event::HungUp { at: host, .. }
-            | Event::Part { at: host, .. } => Some(host),
-            Event::Deliver(number) => Some(self.network.peek(number).to),
-            _ => None,
-        }
+        let held_until = Some(self.network.held_until(number)).filter(|until| *until > self.now);
+        held_until.or(self.frozen_until(self.network.peek(number).to))
     }
 
     /// When the host resumes, if it is frozen now.

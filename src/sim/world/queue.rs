@@ -59,6 +59,21 @@ pub enum Event {
     Poll,
 }
 
+impl Event {
+    /// The host and the incarnation, if the event is for one process.
+    pub(super) fn process(self) -> Option<(HostId, u32)> {
+        match self {
+            Event::Tick(host, incarnation)
+            | Event::Synced(host, incarnation)
+            | Event::Executed(host, incarnation)
+            | Event::Snapshot(host, incarnation)
+            | Event::Wake(host, incarnation, _) => Some((host, incarnation)),
+            Event::HungUp { at, life, .. } | Event::Part { at, life, .. } => Some((at, life)),
+            _ => None,
+        }
+    }
+}
+
 /// The worker threads of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Worker {
