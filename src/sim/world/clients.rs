@@ -24,29 +24,14 @@ impl World {
         }
         let think_time = self.random.between(100, self.plan.clients.think_max);
         self.queue.push(self.now + think_time, Event::Client(client));
-        match self.next_action(client)? {
-            ClientAction::Wait => Ok(()),
-            ClientAction::HangUp(host, _, connection) => {
-                self.disconnect_client(client, host, connection);
-                self.finish_step(host)
-            }
-            ClientAction::Submit(host, _, connection, requests) => {
-                self.trace(|| {
-                    format!(
-                        "client {client} sends to {}: {}",
-                        id_of(host),
-                        describe::requests(&requests)
-                    )
-                });
-                self.record_requests(Some(client), host, &requests);
-                let mut batch = Batch::new();
-                add_to_batch(&mut batch, connection, requests);
-                self.add_other_clients(client, host, &mut batch)?;
-                self.advance_clock(host);
-                self.server(host).submit_requests(batch);
-                self.finish_step(host)
-            }
+        let mut batch = Batch::new();
+        let Some(host) = self.take_turn(client, &mut batch)? else { return Ok(()) };
+        if !batch.is_empty() {
+            self.add_other_clients(client, host, &mut batch)?;
+            self.advance_clock(host);
+            self.server(host).submit_requests(batch);
         }
+        self.finish_step(host)
     }
 
     /// Lets other clients of `host` act at the same instant, as when an event loop reads several
@@ -55,24 +40,33 @@ impl World {
         for client in 0..self.clients.count() {
             let same_host =
                 self.clients.host_of(client, self.now, &self.plan.clients) == Some(host);
-            if client == first || !same_host || !self.random.chance(JOINS_BATCH) {
-                continue;
-            }
-            match self.next_action(client)? {
-                ClientAction::Wait => {}
-                ClientAction::HangUp(host, _, connection) => {
-                    self.disconnect_client(client, host, connection)
-                }
-                ClientAction::Submit(_, _, connection, requests) => {
-                    self.trace(|| {
-                        format!("client {client} also sends: {}", describe::requests(&requests))
-                    });
-                    self.record_requests(Some(client), host, &requests);
-                    add_to_batch(batch, connection, requests);
-                }
+            if client != first && same_host && self.random.chance(JOINS_BATCH) {
+                self.take_turn(client, batch)?;
             }
         }
         Ok(())
+    }
+
+    /// Lets a client disconnect or add requests to `batch`. Returns its host, unless it waits.
+    fn take_turn(&mut self, client: u16, batch: &mut Batch) -> Result<Option<HostId>, Violation> {
+        match self.next_action(client)? {
+            ClientAction::Wait => Ok(None),
+            ClientAction::HangUp(host, _, connection) => {
+                self.trace(|| format!("client {client} disconnects from {}", id_of(host)));
+                self.server(host).hang_up(connection);
+                Ok(Some(host))
+            }
+            ClientAction::Submit(host, _, connection, requests) => {
+                let text = || describe::requests(&requests);
+                self.trace(|| match batch.is_empty() {
+                    true => format!("client {client} sends to {}: {}", id_of(host), text()),
+                    false => format!("client {client} also sends: {}", text()),
+                });
+                self.record_requests(Some(client), host, &requests);
+                batch.extend(requests.into_iter().map(|(slot, it)| (connection, slot, it)));
+                Ok(Some(host))
+            }
+        }
     }
 
     fn next_action(&mut self, client: u16) -> Result<ClientAction, Violation> {
@@ -105,11 +99,6 @@ impl World {
         self.clients.known_scripts[usize::from(host)] = known.collect();
     }
 
-    fn disconnect_client(&mut self, client: u16, host: HostId, connection: ClientId) {
-        self.trace(|| format!("client {client} disconnects from {}", id_of(host)));
-        self.server(host).hang_up(connection);
-    }
-
     /// When the client's server resumes, if it is frozen and the client is still waiting for it.
     fn blocked_until(&self, client: u16) -> Option<Micros> {
         let host = self.clients.host_of(client, self.now, &self.plan.clients)?;
@@ -120,8 +109,4 @@ impl World {
     fn avoided_hosts(&self) -> HostSet {
         if self.nemesis.outage.is_some() { self.view().unavailable() } else { 0 }
     }
-}
-
-fn add_to_batch(batch: &mut Batch, client: ClientId, requests: Vec<(Slot, Request)>) {
-    batch.extend(requests.into_iter().map(|(position, request)| (client, position, request)));
 }
