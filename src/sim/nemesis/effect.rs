@@ -60,8 +60,7 @@ enum Group {
 impl Strike {
     /// The effects, in the order in which they apply.
     pub(crate) fn effects(&self, scene: &Scene) -> Vec<Effect> {
-        let (mut random, kinds) = (self.random(), self.kinds());
-        let groups = groups(kinds);
+        let (mut random, groups) = (Random::new(self.seed), groups(self.kinds));
         let other = (usize::from(scene.actor) + 1 + random.position(scene.servers.max(2) - 1))
             % scene.servers;
         let peer = scene.peer.unwrap_or(other as HostId);

@@ -44,9 +44,9 @@ pub(crate) struct Strike {
     moment: Moment,
     from_step: u64,
     /// Decides the effects, so that removing one strike does not change the others.
-    seed: u64,
+    pub(super) seed: u64,
     /// The kinds of fault that it may use.
-    kinds: Kinds,
+    pub(super) kinds: Kinds,
     /// Its event is too rare to let pass, so it fires even during a respite.
     is_urgent: bool,
 }
@@ -104,16 +104,6 @@ impl Strikes {
             self.waiting.entry(moment).or_default().push_front(second);
         }
         Some(strike)
-    }
-}
-
-impl Strike {
-    pub(super) fn random(&self) -> Random {
-        Random::new(self.seed)
-    }
-
-    pub(super) fn kinds(&self) -> Kinds {
-        self.kinds
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use super::World;
 use super::queue::Event;
+use super::{World, progress};
 use crate::raft::types::ServerId;
 use crate::sim::base::{CheckResult, HostId};
 use crate::sim::nemesis::{AdminRequest, Fault, FaultKind, Trigger};
@@ -59,7 +59,7 @@ impl World {
         let fault = self.plan.faults[usize::from(number)];
         self.trace(|| format!("FAULT: {}", fault.kind));
         self.stats.faults += 1;
-        self.copy_fault(fault);
+        progress::update(|copy| copy.faults.push(fault));
         let until = self.now + fault.lasts;
         self.queue.push(until, Event::FaultEnds(number));
         match fault.kind {

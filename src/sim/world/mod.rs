@@ -292,8 +292,12 @@ impl World {
     /// Adds a line to the trace, if it is on.
     fn trace(&mut self, line: impl FnOnce() -> String) {
         if self.trace.is_on(self.stats.steps) {
-            self.trace.record(self.now, self.stats.steps, line());
-            self.copy_last_trace_line();
+            self.add_to_trace(line());
         }
+    }
+
+    fn add_to_trace(&mut self, line: String) {
+        self.trace.record(self.now, self.stats.steps, line);
+        progress::update(|copy| copy.transcript.extend(self.trace.lines().last().cloned()));
     }
 }

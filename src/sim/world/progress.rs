@@ -56,20 +56,8 @@ impl World {
         update(|copy| copy.stats = self.stats);
     }
 
-    pub(super) fn copy_fault(&self, fault: Fault) {
-        update(|copy| copy.faults.push(fault));
-    }
-
-    pub(super) fn copy_strike(&self, strike: Strike) {
-        update(|copy| copy.strikes.push(strike));
-    }
-
     pub(in crate::sim) fn copy_coverage(&self) {
         update(|copy| copy.coverage = self.coverage.clone());
-    }
-
-    pub(super) fn copy_last_trace_line(&self) {
-        update(|copy| copy.transcript.extend(self.trace.lines().last().cloned()));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Shows the events of a step to the fault injector, and applies the strikes that they set off.
 
-use super::World;
 use super::moments::Occurrence;
+use super::{World, progress};
 use crate::sim::base::{CheckResult, HostId, TICK, hosts_in, id_of};
 use crate::sim::nemesis::{Effect, Links, Scene, Strike};
 
@@ -28,7 +28,7 @@ impl World {
 
     fn strike(&mut self, strike: Strike, occurrence: Occurrence) -> CheckResult {
         let Occurrence { moment, host, peer } = occurrence;
-        self.copy_strike(strike);
+        progress::update(|copy| copy.strikes.push(strike));
         self.trace_strike(|| format!("STRIKE at {}: {moment}", id_of(host)));
         let scene = Scene {
             now: self.now,
@@ -91,8 +91,7 @@ impl World {
     /// A failure report lists only faults, so its trace keeps these lines however early they are.
     fn trace_strike(&mut self, line: impl FnOnce() -> String) {
         if self.trace.is_ever_on() {
-            self.trace.record(self.now, self.stats.steps, line());
-            self.copy_last_trace_line();
+            self.add_to_trace(line());
         }
     }
 }
