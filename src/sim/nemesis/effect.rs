@@ -2,12 +2,9 @@
 
 use std::fmt;
 
-use super::fault::write_links;
+use super::fault::{Links, links_between, links_from, write_links};
 use super::{CrashKind, Fault, FaultKind, Kinds, Strike};
-use crate::sim::base::{HOSTS_MAX, HostId, HostSet, Micros, Random, all_hosts, id_of};
-
-/// For each host, the hosts to which its messages are affected.
-pub(crate) type Links = [HostSet; HOSTS_MAX];
+use crate::sim::base::{HostId, HostSet, Micros, Random, all_hosts, id_of};
 
 /// The circumstances of the event at which a strike fires.
 #[derive(Clone, Copy, Debug)]
@@ -111,12 +108,12 @@ impl Draw<'_> {
             false => self.random.pick(&[actor, self.peer, leader]),
         };
         let other = if victim == self.peer { actor } else { self.peer };
-        let lasts = self.duration();
+        let (to_peer, lasts) = (links_from(1 << actor, 1 << self.peer), self.duration());
         let kind = match (group, self.random.below(6)) {
             (Group::Crash, _) => self.crash(victim),
             (Group::Partition, _) => FaultKind::Partition(self.links(victim, other)),
-            (Group::Message, 0) => return Effect::Drop(link(actor, self.peer)),
-            (Group::Message, 1 | 2) => return Effect::Delay(link(actor, self.peer), now + lasts),
+            (Group::Message, 0) => return Effect::Drop(to_peer),
+            (Group::Message, 1 | 2) => return Effect::Delay(to_peer, now + lasts),
             (Group::Message, _) => return Effect::Stall(self.links(victim, other), now + lasts),
             (Group::Freeze, _) => FaultKind::Freeze(victim),
             (Group::Clock, 0 | 1) => return Effect::StepWallClock(victim),
@@ -164,18 +161,12 @@ impl Draw<'_> {
             2 => (one | other, all & !one & !other),
             _ => (one, all & !one),
         };
-        let (blocks_outgoing, blocks_incoming) =
-            self.random.pick(&[(true, true), (true, true), (true, false), (false, true)]);
-        std::array::from_fn(|from| match 1 << from {
-            bit if inside & bit != 0 && blocks_outgoing => outside & !bit,
-            bit if outside & bit != 0 && blocks_incoming => inside & !bit,
-            _ => 0,
-        })
+        match self.random.below(4) {
+            0 | 1 => links_between(inside, outside),
+            2 => links_from(inside, outside),
+            _ => links_from(outside, inside),
+        }
     }
-}
-
-fn link(from: HostId, to: HostId) -> Links {
-    std::array::from_fn(|host| HostSet::from(host == usize::from(from) && from != to) << to)
 }
 
 impl fmt::Display for Effect {

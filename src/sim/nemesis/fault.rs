@@ -4,6 +4,9 @@ use std::fmt;
 
 use crate::sim::base::{HOSTS_MAX, HostId, HostSet, Micros, all_hosts, hosts_in, id_of};
 
+/// For each host, the hosts to which its messages are affected.
+pub(crate) type Links = [HostSet; HOSTS_MAX];
+
 /// How a server crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashKind {
@@ -89,34 +92,30 @@ pub enum LeaderFault {
 impl LeaderFault {
     /// The concrete fault, once the leader is known.
     pub fn at(self, leader: HostId, servers: usize) -> FaultKind {
-        let all = all_hosts(servers);
-        let isolated = |mutual: bool| {
-            let mut blocked = [0; HOSTS_MAX];
-            for (from, blocked) in blocked.iter_mut().enumerate().take(servers) {
-                let is_leader = from == usize::from(leader);
-                *blocked = match (is_leader, mutual) {
-                    (true, _) => all & !(1 << leader),
-                    (false, true) => 1 << leader,
-                    (false, false) => 0,
-                };
-            }
-            blocked
-        };
+        let (one, others) = (1 << leader, all_hosts(servers) & !(1 << leader));
         match self {
-            LeaderFault::Crash(crash) => FaultKind::Crash(1 << leader, crash),
-            LeaderFault::Isolate => FaultKind::Partition(isolated(true)),
-            LeaderFault::Silence => FaultKind::Partition(isolated(false)),
+            LeaderFault::Crash(crash) => FaultKind::Crash(one, crash),
+            LeaderFault::Isolate => FaultKind::Partition(links_between(one, others)),
+            LeaderFault::Silence => FaultKind::Partition(links_from(one, others)),
             LeaderFault::OneFriend(peer) => {
-                let mut blocked = isolated(true);
-                blocked[usize::from(leader)] &= !(1 << peer);
-                blocked[usize::from(peer)] &= !(1 << leader);
-                FaultKind::Partition(blocked)
+                FaultKind::Partition(links_between(one, others & !(1 << peer)))
             }
             LeaderFault::Freeze => FaultKind::Freeze(leader),
             LeaderFault::HungDisk => FaultKind::HungDisk(leader),
             LeaderFault::Clock(percent) => FaultKind::Clock(leader, percent),
         }
     }
+}
+
+/// The links from each of the `senders` to each of the `receivers`. No host has a link to itself.
+pub(super) fn links_from(senders: HostSet, receivers: HostSet) -> Links {
+    std::array::from_fn(|host| if senders & 1 << host != 0 { receivers & !(1 << host) } else { 0 })
+}
+
+/// The links between two sets of hosts, in both directions.
+pub(super) fn links_between(one: HostSet, other: HostSet) -> Links {
+    let (there, back) = (links_from(one, other), links_from(other, one));
+    std::array::from_fn(|host| there[host] | back[host])
 }
 
 impl fmt::Display for Fault {
@@ -158,10 +157,7 @@ impl fmt::Display for FaultKind {
     }
 }
 
-pub(super) fn write_links(
-    out: &mut fmt::Formatter<'_>,
-    links: [HostSet; HOSTS_MAX],
-) -> fmt::Result {
+pub(super) fn write_links(out: &mut fmt::Formatter<'_>, links: Links) -> fmt::Result {
     for (from, to) in (0..).zip(links).filter(|(_, to)| *to != 0) {
         write!(out, "; {} to", id_of(from))?;
         write_hosts(out, to)?;

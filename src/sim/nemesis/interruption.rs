@@ -6,11 +6,10 @@
 //! heals, the change is removed by AppendEntries or, if the majority has compacted its log, by
 //! InstallSnapshot.
 
+use super::fault::links_between;
 use super::{CrashKind, Fault, FaultKind, Kinds};
 use crate::raft::quorum::Membership;
-use crate::sim::base::{
-    HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Random, all_hosts, host_of,
-};
+use crate::sim::base::{HostId, HostSet, Micros, PerTenThousand, Random, all_hosts, host_of};
 
 /// The probability, per tick of an interruption, that a chosen server takes a snapshot.
 const SNAPSHOT_RATE: PerTenThousand = 2_500;
@@ -51,11 +50,7 @@ impl Interruption {
         let with_followers = (random.bits() as HostSet & all) | 1 << leader;
         let minority = [with_followers, 1 << leader].into_iter().find(leaves_majority)?;
 
-        let blocked: [HostSet; HOSTS_MAX] = std::array::from_fn(|from| match 1 << from {
-            bit if minority & bit != 0 => all & !minority,
-            bit if all & bit != 0 => minority,
-            _ => 0,
-        });
+        let blocked = links_between(minority, all & !minority);
         let lasts = random.between(election_timeout, 4 * election_timeout);
         let ends_at = now + lasts + election_timeout;
         let mut faults = vec![Fault { at: now, lasts, kind: FaultKind::Partition(blocked) }];

@@ -28,7 +28,8 @@ mod strike;
 mod wipes;
 
 pub(super) use duplicates::{DelayedDuplicates, Duplicate};
-pub(super) use effect::{Effect, Links, Scene};
+pub(super) use effect::{Effect, Scene};
+pub(super) use fault::Links;
 pub use fault::{CrashKind, Fault, FaultKind, LeaderFault, Trigger};
 pub(super) use interruption::{Interruption, PendingChange};
 pub use kinds::Kinds;
