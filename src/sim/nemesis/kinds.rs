@@ -23,65 +23,53 @@ pub struct Kinds {
 
 impl Kinds {
     /// Every kind of fault.
-    pub const ALL: Kinds = Kinds {
-        crashes: true,
-        partitions: true,
-        messages: true,
-        freezes: true,
-        clocks: true,
-        disks: true,
-        clients: true,
-    };
+    pub const ALL: Kinds = Kinds::uniform(true);
 
     /// No faults.
-    pub const NONE: Kinds = Kinds {
-        crashes: false,
-        partitions: false,
-        messages: false,
-        freezes: false,
-        clocks: false,
-        disks: false,
-        clients: false,
-    };
+    pub const NONE: Kinds = Kinds::uniform(false);
 
     /// Parses a list such as `crashes,disks`. Also accepts `all` and `none`.
     pub fn parse(list: &str) -> Result<Kinds, String> {
         let mut kinds = Kinds::NONE;
-        for word in list.split(',') {
-            match word.trim() {
-                "all" => kinds = Kinds::ALL,
-                "none" => {}
-                "crashes" => kinds.crashes = true,
-                "partitions" => kinds.partitions = true,
-                "messages" => kinds.messages = true,
-                "freezes" => kinds.freezes = true,
-                "clocks" => kinds.clocks = true,
-                "disks" => kinds.disks = true,
-                "clients" => kinds.clients = true,
-                other => {
-                    return Err(format!(
-                        "unknown fault {other:?}; choose from crashes, partitions, messages, \
-                         freezes, clocks, disks, clients, all and none"
-                    ));
-                }
+        for word in list.split(',').map(str::trim) {
+            if word == "all" {
+                kinds = Kinds::ALL;
+            } else if let Some((_, is_on)) = kinds.switches().into_iter().find(|it| it.0 == word) {
+                *is_on = true;
+            } else if word != "none" {
+                return Err(format!(
+                    "unknown fault {word:?}; choose from crashes, partitions, messages, freezes, \
+                     clocks, disks, clients, all and none"
+                ));
             }
         }
         Ok(kinds)
+    }
+
+    const fn uniform(is_on: bool) -> Kinds {
+        let [crashes, partitions, messages, freezes, clocks, disks, clients] = [is_on; 7];
+        Kinds { crashes, partitions, messages, freezes, clocks, disks, clients }
+    }
+
+    /// Each kind, with its name on the command line.
+    fn switches(&mut self) -> [(&'static str, &mut bool); 7] {
+        [
+            ("crashes", &mut self.crashes),
+            ("partitions", &mut self.partitions),
+            ("messages", &mut self.messages),
+            ("freezes", &mut self.freezes),
+            ("clocks", &mut self.clocks),
+            ("disks", &mut self.disks),
+            ("clients", &mut self.clients),
+        ]
     }
 }
 
 impl fmt::Display for Kinds {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words = [
-            (self.crashes, "crashes"),
-            (self.partitions, "partitions"),
-            (self.messages, "messages"),
-            (self.freezes, "freezes"),
-            (self.clocks, "clocks"),
-            (self.disks, "disks"),
-            (self.clients, "clients"),
-        ];
-        let chosen: Vec<&str> = words.iter().filter_map(|(on, word)| on.then_some(*word)).collect();
+        let mut kinds = *self;
+        let chosen = kinds.switches().into_iter().filter(|(_, is_on)| **is_on);
+        let chosen: Vec<&str> = chosen.map(|(name, _)| name).collect();
         match chosen.len() {
             0 => out.write_str("none"),
             7 => out.write_str("all"),
