@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use super::Operation;
 use crate::compat::kv::command::Outcome;
 use crate::kv::bytes::Bytes;
+use crate::sim::base::Random;
 
 pub(super) enum SearchResult {
     /// All operations that returned can be ordered.
@@ -311,12 +312,6 @@ impl<'a> Search<'a> {
 
 /// A 128-bit hash of an operation's position, from two SplitMix64 outputs.
 fn operation_hash(operation: usize) -> u128 {
-    let mix = |seed: u64| {
-        let seed = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        let seed = (seed ^ (seed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let seed = (seed ^ (seed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        seed ^ (seed >> 31)
-    };
-    let number = u64::try_from(operation).expect("positions fit into 64 bits") + 1;
-    (u128::from(mix(2 * number)) << 64) | u128::from(mix(2 * number + 1))
+    let mut random = Random::new(operation as u64);
+    u128::from(random.bits()) << 64 | u128::from(random.bits())
 }
