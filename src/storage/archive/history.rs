@@ -25,7 +25,7 @@ pub(super) struct LogFile {
 }
 
 /// All that a backup directory has of one cluster's log. There may be gaps in it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct History {
     pub(crate) cluster_id: String,
     /// In log order.
@@ -60,15 +60,7 @@ type Visit<'a, E> = &'a mut dyn FnMut(Entry, Position, &Path) -> Result<(), E>;
 
 impl History {
     pub(super) fn new(cluster_id: &str, start: Position) -> History {
-        let (cluster_id, end) = (cluster_id.to_owned(), start);
-        History {
-            cluster_id,
-            bases: Vec::new(),
-            files: Vec::new(),
-            damaged: Vec::new(),
-            start,
-            end,
-        }
+        History { cluster_id: cluster_id.to_owned(), start, end: start, ..History::default() }
     }
 
     /// Whether the point is between the first and the last entry. It may be in a gap.

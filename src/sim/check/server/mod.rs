@@ -33,7 +33,7 @@ use timestamps::TimestampChecker;
 
 /// All checkers of one incarnation of a server. The methods here are the events that concern
 /// several of them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ServerChecker {
     election: ElectionChecker,
     quorum: QuorumChecker,
@@ -56,16 +56,7 @@ pub(crate) struct Expected {
 impl ServerChecker {
     /// Checkers for a server that has just started.
     pub(crate) fn new(raft: &Raft) -> ServerChecker {
-        ServerChecker {
-            election: ElectionChecker::default(),
-            quorum: QuorumChecker::default(),
-            health: HealthChecker::default(),
-            step_down: StepDownChecker::default(),
-            replication: ReplicationChecker::default(),
-            forwarding: ForwardingChecker::default(),
-            connections: ConnectionChecker::default(),
-            timestamps: TimestampChecker::new(raft),
-        }
+        ServerChecker { timestamps: TimestampChecker::new(raft), ..ServerChecker::default() }
     }
 
     /// Call before a tick, and pass the result to [`ServerChecker::after_tick`].
