@@ -17,7 +17,7 @@ use crate::storage::disk::Throttle;
 use crate::storage::journal::maintenance::{self, SegmentTask};
 use crate::storage::journal::reserve::{Reservation, Reserved, Spare};
 use crate::storage::journal::{self, Journal, JournalError, reader, recovery};
-use crate::storage::snapshot::{self, SnapshotFile, Snapshots};
+use crate::storage::snapshot::{self, Discovered, SnapshotFile, Snapshots};
 use crate::storage::state_file;
 
 /// The probability that a start is preceded by a corruption check.
@@ -319,18 +319,18 @@ impl Disk {
         while self.random.chance(1_000) {
             self.directory.fail_after(self.random.below(8));
             self.snapshots.fail_after(self.random.below(8));
-            if let Ok((_, newest)) = self.open_snapshots() {
-                let _ = self.open(journal_id, snapshot_id(newest.as_ref()));
+            if let Ok((_, discovered)) = self.open_snapshots() {
+                let _ = self.open(journal_id, discovered.id());
             }
             self.directory.lose_power(&mut self.random);
             self.snapshots.lose_power(&mut self.random);
         }
-        let (snapshots, newest) = self.open_snapshots()?;
-        let state = match &newest {
+        let (snapshots, discovered) = self.open_snapshots()?;
+        let state = match &discovered.newest {
             Some(file) => state_file::load(file).map_err(|error| error.to_string())?,
             None => StateMachine::default(),
         };
-        let (journal, found) = self.open(journal_id, snapshot_id(newest.as_ref()))?;
+        let (journal, found) = self.open(journal_id, discovered.id())?;
         self.journal = Some(journal);
         self.is_sealed = true; // recovery ends with a seal
         if found.incarnation <= self.incarnation {
@@ -343,18 +343,16 @@ impl Disk {
         let recovered = Recovered {
             hard_state: found.hard_state,
             snapshot: found.snapshot,
-            snapshot_bytes: newest.as_ref().map_or(0, SnapshotFile::length_bytes),
+            snapshot_bytes: discovered.newest.as_ref().map_or(0, SnapshotFile::length_bytes),
             entries: found.entries,
         };
-        let members = newest.as_ref().map(|newest| newest.header().membership.clone());
+        let members = discovered.newest.as_ref().map(|newest| newest.header().membership.clone());
         let membership = members.map(Membership::new);
-        let snapshotter = Snapshotter::new(snapshots, newest);
+        let snapshotter = Snapshotter::new(snapshots, discovered.newest);
         Ok(Startup { recovered, incarnation: found.incarnation, state, membership, snapshotter })
     }
 
-    fn open_snapshots(
-        &self,
-    ) -> Result<(Snapshots<Directory>, Option<SnapshotFile<Directory>>), String> {
+    fn open_snapshots(&self) -> Result<(Snapshots<Directory>, Discovered<Directory>), String> {
         let options =
             snapshot::Options { block_bytes: 100, ..snapshot::Options::new(CLUSTER.to_owned()) };
         let opened = Snapshots::open(self.snapshots.clone(), options);
@@ -362,7 +360,7 @@ impl Disk {
         match found.damaged.first() {
             // These files are never corrupted, so any file with a snapshot's name must be intact.
             Some(error) => Err(error.to_string()),
-            None => Ok((snapshots, found.newest)),
+            None => Ok((snapshots, found)),
         }
     }
 
@@ -388,8 +386,4 @@ impl Disk {
         }
         Ok((journal, found))
     }
-}
-
-fn snapshot_id(newest: Option<&SnapshotFile<Directory>>) -> SnapshotId {
-    newest.map_or(SnapshotId::NONE, SnapshotFile::id)
 }
