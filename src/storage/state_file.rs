@@ -76,6 +76,21 @@ pub(crate) fn replace_skipped(
     Ok(replaced)
 }
 
+/// Applies a committed entry outside a server, where nobody needs its reply or its events.
+pub(crate) fn replay(state: &mut StateMachine, entry: &Entry) {
+    let (index, timestamp_ms, events) = (entry.id.index.0, entry.stamp.0, &mut Vec::new());
+    if let Payload::Command(command) = &entry.payload {
+        state.apply_body(
+            index,
+            timestamp_ms,
+            encoding::decode_committed(index, &command.0),
+            events,
+        );
+    } else {
+        state.apply_leader_entry(index, timestamp_ms, None, events);
+    }
+}
+
 /// Writes a state to a new snapshot file. On success the file is durable under its final name and
 /// has been read back. On error nothing is left of it.
 ///

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use crate::config::is_standard_stream;
 use crate::kv::StateMachine;
-use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Payload, ServerId, SnapshotId};
 use crate::storage::archive::{Catalog, Point, Position};
 use crate::storage::directory::{self, SNAPSHOTS};
@@ -107,22 +106,13 @@ impl Source {
     }
 
     /// Applies the next entry. Call [`finish`](Self::finish) after the last one.
-    pub fn apply(&mut self, Entry { id: last, stamp, payload }: Entry) {
-        let mut events = Vec::new(); // no FEED is listening
-        if let Payload::Membership(voters) = &payload {
+    pub fn apply(&mut self, entry: Entry) {
+        if let Payload::Membership(voters) = &entry.payload {
             self.header.membership = voters.servers().collect();
         }
-        match payload {
-            Payload::Noop | Payload::Membership(_) => {
-                self.state.apply_leader_entry(last.index.0, stamp.0, None, &mut events);
-            }
-            Payload::Command(command) => {
-                let body = encoding::decode_committed(last.index.0, &command.0);
-                self.state.apply_body(last.index.0, stamp.0, body, &mut events);
-            }
-        }
+        state_file::replay(&mut self.state, &entry);
         drop(self.state.take_garbage());
-        self.header.id = SnapshotId { last, stamp };
+        self.header.id = SnapshotId { last: entry.id, stamp: entry.stamp };
     }
 
     /// Brings the header up to date, and checks the term if `until` has one.

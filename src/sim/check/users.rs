@@ -23,6 +23,7 @@ use crate::raft::types::Payload;
 use crate::server::Server;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 use crate::sim::workload::{Claim, Rights};
+use crate::storage::state_file;
 
 /// What the servers did with users during a run.
 #[derive(Debug, Default)]
@@ -171,14 +172,7 @@ impl Model {
 pub(crate) fn check_recovered_users(server: &Server, snapshot: &StateMachine) -> CheckResult {
     let (log, mut state) = (server.raft().log(), snapshot.clone());
     for entry in log.slice(log.base().index.next(), usize::MAX) {
-        let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
-        match &entry.payload {
-            Payload::Command(it) => {
-                let body = encoding::decode_committed(index, &it.0);
-                state.apply_body(index, timestamp_ms, body, &mut Vec::new());
-            }
-            _ => state.apply_noop(index, timestamp_ms, &mut Vec::new()),
-        }
+        state_file::replay(&mut state, &entry);
     }
     let found = server.recovered_users(snapshot).users;
     ensure(found == *state.users(), "A restart keeps the users of its log", || {

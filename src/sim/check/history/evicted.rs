@@ -11,9 +11,9 @@ use crate::kv::cluster::since;
 use crate::kv::reply::{Error, InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Proposal, RequestId, encoding};
 use crate::kv::snapshot::{self, Restore};
-use crate::raft::types::Payload;
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::workload::{HistoryEntry, is_not_executed};
+use crate::storage::state_file;
 
 impl HistoryChecker<'_> {
     pub(super) fn check_evicted_clients(&self) -> CheckResult {
@@ -45,20 +45,10 @@ impl HistoryChecker<'_> {
     }
 
     fn state_a_day_later(&self) -> StateMachine {
-        let (mut machine, mut events) = (StateMachine::default(), Vec::new());
-        for entry in self.log.committed() {
-            let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
-            match &entry.payload {
-                Payload::Command(it) => {
-                    let body = encoding::decode(&it.0).expect("the servers decoded it");
-                    machine.apply_body(index, timestamp_ms, body, &mut events);
-                }
-                _ => machine.apply_leader_entry(index, timestamp_ms, None, &mut events),
-            }
-            events.clear();
-        }
+        let mut machine = StateMachine::default();
+        self.log.committed().for_each(|entry| state_file::replay(&mut machine, entry));
         let later_ms = machine.clock_ms() + ONCE_IDLE_MS_MAX;
-        machine.apply_leader_entry(machine.applied_index() + 1, later_ms, None, &mut events);
+        machine.apply_leader_entry(machine.applied_index() + 1, later_ms, None, &mut Vec::new());
         let mut restore = Restore::default();
         let written = snapshot::write(&machine, &mut |item| restore.item(item));
         written.and_then(|()| restore.finish()).expect("a state is restored from its snapshot")
