@@ -17,7 +17,7 @@ use thiserror::Error;
 use super::channel::Channel;
 use super::handshake::inquiry::{self, Request};
 use super::handshake::{self, ClusterFault, HandshakeError, Identity, PeerHistory};
-use super::secure::{self, Negotiated, PeerTls, TlsSession};
+use super::secure::{self, PeerTls, TlsSession};
 use super::socket;
 use crate::config::limits::{
     CONNECT_FAR_MS_MAX, CONNECT_MS_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN,
@@ -225,10 +225,10 @@ fn connect(
 ) -> Result<(TcpStream, Option<TlsSession>), DialError> {
     if let Some(tls) = tls {
         let stream = connect_socket(address, timeout)?;
-        let negotiated = secure::initiate(&stream, tls, peer)
+        let session = secure::initiate(&stream, tls, peer)
             .map_err(|source| DialError::Hello { address, source })?;
-        if let Negotiated::Tls(session) = negotiated {
-            return Ok((stream, Some(*session)));
+        if session.is_some() {
+            return Ok((stream, session));
         }
     }
     Ok((connect_socket(address, timeout)?, None))

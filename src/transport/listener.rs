@@ -227,8 +227,8 @@ impl Opening {
         stream: Arc<TcpStream>,
         tls: Option<&PeerTls>,
     ) -> Result<Opening, HandshakeError> {
-        let (negotiated, deadline) = secure::accept(&stream, tls)?;
-        Opening::read(stream, negotiated.into_session(), deadline)
+        let (session, deadline) = secure::accept(&stream, tls)?;
+        Opening::read(stream, session, deadline)
     }
 
     fn read(

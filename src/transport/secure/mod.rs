@@ -64,29 +64,13 @@ impl fmt::Debug for TlsSession {
     }
 }
 
-/// What the two sides have agreed on.
-#[derive(Debug)]
-pub(super) enum Negotiated {
-    Tls(Box<TlsSession>),
-    /// The other side does not use TLS, and this server's settings allow that.
-    PlainText,
-}
-
-impl Negotiated {
-    pub(super) fn into_session(self) -> Option<TlsSession> {
-        match self {
-            Negotiated::Tls(session) => Some(*session),
-            Negotiated::PlainText => None,
-        }
-    }
-}
-
-/// Runs the dialler's side of the TLS handshake. Plain text needs a new connection.
+/// Runs the dialler's side of the TLS handshake. `None` if the other side does not use TLS and the
+/// settings allow that. Plain text then needs a new connection.
 pub(super) fn initiate(
     socket: &TcpStream,
     settings: &PeerTls,
     peer: ServerId,
-) -> Result<Negotiated, HandshakeError> {
+) -> Result<Option<TlsSession>, HandshakeError> {
     let deadline = Instant::now() + settings.timeout;
     // The verifier looks at the cluster and the server id, and ignores the host.
     let host = ServerName::from(socket.peer_addr()?.ip());
@@ -100,40 +84,40 @@ pub(super) fn initiate(
         .and_then(|()| wire::peek(socket, deadline));
     match answer {
         Ok(byte) if tls::is_handshake(byte) || byte == ALERT => {
-            complete(connection.into(), socket, deadline)
+            complete(connection.into(), socket, deadline).map(Some)
         }
         // An older server closes the connection without a reply.
         Err(error) if !is_closed(&error) => Err(error),
         _ if settings.is_required => Err(TlsFailure::NoAnswer.into()),
-        _ => Ok(Negotiated::PlainText),
+        _ => Ok(None),
     }
 }
 
-/// Runs the acceptor's side of the TLS handshake. Also returns the deadline for the ordinary
-/// handshake.
+/// Runs the acceptor's side of the TLS handshake. Returns the session, or `None` if the other side
+/// uses plain text and the settings allow that, and the deadline for the ordinary handshake.
 pub(super) fn accept(
     socket: &TcpStream,
     settings: Option<&PeerTls>,
-) -> Result<(Negotiated, Instant), HandshakeError> {
+) -> Result<(Option<TlsSession>, Instant), HandshakeError> {
     let start = Instant::now();
     let deadline = start + settings.map_or(HANDSHAKE_TIMEOUT, |it| it.timeout);
     let refuse = |failure: TlsFailure| {
         handshake::send_refusal(Channel::plain(socket), &failure.to_string(), deadline);
         Err(failure.into())
     };
-    let negotiated = match (tls::is_handshake(wire::peek(socket, deadline)?), settings) {
+    let session = match (tls::is_handshake(wire::peek(socket, deadline)?), settings) {
         (true, Some(settings)) => {
             socket.set_nodelay(true)?;
             let connection = ServerConnection::new(settings.credentials.for_accepting_peers());
             let connection = connection.map_err(|error| TlsFailure::from(&error))?;
-            complete(connection.into(), socket, deadline)?
+            Some(complete(connection.into(), socket, deadline)?)
         }
         (true, None) => return refuse(TlsFailure::NotEnabled),
         (false, Some(PeerTls { is_required: true, .. })) => return refuse(TlsFailure::PlainText),
-        (false, Some(_)) => Negotiated::PlainText,
-        (false, None) => return Ok((Negotiated::PlainText, deadline)),
+        (false, Some(_)) => None,
+        (false, None) => return Ok((None, deadline)),
     };
-    Ok((negotiated, Instant::now() + HANDSHAKE_TIMEOUT))
+    Ok((session, Instant::now() + HANDSHAKE_TIMEOUT))
 }
 
 /// Checks the id that a handshake packet claims for its sender against the certificate.
@@ -150,11 +134,11 @@ fn complete(
     mut connection: Connection,
     socket: &TcpStream,
     deadline: Instant,
-) -> Result<Negotiated, HandshakeError> {
+) -> Result<TlsSession, HandshakeError> {
     tls::handshake(&mut connection, socket, deadline).map_err(wire::classify)?;
     let unnamed = || TlsFailure::Protocol("the certificate names no server".to_owned());
     let peer = ServerId(tls::peer_name(&connection).ok_or_else(unnamed)?.server);
-    Ok(Negotiated::Tls(Box::new(TlsSession { encryption: Encryption::new(connection), peer })))
+    Ok(TlsSession { encryption: Encryption::new(connection), peer })
 }
 
 /// Whether the other side has closed the connection.

@@ -14,8 +14,8 @@ fn greet(
 ) -> Result<Identity, HandshakeError> {
     let (host, deadline) = (ServerName::from(socket.peer_addr()?.ip()), Instant::now() + TIMEOUT);
     let connection = ClientConnection::new(Arc::clone(config), host).expect("a configuration");
-    let session = complete(connection.into(), socket, deadline)?.into_session();
-    let channel = Channel { socket, session: session.as_ref() };
+    let session = complete(connection.into(), socket, deadline)?;
+    let channel = Channel { socket, session: Some(&session) };
     handshake::initiate_on(channel, version, claimed, ServerId(1), &History::default(), deadline)
 }
 

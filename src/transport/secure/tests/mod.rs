@@ -163,8 +163,8 @@ fn dial_first(
 }
 
 fn secure_with_first(socket: &TcpStream, tls: &PeerTls) -> TlsSession {
-    let negotiated = initiate(socket, tls, ServerId(1)).expect("a TLS handshake");
-    negotiated.into_session().expect("TLS is required")
+    let session = initiate(socket, tls, ServerId(1)).expect("a TLS handshake");
+    session.expect("TLS is required")
 }
 
 #[track_caller]

@@ -108,7 +108,7 @@ fn damaged_tls_records_fail_cleanly_on_both_sides() {
             connected(accept, relays).0
         };
         let ((accepted, touched), dialled) = connected(through_relay, |socket| {
-            let session = initiate(&socket, &second, ServerId(1))?.into_session();
+            let session = initiate(&socket, &second, ServerId(1))?;
             greet(Channel { socket: &socket, session: session.as_ref() })
         });
         assert!(touched.iter().all(|peer| *peer == ServerId(2)), "{touched:?}");
