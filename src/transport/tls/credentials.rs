@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
-use rustls::client::Resumption;
+use rustls::client::{Resumption, WantsClientCert};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::UnixTime;
 use rustls::server::danger::ClientCertVerifier;
@@ -131,7 +131,7 @@ impl TlsCredentials {
         let loaded = Arc::clone(&self.loaded.lock());
         let verifier = Arc::new(PeerVerifier { server: Some(server), ..loaded.verifier.clone() });
         let builder = client_builder().dangerous().with_custom_certificate_verifier(verifier);
-        finish_client(builder.with_client_cert_resolver(loaded.key.clone()))
+        finish_client(builder, Some(loaded.key.clone()))
     }
 }
 
@@ -213,13 +213,8 @@ pub fn client_config(
     identity: Option<(&Path, &Path)>,
 ) -> Result<Arc<ClientConfig>, TlsError> {
     let builder = client_builder().with_root_certificates(pem::authorities(ca_file)?);
-    Ok(finish_client(match identity {
-        None => builder.with_no_client_auth(),
-        Some((cert_file, key_file)) => {
-            let key = SingleCertAndKey::from(certified_key(cert_file, key_file)?);
-            builder.with_client_cert_resolver(Arc::new(key))
-        }
-    }))
+    let key = identity.map(|(cert, key)| certified_key(cert, key)).transpose()?;
+    Ok(finish_client(builder, key.map(|key| Arc::new(key.into()))))
 }
 
 /// The cryptography behind every configuration.
@@ -234,7 +229,14 @@ pub(super) fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     builder.with_safe_default_protocol_versions().expect("ring supports TLS 1.2 and 1.3")
 }
 
-pub(super) fn finish_client(mut config: ClientConfig) -> Arc<ClientConfig> {
+pub(super) fn finish_client(
+    builder: ConfigBuilder<ClientConfig, WantsClientCert>,
+    key: Option<Arc<SingleCertAndKey>>,
+) -> Arc<ClientConfig> {
+    let mut config = match key {
+        Some(key) => builder.with_client_cert_resolver(key),
+        None => builder.with_no_client_auth(),
+    };
     config.resumption = Resumption::disabled();
     Arc::new(config)
 }

@@ -14,7 +14,7 @@ use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_na
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
@@ -52,13 +52,8 @@ pub(crate) fn client_config(
     let algorithms = provider().signature_verification_algorithms;
     let verifier = Arc::new(Verifier { trusted, roots, checks, algorithms });
     let builder = client_builder().dangerous().with_custom_certificate_verifier(verifier);
-    Ok(finish_client(match identity {
-        None => builder.with_no_client_auth(),
-        Some((cert_file, key_file)) => {
-            let key = SingleCertAndKey::from(own_key(cert_file, key_file)?);
-            builder.with_client_cert_resolver(Arc::new(key))
-        }
-    }))
+    let key = identity.map(|(cert, key)| own_key(cert, key)).transpose()?;
+    Ok(finish_client(builder, key.map(|key| Arc::new(key.into()))))
 }
 
 /// If `rustls` cannot parse the certificate, only the server checks that the key belongs to it.
