@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::wire::{self, FAULT, FAULT_INJECTED, Packet, REFUSAL};
 use super::{HandshakeError, Identity, PEER_PROTOCOL_VERSION, Refusal};
-use super::{authenticate, checks, escape, message, send_refusal};
+use super::{authenticate, checks, escape, message, refuse};
 use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX};
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
@@ -83,10 +83,7 @@ pub(in crate::transport) fn answer(
     if request.cluster_id.len() > CLUSTER_NAME_BYTES_MAX {
         return Err(HandshakeError::Malformed("its cluster id is too long"));
     }
-    if let Err(refusal) = check(&request, ours, peers) {
-        send_refusal(channel, &refusal.to_string(), deadline);
-        return Err(HandshakeError::Refused(refusal));
-    }
+    check(&request, ours, peers).map_err(|refusal| refuse(channel, refusal, deadline))?;
     let (kind, text) = match inject(request.sender, request.fault) {
         Ok(text) => (FAULT_INJECTED, text),
         Err(text) => (REFUSAL, text),

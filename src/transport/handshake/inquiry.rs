@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::checks::check_version;
 use super::wire::{self, ANSWER, HELLO, INQUIRY, Packet, REFUSAL};
 use super::{HANDSHAKE_TIMEOUT, HandshakeError, PEER_PROTOCOL_VERSION, Refusal};
-use super::{authenticate, escape, message, send_refusal};
+use super::{authenticate, escape, message, refuse, send_refusal};
 use crate::config::limits::{
     CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, INQUIRY_ANSWER_BYTES_MAX, INQUIRY_BYTES_MAX,
 };
@@ -185,11 +185,6 @@ fn check_cluster(theirs: &str, ours: &Party) -> Result<(), Refusal> {
         true => Ok(()),
         false => Err(Refusal::Cluster { theirs: theirs.to_owned(), ours: ours.cluster.clone() }),
     }
-}
-
-fn refuse(channel: Channel<'_>, refusal: Refusal, deadline: Instant) -> HandshakeError {
-    send_refusal(channel, &refusal.to_string(), deadline);
-    HandshakeError::Refused(refusal)
 }
 
 fn send(

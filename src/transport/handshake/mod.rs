@@ -185,6 +185,12 @@ fn authenticate(
     Ok(checked.inspect_err(|failure| send_refusal(channel, &failure.to_string(), deadline))?)
 }
 
+/// Sends the refusal to the other side, and returns it as this side's error.
+fn refuse(channel: Channel<'_>, refusal: Refusal, deadline: Instant) -> HandshakeError {
+    send_refusal(channel, &refusal.to_string(), deadline);
+    HandshakeError::Refused(refusal)
+}
+
 /// Tells the dialler why it is refused, if the connection still works.
 pub(super) fn send_refusal(channel: Channel<'_>, reason: &str, deadline: Instant) {
     drop(wire::send(channel, &Packet::truncated(REFUSAL, reason.into()), deadline));
