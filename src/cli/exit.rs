@@ -178,12 +178,8 @@ fn state_file_exit_code(error: &StateFileError) -> i32 {
 
 /// Distinguishes a full disk from a failed one, because the remedies differ.
 fn disk_exit_code(error: &io::Error) -> i32 {
-    let full = [Errno::NOSPC, Errno::DQUOT].map(Errno::raw_os_error);
-    if error.raw_os_error().is_some_and(|code| full.contains(&code)) {
-        DISK_FULL
-    } else {
-        DISK_ERROR
-    }
+    let is_full = matches!(Errno::from_io_error(error), Some(Errno::NOSPC | Errno::DQUOT));
+    if is_full { DISK_FULL } else { DISK_ERROR }
 }
 
 pub fn code(code: i32) -> ExitCode {

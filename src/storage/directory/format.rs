@@ -1,6 +1,5 @@
 //! Raises the format in `identity.json`, so that older binaries refuse to open the directory.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::error::DirectoryError;
@@ -10,6 +9,7 @@ use super::layout::{IDENTITY, IDENTITY_NEW};
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::replace::{rename_durably, write_temporary};
 use crate::storage::journal::JournalError;
+use crate::storage::journal::reserve::is_no_space;
 
 /// The right to rewrite the format of an open directory.
 ///
@@ -42,11 +42,7 @@ impl FormatMarker {
         }
         let raised = Identity { format, ..self.identity.clone() };
         let replaced = match write_temporary(&self.root, IDENTITY_NEW, &to_json(&raised)) {
-            Err(error)
-                if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
-            {
-                return Ok(());
-            }
+            Err(error) if is_no_space(&error) => return Ok(()),
             written => written.and_then(|()| rename_durably(&self.root, IDENTITY_NEW, IDENTITY)),
         };
         let file = self.file.clone();
