@@ -4,7 +4,6 @@ use std::io::{self, ErrorKind};
 use std::net::TcpStream;
 
 use super::secure::TlsSession;
-use crate::raft::types::ServerId;
 
 /// A socket, and the TLS session on it if there is one.
 #[derive(Clone, Copy)]
@@ -16,11 +15,6 @@ pub(super) struct Channel<'a> {
 impl<'a> Channel<'a> {
     pub(super) fn plain(socket: &'a TcpStream) -> Channel<'a> {
         Channel { socket, session: None }
-    }
-
-    /// The server that the other side's certificate names; `None` on a plain connection.
-    pub(super) fn certified_peer(self) -> Option<ServerId> {
-        self.session.map(|session| session.peer)
     }
 
     /// Reads with the socket call `receive`, and blocks only if that does.

@@ -129,7 +129,12 @@ impl Layout {
 
     fn client(&self, name: &str) -> Holder {
         let directory = self.ca_file.parent().unwrap_or(Path::new(""));
-        Holder::in_directory(Role::Client(name.to_owned()), directory, &format!("client-{name}"))
+        let path = |extension| directory.join(format!("client-{name}.{extension}"));
+        Holder {
+            role: Role::Client(name.to_owned()),
+            cert_file: path("pem"),
+            key_file: path("key"),
+        }
     }
 
     /// The clients that have a `client-NAME.pem` in the directory.
@@ -156,11 +161,6 @@ fn files_of(
 }
 
 impl Holder {
-    fn in_directory(role: Role, directory: &Path, stem: &str) -> Holder {
-        let [cert_file, key_file] = ["pem", "key"].map(|it| directory.join(format!("{stem}.{it}")));
-        Holder { role, cert_file, key_file }
-    }
-
     pub fn is_missing(&self) -> bool {
         !files::exists(&self.cert_file) && !files::exists(&self.key_file)
     }

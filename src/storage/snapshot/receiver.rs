@@ -9,22 +9,13 @@ use crate::storage::disk::Disk;
 /// A snapshot that is being received. The result is an exact copy of the leader's file.
 #[derive(Debug)]
 pub struct Receiver<D: Disk> {
-    temporary: TemporaryFile<D>,
-    id: SnapshotId,
-    cluster_id: String,
-    total_bytes: u64,
+    pub(super) temporary: TemporaryFile<D>,
+    pub(super) id: SnapshotId,
+    pub(super) cluster_id: String,
+    pub(super) total_bytes: u64,
 }
 
 impl<D: Disk> Receiver<D> {
-    pub(super) fn new(
-        temporary: TemporaryFile<D>,
-        id: SnapshotId,
-        cluster_id: String,
-        total_bytes: u64,
-    ) -> Receiver<D> {
-        Receiver { temporary, id, cluster_id, total_bytes }
-    }
-
     /// The id of the expected snapshot.
     pub fn id(&self) -> SnapshotId {
         self.id

@@ -93,9 +93,9 @@ impl<D: Disk> Snapshots<D> {
 
     /// Starts receiving a snapshot, discarding any partly received one.
     pub fn receive(&self, id: SnapshotId, total_bytes: u64) -> Result<Receiver<D>, SnapshotError> {
-        let file =
+        let temporary =
             TemporaryFile::create(&self.disk, RECEIVED, self.temporary_number(), Throttle::Full)?;
-        Ok(Receiver::new(file, id, self.options.cluster_id.clone(), total_bytes))
+        Ok(Receiver { temporary, id, cluster_id: self.options.cluster_id.clone(), total_bytes })
     }
 
     /// Opens a snapshot without verifying it first. The reader verifies items as it returns them.

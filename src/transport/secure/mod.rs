@@ -122,7 +122,7 @@ pub(super) fn accept(
 
 /// Checks the id that a handshake packet claims for its sender against the certificate.
 pub(super) fn check_sender(channel: Channel<'_>, claimed: ServerId) -> Result<(), TlsFailure> {
-    match channel.certified_peer() {
+    match channel.session.map(|session| session.peer) {
         Some(certified) if certified.0 != place(claimed.0) => {
             Err(TlsFailure::WrongServer { certified, claimed })
         }
