@@ -109,25 +109,26 @@ pub(super) fn read_identity_file(path: &Path) -> Result<(Identity, bool), Direct
     parse(&bytes).map_err(|source| DirectoryError::Damaged { file, source })
 }
 
-fn parse(bytes: &[u8]) -> Result<(Identity, bool), io::Error> {
+fn parse(bytes: &[u8]) -> io::Result<(Identity, bool)> {
+    let (recorded, has_checksum) = verify(bytes)?;
+    Ok((serde_json::from_value(recorded)?, has_checksum))
+}
+
+/// The file's fields, whatever its format, and whether it has a checksum.
+fn verify(bytes: &[u8]) -> io::Result<(serde_json::Value, bool)> {
     let mut recorded: serde_json::Value = serde_json::from_slice(bytes)?;
     let crc32 = recorded.as_object_mut().and_then(|fields| fields.remove(CHECKSUM));
     if crc32.as_ref().is_some_and(|crc32| *crc32 != checksum(&recorded)) {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "its checksum is wrong"));
     }
-    Ok((serde_json::from_value(recorded)?, crc32.is_some()))
+    Ok((recorded, crc32.is_some()))
 }
 
 /// Whether the file is intact and from a later version, whose fields may be unknown to this one.
 pub(super) fn has_later_format(path: &Path) -> bool {
-    let is_later = || {
-        let bytes = fs::read(path.join(IDENTITY)).ok()?;
-        let mut recorded: serde_json::Value = serde_json::from_slice(&bytes).ok()?;
-        let crc32 = recorded.as_object_mut()?.remove(CHECKSUM);
-        let is_intact = crc32.is_none_or(|crc32| crc32 == checksum(&recorded));
-        Some(is_intact && recorded["format"].as_u64()? > u64::from(DIRECTORY_FORMAT_MAX))
-    };
-    is_later().unwrap_or(false)
+    let verified = fs::read(path.join(IDENTITY)).and_then(|bytes| verify(&bytes));
+    let format = verified.ok().and_then(|(recorded, _)| recorded["format"].as_u64());
+    format.is_some_and(|format| format > u64::from(DIRECTORY_FORMAT_MAX))
 }
 
 pub(super) fn not_initialized(path: &Path) -> DirectoryError {
