@@ -88,29 +88,21 @@ impl ClusterConfig {
         let one_pair = set.key_bytes.saturating_add(set.value_bytes) as u64;
         let connections = limits::CONNECTIONS_FOR_OPERATORS as u64 + 1;
         let election = self.raft.election_ms[1];
-        let gateway = set.gateway_bytes as u64;
-        let uncommitted = set.uncommitted_bytes as u64;
-        let unread = set.unread_reply_bytes as u64;
-        let deadline = set.request_deadline_ms;
-        at_least("[limits] connections", set.connections as u64, connections, "some are reserved")?;
-        at_least(
-            "[limits] request_deadline_ms",
-            deadline,
-            election,
-            "an election takes that long",
-        )?;
-        at_least(
-            "[limits] request_arrival_ms",
-            set.request_arrival_ms,
-            1,
-            "0 would close every connection",
-        )?;
-        at_least("[limits] pipeline_commands", set.pipeline_commands as u64, 1, "one command")?;
-        at_least("[limits] pipeline_bytes", set.pipeline_bytes as u64, 1, "one command")?;
-        at_least("[limits] reply_bytes", set.reply_bytes as u64, one_pair, "a key and its value")?;
-        at_least("[limits] unread_reply_bytes", unread, UNREAD_BYTES_MIN, "a few replies")?;
-        at_least("[limits] gateway_bytes", gateway, one_request, "one full request")?;
-        at_least("[limits] uncommitted_bytes", uncommitted, one_request, "one full request")?;
+        let (deadline, unread) = (set.request_deadline_ms, set.unread_reply_bytes as u64);
+        let minimums = [
+            ("connections", set.connections as u64, connections, "some are reserved"),
+            ("request_deadline_ms", deadline, election, "an election takes that long"),
+            ("request_arrival_ms", set.request_arrival_ms, 1, "0 would close every connection"),
+            ("pipeline_commands", set.pipeline_commands as u64, 1, "one command"),
+            ("pipeline_bytes", set.pipeline_bytes as u64, 1, "one command"),
+            ("reply_bytes", set.reply_bytes as u64, one_pair, "a key and its value"),
+            ("unread_reply_bytes", unread, UNREAD_BYTES_MIN, "a few replies"),
+            ("gateway_bytes", set.gateway_bytes as u64, one_request, "one full request"),
+            ("uncommitted_bytes", set.uncommitted_bytes as u64, one_request, "one full request"),
+        ];
+        for (key, value, min, why) in minimums {
+            at_least(&format!("[limits] {key}"), value, min, why)?;
+        }
         if let memory @ 1.. = set.client_memory_bytes as u64 {
             at_least("[limits] client_memory_bytes", memory, one_request, "one full request")?;
         }
