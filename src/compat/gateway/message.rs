@@ -23,23 +23,25 @@ pub enum GatewayMessage {
     Space(Space),
 }
 
+convert! {
+    shared {
+        Forward { incarnation, attempt, part, commands },
+        ForwardRefused { incarnation, attempt },
+        ReadQuestion { question },
+        ReadAnswer { question, read_index },
+        ReadRefused { question },
+        StateHash { index, hash },
+        Space(space),
+    }
+    from GatewayMessage {}
+    from WireMessage {
+        WireMessage::Budget(_) | WireMessage::TermStart(_) => unreachable!("`of` drops it"),
+    }
+}
+
 impl From<GatewayMessage> for PeerMessage {
     fn from(message: GatewayMessage) -> PeerMessage {
-        PeerMessage::from(match message {
-            GatewayMessage::Forward { incarnation, attempt, part, commands } => {
-                WireMessage::Forward { incarnation, attempt, part, commands }
-            }
-            GatewayMessage::ForwardRefused { incarnation, attempt } => {
-                WireMessage::ForwardRefused { incarnation, attempt }
-            }
-            GatewayMessage::ReadQuestion { question } => WireMessage::ReadQuestion { question },
-            GatewayMessage::ReadAnswer { question, read_index } => {
-                WireMessage::ReadAnswer { question, read_index }
-            }
-            GatewayMessage::ReadRefused { question } => WireMessage::ReadRefused { question },
-            GatewayMessage::StateHash { index, hash } => WireMessage::StateHash { index, hash },
-            GatewayMessage::Space(space) => WireMessage::Space(space),
-        })
+        WireMessage::from(message).into()
     }
 }
 
@@ -47,22 +49,10 @@ impl From<GatewayMessage> for PeerMessage {
 impl GatewayMessage {
     /// `None` for a message that a server which is driven through the library never sends.
     pub(crate) fn of(message: PeerMessage) -> Option<GatewayMessage> {
-        Some(match WireMessage::from(message) {
-            WireMessage::Forward { incarnation, attempt, part, commands } => {
-                Self::Forward { incarnation, attempt, part, commands }
-            }
-            WireMessage::ForwardRefused { incarnation, attempt } => {
-                Self::ForwardRefused { incarnation, attempt }
-            }
-            WireMessage::ReadQuestion { question } => Self::ReadQuestion { question },
-            WireMessage::ReadAnswer { question, read_index } => {
-                Self::ReadAnswer { question, read_index }
-            }
-            WireMessage::ReadRefused { question } => Self::ReadRefused { question },
-            WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
-            WireMessage::Space(space) => Self::Space(space),
-            WireMessage::Budget(_) | WireMessage::TermStart(_) => return None,
-        })
+        match WireMessage::from(message) {
+            WireMessage::Budget(_) | WireMessage::TermStart(_) => None,
+            released => Some(released.into()),
+        }
     }
 
     /// Must succeed before the message is passed to `Server::step`.
