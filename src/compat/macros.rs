@@ -1,4 +1,4 @@
-//! The two patterns that most adapters follow: an old name, and an enum that has been copied.
+//! The patterns that most adapters follow: an old name, and a type that has been copied.
 
 /// Declares a method, a function or a constant under its former name: `old => new`.
 macro_rules! deprecated {
@@ -55,6 +55,17 @@ macro_rules! convert {
                         $old::$variant $(($item.into()))? $({ $($field: $field.into()),* })?,)*
                     $($new_arms)*
                 }
+            }
+        }
+    };
+}
+
+/// Implements `Display` for a released type, by showing what a function converts it to.
+macro_rules! display_as {
+    ($old:ident => $convert:path) => {
+        impl std::fmt::Display for $old {
+            fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                std::fmt::Display::fmt(&$convert(self.clone()), formatter)
             }
         }
     };

@@ -1,7 +1,5 @@
 //! The released request types and their methods, as adapters over `kv::request`.
 
-use std::fmt;
-
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::cost::OVERHEAD_BYTES;
 use crate::kv::request::encoding::legacy;
@@ -189,18 +187,11 @@ impl Proposal {
     }
 }
 
-macro_rules! display_as {
-    ($($old:ident $new:ident),*) => {$(
-        impl fmt::Display for $old {
-            fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                request::$new::from(self.clone()).fmt(formatter)
-            }
-        }
-    )*};
-}
-
-display_as!(Write Proposal, Proposal Proposal, Statement Statement);
-display_as!(Command Command, Query Statement);
+display_as!(Write => request::Proposal::from);
+display_as!(Proposal => request::Proposal::from);
+display_as!(Statement => request::Statement::from);
+display_as!(Command => request::Command::from);
+display_as!(Query => request::Statement::from);
 
 impl Write {
     deprecated!(fn needs_room(&self) -> bool => needs_space);

@@ -1,7 +1,5 @@
 //! The released errors, as adapters over those of `kv::reply`.
 
-use std::fmt;
-
 use crate::compat::kv::command::Outcome;
 use crate::kv::arity::Arity;
 pub use crate::kv::commands::excerpt as shown;
@@ -136,24 +134,10 @@ impl Error {
     }
 }
 
-/// The message in the line protocol, without the code.
-impl fmt::Display for Error {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        new::Error::from(self.clone()).fmt(formatter)
-    }
-}
-
-impl fmt::Display for InvalidRequest {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Error::Wrong(self.clone()).fmt(formatter)
-    }
-}
-
-impl fmt::Display for Refused {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Error::Refused(self.clone()).fmt(formatter)
-    }
-}
+// The message in the line protocol, without the code.
+display_as!(Error => new::Error::from);
+display_as!(InvalidRequest => Error::Wrong);
+display_as!(Refused => Error::Refused);
 
 impl From<TransactionError> for InvalidRequest {
     fn from(error: TransactionError) -> InvalidRequest {
