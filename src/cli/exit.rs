@@ -1,8 +1,8 @@
 //! Exit codes. Scripts and service managers rely on them to decide whether to retry.
 
+use std::io;
 use std::path::Path;
 use std::process::ExitCode;
-use std::{fmt, io};
 
 use crate::config::ConfigError;
 use crate::node::logging::logger;
@@ -54,7 +54,8 @@ Exit codes:
   12  not found, or the condition is false";
 
 /// A one-line error message and its exit code.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 pub struct Failure {
     code: i32,
     message: String,
@@ -76,12 +77,6 @@ impl Failure {
             logger::print(log::Level::Error, &format!("{program}{}", self.message));
         }
         code(self.code)
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(&self.message)
     }
 }
 

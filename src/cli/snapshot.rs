@@ -217,21 +217,11 @@ fn print_none(json: bool, output: &mut impl Write) -> Result<i32, Failure> {
 }
 
 /// Why printing a snapshot's contents stopped.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
 enum PrintError {
-    Output(io::Error),
-    State(RestoreError),
-}
-
-impl From<io::Error> for PrintError {
-    fn from(error: io::Error) -> PrintError {
-        PrintError::Output(error)
-    }
-}
-
-impl From<RestoreError> for PrintError {
-    fn from(error: RestoreError) -> PrintError {
-        PrintError::State(error)
-    }
+    Output(#[from] io::Error),
+    State(#[from] RestoreError),
 }
 
 fn print_lengths(
