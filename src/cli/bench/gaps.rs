@@ -18,12 +18,14 @@ pub struct Gaps {
     last: Instant,
     /// Minimum length of a gap that is kept.
     threshold: Duration,
-    longest: Gap,
+    /// It may be below the threshold.
+    pub longest: Gap,
     /// The first gaps that reach the threshold, in order.
-    kept: Vec<Gap>,
+    pub kept: Vec<Gap>,
     /// Gaps that reached the threshold after `kept` was full.
-    overflow: u64,
-    recent: Option<Gap>,
+    pub overflow: u64,
+    /// The longest gap that has reached the threshold since the last progress report took one.
+    pub recent: Option<Gap>,
 }
 
 impl Gaps {
@@ -52,23 +54,8 @@ impl Gaps {
         }
     }
 
-    /// The longest gap, even if it is below the threshold.
-    pub fn longest(&self) -> Gap {
-        self.longest
-    }
-
-    /// The gaps kept, in order, and the number of those that were only counted.
-    pub fn over_threshold(&self) -> (&[Gap], u64) {
-        (&self.kept, self.overflow)
-    }
-
     /// The time since the last success, if it reaches the threshold.
     pub fn current(&self, now: Instant) -> Option<Duration> {
         Some(now - self.last).filter(|current| *current >= self.threshold)
-    }
-
-    /// The longest gap that reached the threshold since the last call.
-    pub fn take_recent(&mut self) -> Option<Gap> {
-        self.recent.take()
     }
 }

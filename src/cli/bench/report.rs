@@ -159,12 +159,12 @@ impl Outage {
                 length_ms: gap.length.as_secs_f64() * 1e3,
             }
         };
-        let (gaps, gaps_unlisted) = stats.gaps.over_threshold();
+
         Outage {
-            longest: report(&stats.gaps.longest()),
+            longest: report(&stats.gaps.longest),
             threshold_ms: options.gap.as_secs_f64() * 1e3,
-            gaps: gaps.iter().map(report).collect(),
-            gaps_unlisted,
+            gaps: stats.gaps.kept.iter().map(report).collect(),
+            gaps_unlisted: stats.gaps.overflow,
         }
     }
 }

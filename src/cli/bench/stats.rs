@@ -211,8 +211,8 @@ mod tests {
         for at in [30, 31, 32, 132, 133, 134, 135, 136] {
             stats.record(&request, Outcome::Done, start + ms(at));
         }
-        assert_eq!(stats.gaps.take_recent(), Some(Gap { start: ms(32), length: ms(100) }));
-        assert_eq!(stats.gaps.take_recent(), None);
+        assert_eq!(stats.gaps.recent.take(), Some(Gap { start: ms(32), length: ms(100) }));
+        assert_eq!(stats.gaps.recent.take(), None);
         stats.record(&request, Outcome::Failed(ErrorClass::Refused), start + ms(150));
         let read = Request { is_read: true, ..request };
         stats.record(&read, Outcome::Done, start + ms(150));
@@ -223,12 +223,12 @@ mod tests {
         stats.finish(start + ms(176), 3);
         assert_eq!(stats.unfinished, 3);
         let times = |gap: &Gap| (gap.start.as_millis(), gap.length.as_millis());
-        let (over_threshold, more) = stats.gaps.over_threshold();
+        let (over_threshold, more) = (&stats.gaps.kept, stats.gaps.overflow);
         assert_eq!(
             over_threshold.iter().map(times).collect::<Vec<_>>(),
             [(0, 30), (32, 100), (136, 40)]
         );
-        assert_eq!((times(&stats.gaps.longest()), more), ((32, 100), 0));
+        assert_eq!((times(&stats.gaps.longest), more), ((32, 100), 0));
     }
 
     #[test]
@@ -240,8 +240,8 @@ mod tests {
             stats.record(&request, Outcome::Done, start + ms(20 * number));
         }
         stats.finish(start + ms(20 * (GAPS_KEPT as u64 + 5) + 21), 0);
-        let (over_threshold, more) = stats.gaps.over_threshold();
+        let (over_threshold, more) = (&stats.gaps.kept, stats.gaps.overflow);
         assert_eq!((over_threshold.len(), more), (GAPS_KEPT, 6));
-        assert_eq!(stats.gaps.longest().length, ms(21));
+        assert_eq!(stats.gaps.longest.length, ms(21));
     }
 }

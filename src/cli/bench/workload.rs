@@ -53,9 +53,9 @@ pub struct Workload {
     value_bytes: usize,
     reads_percent: u64,
     /// Use the keys in order instead of at random.
-    sequential: bool,
+    pub sequential: bool,
     /// Requests left to generate.
-    budget: u64,
+    pub budget: u64,
     generated: u64,
     rng: fastrand::Rng,
     filler: Vec<u8>,
@@ -94,19 +94,6 @@ impl Workload {
             Commands::Hash => self.key_prefix.extend(b"hash:"),
         }
         Workload { commands, ..self }
-    }
-
-    pub fn budget(&self) -> u64 {
-        self.budget
-    }
-
-    pub fn with_budget(self, budget: u64) -> Workload {
-        Workload { budget, ..self }
-    }
-
-    /// Uses keys 0, 1, 2 … instead of random ones.
-    pub fn sequential(self) -> Workload {
-        Workload { sequential: true, ..self }
     }
 
     /// Appends the next request to `output`; `None` if there are no more. The first request on a
@@ -286,7 +273,7 @@ mod tests {
 
     #[test]
     fn the_budget_and_the_read_percentage_are_respected() {
-        let mut workload = Workload::new(Protocol::Line, 7, 20, 30).with_budget(10_000);
+        let mut workload = Workload { budget: 10_000, ..Workload::new(Protocol::Line, 7, 20, 30) };
         let (mut output, now) = (Vec::new(), Instant::now());
         let mut reads = 0;
         while let Some(request) = workload.next_request(now, false, &mut output) {
@@ -299,7 +286,8 @@ mod tests {
 
     #[test]
     fn a_sequential_workload_covers_every_key() {
-        let mut workload = Workload::new(Protocol::Line, 50, 4, 0).with_budget(50).sequential();
+        let mut workload =
+            Workload { budget: 50, sequential: true, ..Workload::new(Protocol::Line, 50, 4, 0) };
         let (mut output, now) = (Vec::new(), Instant::now());
         let keys: Vec<u64> = std::iter::from_fn(|| workload.next_request(now, false, &mut output))
             .map(|r| r.key)

@@ -99,11 +99,9 @@ impl<'a> Driver<'a> {
         let mut workload = Workload::new(protocol, keys, value_bytes, options.reads_percent)
             .with_commands(options.commands);
         if let Until::Requests(requests) = options.until {
-            workload = workload.with_budget(requests);
+            workload.budget = requests;
         }
-        if phase == Phase::Fill {
-            workload = workload.sequential();
-        }
+        workload.sequential = phase == Phase::Fill;
         let now = Instant::now();
         let shared = Shared {
             workload,
@@ -160,7 +158,7 @@ impl<'a> Driver<'a> {
                 let unfinished = self.clients.iter().map(Client::in_flight_count).sum();
                 self.shared.stats.finish(now, unfinished);
                 let overdue = self.schedule.map_or(0, |schedule| schedule.overdue(now));
-                self.shared.stats.unsent = overdue.min(self.shared.workload.budget());
+                self.shared.stats.unsent = overdue.min(self.shared.workload.budget);
                 return Ok(self.shared.stats);
             }
         }
@@ -247,7 +245,7 @@ impl<'a> Driver<'a> {
             per_second: (done - done_before) as f64 / (now - before).as_secs_f64(),
             failed: self.shared.stats.failures.failed_requests(),
             connected: self.connected_count(),
-            gap: self.shared.stats.gaps.take_recent(),
+            gap: self.shared.stats.gaps.recent.take(),
             silent: self.shared.stats.gaps.current(now),
         }
     }
