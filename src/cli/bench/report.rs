@@ -32,7 +32,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZeroU64;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
@@ -173,12 +173,10 @@ impl Outage {
 impl fmt::Display for GapReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let GapReport { start_s, start_unix_ms, length_ms } = self;
-        let (seconds, ms) = (start_unix_ms / 1000 % 86_400, start_unix_ms % 1000);
-        let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-        write!(
-            f,
-            "{length_ms:.1} ms from {hour:02}:{minute:02}:{second:02}.{ms:03}Z, second {start_s:.3}"
-        )
+        let start = UNIX_EPOCH + Duration::from_millis(*start_unix_ms);
+        let start = humantime::format_rfc3339_millis(start).to_string();
+        let (_date, time) = start.split_once('T').unwrap_or_default();
+        write!(f, "{length_ms:.1} ms from {time}, second {start_s:.3}")
     }
 }
 
