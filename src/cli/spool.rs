@@ -138,12 +138,8 @@ impl Spool {
         let copy = || {
             // `io::Stdout` would report success for a descriptor that is not open for writing.
             let mut stdout = duplicate(io::stdout())?;
-            let length_bytes = self.length_bytes()?;
-            for offset_bytes in (0..length_bytes).step_by(CHUNK_BYTES as usize) {
-                let mut chunk = vec![0; CHUNK_BYTES.min(length_bytes - offset_bytes) as usize];
-                self.read_at(offset_bytes, &mut chunk)?;
-                stdout.write_all(&chunk)?;
-            }
+            let mut input = io::BufReader::with_capacity(CHUNK_BYTES as usize, self.cursor());
+            let length_bytes = io::copy(&mut input, &mut stdout)?;
             if stdout.metadata()?.is_file() {
                 stdout.sync_all()?;
             }
