@@ -126,21 +126,22 @@ fn read_end(file: &mut File) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Runs the jobs in order, and starts none after an outcome that `is_final`.
+/// Runs the jobs `0..count` in order, and starts none after an error or an endless job.
 /// Returns the jobs that have not passed, with their numbers, and how many have.
 pub(super) fn run_all(
-    jobs: &mut (dyn Iterator<Item = u64> + Send),
+    count: u64,
     is_parallel: bool,
     run: &(dyn Fn(u64) -> Result<Outcome, CourseError> + Sync),
-    is_final: fn(&Outcome) -> bool,
 ) -> Result<(Vec<(u64, Outcome)>, u64), CourseError> {
-    let (jobs, is_over, passed) = (Mutex::new(jobs), AtomicBool::new(false), AtomicU64::new(0));
+    let (jobs, is_over) = (Mutex::new(0..count), AtomicBool::new(false));
+    let passed = AtomicU64::new(0);
     let next = || jobs.lock().ok().filter(|_| !is_over.load(Ordering::Relaxed))?.next();
     let work = || {
         let mut failures = Vec::new();
         while let Some(job) = next() {
             let outcome = run(job);
-            is_over.fetch_or(outcome.as_ref().map_or(true, is_final), Ordering::Relaxed);
+            is_over
+                .fetch_or(matches!(outcome, Ok(Outcome::Endless(..)) | Err(_)), Ordering::Relaxed);
             match outcome? {
                 Outcome::Passed => _ = passed.fetch_add(1, Ordering::Relaxed),
                 outcome => failures.push((job, outcome)),
@@ -151,8 +152,8 @@ pub(super) fn run_all(
     let mut failures = Vec::new();
     thread::scope(|scope| {
         let processors = thread::available_parallelism().map_or(1, usize::from);
-        let count = if is_parallel { processors } else { 1 };
-        for worker in Vec::from_iter((0..count).map(|_| scope.spawn(work))) {
+        let workers = if is_parallel { processors } else { 1 };
+        for worker in Vec::from_iter((0..workers).map(|_| scope.spawn(work))) {
             failures.extend(worker.join().expect("a worker does not panic")?);
         }
         Ok::<(), CourseError>(())

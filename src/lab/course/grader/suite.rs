@@ -76,9 +76,7 @@ impl Suite {
         let run = |number: u64| {
             self.run_test(submission, program, &names[number as usize], Output::Hidden)
         };
-        let is_endless = |outcome: &Outcome| matches!(outcome, Outcome::Endless(..));
-        let (failures, passed) =
-            process::run_all(&mut (0..names.len() as u64), self.is_parallel, &run, is_endless)?;
+        let (failures, passed) = process::run_all(names.len() as u64, self.is_parallel, &run)?;
         let mut results =
             Results { suite: self, total: names.len(), passed, waiting: vec![], failed: vec![] };
         for (number, outcome) in failures {
