@@ -1,11 +1,12 @@
 //! Prepares `data/N`: its `cluster.toml`, the password, the certificates and the data directories.
 
+use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Output};
-use std::{fs, io};
 
 use crate::config::{ConfigOverrides, ServerConfig};
 use crate::storage::directory::{lock_holder, random_id};
+use crate::storage::disk::replace::ignore_not_found;
 
 use super::console::Console;
 use super::{Cluster, DevArguments, failed};
@@ -118,9 +119,7 @@ fn remove_old_data(cluster: &Cluster, was_secure: bool, console: &Console) -> Re
     paths.push(cluster.file());
     for path in paths {
         let result = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
-        if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
-            result.map_err(cannot("remove", &path))?;
-        }
+        ignore_not_found(result).map_err(cannot("remove", &path))?;
     }
     let _absent_or_not_empty = fs::remove_dir(directory.join("tls"));
     if fs::remove_dir(directory).is_err() {

@@ -25,7 +25,7 @@ use super::layout::{
     TOKEN, TOKEN_NEW,
 };
 use super::lock::lock;
-use crate::storage::disk::replace::replace;
+use crate::storage::disk::replace::{ignore_not_found, replace};
 use crate::storage::disk::{Disk, RealDisk};
 use crate::storage::journal::batch::Header;
 use crate::storage::journal::reader::read_batches;
@@ -90,12 +90,8 @@ pub(super) fn fill<E: From<DirectoryError>>(
     let snapshot =
         origin.map(|it| path.join(SNAPSHOTS).join(snapshot::file_name(it.snapshot.last)));
     for unfinished in [Some(journal_path.join(segment_name(1))), snapshot].into_iter().flatten() {
-        match fs::remove_file(&unfinished) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(io_error("removing", &unfinished)(error).into());
-            }
-            _ => {}
-        }
+        ignore_not_found(fs::remove_file(&unfinished))
+            .map_err(io_error("removing", &unfinished))?;
     }
     sync_with_ancestors(path)?;
     let root = open_disk(path)?;

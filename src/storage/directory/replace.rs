@@ -15,7 +15,6 @@
 //! A damaged server uses the names `healing` and `.damaged-N` instead (`damaged.rs`).
 
 use std::fs::{self, File};
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::create::check_unused;
@@ -24,6 +23,7 @@ use super::fs::{check_access, create_directory, entries, sync_with_ancestors};
 use super::identity::{Identity, read_identity};
 use super::layout::{IDENTITY, JOURNAL, LOCK, SNAPSHOTS, TMP};
 use super::lock::lock;
+use crate::storage::disk::replace::ignore_not_found;
 
 /// The names that one kind of replacement uses.
 #[derive(Debug)]
@@ -127,14 +127,7 @@ impl Replacement {
         let [new, old, staging] = [self.new_path(), self.old_path(), self.staging_path()];
         // `old` is empty here, and `remove_dir` fails if it is not.
         let results = [fs::remove_dir_all(new), fs::remove_dir(old), fs::remove_dir(&staging)];
-        match results
-            .into_iter()
-            .filter_map(Result::err)
-            .find(|error| error.kind() != ErrorKind::NotFound)
-        {
-            Some(error) => Err(io_error("removing", &staging)(error)),
-            None => Ok(()),
-        }
+        results.into_iter().try_for_each(ignore_not_found).map_err(io_error("removing", &staging))
     }
 
     /// Where the old contents have been moved, if there were any.

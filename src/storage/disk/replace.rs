@@ -12,10 +12,7 @@ pub fn replace<D: Disk>(disk: &D, temporary: &str, name: &str, bytes: &[u8]) -> 
 
 /// Writes and syncs a temporary file, replacing any that a crash left behind.
 pub fn write_temporary<D: Disk>(disk: &D, temporary: &str, bytes: &[u8]) -> io::Result<()> {
-    match disk.remove(temporary) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
+    ignore_not_found(disk.remove(temporary))?;
     let mut file = disk.create(temporary)?;
     file.write_at(0, bytes)?;
     file.sync()
@@ -25,4 +22,10 @@ pub fn write_temporary<D: Disk>(disk: &D, temporary: &str, bytes: &[u8]) -> io::
 pub fn rename_durably<D: Disk>(disk: &D, from: &str, to: &str) -> io::Result<()> {
     disk.rename(from, to)?;
     disk.sync_directory()
+}
+
+/// For a removal, which has reached its goal if the file is already gone.
+pub(crate) fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
+    result
+        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
