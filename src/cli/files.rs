@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use crate::storage::archive::Catalog;
-use crate::storage::directory::{self, DirectoryError, SNAPSHOTS};
+use crate::storage::directory::{self, DirectoryError, SNAPSHOTS, io_error};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::{self, Discovered};
 
@@ -61,9 +61,8 @@ pub fn check_stopped(directory: &Path) -> Result<(), Failure> {
 pub fn read_catalog(path: &Path) -> Result<Catalog, Failure> {
     let backup = path.file_name().filter(|_| path.is_file()).map(|name| name.to_string_lossy());
     let directory = if backup.is_some() { parent(path) } else { path };
-    Catalog::read(directory, backup.as_deref()).map_err(|source| {
-        failure(DirectoryError::Io { doing: "listing", path: directory.to_owned(), source })
-    })
+    let catalog = Catalog::read(directory, backup.as_deref());
+    catalog.map_err(io_error("listing", directory)).map_err(failure)
 }
 
 /// Prints what an operator should know about a new data directory.
@@ -74,7 +73,5 @@ pub fn print_warnings(directory: &Path) {
 /// Creates the directories above a data directory.
 pub fn create_parents(directory: &Path) -> Result<(), Failure> {
     let Some(parent) = directory.parent() else { return Ok(()) };
-    std::fs::create_dir_all(parent).map_err(|source| {
-        failure(DirectoryError::Io { doing: "creating", path: parent.to_owned(), source })
-    })
+    std::fs::create_dir_all(parent).map_err(io_error("creating", parent)).map_err(failure)
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::exit::{Failure, failure};
 use crate::raft::types::{Index, Payload, SnapshotId};
-use crate::storage::directory::{CommittedFile, DirectoryError, Identity, JOURNAL};
+use crate::storage::directory::{CommittedFile, Identity, JOURNAL, io_error};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::{JournalError, RecoveredState, recovery};
 
@@ -16,8 +16,7 @@ pub fn read(
     snapshot: SnapshotId,
 ) -> Result<(RecoveredState, Option<JournalError>), Failure> {
     let path = directory.join(JOURNAL);
-    let journal = RealDisk::open(&path)
-        .map_err(|source| failure(DirectoryError::Io { doing: "opening", path, source }))?;
+    let journal = RealDisk::open(&path).map_err(io_error("opening", &path)).map_err(failure)?;
     let (log, report) =
         recovery::inspect(&journal, &owner.journal_options(0), snapshot, &mut |_| {});
     Ok((log, report.err()))

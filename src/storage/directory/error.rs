@@ -187,7 +187,7 @@ pub enum PeerIdentityError {
 }
 
 /// For `map_err`: adds the operation and the path to an I/O error.
-pub(super) fn io_error<'a>(
+pub(crate) fn io_error<'a>(
     doing: &'static str,
     path: &'a Path,
 ) -> impl FnOnce(io::Error) -> DirectoryError + 'a {

@@ -52,6 +52,7 @@ pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub(crate) use damaged::{DamagedDirectory, check_metadata, is_damage};
 pub(crate) use empty::{EmptyDirectory, Founders};
+pub(crate) use error::io_error;
 pub use error::{DirectoryError, PeerIdentityError};
 pub(crate) use fatal_entry::{Applying, ApplyingFile, read_skipped, write_skipped};
 pub(crate) use format::FormatMarker;
