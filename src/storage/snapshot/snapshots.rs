@@ -82,19 +82,13 @@ impl<D: Disk> Snapshots<D> {
     /// Starts writing a snapshot, discarding any unfinished one.
     pub fn begin(&self, header: Header) -> Result<Writer<D>, SnapshotError> {
         assert_eq!(header.cluster_id, self.options.cluster_id, "the snapshot is of this cluster");
-        let file = TemporaryFile::create(
-            &self.disk,
-            WRITTEN,
-            self.temporary_number(),
-            self.options.pace.clone(),
-        )?;
+        let file = self.create(WRITTEN, self.options.pace.clone())?;
         Writer::begin(file, header, self.options.block_bytes)
     }
 
     /// Starts receiving a snapshot, discarding any partly received one.
     pub fn receive(&self, id: SnapshotId, total_bytes: u64) -> Result<Receiver<D>, SnapshotError> {
-        let temporary =
-            TemporaryFile::create(&self.disk, RECEIVED, self.temporary_number(), Throttle::Full)?;
+        let temporary = self.create(RECEIVED, Throttle::Full)?;
         Ok(Receiver { temporary, id, cluster_id: self.options.cluster_id.clone(), total_bytes })
     }
 
@@ -138,8 +132,9 @@ impl<D: Disk> Snapshots<D> {
         Ok(older.len())
     }
 
-    fn temporary_number(&self) -> u64 {
-        self.next_temporary.fetch_add(1, Ordering::Relaxed)
+    fn create(&self, prefix: &str, pace: Throttle) -> Result<TemporaryFile<D>, SnapshotError> {
+        let number = self.next_temporary.fetch_add(1, Ordering::Relaxed);
+        TemporaryFile::create(&self.disk, prefix, number, pace)
     }
 }
 
