@@ -16,10 +16,10 @@ macro_rules! deprecated {
             self.$new($($name),*)
         }
     };
-    (pub fn $old:ident($($name:ident: $type:ty),*) -> $result:ty => $new:path) => {
+    (pub fn $old:ident($($name:ident: $type:ty),*) $(-> $result:ty)? => $new:path) => {
         #[deprecated = concat!("use `", stringify!($new), "`")]
         #[doc(hidden)]
-        pub fn $old($($name: $type),*) -> $result {
+        pub fn $old($($name: $type),*) $(-> $result)? {
             $new($($name),*)
         }
     };

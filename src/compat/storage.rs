@@ -136,14 +136,9 @@ impl<D: Disk> KnownPeers<D> {
             -> Result<(), PeerIdentityError> => check_and_record
     );
 
-    #[deprecated(note = "use `check_own_history`")]
-    pub fn recognise_ourselves(
-        &mut self,
-        ours: ServerId,
-        current: (u64, u64),
-        peer: ServerId,
-        seen_by_peer: Option<(u64, u64)>,
-    ) -> Result<(), PeerIdentityError> {
-        self.check_own_history(ours, current, peer, seen_by_peer)
-    }
+    deprecated!(
+        fn recognise_ourselves(
+            &mut self, ours: ServerId, current: (u64, u64), peer: ServerId, seen: Option<(u64, u64)>
+        ) -> Result<(), PeerIdentityError> => check_own_history
+    );
 }

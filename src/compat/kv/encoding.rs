@@ -71,10 +71,7 @@ pub fn touches_only_named_keys(command: &[u8]) -> bool {
 
 deprecated!(pub fn floor(command: &[u8]) -> u64 => low_water_mark);
 
-#[deprecated(note = "use `raise_low_water_mark`")]
-pub fn raise_floor(command: &mut ByteView, floor: u64) {
-    raise_low_water_mark(command, floor)
-}
+deprecated!(pub fn raise_floor(command: &mut ByteView, floor: u64) => raise_low_water_mark);
 
 deprecated!(pub fn needs_room(bytes: &[u8]) -> bool => needs_space);
 deprecated!(pub fn is_narrow(command: &[u8]) -> bool => touches_only_named_keys);
