@@ -241,11 +241,8 @@ mod enabled {
         let max = shown(counts[counts.len() - 1]);
         let mut names: Vec<&str> = hits.iter().flatten().map(Hit::property).collect();
         names.sort_unstable();
-        let mut properties = names.clone();
-        properties.dedup();
-        let times = |name: &&str| names.iter().filter(|other| *other == name).count();
-        let properties: Vec<String> =
-            properties.iter().map(|name| format!("{name} ({})", times(name))).collect();
+        let counted = |same: &[&str]| format!("{} ({})", same[0], same.len());
+        let properties: Vec<String> = names.chunk_by(PartialEq::eq).map(counted).collect();
         let found = format!("{}/{}", names.len(), hits.len());
         println_row([rule.lesson().name, &median, &max, &found, &properties.join("; ")])
     }
