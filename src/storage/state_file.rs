@@ -111,10 +111,8 @@ pub fn save<D: Disk>(
         keys: state.key_count() as u64,
     };
     let mut writer = snapshots.begin(header)?;
-    match snapshot::write(state, &mut |item: &[u8]| writer.item(item)) {
-        Ok(()) => Ok(writer.finish()?),
-        Err(error) => Err(error.into()),
-    }
+    snapshot::write(state, &mut |item: &[u8]| writer.item(item))?;
+    Ok(writer.finish()?)
 }
 
 /// Loads the state from a received file, then gives the file its final name. On success the file is

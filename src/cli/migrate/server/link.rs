@@ -90,12 +90,8 @@ impl Link {
             Ok(socket)
         };
         let address = path.display().to_string();
-        match open() {
-            Ok(socket) => Ok(Link::new(Box::new(socket), address)),
-            Err(error) => {
-                Err(Failure::new(FAILED, format!("{address} cannot be reached: {error}")))
-            }
-        }
+        let failure = |error| Failure::new(FAILED, format!("{address} cannot be reached: {error}"));
+        Ok(Link::new(Box::new(open().map_err(failure)?), address))
     }
 
     fn new(socket: Box<dyn Socket>, address: String) -> Link {
