@@ -15,6 +15,7 @@
 //! because the sender could crash right afterwards.
 
 use std::collections::HashMap;
+use std::fmt;
 
 use super::DurableState;
 use crate::kv::StateMachine;
@@ -140,15 +141,12 @@ impl SafetyChecker {
     ) -> CheckResult {
         let now = DurableState::recovered_from(found);
         let (synced, name) = (durable.hard_state, host + 1);
-        ensure(found.hard_state.current_term >= synced.current_term, "Durability", || {
-            format!(
-                "n{name} had synced {} but recovered {}",
-                synced.current_term, found.hard_state.current_term
-            )
+        let HardState { current_term, voted_for } = found.hard_state;
+        ensure(current_term >= synced.current_term, "Durability", || {
+            format!("n{name} had synced {} but recovered {current_term}", synced.current_term)
         })?;
-        let same_term = found.hard_state.current_term == synced.current_term;
-        let vote_kept =
-            synced.voted_for.is_none() || found.hard_state.voted_for == synced.voted_for;
+        let same_term = current_term == synced.current_term;
+        let vote_kept = synced.voted_for.is_none() || voted_for == synced.voted_for;
         ensure(!same_term || vote_kept, "Durability", || {
             format!("n{name} lost its vote in {}", synced.current_term)
         })?;
@@ -193,28 +191,17 @@ impl SafetyChecker {
         ensure(!changed_vote, "Election Safety", || {
             format!("n{name} changed its vote in {}", now.current_term)
         })?;
-        ensure(
-            raft.commit_index() >= seen.commit_index,
-            "The commit index never decreases",
-            || format!("n{name} went from {} to {}", seen.commit_index, raft.commit_index()),
-        )?;
-        ensure(
-            raft.last_applied() >= seen.last_applied,
-            "The applied index never decreases",
-            || format!("n{name} went from {} to {}", seen.last_applied, raft.last_applied()),
-        )?;
-        ensure(
-            raft.last_applied() <= raft.commit_index(),
-            "Only committed entries are applied",
-            || {
-                format!(
-                    "n{name} applied {} but committed only {}",
-                    raft.last_applied(),
-                    raft.commit_index()
-                )
-            },
-        )?;
-        seen.last_applied = raft.last_applied();
+        let (committed, applied) = (raft.commit_index(), raft.last_applied());
+        ensure(committed >= seen.commit_index, "The commit index never decreases", || {
+            format!("n{name} went from {} to {committed}", seen.commit_index)
+        })?;
+        ensure(applied >= seen.last_applied, "The applied index never decreases", || {
+            format!("n{name} went from {} to {applied}", seen.last_applied)
+        })?;
+        ensure(applied <= committed, "Only committed entries are applied", || {
+            format!("n{name} applied {applied} but committed only {committed}")
+        })?;
+        seen.last_applied = applied;
         Ok(())
     }
 
@@ -361,22 +348,20 @@ impl SafetyChecker {
     ) -> CheckResult {
         let disk = durable.hard_state;
         let (id, term) = (raft.id(), message.term());
+        let check_vote = |voted: bool, act: fmt::Arguments| {
+            ensure(
+                disk.current_term == term && voted,
+                "A vote is durable before it is sent",
+                || format!("{id} {act} in {term}; its disk has {disk:?}"),
+            )
+        };
         match message {
             Message::RequestVoteReply(reply) if reply.granted => {
                 let voted = disk.voted_for.is_some_and(|vote| host_of(vote) == to);
-                ensure(
-                    disk.current_term == term && voted,
-                    "A vote is durable before it is sent",
-                    || format!("{id} grants n{} its vote in {term}; its disk has {disk:?}", to + 1),
-                )
+                check_vote(voted, format_args!("grants n{} its vote", to + 1))
             }
             Message::RequestVote(_) => {
-                let voted = disk.voted_for == Some(id);
-                ensure(
-                    disk.current_term == term && voted,
-                    "A vote is durable before it is sent",
-                    || format!("{id} requests votes in {term}; its disk has {disk:?}"),
-                )
+                check_vote(disk.voted_for == Some(id), format_args!("requests votes"))
             }
             Message::AppendEntriesReply(reply) if reply.match_index > Index::ZERO => {
                 // Compacted entries are durable as part of the snapshot.
