@@ -106,7 +106,7 @@ pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
     // The sample can be checked, but not as the configuration of a first start.
     let sample_allowed = only_check && when_empty == WhenEmpty::Refuse;
     let config = if join { joining(server)? } else { server.effective(sample_allowed)? };
-    if only_check { check_config(&config, when_empty) } else { serve_with(&config, when_empty) }
+    if only_check { check_config(&config, when_empty) } else { serve(&config, when_empty) }
 }
 
 /// Prints the settings in force, if a start with them would succeed.
@@ -146,11 +146,7 @@ fn joining(server: ServerArguments) -> Result<ServerConfig, Failure> {
 }
 
 /// Runs a server until it is stopped or fails.
-pub fn serve(config: &ServerConfig) -> Result<i32, Failure> {
-    serve_with(config, WhenEmpty::Refuse)
-}
-
-fn serve_with(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failure> {
+pub fn serve(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failure> {
     #[cfg(feature = "lab")]
     super::lab::refuse_to_serve()?;
     if config.log.format == LogFormat::Json {

@@ -81,7 +81,7 @@ pub fn run(arguments: &RestoreArguments) -> Result<i32, Failure> {
         false => into_empty_directory(request, &config)?,
     }
     files::print_warnings(&config.data);
-    if arguments.serve { serve::serve(&config) } else { Ok(OK) }
+    if arguments.serve { serve::serve(&config, node::WhenEmpty::Refuse) } else { Ok(OK) }
 }
 
 fn into_empty_directory(request: Request, config: &ServerConfig) -> Result<(), Failure> {

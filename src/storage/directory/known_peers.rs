@@ -31,7 +31,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -168,7 +167,8 @@ impl<D: Disk> KnownPeers<D> {
     fn persist(&mut self, next: Known) -> Result<(), PeerIdentityError> {
         if next != self.known {
             let written = self.write(&encode(&next));
-            written.map_err(|source| io_error(&self.disk.path(KNOWN_PEERS), "writing", source))?;
+            let file = self.disk.path(KNOWN_PEERS);
+            written.map_err(|source| PeerIdentityError::Io { doing: "writing", file, source })?;
             self.known = next;
         }
         Ok(())
@@ -208,7 +208,7 @@ fn read<D: Disk>(disk: &D, name: &str) -> Result<Known, PeerIdentityError> {
     match disk.read(name).and_then(|bytes| decode(&bytes)) {
         Ok(known) => Ok(known),
         Err(source) if is_corruption(&source) => Err(PeerIdentityError::Damaged { file, source }),
-        Err(source) => Err(io_error(&file, "reading", source)),
+        Err(source) => Err(PeerIdentityError::Io { doing: "reading", file, source }),
     }
 }
 
@@ -251,8 +251,4 @@ fn checksum(known: &Known) -> u32 {
         serde_json::to_writer(&mut text, &known.own).expect("numbers serialize to JSON");
     }
     crc32fast::hash(&text)
-}
-
-fn io_error(file: &Path, doing: &'static str, source: io::Error) -> PeerIdentityError {
-    PeerIdentityError::Io { doing, file: file.to_path_buf(), source }
 }
