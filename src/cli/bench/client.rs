@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
@@ -85,13 +84,6 @@ impl Client {
             sent_bytes: 0,
             partial_reply: Vec::new(),
         }
-    }
-
-    /// Starts connecting. The socket becomes writable when the attempt succeeds or fails.
-    pub fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        Ok(stream)
     }
 
     /// Fills the pipeline of a new connection.

@@ -4,10 +4,11 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use mio::event::Event;
+use mio::net::TcpStream;
 use mio::{Interest, Token};
 
 use super::Driver;
-use crate::cli::bench::client::{Client, Closed, State};
+use crate::cli::bench::client::{Closed, State};
 use crate::cli::client::{AUTH_TIMEOUT, Rejection};
 
 /// Delay before reconnecting. A dead server refuses connections instantly, so retrying without a
@@ -164,11 +165,13 @@ impl Driver<'_> {
         let client = &mut self.clients[index];
         client.server = self.targets.choose(index, client.failures);
         let both = Interest::READABLE | Interest::WRITABLE;
-        let stream =
-            Client::connect(self.targets.all[client.server].address).and_then(|mut stream| {
-                self.poll.registry().register(&mut stream, Token(index), both)?;
-                Ok(stream)
-            });
+        let address = self.targets.all[client.server].address;
+        // The socket becomes writable when the attempt succeeds or fails.
+        let stream = TcpStream::connect(address).and_then(|mut stream| {
+            stream.set_nodelay(true)?;
+            self.poll.registry().register(&mut stream, Token(index), both)?;
+            Ok(stream)
+        });
         match stream {
             Ok(stream) => client.state = State::Connecting(stream, now),
             Err(error) => self.on_connect_failed(index, &error.to_string()),
