@@ -1,15 +1,14 @@
 //! The code and the message of each error.
 //!
-//! Each error has two messages. The line protocol uses `Display`, which says what went wrong and
-//! where. RESP uses [`Error::resp_message`], which copies Redis because clients and their tests
-//! compare the text. A script can store that text, so for the errors of commands on data it is part
-//! of the log format.
+//! Each error has two messages. The line protocol uses `Display`, which is defined at each variant
+//! and says what went wrong and where. RESP uses [`Error::resp_message`], which copies Redis
+//! because clients and their tests compare the text. A script can store that text, so for the
+//! errors of commands on data it is part of the log format.
 
 use std::fmt;
 
-use super::{Error, InvalidRequest, Refused, TransactionError, Unknown};
+use super::{Error, InvalidRequest, Refused, TransactionError};
 use crate::config::limits::V1_ENTRY_BYTES_MAX;
-use crate::kv::users::UsersError;
 
 pub(crate) const NO_TIME_OF_DAY: &str = "TIME needs cluster version 6, and the cluster is at \
                                          version 1: upgrade every server; STATUS shows which are \
@@ -76,7 +75,7 @@ const KNOWN_CODES: [&str; 11] = [
 ];
 
 /// The code and the message of an [`InvalidRequest::Coded`].
-fn split_code(text: &[u8]) -> (&'static str, &[u8]) {
+pub(super) fn split_code(text: &[u8]) -> (&'static str, &[u8]) {
     let split =
         |code: &'static str| Some((code, text.strip_prefix(code.as_bytes())?.strip_prefix(b" ")?));
     KNOWN_CODES.into_iter().find_map(split).unwrap_or(("ERR", text))
@@ -168,121 +167,21 @@ impl InvalidRequest {
     }
 }
 
-/// The message in the line protocol, without the code.
-impl fmt::Display for Error {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Error::Invalid(invalid) => invalid.fmt(formatter),
-            Error::Refused(refused) => refused.fmt(formatter),
-            Error::Unknown(Unknown::Other(text)) => formatter.write_str(text),
-            Error::Unknown(Unknown::OnceUnknownClient) => formatter.write_str(
-                "ONCE: this client is unknown or has expired, and its sequence number is above 1; \
-                 not executed now, but possibly earlier; use a new client name and start at 1",
-            ),
-            Error::Unknown(Unknown::OnceForgotten { last }) => write!(
-                formatter,
-                "ONCE: executed before, but its reply is no longer cached; the client's last \
-                 sequence number is {last}"
-            ),
-        }
-    }
+pub(super) fn value_too_big(bytes: usize, bytes_max: usize) -> String {
+    // The entry holds the lower of two limits, and does not say which it is.
+    let source = match bytes_max {
+        V1_ENTRY_BYTES_MAX => "limits.value_bytes, or a cluster version below 6",
+        _ => "limits.value_bytes",
+    };
+    format!(
+        "bytes of the resulting value: {bytes}, the limit is {bytes_max} ({source}); the string \
+         exceeds maximum allowed size"
+    )
 }
 
-impl fmt::Display for InvalidRequest {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            InvalidRequest::Other(text)
-            | InvalidRequest::Syntax(text)
-            | InvalidRequest::TooBig(text) => formatter.write_str(text),
-            InvalidRequest::Coded(text) => {
-                formatter.write_str(&String::from_utf8_lossy(split_code(text).1))
-            }
-            InvalidRequest::NoSuchKey => formatter.write_str("no such key"),
-            InvalidRequest::NoTimeOfDay => formatter.write_str(NO_TIME_OF_DAY),
-            InvalidRequest::OnceGap { expected } => write!(
-                formatter,
-                "ONCE: the client's next sequence number is {expected}; nothing was executed"
-            ),
-            InvalidRequest::Users(error) => error.fmt(formatter),
-            InvalidRequest::ValueTooBig { bytes, bytes_max }
-            | InvalidRequest::CreatesTooMuch { bytes, bytes_max } => {
-                // The entry holds the lower of two limits, and does not say which it is.
-                let source = match *bytes_max {
-                    V1_ENTRY_BYTES_MAX => "limits.value_bytes, or a cluster version below 6",
-                    _ => "limits.value_bytes",
-                };
-                write!(
-                    formatter,
-                    "bytes of the resulting value: {bytes}, the limit is {bytes_max} ({source}); \
-                     the string exceeds maximum allowed size"
-                )
-            }
-            InvalidRequest::ReplyTooBig { bytes_max } => write!(
-                formatter,
-                "the reply would exceed {bytes_max} bytes; ask for fewer keys at once, or page \
-                 through a collection, or PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
-            ),
-            InvalidRequest::TooManyKeys { keys_max } => {
-                write!(
-                    formatter,
-                    "more than {keys_max} keys at once; nothing was executed, process them in \
-                     batches with SCAN, or PREFIX or RANGE with CURSOR 0"
-                )
-            }
-            InvalidRequest::UnknownCommand { word, nearest: Some(nearest), .. } => {
-                write!(formatter, "unknown command {word}; did you mean {nearest}?")
-            }
-            InvalidRequest::UnknownCommand { word, nearest: None, .. } => {
-                write!(formatter, "unknown command {word}; type HELP to get started")
-            }
-            InvalidRequest::UnknownSubcommand { command, word } => {
-                write!(formatter, "{command}: unknown subcommand {word}; see HELP {command}")
-            }
-            InvalidRequest::Arity { command, arity, got } => {
-                write!(formatter, "{command} takes {arity}, got {got}")
-            }
-            InvalidRequest::Pairs { command, got } => {
-                write!(formatter, "{command} takes pairs of key and value, got {got} arguments")
-            }
-            InvalidRequest::ExpireTime { command } => {
-                if let Some(command) = command {
-                    write!(formatter, "{command}: ")?;
-                }
-                formatter.write_str("the expiry time must be positive and below 2^63 milliseconds")
-            }
-            InvalidRequest::DatabaseIndex => formatter.write_str("there is only database 0"),
-            InvalidRequest::Cursor => {
-                formatter.write_str("SCAN: the cursor must be 0 or a cursor returned by SCAN")
-            }
-            InvalidRequest::NotInteger => {
-                formatter.write_str("value is not an integer or out of range")
-            }
-            InvalidRequest::Overflow => formatter
-                .write_str("the result would be out of range for a 64-bit integer; unchanged"),
-            InvalidRequest::ProtocolVersion => {
-                formatter.write_str("HELLO takes 1 (lines), 2 (RESP2) or 3 (RESP3)")
-            }
-            InvalidRequest::NotPermitted => {
-                formatter.write_str("allowed only from the server's own host; connect to localhost")
-            }
-            InvalidRequest::UnknownScript { command } => write!(
-                formatter,
-                "{command} supports only the scripts that acquire, extend or release a lock, or \
-                 add a missing key, below cluster version 6: upgrade every server; STATUS shows \
-                 which are left"
-            ),
-            InvalidRequest::Password => {
-                formatter.write_str("invalid username-password pair or user is disabled.")
-            }
-            InvalidRequest::NoScript => formatter.write_str("No matching script. Please use EVAL."),
-            InvalidRequest::Transaction(error) => error.fmt(formatter),
-            InvalidRequest::Discarded => formatter
-                .write_str("a queued command had an error; the transaction was not executed"),
-            InvalidRequest::WatchFailed => formatter.write_str(
-                "WATCH could not read its keys; nothing was executed, start again with WATCH",
-            ),
-        }
-    }
+/// What to try instead of an unknown command.
+pub(super) fn advice(nearest: Option<&str>) -> String {
+    nearest.map_or("type HELP to get started".to_owned(), |it| format!("did you mean {it}?"))
 }
 
 impl fmt::Display for TransactionError {
@@ -295,49 +194,5 @@ impl fmt::Display for TransactionError {
             }
             TransactionError::WatchInside => "WATCH must come before MULTI",
         })
-    }
-}
-
-impl fmt::Display for Refused {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Refused::NoLeader(text) => formatter.write_str(text),
-            Refused::NotLeader { server, address } => write!(
-                formatter,
-                "server {server} at {address} is the leader; nothing was executed, retry there"
-            ),
-            Refused::TryAgain { limit, max } => write!(
-                formatter,
-                "{limit} reached its limit of {max}; nothing was executed, try again"
-            ),
-            Refused::Busy(text) => formatter.write_str(text),
-            Refused::RightsChanged => UsersError::Revoked.fmt(formatter),
-            Refused::ScriptTextGone => formatter.write_str(
-                "the script was flushed or evicted while the request was on its way; nothing was \
-                 executed, try again",
-            ),
-            Refused::NoSpace { server, used_bytes, limit_bytes } => write!(
-                formatter,
-                "{used_bytes}/{limit_bytes} bytes used on server {server}, and the other {} are \
-                 the reserve for a snapshot and for deletions; the limit is the lower of \
-                 storage.quota_bytes and the space on its file system, and its log says which; \
-                 nothing was executed, reads still work, deletions free space",
-                limit_bytes.saturating_sub(*used_bytes)
-            ),
-            Refused::StoreFull { used_bytes, limit_bytes } => write!(
-                formatter,
-                "{used_bytes}/{limit_bytes} bytes of memory used by keys and values \
-                 (limits.store_bytes, by default a third of the memory: the rest is the reserve \
-                 for the log, snapshots and clients); nothing was executed, reads still work, \
-                 deletions free memory"
-            ),
-            Refused::Loading { doing, seconds } => write!(
-                formatter,
-                "this server is starting, {doing}, {seconds} s so far; nothing was executed, try \
-                 again or use another server"
-            ),
-            Refused::Shutdown => formatter
-                .write_str("this server is stopping; nothing was executed, use another server"),
-        }
     }
 }

@@ -3,8 +3,6 @@
 //! `mlua` can raise an error from Rust only as a userdata. Whatever catches an error passes it to
 //! [`error_value`], which returns the string or table that Redis would have raised.
 
-use std::fmt;
-
 use mlua::{Error, Lua, Result, Table, Value};
 
 use super::cost;
@@ -14,21 +12,13 @@ use crate::kv::scripting::lua::meter;
 /// The name of the libraries' Lua code. Error messages point to the script instead.
 pub(in crate::kv::scripting::lua) const LIBRARY_CHUNK: &str = "=[library]";
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{}", String::from_utf8_lossy(.0))]
 enum Raised {
     Text(Vec<u8>),
     /// The table `{err = text}`.
     RespValue(Vec<u8>),
 }
-
-impl fmt::Display for Raised {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Raised::Text(text) | Raised::RespValue(text)) = self;
-        f.write_str(&String::from_utf8_lossy(text))
-    }
-}
-
-impl std::error::Error for Raised {}
 
 /// An error whose text starts with the position of the call, like that of `luaL_error`.
 pub(super) fn at_caller(lua: &Lua, message: &[u8]) -> Error {
