@@ -144,18 +144,12 @@ impl InvalidRequest {
             InvalidRequest::NotInteger => "ERR value is not an integer or out of range".to_owned(),
             InvalidRequest::Overflow => "ERR increment or decrement would overflow".to_owned(),
             InvalidRequest::ProtocolVersion => "NOPROTO unsupported protocol version".to_owned(),
-            InvalidRequest::Transaction(TransactionError::Nested) => {
-                "ERR MULTI calls can not be nested".to_owned()
-            }
-            InvalidRequest::Transaction(TransactionError::ExecOutside) => {
-                "ERR EXEC without MULTI".to_owned()
-            }
-            InvalidRequest::Transaction(TransactionError::DiscardOutside) => {
-                "ERR DISCARD without MULTI".to_owned()
-            }
-            InvalidRequest::Transaction(TransactionError::WatchInside) => {
-                "ERR WATCH inside MULTI is not allowed".to_owned()
-            }
+            InvalidRequest::Transaction(error) => String::from(match error {
+                TransactionError::Nested => "ERR MULTI calls can not be nested",
+                TransactionError::ExecOutside => "ERR EXEC without MULTI",
+                TransactionError::DiscardOutside => "ERR DISCARD without MULTI",
+                TransactionError::WatchInside => "ERR WATCH inside MULTI is not allowed",
+            }),
             InvalidRequest::Discarded => {
                 "EXECABORT Transaction discarded because of previous errors.".to_owned()
             }

@@ -188,15 +188,8 @@ impl Transaction {
     /// EXEC: returns the proposal and the local steps, or `None` if nothing was queued or watched.
     /// Ends the transaction and clears the watched keys, unless there was no MULTI.
     pub fn take(&mut self) -> Result<Option<(Proposal, Vec<LocalStep>)>, InvalidRequest> {
+        let queue = self.queue.take().ok_or(TransactionError::ExecOutside)?;
         let transaction = std::mem::take(self);
-        let queue = transaction.queue.ok_or(TransactionError::ExecOutside);
-        let queue = match queue {
-            Ok(queue) => queue,
-            Err(error) => {
-                *self = Transaction { queue: None, ..transaction };
-                return Err(error.into());
-            }
-        };
         if queue.is_refused {
             self.restore_watches(watches(transaction.watched, transaction.restored));
             return Err(InvalidRequest::Discarded);
