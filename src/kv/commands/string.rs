@@ -702,9 +702,7 @@ fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
     let Some(option) = arguments.optional() else {
         return Ok(Action::Command(Command::Delete { keys: vec![key] }));
     };
-    if got != 3 {
-        return Err(InvalidRequest::Arity { command: "DELEX", arity: Arity::exactly(3), got });
-    }
+    Arity::exactly(3).check("DELEX", got)?;
     refuse_digest(option)?;
     if !is(option, "IFEQ") && !is(option, "IFNE") {
         return Err(InvalidRequest::Other("Invalid condition. Use IFEQ or IFNE".to_owned()));

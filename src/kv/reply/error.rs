@@ -299,6 +299,13 @@ impl InvalidRequest {
     }
 }
 
+impl Arity {
+    /// Fails unless `command` may have `got` arguments.
+    pub(crate) fn check(self, command: &'static str, got: usize) -> Result<(), InvalidRequest> {
+        self.allows(got).then_some(()).ok_or(InvalidRequest::Arity { command, arity: self, got })
+    }
+}
+
 impl Reply {
     /// ERR: the request is invalid. The text says what is wrong and where.
     pub(crate) fn err(text: impl Into<String>) -> Reply {

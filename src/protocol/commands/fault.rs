@@ -44,16 +44,13 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 
 /// FAULT [HERE | ON id] action
 fn fault(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
-    let too_few =
-        |command, count, got| InvalidRequest::Arity { command, arity: Arity::at_least(count), got };
     let (mut word, mut scope) = (arguments.word()?, None);
     if is(word, "HERE") {
         scope = Some(FaultScope::Here);
-        word = arguments.optional().ok_or(too_few("FAULT HERE", 1, 0))?;
+        Arity::at_least(1).check("FAULT HERE", arguments.len())?;
+        word = arguments.word()?;
     } else if is(word, "ON") {
-        if arguments.len() < 2 {
-            return Err(too_few("FAULT ON", 2, arguments.len()));
-        }
+        Arity::at_least(2).check("FAULT ON", arguments.len())?;
         scope = Some(FaultScope::Server(server(arguments.word()?, "FAULT ON")?));
         word = arguments.word()?;
     }
@@ -180,10 +177,7 @@ fn servers<const N: usize>(
     mut arguments: Arguments<'_>,
     command: &'static str,
 ) -> Parsed<[u32; N]> {
-    let got = arguments.len();
-    if got != N {
-        return Err(InvalidRequest::Arity { command, arity: Arity::exactly(N), got });
-    }
+    Arity::exactly(N).check(command, arguments.len())?;
     let mut servers = [0; N];
     for id in &mut servers {
         *id = server(arguments.word()?, command)?;
@@ -198,10 +192,7 @@ fn number(
     range: RangeInclusive<u64>,
     parse: fn(&[u8]) -> Option<u64>,
 ) -> Parsed<u64> {
-    let got = arguments.len();
-    if got != 1 {
-        return Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got });
-    }
+    Arity::exactly(1).check(command, arguments.len())?;
     let number = parse(arguments.word()?).ok_or(InvalidRequest::NotInteger)?;
     if !range.contains(&number) {
         let (min, max) = range.into_inner();

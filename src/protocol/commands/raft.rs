@@ -49,7 +49,7 @@ fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     };
     admin(match name {
         "MEMBERS" => {
-            none("RAFT MEMBERS", words)?;
+            Arity::exactly(0).check("RAFT MEMBERS", words.len())?;
             if is_relayed {
                 AdminCommand::Member(MemberRequest::List)
             } else {
@@ -81,26 +81,14 @@ fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     })
 }
 
-fn none(command: &'static str, words: &[Bytes]) -> Parsed<()> {
-    match words.len() {
-        0 => Ok(()),
-        got => Err(InvalidRequest::Arity { command, arity: Arity::exactly(0), got }),
-    }
-}
-
 fn one(command: &'static str, words: &[Bytes]) -> Parsed<u32> {
-    match words {
-        [word] => server_id(word).ok_or(InvalidRequest::NotInteger),
-        _ => Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got: words.len() }),
-    }
+    Arity::exactly(1).check(command, words.len())?;
+    server_id(&words[0]).ok_or(InvalidRequest::NotInteger)
 }
 
 fn optional(command: &'static str, words: &[Bytes]) -> Parsed<Option<u32>> {
-    match words.len() {
-        0 => Ok(None),
-        1 => one(command, words).map(Some),
-        got => Err(InvalidRequest::Arity { command, arity: Arity::between(0, 1), got }),
-    }
+    Arity::between(0, 1).check(command, words.len())?;
+    (!words.is_empty()).then(|| one(command, words)).transpose()
 }
 
 /// place [REPLACES server | LEARNER] [CLIENT address PEER address [HTTP address]]

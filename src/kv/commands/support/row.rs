@@ -247,8 +247,7 @@ impl Spec {
 impl Subcommand {
     /// Fails unless it takes this many arguments after its name.
     pub(crate) fn check_arity(&self, got: usize) -> Result<(), InvalidRequest> {
-        let Subcommand { full_name: command, arity, .. } = *self;
-        if arity.allows(got) { Ok(()) } else { Err(InvalidRequest::Arity { command, arity, got }) }
+        self.arity.check(self.full_name, got)
     }
 }
 

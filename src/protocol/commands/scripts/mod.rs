@@ -110,10 +110,9 @@ fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
         }
     }
     Ok(match (name, arguments.rest()) {
-        ("LOAD", [text]) => propose(ScriptAction::load(check_length(text.clone())?)),
         ("LOAD", words) => {
-            let (arity, got) = (Arity::exactly(1), words.len());
-            return Err(InvalidRequest::Arity { command: "SCRIPT LOAD", arity, got });
+            Arity::exactly(1).check("SCRIPT LOAD", words.len())?;
+            propose(ScriptAction::load(check_length(words[0].clone())?))
         }
         ("EXISTS", names) => propose(ScriptAction::Exists { names: names.to_vec() }),
         ("FLUSH", []) => propose(ScriptAction::Flush),
