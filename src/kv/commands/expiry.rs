@@ -112,7 +112,7 @@ fn expire_condition(mut arguments: Arguments<'_>) -> Parsed<ExpireCondition> {
     match (nx, xx, gt, lt) {
         (true, true, _, _) | (true, _, true, _) | (true, _, _, true) => {
             let text = "NX and XX, GT or LT options at the same time are not compatible";
-            Err(InvalidRequest::Other(text.to_owned()))
+            Err(InvalidRequest::other(text))
         }
         (_, _, true, true) => Err(InvalidRequest::Other(
             "GT and LT options at the same time are not compatible".to_owned(),

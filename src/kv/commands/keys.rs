@@ -200,8 +200,7 @@ fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
         Some(_) => return Err(InvalidRequest::DatabaseIndex),
     }
     if key == new_key {
-        let text = "source and destination objects are the same";
-        return Err(InvalidRequest::Other(text.to_owned()));
+        return Err(InvalidRequest::other("source and destination objects are the same"));
     }
     Ok(Action::Command(Command::Copy { key, new_key, replace }))
 }

@@ -318,7 +318,7 @@ fn expiry_words(expiry: Expiry) -> Vec<Bytes> {
 fn refuse_digest(option: &[u8]) -> Parsed<()> {
     if is(option, "IFDEQ") || is(option, "IFDNE") {
         let text = "IFDEQ and IFDNE are not supported: compare the value with IFEQ or IFNE";
-        return Err(InvalidRequest::Other(text.to_owned()));
+        return Err(InvalidRequest::other(text));
     }
     Ok(())
 }
@@ -534,8 +534,7 @@ fn parse_append(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let key = arguments.key(limits)?;
     let offset = u64::try_from(arguments.integer()?);
-    let offset =
-        offset.map_err(|_negative| InvalidRequest::Other("offset is out of range".to_owned()))?;
+    let offset = offset.map_err(|_negative| InvalidRequest::other("offset is out of range"))?;
     let value = arguments.value(limits)?;
     let value_bytes_max = created_value_bytes_max(limits);
     Ok(Action::Command(Command::SetRange { key, offset, value, value_bytes_max }))
@@ -705,7 +704,7 @@ fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
     Arity::exactly(3).check("DELEX", got)?;
     refuse_digest(option)?;
     if !is(option, "IFEQ") && !is(option, "IFNE") {
-        return Err(InvalidRequest::Other("Invalid condition. Use IFEQ or IFNE".to_owned()));
+        return Err(InvalidRequest::other("Invalid condition. Use IFEQ or IFNE"));
     }
     let old = arguments.value(limits)?;
     match is(option, "IFEQ") && !limits.has_calls() {

@@ -282,6 +282,11 @@ impl Error {
 }
 
 impl InvalidRequest {
+    /// ERR with this message.
+    pub(crate) fn other(text: impl Into<String>) -> InvalidRequest {
+        InvalidRequest::Other(text.into())
+    }
+
     /// NOAUTH: the connection has not authenticated.
     pub(crate) fn not_authenticated() -> InvalidRequest {
         InvalidRequest::Coded("NOAUTH Authentication required.".into())
@@ -309,7 +314,7 @@ impl Arity {
 impl Reply {
     /// ERR: the request is invalid. The text says what is wrong and where.
     pub(crate) fn err(text: impl Into<String>) -> Reply {
-        InvalidRequest::Other(text.into()).into()
+        InvalidRequest::other(text).into()
     }
 
     /// An error with a code, given as in RESP without the minus sign: `ERR no such key`.

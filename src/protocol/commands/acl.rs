@@ -82,7 +82,7 @@ fn user_name(arguments: &mut Arguments<'_>) -> Parsed<Bytes> {
     let name = arguments.word()?;
     if unknown::holds_password_rule(name) {
         let text = "the user's name comes first, and cannot contain > or <, or start with # or !";
-        return Err(InvalidRequest::Other(text.to_owned()));
+        return Err(InvalidRequest::other(text));
     }
     Ok(name.clone())
 }

@@ -187,7 +187,7 @@ fn hello(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocati
         Some(word) => match parse_integer(word) {
             None => {
                 let text = "Protocol version is not an integer or out of range";
-                return Err(InvalidRequest::Other(text.to_owned()));
+                return Err(InvalidRequest::other(text));
             }
             Some(number) if number < 1 => return Err(InvalidRequest::ProtocolVersion),
             // A newer client gets the newest supported version.
@@ -231,7 +231,7 @@ fn auth(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
 fn connection_name(name: &Bytes) -> Parsed<Bytes> {
     if !name.iter().all(u8::is_ascii_graphic) {
         let text = "Client names cannot contain spaces, newlines or special characters.";
-        return Err(InvalidRequest::Other(text.to_owned()));
+        return Err(InvalidRequest::other(text));
     }
     let (bytes, max) = (name.len(), CONNECTION_NAME_BYTES_MAX);
     if bytes > max {

@@ -67,7 +67,7 @@ fn list(context: &Context<'_>, words: &[Bytes]) -> Parsed<Reply> {
             let glob = Pattern::new(&glob.to_ascii_lowercase());
             commands.retain(|id| glob.matches(id.name().as_bytes()));
         }
-        _ => return Err(InvalidRequest::Other("syntax error".to_owned())),
+        _ => return Err(InvalidRequest::other("syntax error")),
     }
     Ok(Reply::List(commands.into_iter().map(|id| text(&id.name())).collect()))
 }

@@ -63,7 +63,11 @@ fn slow_log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation>
             let count = match arguments.optional().map(|word| parse_integer(word)) {
                 None => SLOW_ENTRIES_SHOWN,
                 Some(Some(count @ -1..)) => usize::try_from(count).unwrap_or(usize::MAX),
-                Some(_) => return Err(error("count should be greater than or equal to -1")),
+                Some(_) => {
+                    return Err(InvalidRequest::other(
+                        "count should be greater than or equal to -1",
+                    ));
+                }
             };
             introspect(Introspection::SlowLog { count })
         }
@@ -106,7 +110,8 @@ pub fn client_list(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
         } else if is(option, "ID") && !arguments.is_empty() {
             let ids = filter.ids.insert(BTreeSet::new());
             while let Some(word) = arguments.optional() {
-                let id = parse_integer(word).ok_or_else(|| error("Invalid client ID"))?;
+                let id = parse_integer(word)
+                    .ok_or_else(|| InvalidRequest::other("Invalid client ID"))?;
                 ids.extend(u64::try_from(id).ok());
             }
         } else {
@@ -127,7 +132,7 @@ pub fn client_kill(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
         let value = arguments.argument_of(&excerpt(option))?;
         let positive = |name: &str| {
             let number = parse_integer(value).filter(|number| *number > 0);
-            let invalid = || error(format!("{name} should be greater than 0"));
+            let invalid = || InvalidRequest::other(format!("{name} should be greater than 0"));
             number.map(i64::unsigned_abs).ok_or_else(invalid)
         };
         match option.to_ascii_uppercase().as_slice() {
@@ -155,11 +160,11 @@ pub fn client_unblock(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let with_error = match arguments.optional() {
         Some(reason) if is(reason, "ERROR") => true,
         Some(reason) if !is(reason, "TIMEOUT") => {
-            return Err(error("CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
+            return Err(InvalidRequest::other("CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
         }
         _ => false,
     };
-    let id = id.ok_or_else(|| error("value is not an integer or out of range"))?;
+    let id = id.ok_or_else(|| InvalidRequest::other("value is not an integer or out of range"))?;
     // No client has the id 0.
     admin(AdminCommand::UnblockClient { id: u64::try_from(id).unwrap_or(0), with_error })
 }
@@ -169,10 +174,6 @@ fn client_kind(word: &[u8]) -> Parsed<ClientKind> {
         b"normal" => Ok(ClientKind::Normal),
         b"pubsub" => Ok(ClientKind::Subscriber),
         b"master" | b"replica" | b"slave" => Ok(ClientKind::Replication),
-        _ => Err(error(format!("Unknown client type '{}'", excerpt(word)))),
+        _ => Err(InvalidRequest::other(format!("Unknown client type '{}'", excerpt(word)))),
     }
-}
-
-fn error(text: impl Into<String>) -> InvalidRequest {
-    InvalidRequest::Other(text.into())
 }

@@ -45,7 +45,7 @@ pub(in crate::protocol) fn is_key(name: &[u8], position: usize, count: usize) ->
 
 /// COMMAND GETKEYS command [argument …]
 pub(super) fn keys_of(request: &[Bytes]) -> Result<Reply, InvalidRequest> {
-    let error = |text: &str| InvalidRequest::Other(text.to_owned());
+    let error = InvalidRequest::other;
     let request = match request {
         [name, _client, _sequence, inner @ ..] if find(name).is_some_and(Spec::wraps_write) => {
             inner

@@ -207,7 +207,7 @@ fn wait_index(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocatio
 
 /// WAIT replicas timeout | WAITAOF local replicas timeout
 fn wait(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
-    let error = |text: &str| InvalidRequest::Other(text.to_owned());
+    let error = InvalidRequest::other;
     let local = (arguments.len() == 3).then(|| arguments.position(0)).transpose()?;
     if local > Some(1) {
         return Err(error("value is out of range, value must between 0 and 1"));
@@ -227,8 +227,7 @@ fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation>
     let subcommand = arguments.subcommand()?;
     let reply = if subcommand == "FLUSH" {
         if arguments.optional().is_some_and(|mode| !is(mode, "ASYNC") && !is(mode, "SYNC")) {
-            let text = "FUNCTION FLUSH only supports SYNC|ASYNC option";
-            return Err(InvalidRequest::Other(text.to_owned()));
+            return Err(InvalidRequest::other("FUNCTION FLUSH only supports SYNC|ASYNC option"));
         }
         Reply::Ok
     } else if subcommand == "LIST" {

@@ -25,10 +25,13 @@ pub(super) fn options(
         } else if is(word, "NOLOOP") {
             options.skips_own_writes = true;
         } else if is(word, "REDIRECT") {
-            let id = u64::try_from(arguments.integer_of("REDIRECT")?)
-                .map_err(|_| error("The client ID you want redirect to does not exist"))?;
+            let id = u64::try_from(arguments.integer_of("REDIRECT")?).map_err(|_| {
+                InvalidRequest::other("The client ID you want redirect to does not exist")
+            })?;
             if options.redirect.replace(id).is_some() {
-                return Err(error("A client can only redirect to a single other client"));
+                return Err(InvalidRequest::other(
+                    "A client can only redirect to a single other client",
+                ));
             }
         } else {
             let expected = "REDIRECT, PREFIX, BCAST, OPTIN, OPTOUT or NOLOOP";
@@ -41,7 +44,9 @@ pub(super) fn options(
     options.mode = single_mode(&modes)?;
     match (options.mode == TrackingMode::Broadcast, prefixes.is_empty()) {
         (true, true) => options.add_prefix(b"")?,
-        (false, false) => return Err(error("PREFIX option requires BCAST mode to be enabled")),
+        (false, false) => {
+            return Err(InvalidRequest::other("PREFIX option requires BCAST mode to be enabled"));
+        }
         _ => {}
     }
     for prefix in prefixes {
@@ -60,12 +65,8 @@ fn single_mode(modes: &[TrackingMode]) -> Result<TrackingMode, InvalidRequest> {
     if modes.iter().all(|mode| *mode == first) {
         Ok(first)
     } else if modes.contains(&TrackingMode::Broadcast) {
-        Err(error("OPTIN and OPTOUT are not compatible with BCAST"))
+        Err(InvalidRequest::other("OPTIN and OPTOUT are not compatible with BCAST"))
     } else {
-        Err(error("You can't use both OPTIN and OPTOUT"))
+        Err(InvalidRequest::other("You can't use both OPTIN and OPTOUT"))
     }
-}
-
-fn error(text: &str) -> InvalidRequest {
-    InvalidRequest::Other(text.to_owned())
 }

@@ -72,7 +72,7 @@ fn watch(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocati
 fn once(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let client = arguments.key(context.parse_limits())?;
     if client.is_empty() {
-        return Err(InvalidRequest::Other("ONCE: the client name is empty".to_owned()));
+        return Err(InvalidRequest::other("ONCE: the client name is empty"));
     }
     let sequence = arguments.position(1)?;
     let id = take_command(context, &mut arguments)?;
@@ -88,7 +88,7 @@ fn once(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocatio
     match parse_arguments(id, arguments.rest(), context)?.1 {
         Invocation::Request(ClientRequest::Write(Proposal::Single(statement))) => {
             if BlockingCall::of(&statement.action).is_some() {
-                return Err(InvalidRequest::Other(ONCE_CANNOT_WAIT.to_owned()));
+                return Err(InvalidRequest::other(ONCE_CANNOT_WAIT));
             }
             let once = Proposal::Once { client, sequence, statement };
             Ok(Invocation::Request(ClientRequest::Write(once)))

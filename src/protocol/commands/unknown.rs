@@ -59,7 +59,7 @@ pub fn acl_subcommand(spec: &Spec, word: &[u8], has_users: bool) -> InvalidReque
     if is(word, "SAVE") || is(word, "LOAD") {
         let text = "ACL SAVE and ACL LOAD are not needed: users are kept in the replicated log, so \
                     every acknowledged change is already durable";
-        return InvalidRequest::Other(text.to_owned());
+        return InvalidRequest::other(text);
     }
     match spec.subcommands.iter().any(|it| resembles(word, it.name)) {
         true => subcommand(spec, word, has_users),

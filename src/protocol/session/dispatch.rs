@@ -40,7 +40,7 @@ impl Session {
         if self.select_failed && envelope.has(Flag::FlushesDatabase) {
             let text = "FLUSHDB is refused because the last SELECT failed; send SELECT again";
             return Err(match self.has_databases() {
-                true => InvalidRequest::Other(text.to_owned()),
+                true => InvalidRequest::other(text),
                 false => InvalidRequest::DatabaseIndex,
             });
         }
@@ -73,7 +73,7 @@ impl Session {
         }
         if self.has_feed && !is_allowed_during_feed(invocation) {
             let text = "after FEED only PING and QUIT are accepted; open another connection";
-            return Err(InvalidRequest::Other(text.to_owned()));
+            return Err(InvalidRequest::other(text));
         }
         self.check_subscribed_mode(id, invocation, framing)
     }
@@ -175,7 +175,7 @@ impl Session {
             Invocation::Request(request @ ClientRequest::Server(ServerCommand::Feed { .. })) => {
                 if self.protocol(framing) == Protocol::Resp2 {
                     let text = "FEED needs RESP3, which has push messages: send HELLO 3 first";
-                    return Err(InvalidRequest::Other(text.to_owned()));
+                    return Err(InvalidRequest::other(text));
                 }
                 self.has_feed = true;
                 Ok(Step::Execute(request))

@@ -157,5 +157,5 @@ pub(crate) fn not_queueable(invocation: &Invocation) -> InvalidRequest {
              that describe the server; EXEC will execute nothing"
         }
     };
-    InvalidRequest::Other(text.to_owned())
+    InvalidRequest::other(text)
 }

@@ -454,7 +454,7 @@ fn split_line(line: &[u8], arguments_max: usize) -> Option<DecodedKind> {
 }
 
 fn refuse_line(cause: &str, form: Framing) -> Decoded {
-    let wrong = InvalidRequest::Other(cause.to_owned());
+    let wrong = InvalidRequest::other(cause);
     Decoded { what: DecodedKind::Wrong { wrong, word: Bytes::default() }, form, bytes: 0 }
 }
 

@@ -140,7 +140,7 @@ impl<'a> Arguments<'a> {
     /// An integer of at least `min`. Anything else gets the error `message`.
     pub(crate) fn count(&mut self, min: usize, message: &str) -> Parsed<usize> {
         let count = parse_integer(self.word()?).and_then(|count| usize::try_from(count).ok());
-        count.filter(|count| *count >= min).ok_or_else(|| InvalidRequest::Other(message.to_owned()))
+        count.filter(|count| *count >= min).ok_or_else(|| InvalidRequest::other(message))
     }
 
     /// Reads one of two keywords, and returns whether it is the second.

@@ -118,8 +118,7 @@ fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
         ("FLUSH", []) => propose(ScriptAction::Flush),
         ("FLUSH", [mode]) if is(mode, "SYNC") || is(mode, "ASYNC") => propose(ScriptAction::Flush),
         ("FLUSH", _) => {
-            let text = "SCRIPT FLUSH only support SYNC|ASYNC option";
-            return Err(InvalidRequest::Other(text.to_owned()));
+            return Err(InvalidRequest::other("SCRIPT FLUSH only support SYNC|ASYNC option"));
         }
         // A script that one server stopped would go on at the others.
         ("KILL", _) => {
