@@ -64,7 +64,7 @@ pub use support::excerpt;
 pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{
     Arguments, CommandRow, Flag, FlagSet, Keys, ParseLimits, Parsed, Positions, Run, Secrets,
-    Section, Spec, Subcommand, commands, is,
+    Section, Spec, Subcommand, check_length, commands, is,
 };
 pub(super) use support::{
     BLOCK_BYTES, Budget, Executed, Failure, Random, Step, VISITS_PER_MS, finished,

@@ -1,6 +1,6 @@
 //! Parses CLIENT TRACKING. Its row is that of CLIENT.
 
-use crate::kv::commands::{Arguments, is};
+use crate::kv::commands::{Arguments, check_length, is};
 use crate::protocol::types::{InvalidRequest, Limits, TrackingMode, TrackingOptions};
 
 const MODES: [(&str, TrackingMode); 3] = [
@@ -50,11 +50,7 @@ pub(super) fn options(
         _ => {}
     }
     for prefix in prefixes {
-        let (bytes, max) = (prefix.len(), limits.key_bytes);
-        if bytes > max {
-            let text = format!("bytes of a prefix: {bytes}, the limit is {max} (limits.key_bytes)");
-            return Err(InvalidRequest::TooBig(text));
-        }
+        check_length(prefix.len(), limits.key_bytes, "a prefix", "key_bytes")?;
         options.add_prefix(prefix)?;
     }
     Ok(Some(options))

@@ -205,12 +205,7 @@ impl<'a> Arguments<'a> {
 }
 
 /// Fails if `bytes` exceeds `max`, the value of `setting`.
-pub(in crate::kv::commands) fn check_length(
-    bytes: usize,
-    max: usize,
-    what: &str,
-    setting: &str,
-) -> Parsed<()> {
+pub(crate) fn check_length(bytes: usize, max: usize, what: &str, setting: &str) -> Parsed<()> {
     if bytes > max {
         let text = format!("bytes of {what}: {bytes}, the limit is {max} (limits.{setting})");
         return Err(InvalidRequest::TooBig(text));

@@ -24,8 +24,8 @@ pub(super) mod scan;
 
 pub(crate) use crate::kv::command_flags::{Flag, FlagSet, Secrets};
 pub use arguments::excerpt;
-pub(crate) use arguments::{Arguments, ParseLimits, Parsed, is};
-pub(super) use arguments::{check_length, index_range};
+pub(super) use arguments::index_range;
+pub(crate) use arguments::{Arguments, ParseLimits, Parsed, check_length, is};
 pub(in crate::kv) use budget::Budget;
 pub(super) use context::{Reader, Writer};
 pub(in crate::kv) use failure::{Executed, Failure, finished};
