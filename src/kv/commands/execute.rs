@@ -11,7 +11,7 @@ use crate::config::limits::QUERY_WORK_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::read_context::QueryContext;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, integer};
 use crate::kv::request::{Call, Command, KeySubset, Query};
 use crate::kv::store::{Databases, EntryContext, Store};
 
@@ -177,10 +177,6 @@ impl Call {
         let reader = Reader { store, subset, budget, random, now_ms, version };
         run(reader, Arguments::new(self.spec(), &self.arguments))
     }
-}
-
-pub(super) fn integer(count: usize) -> Reply {
-    Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
 pub(super) fn flag(holds: bool) -> Reply {

@@ -99,6 +99,11 @@ pub(crate) fn in_pairs(items: impl IntoIterator<Item = Reply>) -> Vec<[Reply; 2]
     pairs
 }
 
+/// A count or another unsigned number as a reply. One that does not fit becomes `i64::MAX`.
+pub(crate) fn integer(number: impl TryInto<i64>) -> Reply {
+    Reply::Integer(number.try_into().unwrap_or(i64::MAX))
+}
+
 impl Reply {
     /// The replies that this one directly contains. Names and values alternate.
     pub(crate) fn children(&self) -> &[Reply] {

@@ -3,7 +3,7 @@
 //! From version 6 on it is a call. A call cannot be part of a transaction while a server of an
 //! older version has to execute that transaction too.
 
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, integer};
 use crate::kv::request::MEMORY_KEY_BYTES;
 use crate::protocol::UsageStep;
 use crate::server::gateway::answer::Answer;
@@ -36,5 +36,5 @@ pub fn in_transaction(answer: &mut Answer, steps: Vec<UsageStep>) {
 
 /// What a key and its value of `bytes` together count against `limits.store_bytes`.
 fn usage(bytes: usize) -> Reply {
-    Reply::Integer(i64::try_from(bytes as u64 + MEMORY_KEY_BYTES).unwrap_or(i64::MAX))
+    integer(bytes as u64 + MEMORY_KEY_BYTES)
 }

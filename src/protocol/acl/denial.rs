@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use super::render::text;
 use crate::config::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS, ACL_LOG_TEXT_BYTES_MAX};
 use crate::kv::bytes::Bytes;
+use crate::kv::reply::integer;
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
@@ -175,20 +176,19 @@ impl DenialLog {
 
 impl Entry {
     fn reply(&self, unix_ms: u64) -> Reply {
-        let number = |number: u64| Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX));
         let Denial { event, client_info } = &self.denial;
         let age_ms = unix_ms.saturating_sub(self.updated_ms);
         let fields = [
-            ("count", number(self.count)),
+            ("count", integer(self.count)),
             ("reason", text(event.reason)),
             ("context", text(event.context)),
             ("object", text(&event.object[..])),
             ("username", text(&event.user[..])),
             ("age-seconds", text(&format!("{}.{:03}", age_ms / 1000, age_ms % 1000))),
             ("client-info", text(client_info)),
-            ("entry-id", number(self.id)),
-            ("timestamp-created", number(self.created_ms)),
-            ("timestamp-last-updated", number(self.updated_ms)),
+            ("entry-id", integer(self.id)),
+            ("timestamp-created", integer(self.created_ms)),
+            ("timestamp-last-updated", integer(self.updated_ms)),
         ];
         Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
     }

@@ -16,6 +16,7 @@ use crate::config::limits::{SENTINEL_PATTERN_BYTES_MAX, SENTINEL_PATTERNS_MAX};
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{SENTINEL_CHANNELS, SubscriptionEdit, is_sentinel_channel};
 use crate::kv::glob::Pattern;
+use crate::kv::reply::integer;
 use crate::protocol::commands::{
     CommandId, Invocation, SessionCommand, SubscriptionKind, check_subscription_count,
 };
@@ -113,7 +114,7 @@ impl Subscriptions {
         Reply::List(vec![
             Reply::Value(format!("{prefix}{action}").into()),
             name.map_or(Reply::Nothing, Reply::Value),
-            Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX)),
+            integer(count),
         ])
     }
 

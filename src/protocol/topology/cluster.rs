@@ -3,7 +3,8 @@
 //! Every server has every key, so no request is ever redirected, and the keys of one request may be
 //! in different slots.
 
-use super::{Endpoint, Instance, Topology, integer, map, text};
+use super::{Endpoint, Instance, Topology, map, text};
+use crate::kv::reply::integer;
 use crate::protocol::commands::{HASH_SLOTS, help};
 use crate::protocol::types::{ClusterQuery, Reply};
 

@@ -13,6 +13,7 @@ mod tests;
 use std::fmt::Display;
 
 use super::types::{Reply, TopologyQuery};
+use crate::kv::reply::integer;
 
 pub use events::{Event, MasterChange};
 pub use sentinel::unknown_master;
@@ -135,10 +136,6 @@ impl Topology {
 
 fn text(value: impl Display) -> Reply {
     Reply::Value(value.to_string().into())
-}
-
-fn integer(number: impl Into<u64>) -> Reply {
-    Reply::Integer(i64::try_from(number.into()).unwrap_or(i64::MAX))
 }
 
 fn map(fields: Vec<(&str, Reply)>) -> Reply {

@@ -27,7 +27,7 @@
 use super::line::{self, LineEnd};
 use super::value::Sink;
 use crate::kv::bytes::Bytes;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, integer};
 use crate::kv::store::Change;
 
 /// The protocol in which a request is answered.
@@ -236,9 +236,9 @@ impl Protocol {
             line::encode_feed_line(index, "MODIFIED", &[key, kind.as_bytes()], out);
             return out.extend_from_slice(end.bytes());
         }
-        let index = Reply::Integer(i64::try_from(index).unwrap_or(i64::MAX));
+
         let text = |text: &str| Reply::Value(Bytes::from(text));
-        let items = vec![text("modified"), index, Reply::Value(key.clone()), text(kind)];
+        let items = vec![text("modified"), integer(index), Reply::Value(key.clone()), text(kind)];
         self.encode_push_into(&Reply::List(items), out);
     }
 

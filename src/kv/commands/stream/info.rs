@@ -2,7 +2,7 @@
 
 use super::lag::lag;
 use super::words::{self, charged_list, entries_reply, entry_reply};
-use super::words::{id_reply, map_reply, number_reply};
+use super::words::{id_reply, map_reply};
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::{Consumer, Group, Stream, StreamEntry, StreamId};
@@ -72,7 +72,7 @@ fn stream_pairs(stream: &Stream) -> Pairs {
         ("radix-tree-nodes", integer(stream.blocks_len() + 1)),
         ("last-generated-id", id_reply(counters.last_id)),
         ("max-deleted-entry-id", id_reply(counters.max_deleted_id)),
-        ("entries-added", number_reply(counters.entries_added)),
+        ("entries-added", integer(counters.entries_added)),
         ("recorded-first-entry-id", id_reply(stream.first_id())),
     ]
 }
@@ -84,7 +84,7 @@ fn cursor_pairs(
 ) -> [(&'static str, Reply); 3] {
     [
         ("last-delivered-id", id_reply(group.cursor.last_id)),
-        ("entries-read", group.cursor.entries_read.map_or(Reply::Nothing, number_reply)),
+        ("entries-read", group.cursor.entries_read.map_or(Reply::Nothing, integer)),
         ("lag", lag(stream, group.cursor, version).map_or(Reply::Nothing, Reply::Integer)),
     ]
 }
@@ -111,7 +111,7 @@ fn group(reader: Reader<'_>, stream: &Stream, name: &Bytes, group: &Group) -> Ex
 }
 
 fn consumer(reader: Reader<'_>, consumer: &Consumer) -> Executed {
-    let since = |ms| number_reply(reader.unix_ms().saturating_sub(ms));
+    let since = |ms| integer(reader.unix_ms().saturating_sub(ms));
     let pending = ("pending", integer(consumer.pending_len()));
     let mut pairs = vec![name_pair(&consumer.name), pending, ("idle", since(consumer.seen_ms))];
     if reader.version >= since::CONSUMER_ACTIVITY {
@@ -148,10 +148,9 @@ impl Full<'_> {
     }
 
     fn consumer(&self, group: &Group, consumer: &Consumer) -> Executed {
-        let mut pairs =
-            vec![name_pair(&consumer.name), ("seen-time", number_reply(consumer.seen_ms))];
+        let mut pairs = vec![name_pair(&consumer.name), ("seen-time", integer(consumer.seen_ms))];
         if self.version >= since::CONSUMER_ACTIVITY {
-            pairs.push(("active-time", consumer.active_ms.map_or(NEVER, number_reply)));
+            pairs.push(("active-time", consumer.active_ms.map_or(NEVER, integer)));
         }
         pairs.extend([
             ("pel-count", integer(consumer.pending_len())),
@@ -165,7 +164,7 @@ impl Full<'_> {
         list(&mut group.pending_in(StreamId::ALL, consumer).take(self.count).map(|(id, it)| {
             let mut item = vec![id_reply(id)];
             item.extend(consumer.is_none().then(|| Reply::Value(Bytes::clone(&it.consumer))));
-            item.extend([it.delivery.at_ms, it.delivery.count].map(number_reply));
+            item.extend([it.delivery.at_ms, it.delivery.count].map(integer));
             charged_list(self.budget, item)
         }))
     }

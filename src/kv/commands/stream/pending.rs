@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use super::groups::{modify, replace, see};
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, charged_list, find_group};
-use super::words::{entry_reply, id_reply, number_reply};
+use super::words::{entry_reply, id_reply};
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
 use crate::kv::collections::{Delivery, Group, Stream, StreamEntry, StreamId};
@@ -58,7 +58,7 @@ pub(super) fn list(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed
         let idle_ms = now_ms.saturating_sub(pending.delivery.at_ms);
         if idle_ms >= idle_ms_min.max(0).cast_unsigned() {
             let consumer = Reply::Value(Bytes::clone(&pending.consumer));
-            let [idle, deliveries] = [idle_ms, pending.delivery.count].map(number_reply);
+            let [idle, deliveries] = [idle_ms, pending.delivery.count].map(integer);
             items
                 .push(charged_list(reader.budget, vec![id_reply(id), consumer, idle, deliveries])?);
         }

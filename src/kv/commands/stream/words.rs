@@ -152,10 +152,6 @@ pub(super) fn id_reply(id: StreamId) -> Reply {
     Reply::Value(id.to_string().into())
 }
 
-pub(super) fn number_reply(number: u64) -> Reply {
-    Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX))
-}
-
 /// Charges for a list and its items. The items must not have been charged for yet.
 pub(super) fn charged_list(budget: &Budget, items: Vec<Reply>) -> Executed {
     budget.visit(1)?;

@@ -35,9 +35,10 @@ pub(crate) use row::{CommandRow, Keys, Positions, Run, Section, Spec, Subcommand
 
 use std::ops::Deref;
 
-pub(super) use super::execute::{flag, integer};
+pub(super) use super::execute::flag;
 pub(super) use super::table::form;
 use crate::kv::collections::CollectionType;
+pub(super) use crate::kv::reply::integer;
 pub(super) use crate::kv::store::Class;
 use crate::kv::store::Value;
 

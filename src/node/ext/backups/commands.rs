@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::config::limits::{BACKUP_WAIT_MS_MAX, BACKUPS_MAX};
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, integer};
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::node::snapshots::files::NoSnapshot;
@@ -42,8 +42,7 @@ pub fn begin(node: &Node, client: ClientId, index: u64) -> Reply {
             let last = file.id().last;
             let numbers = [last.index.0, last.term.0, file.length_bytes()];
             node.backups.downloads.lock().insert(client, Some(file));
-            let integer = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-            Reply::List(numbers.into_iter().map(integer).map(Reply::Integer).collect())
+            Reply::List(numbers.map(integer).into())
         }
         Err(reason) => {
             end(node, client);

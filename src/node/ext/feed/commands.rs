@@ -2,7 +2,7 @@
 
 use crate::config::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::kv::database::Database;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, integer};
 use crate::node::client::Client;
 use crate::node::client::answer::refuse_listener;
 use crate::node::context::Node;
@@ -28,7 +28,7 @@ pub fn subscribe(
     match node.feed.subscribe(client.id, keys, from, progress_ticks) {
         Ok(()) => {
             client.with_connection(|connection| connection.read_changes_from(&node.feed));
-            Reply::Integer(i64::try_from(from).unwrap_or(i64::MAX))
+            integer(from)
         }
         Err(gone) => Reply::err(gone.to_string()),
     }

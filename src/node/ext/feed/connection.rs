@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::change_buffer::{ChangeBuffer, Gone, Page};
 use crate::kv::bytes::Bytes;
-use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::reply::{InvalidRequest, Reply, integer};
 use crate::kv::store::{Change, Effect, Event};
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::client::reply_queue::{PendingReply, Response};
@@ -137,8 +137,7 @@ impl Connection {
         }
         while let Some((slot, _)) = feed.held_replies.pop_front_if(|(_, read)| *read < resume_from)
         {
-            let index = i64::try_from(resume_from).unwrap_or(i64::MAX);
-            self.replies.fill(slot, Reply::Integer(index));
+            self.replies.fill(slot, integer(resume_from));
         }
         if let Some(why) = end {
             self.end_feed(format!("has ended: {why}; resume at another server FROM {resume_from}"));

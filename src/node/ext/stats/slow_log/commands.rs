@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::SlowEntry;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, integer};
 use crate::node::context::Node;
 use crate::protocol::SlowLogSettings;
 
@@ -28,7 +28,7 @@ pub fn entries(node: &Node, count: usize) -> Reply {
 
 /// SLOWLOG LEN
 pub fn length(node: &Node) -> Reply {
-    integer(node.stats.slow_log.entries.lock().kept.len() as u128)
+    integer(node.stats.slow_log.entries.lock().kept.len())
 }
 
 /// SLOWLOG RESET. The ids are not used again, so a tool can see which entries are new.
@@ -60,15 +60,11 @@ pub fn configure(node: &Node, settings: SlowLogSettings) -> Reply {
 
 fn entry_reply(id: u64, entry: &SlowEntry) -> Reply {
     Reply::List(vec![
-        integer(id.into()),
-        integer(entry.unix_s.into()),
+        integer(id),
+        integer(entry.unix_s),
         integer(entry.latency.as_micros()),
         Reply::List(entry.arguments.iter().cloned().map(Reply::Value).collect()),
         Reply::Value(entry.client_address.to_string().into()),
         Reply::Value(entry.client_name.clone()),
     ])
-}
-
-fn integer(number: u128) -> Reply {
-    Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
