@@ -161,6 +161,13 @@ pub fn parse_integer(bytes: &[u8]) -> Option<i64> {
     digits.iter().try_fold(0, add)
 }
 
+/// Decodes pairs of hexadecimal digits, in either case.
+pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
+    let digit = |byte: u8| char::from(byte).to_digit(16);
+    let (pairs, []) = text.as_chunks() else { return None };
+    pairs.iter().map(|&[high, low]| Some((digit(high)? << 4 | digit(low)?) as u8)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,7 @@
 //! The three forms of RANGE and PREFIX, and the cursor of the paged one.
 
 use crate::config::limits::UNPAGED_RANGE_PAIRS_MAX;
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, from_hex};
 
 /// The cursor that starts an iteration, and that is returned when it is complete, as with SCAN.
 const END_CURSOR: &str = "0";
@@ -44,10 +44,7 @@ pub(crate) fn cursor_start(cursor: &[u8]) -> Option<Bytes> {
     if cursor == END_CURSOR.as_bytes() {
         return Some(Bytes::default());
     }
-    let digit = |byte: &u8| u8::try_from(char::from(*byte).to_digit(16)?).ok();
-    let key = cursor.strip_prefix(CURSOR_PREFIX.as_bytes())?.chunks(2).map(|pair| match pair {
-        [high, low] => Some(digit(high)? << 4 | digit(low)?),
-        _ => None,
-    });
-    key.chain([Some(0)]).collect::<Option<Vec<u8>>>().map(Bytes::from)
+    let mut key = from_hex(cursor.strip_prefix(CURSOR_PREFIX.as_bytes())?)?;
+    key.push(0);
+    Some(key.into())
 }

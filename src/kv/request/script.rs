@@ -7,7 +7,7 @@ use sha1_smol::Sha1;
 
 use super::StoreLimit;
 use crate::config::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, from_hex};
 
 /// The SHA-1 of a script's text, by which clients name it.
 pub type ScriptDigest = [u8; 20];
@@ -121,10 +121,5 @@ pub(crate) fn digest_to_hex(digest: &ScriptDigest) -> String {
 
 /// Parses 40 hexadecimal digits in either case.
 pub(crate) fn digest_from_hex(name: &[u8]) -> Option<ScriptDigest> {
-    let name: &[u8; 40] = name.try_into().ok()?;
-    let mut digest = ScriptDigest::default();
-    for (byte, [high, low]) in digest.iter_mut().zip(name.as_chunks().0) {
-        *byte = (char::from(*high).to_digit(16)? << 4 | char::from(*low).to_digit(16)?) as u8;
-    }
-    Some(digest)
+    from_hex(<&[u8; 40]>::try_from(name).ok()?)?.try_into().ok()
 }

@@ -5,7 +5,7 @@
 
 use super::{AclCategory, CommandId, redis_only};
 use crate::config::limits::ACL_PASSWORD_BYTES_MAX;
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, from_hex};
 use crate::kv::commands::is;
 use crate::kv::users::{Commands, KeyPattern, Rule};
 use crate::protocol::types::{Credential, InvalidRequest, ParsedRule, excerpt};
@@ -88,16 +88,10 @@ fn password(password: &[u8]) -> Result<Credential, String> {
 }
 
 fn sha256(hex: &[u8]) -> Result<Credential, &'static str> {
-    let digit = |byte: u8| match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    };
-    if hex.len() != 64 {
+    if hex.len() != 64 || hex.iter().any(u8::is_ascii_uppercase) {
         return Err(BAD_HASH);
     }
-    let bytes = hex.chunks(2).map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?));
-    let bytes: Vec<u8> = bytes.collect::<Option<_>>().ok_or(BAD_HASH)?;
+    let bytes = from_hex(hex).ok_or(BAD_HASH)?;
     Ok(Credential::Sha256(Bytes::from(bytes).into()))
 }
 
