@@ -167,11 +167,16 @@ pub(crate) fn match_within(pattern: &[u8], text: &[u8], steps_max: usize) -> (Op
 
 /// The literal prefix that every matching text starts with.
 pub fn literal_prefix(pattern: &[u8]) -> Vec<u8> {
+    split_literal_prefix(pattern).0
+}
+
+/// The [`literal_prefix`], and the rest of the pattern from its first wildcard on.
+pub(crate) fn split_literal_prefix(pattern: &[u8]) -> (Vec<u8>, &[u8]) {
     let mut prefix = Vec::new();
     let mut rest = pattern;
     loop {
         rest = match rest {
-            [] | [b'*' | b'?' | b'[', ..] => return prefix,
+            [] | [b'*' | b'?' | b'[', ..] => return (prefix, rest),
             [b'\\', escaped, rest @ ..] | [escaped, rest @ ..] => {
                 prefix.push(*escaped);
                 rest

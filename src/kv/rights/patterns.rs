@@ -83,12 +83,13 @@ impl KeyPatterns {
 
 impl Pattern {
     fn new(rule: &KeyPattern) -> Pattern {
-        let rest = match after_literal_prefix(&rule.pattern) {
+        let (prefix, rest) = glob::split_literal_prefix(&rule.pattern);
+        let rest = match rest {
             [] => Rest::Nothing,
             rest if rest.iter().all(|byte| *byte == b'*') => Rest::Anything,
             _ => Rest::Glob(glob::Pattern::new(&rule.pattern)),
         };
-        let prefix = glob::literal_prefix(&rule.pattern);
+
         Pattern { may_read: rule.read, may_write: rule.write, prefix, rest }
     }
 
@@ -108,15 +109,5 @@ impl Pattern {
             Rest::Glob(_) => return None,
         };
         Some((Bytes::from(&self.prefix), end))
-    }
-}
-
-/// The pattern from its first wildcard on.
-fn after_literal_prefix(mut pattern: &[u8]) -> &[u8] {
-    loop {
-        pattern = match pattern {
-            [] | [b'*' | b'?' | b'[', ..] => return pattern,
-            [b'\\', _, rest @ ..] | [_, rest @ ..] => rest,
-        }
     }
 }
