@@ -11,10 +11,10 @@ use crate::kv::reply::Reply;
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Set;
-    "SADD" "key member [member ...]", at_least(2), Grow(add),
+    "SADD" "key member [member ...]", at_least(2), Grow(|w, a| change_each(w, a, Set::insert)),
         [Write Set Fast] [At(0): Write] Arguments,
         "adds the members and returns how many are new";
-    "SREM" "key member [member ...]", at_least(2), Shrink(remove),
+    "SREM" "key member [member ...]", at_least(2), Shrink(|w, a| change_each(w, a, Set::remove)),
         [Write Set Fast] [At(0): Write] Arguments,
         "removes the members and returns how many existed";
     "SPOP" "key [count]", at_least(1), Shrink(pop),
@@ -63,14 +63,6 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write Set Slow] [At(0): Write, From(1): Read],
         "sets newkey to the result of SDIFF and returns its size";
 };
-
-fn add(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
-    change_each(writer, arguments, Set::insert)
-}
-
-fn remove(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
-    change_each(writer, arguments, Set::remove)
-}
 
 fn change_each(
     writer: &mut Writer<'_, '_>,

@@ -441,9 +441,7 @@ fn set_if_different(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
         return Ok(returned);
     }
     let (store, entry) = writer.select(writer.database);
-    store
-        .set(entry, key, value, &Condition::Always, expiry, answer)
-        .map_err(|error| Failure::Error(error.into()))
+    Ok(store.set(entry, key, value, &Condition::Always, expiry, answer)?)
 }
 
 /// Reads what `expiry_words` has written.

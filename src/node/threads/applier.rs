@@ -3,7 +3,6 @@
 //! It works outside the server mutex, so a slow command delays no heartbeat. Entries that commit
 //! in the meantime arrive together as its next batch.
 
-use crate::node::client::wake_all;
 use crate::node::context::Node;
 use crate::node::notifier::Wakeups;
 use crate::node::shared_server::ApplyBatch;
@@ -11,9 +10,6 @@ use crate::node::{apply, fast_path};
 
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
     while let Some(batch) = batches.receive(None) {
-        apply::execute(node, batch, &|clients| match node.config.tuning.fast_paths {
-            true => fast_path::send_replies(node, clients),
-            false => wake_all(clients.iter().map(AsRef::as_ref)),
-        });
+        apply::execute(node, batch, &|clients| fast_path::send_replies(node, clients));
     }
 }

@@ -106,10 +106,6 @@ impl MemoryUse {
         self.account.is_waiting()
     }
 
-    pub(super) fn stop_waiting(&mut self) {
-        self.account.stop_waiting();
-    }
-
     pub fn count_received(&mut self, bytes: usize) {
         self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
         self.received_bytes = self.received_bytes.saturating_add(bytes);

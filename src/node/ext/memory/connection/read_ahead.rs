@@ -160,7 +160,7 @@ impl Connection {
         self.ext.blocking.observe(self.is_waiting, action == DriverAction::Wait, now);
         if action != DriverAction::Wait && self.ext.feed.is_none() {
             self.ext.memory.read_ahead.needs_memory = false;
-            self.ext.memory.stop_waiting();
+            self.ext.memory.account.stop_waiting();
         }
         let read_ahead = &mut self.ext.memory.read_ahead;
         let wants_input = matches!(action, DriverAction::Read { .. });
