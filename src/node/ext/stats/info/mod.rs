@@ -16,7 +16,7 @@ use crate::node::commands::status::status;
 use crate::node::context::Node;
 use crate::node::ext::sentinel::topology::topology;
 use crate::protocol::REDIS_VERSION;
-use crate::protocol::introspect::{RoleName, StatusReport};
+use crate::protocol::introspect::StatusReport;
 
 /// A section's name, and the function that makes its lines.
 type Section = (&'static str, fn(&Node, &StatusReport) -> Vec<String>);
@@ -179,18 +179,12 @@ fn server_section(node: &Node, mode: &str, listen: &str) -> Vec<String> {
 }
 
 fn raft_section(node: &Node, status: &StatusReport) -> Vec<String> {
-    let role = match status.role {
-        RoleName::Leader => "leader",
-        RoleName::Follower => "follower",
-        RoleName::Candidate => "candidate",
-        RoleName::PreCandidate => "pre-candidate",
-    };
     let leader = status.leader.map_or("none".to_owned(), |leader| leader.to_string());
     let mut lines = vec![
         format!("raft_server:{}", status.server),
         format!("raft_cluster:{}", status.cluster),
         format!("raft_cluster_version:{}", node.server.read(|it| it.cluster().version())),
-        format!("raft_role:{role}"),
+        format!("raft_role:{}", status.role),
         format!("raft_term:{}", status.term),
         format!("raft_leader:{leader}"),
         format!("raft_commit_index:{}", status.commit),

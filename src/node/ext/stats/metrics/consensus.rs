@@ -32,13 +32,9 @@ pub fn collect(node: &Node, out: &mut Scrape) {
 
 fn role(status: &StatusReport, out: &mut Scrape) {
     let roles = out.family("role", "1 for this server's role, 0 for the others.");
-    for (role, name) in [
-        (RoleName::Leader, "leader"),
-        (RoleName::Follower, "follower"),
-        (RoleName::Candidate, "candidate"),
-        (RoleName::PreCandidate, "pre-candidate"),
-    ] {
-        roles.add(&[("role", name)], Value::Gauge((role == status.role).into()));
+    for role in [RoleName::Leader, RoleName::Follower, RoleName::Candidate, RoleName::PreCandidate]
+    {
+        roles.add(&[("role", &role.to_string())], Value::Gauge((role == status.role).into()));
     }
     out.gauge("is_leader", "Whether this server leads.", (status.role == RoleName::Leader).into());
     out.gauge("has_leader", "Whether this server knows a leader.", status.leader.is_some().into());
