@@ -1,5 +1,7 @@
 //! ROLE, SENTINEL and CLUSTER.
 
+use crc::{CRC_16_XMODEM, Crc};
+
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
 use crate::kv::commands::{Arguments, CommandRow, commands};
@@ -94,12 +96,10 @@ fn cluster(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invoca
 
 /// The CRC-16/XMODEM of the key, or of its hash tag: the first text in braces, unless it is empty.
 pub(crate) fn hash_slot(key: &[u8]) -> u16 {
-    const POLYNOMIAL: u16 = 0x1021;
+    static CRC: Crc<u16> = Crc::<u16>::new(&CRC_16_XMODEM);
     let tag = key.iter().position(|byte| *byte == b'{').and_then(|open| {
         let rest = &key[open + 1..];
         Some(&rest[..rest.iter().position(|byte| *byte == b'}')?])
     });
-    let shift = |crc: u16, _| if crc & 0x8000 == 0 { crc << 1 } else { (crc << 1) ^ POLYNOMIAL };
-    let add = |crc: u16, byte: &u8| (0..8).fold(crc ^ (u16::from(*byte) << 8), shift);
-    tag.filter(|tag| !tag.is_empty()).unwrap_or(key).iter().fold(0, add) % HASH_SLOTS
+    CRC.checksum(tag.filter(|tag| !tag.is_empty()).unwrap_or(key)) % HASH_SLOTS
 }
