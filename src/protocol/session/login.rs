@@ -20,7 +20,7 @@ use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply, Secre
 use crate::protocol::wire::{Framing, Protocol};
 
 /// Who a session's requests come from.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Login {
     /// `None` until the connection has authenticated.
     pub(super) rights: Option<Arc<Rights>>,
@@ -51,17 +51,7 @@ struct LoginAttempt {
 
 impl Login {
     pub(super) fn new() -> Login {
-        Login {
-            rights: Some(Rights::initial()),
-            default_rights: None,
-            is_managed: false,
-            has_other_users: false,
-            has_logged_in: false,
-            has_users: false,
-            is_restricted: false,
-            attempt: None,
-            denial: None,
-        }
+        Login { rights: Some(Rights::initial()), ..Login::default() }
     }
 
     /// Whether `default` needs no password.
