@@ -1,7 +1,7 @@
 //! Rebuilds a server from its data directory: the newest snapshot, then the journal after it.
 
 use std::thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use super::options;
 use super::progress::Progress;
@@ -15,6 +15,7 @@ use crate::node::error::ServeError;
 use crate::node::ext::membership::founding::FoundingFacts;
 use crate::node::ext::rollback;
 use crate::node::logging::logger;
+use crate::node::shared_server::unix_ms;
 use crate::raft;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId, SnapshotId};
@@ -253,8 +254,7 @@ fn build_server(
     let id = ServerId(config.id);
     let mut server =
         Server::new(id, membership, raft_options, gateway_options, recovered, incarnation, seed);
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    server.init_log_time(u64::try_from(since_epoch.as_millis()).unwrap_or_default());
+    server.init_log_time(unix_ms());
     server
 }
 

@@ -1,10 +1,9 @@
 //! ACL LOG: this server's recent denied commands and failed attempts.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use parking_lot::Mutex;
 
 use crate::kv::reply::Reply;
+use crate::node::shared_server::unix_ms;
 use crate::protocol::acl::{Denial, DenialLog};
 
 /// The bounded log, with a lock and a clock.
@@ -25,9 +24,4 @@ impl Denials {
     pub fn clear(&self) {
         self.0.lock().clear();
     }
-}
-
-fn unix_ms() -> u64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
