@@ -37,12 +37,11 @@ pub fn collect_metrics(node: &Node, out: &mut Scrape) {
     let scrub = &node.disk;
     let help = "How many of the journal, the snapshot and the metadata are damaged.";
     out.gauge("scrub_damaged", help, scrub.damaged_parts.load(Relaxed));
-    let help = "How often the scrub has found new damage.";
-    out.counter("scrub_errors", help, scrub.findings.load(Relaxed));
-    out.counter("scrub_passes", "Passes over the data directory.", scrub.passes.load(Relaxed));
-    out.counter(
-        "scrub_read_bytes",
-        "Bytes that the scrub has read.",
-        scrub.read_bytes.load(Relaxed),
-    );
+    for (name, help, counter) in [
+        ("scrub_errors", "How often the scrub has found new damage.", &scrub.findings),
+        ("scrub_passes", "Passes over the data directory.", &scrub.passes),
+        ("scrub_read_bytes", "Bytes that the scrub has read.", &scrub.read_bytes),
+    ] {
+        out.counter(name, help, counter.load(Relaxed));
+    }
 }

@@ -96,13 +96,10 @@ fn connections(node: &Node, out: &mut Scrape) {
     out.gauge("connections_limit", "How many client connections may be open.", limit);
     let blocked = node.blocking.update_if_any(|waiters| waiters.blocked_count()).unwrap_or(0);
     out.gauge("blocked_clients", "Clients that wait for a key, as in BLPOP.", blocked as u64);
-    out.counter(
-        "connections_received",
-        "Client connections received.",
-        clients.accepted.load(Relaxed),
-    );
+
     let stats = &node.stats;
     for (name, help, counter) in [
+        ("connections_received", "Client connections received.", &clients.accepted),
         ("connections_rejected", "Clients refused at the limit.", &stats.rejected_connections),
         ("network_received_bytes", "Bytes received from clients.", &stats.input_bytes),
         ("network_sent_bytes", "Bytes sent to clients.", &stats.output_bytes),
