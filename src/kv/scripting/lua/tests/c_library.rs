@@ -87,7 +87,10 @@ mod with_glibc {
 
     #[test]
     fn the_manual_lists_every_function_that_the_interpreter_imports() {
-        let page = include_str!("../../../../docs/internals/c-library.md");
+        let page = include_str!(concat!(
+            ::core::env!("CARGO_MANIFEST_DIR"),
+            "/src/docs/internals/c-library.md"
+        ));
         let table = page.split("\n## ").nth(1).expect("the first section");
         let listed: Vec<&str> = (table.lines().filter_map(|row| row.split('|').nth(1)))
             .flat_map(|cell| cell.split('`').skip(1).step_by(2))
