@@ -17,9 +17,9 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use self::keys::KeyPrinter;
+use super::backup::spool::Spool;
 use super::exit::{DAMAGED, DIRECTORY, Failure, OK, failure};
 use super::output::{self, write_json};
-use super::spool::Spool;
 use super::{files, values};
 
 pub const EXIT_CODES: &str = "\

@@ -8,11 +8,11 @@ use crate::config::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
 use crate::storage::snapshot::{Header, SnapshotError};
 use crate::storage::state_file::{self, StateFileError};
 
+use super::spool::Spool;
 use crate::cli::client::blocking::{self, Connection};
 use crate::cli::client::resp::Received;
 use crate::cli::exit::{DAMAGED, FAILED, Failure, REFUSED, USAGE, failure};
 use crate::cli::output;
-use crate::cli::spool::Spool;
 
 /// Longer than the server's own request deadline, so that its error reply arrives first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,7 +3,9 @@
 //! A backup is a byte-for-byte copy of a server's snapshot file. It is loaded and checked against
 //! its hash before it reaches its [destination].
 
+pub(crate) mod destination;
 mod download;
+pub(crate) mod spool;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -13,10 +15,10 @@ use crate::storage::snapshot::Header;
 use clap::Args;
 use serde::Serialize;
 
+use self::spool::{Spool, TEMPORARY_NAME};
 use super::connection::{ConnectionArguments, Target};
 use super::exit::{self, FAILED, Failure, REFUSED};
-use super::spool::{Spool, TEMPORARY_NAME};
-use super::{destination, output, status, values};
+use super::{output, status, values};
 use download::{DownloadError, download};
 
 #[derive(Args)]

@@ -14,10 +14,11 @@ use super::passes::{self, Policy};
 use super::report::Report;
 use super::scope::ScopeArguments;
 use super::server::{Target, TargetArguments, Url};
+use crate::cli::backup::spool::Spool;
+use crate::cli::backup::{self, destination};
 use crate::cli::connection::ConnectionArguments;
 use crate::cli::exit::Failure;
-use crate::cli::spool::Spool;
-use crate::cli::{backup, destination, values};
+use crate::cli::values;
 
 #[derive(Args)]
 #[command(after_help = "\

@@ -12,8 +12,8 @@ use crate::storage::snapshot::Header;
 use crate::storage::state_file;
 
 use super::{from_archive, from_server};
+use crate::cli::backup::spool::Spool;
 use crate::cli::exit::{FALSE, Failure, failure};
-use crate::cli::spool::Spool;
 
 /// What the operator has asked for.
 #[derive(Clone, Copy)]

@@ -1,7 +1,7 @@
 //! ACL and its subcommands.
 
 use super::{
-    AclCategory, CommandId, Context, Invocation, Parsed, Server, SessionCommand, help, rules,
+    AclCategory, CommandId, Context, Invocation, Parsed, Server, SessionCommand, acl_rules, help,
     unknown,
 };
 use crate::config::limits::GENERATED_PASSWORD_BITS_MAX;
@@ -97,7 +97,7 @@ fn delete_users(arguments: Arguments<'_>) -> Parsed<Invocation> {
 /// ACL SETUSER name rule…
 fn set_user(mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let name = user_name(&mut arguments)?;
-    request(AclCommand::SetUser { name, rules: rules::parse(arguments.rest())? })
+    request(AclCommand::SetUser { name, rules: acl_rules::parse(arguments.rest())? })
 }
 
 /// ACL DRYRUN user command [argument…]

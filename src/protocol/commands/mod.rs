@@ -20,6 +20,7 @@
 //! | `unknown`, `suggest`, `redis_only` | the errors for unknown commands, and "did you mean" |
 
 mod acl;
+mod acl_rules;
 mod backup;
 mod connection;
 mod docs;
@@ -32,7 +33,6 @@ pub(super) mod permission;
 mod pubsub;
 mod raft;
 mod redis_only;
-mod rules;
 mod scripts;
 mod server;
 mod settings;

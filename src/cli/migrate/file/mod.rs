@@ -20,9 +20,9 @@ use clap::ValueEnum;
 use super::contents::Contents;
 use super::report::Report;
 use super::scope::Scope;
+use crate::cli::backup::spool::Spool;
 use crate::cli::exit::{DAMAGED, Failure, failure};
 use crate::cli::output;
-use crate::cli::spool::Spool;
 use reader::Reader;
 pub use source::FileSource;
 

@@ -6,8 +6,8 @@ use crate::kv::rdb::{self, Item};
 use crate::storage::disk::DiskReader;
 
 use super::{Format, json};
+use crate::cli::backup::spool::{Cursor, Spool};
 use crate::cli::exit::{DAMAGED, Failure};
-use crate::cli::spool::{Cursor, Spool};
 
 pub const BUFFER_BYTES: usize = 64 * 1024;
 

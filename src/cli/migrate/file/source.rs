@@ -11,13 +11,13 @@ use crate::kv::rdb::{Item, Record, Value};
 
 use super::reader::{Reader, unusable};
 use super::{Format, read_state};
+use crate::cli::backup::spool::Spool;
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Contents, Found, Key};
 use crate::cli::migrate::passes::Policy;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::{BATCH_KEYS, Batch, Caveats, Source, Visit, batches};
-use crate::cli::spool::Spool;
 
 /// A batch ends early once its values have about this size.
 const BATCH_VALUE_BYTES: usize = 16 << 20;

@@ -12,8 +12,8 @@ use crate::config::is_standard_stream;
 use crate::storage::disk::{Disk, RealDisk};
 use crate::storage::snapshot::SnapshotError;
 
+use super::spool::{Spool, TEMPORARY_NAME};
 use crate::cli::exit::{FAILED, Failure, OK, failure};
-use crate::cli::spool::{Spool, TEMPORARY_NAME};
 use crate::cli::{files, output};
 
 /// Calls `fill` to write and verify the content. Returns its result, and the length in bytes.

@@ -15,7 +15,7 @@ use crate::config::is_standard_stream;
 use crate::storage::disk::{DiskReader, read_from};
 use crate::storage::snapshot::{Reader, SnapshotError};
 
-use super::exit::{FAILED, Failure, failure};
+use crate::cli::exit::{FAILED, Failure, failure};
 
 /// Far more than a snapshot's header.
 const CHUNK_BYTES: u64 = 1 << 20;
