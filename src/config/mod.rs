@@ -49,6 +49,7 @@ pub use operations::{Log, LogFormat, Redis};
 pub(crate) use overrides::ConfigOverrides;
 pub use overrides::ENVIRONMENT_PREFIX;
 pub use password::{Password, read_password};
+pub(crate) use paths::real_path;
 pub use paths::{expand_home, is_standard_stream};
 pub use places::Addresses;
 pub use sections::{Cluster, Reads, Tuning};

@@ -1,7 +1,7 @@
 //! Paths that no shell has expanded: in the file, in a variable, or after `--flag=`.
 
 use std::env;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 /// Whether a path is `-`, which stands for standard input or output. `./-` names a file.
 pub fn is_standard_stream(path: &Path) -> bool {
@@ -12,6 +12,20 @@ pub fn is_standard_stream(path: &Path) -> bool {
 /// otherwise create a directory of that name.
 pub fn expand_home(path: &Path) -> Result<PathBuf, String> {
     resolve(Path::new(""), path, env::home_dir())
+}
+
+/// The absolute path without `..`, and without links as far as it exists.
+pub(crate) fn real_path(path: &Path) -> PathBuf {
+    let mut resolved = env::current_dir().unwrap_or_default();
+    for component in path.components() {
+        if component == Component::ParentDir {
+            resolved.pop();
+        } else {
+            resolved.push(component);
+        }
+        resolved = resolved.canonicalize().unwrap_or(resolved);
+    }
+    resolved
 }
 
 /// Like [`expand_home`], for a data directory that is relative to `base`.

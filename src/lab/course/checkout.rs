@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use super::CourseError;
 use super::grader::DESCRIPTION;
+use crate::config::real_path;
 
 /// The folders of a checkout in which no copy is written.
 const RESERVED: [&str; 3] = [".git", "src", "tests"];
@@ -50,12 +51,12 @@ pub(super) fn find(start: &Path) -> Result<PathBuf, CourseError> {
             "{root:?} is an exercise itself. Run this command in a checkout of raft-server"
         )));
     }
-    Ok(resolve(root))
+    Ok(real_path(root))
 }
 
 /// Returns the real path of `directory`, if a copy may be written there.
 pub(super) fn check_destination(root: &Path, directory: &Path) -> Result<PathBuf, CourseError> {
-    let directory = resolve(directory);
+    let directory = real_path(directory);
     let refuse = |why: &str| Err(CourseError::Usage(format!("{directory:?} {why}")));
     if RESERVED.iter().any(|name| directory.starts_with(root.join(name))) {
         return refuse("is inside the project's source. Choose a directory outside it");
@@ -67,20 +68,6 @@ pub(super) fn check_destination(root: &Path, directory: &Path) -> Result<PathBuf
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => refuse("is not a directory"),
         Err(error) => Err(CourseError::io("read", &directory, &error)),
     }
-}
-
-/// Removes the symbolic links and `..` from an absolute path, whose end need not exist.
-fn resolve(path: &Path) -> PathBuf {
-    let mut resolved = PathBuf::new();
-    for component in path.components() {
-        if component == Component::ParentDir {
-            resolved.pop();
-        } else {
-            resolved.push(component);
-            resolved = resolved.canonicalize().unwrap_or(resolved);
-        }
-    }
-    resolved
 }
 
 /// Reads these files and folders of the checkout.
