@@ -70,13 +70,7 @@ pub fn execute_at(
     clock: ReadClock,
     handoff: &mut impl SnapshotHandoff,
 ) -> Executed {
-    let limits = ApplyLimits {
-        outcomes_max: usize::MAX,
-        readers_max: usize::MAX,
-        outcome_bytes_max: usize::MAX,
-        ..ApplyLimits::default()
-    };
-    execute_bounded_at(machine, &mut VecDeque::from(tasks), clock, limits, handoff)
+    execute_bounded_at(machine, &mut tasks.into(), clock, ApplyLimits::whole_batch(), handoff)
 }
 
 /// Runs tasks in order until a limit is reached, but at least one, and leaves the rest in `tasks`.

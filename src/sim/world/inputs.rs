@@ -88,7 +88,7 @@ impl World {
         let clock = process.server.read_clock();
         let (state, handoff) = (&mut process.state, &mut process.handoff);
         let (executed, events) =
-            run_tasks(state, &mut tasks.into(), clock, whole_batch(), handoff, ());
+            run_tasks(state, &mut tasks.into(), clock, ApplyLimits::whole_batch(), handoff, ());
         if !process.waiters.is_empty() {
             process.waiters.observe(&process.state, &events, executed.restored_at.is_some());
         }
@@ -137,15 +137,6 @@ impl World {
                 }
             }
         }
-    }
-}
-
-fn whole_batch() -> ApplyLimits {
-    ApplyLimits {
-        outcomes_max: usize::MAX,
-        readers_max: usize::MAX,
-        outcome_bytes_max: usize::MAX,
-        ..ApplyLimits::default()
     }
 }
 
