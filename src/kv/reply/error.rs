@@ -162,15 +162,19 @@ pub(crate) enum InvalidRequest {
 }
 
 /// A transaction command in the wrong state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum TransactionError {
     /// MULTI within MULTI.
+    #[error("MULTI is already open; end it with EXEC or DISCARD")]
     Nested,
     /// EXEC without MULTI.
+    #[error("EXEC without MULTI; start a transaction with MULTI")]
     ExecOutside,
     /// DISCARD without MULTI.
+    #[error("DISCARD without MULTI; there is no transaction to discard")]
     DiscardOutside,
     /// WATCH within MULTI.
+    #[error("WATCH must come before MULTI")]
     WatchInside,
 }
 

@@ -5,8 +5,6 @@
 //! because clients and their tests compare the text. A script can store that text, so for the
 //! errors of commands on data it is part of the log format.
 
-use std::fmt;
-
 use super::{Error, InvalidRequest, Refused, TransactionError};
 use crate::config::limits::V1_ENTRY_BYTES_MAX;
 
@@ -176,17 +174,4 @@ pub(super) fn value_too_big(bytes: usize, bytes_max: usize) -> String {
 /// What to try instead of an unknown command.
 pub(super) fn advice(nearest: Option<&str>) -> String {
     nearest.map_or("type HELP to get started".to_owned(), |it| format!("did you mean {it}?"))
-}
-
-impl fmt::Display for TransactionError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            TransactionError::Nested => "MULTI is already open; end it with EXEC or DISCARD",
-            TransactionError::ExecOutside => "EXEC without MULTI; start a transaction with MULTI",
-            TransactionError::DiscardOutside => {
-                "DISCARD without MULTI; there is no transaction to discard"
-            }
-            TransactionError::WatchInside => "WATCH must come before MULTI",
-        })
-    }
 }
