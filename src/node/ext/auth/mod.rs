@@ -28,6 +28,9 @@
 //! | `connection/` | how a connection logs in and follows its user |
 //! | `unauthenticated.rs` | the connections that have yet to authenticate |
 //! | `commands.rs`, `denials.rs` | ACL, and its log |
+//!
+//! The syntax of ACL is in `protocol/acl` and `protocol/commands/acl*.rs`, the password file in
+//! `config/password.rs`, and the password options of the tools in `cli/connection.rs`.
 
 pub mod authenticator;
 pub(crate) mod commands;

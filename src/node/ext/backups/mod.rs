@@ -6,7 +6,8 @@
 //! one.
 //!
 //! The archiver adds the [log](crate::storage::archive) between the backups. A backup is also due
-//! when that log has none to start from. The tools `raft-server backup` and `restore` are in `cli`.
+//! when that log has none to start from. The tools are in `cli/backup` and `cli/restore`, the
+//! settings in `config/backup.rs`, and the steps of a restore on the disk in `storage/directory`.
 //!
 //! | file | contents |
 //! |---|---|
