@@ -21,12 +21,12 @@ const TOP_LEVEL: [&str; 9] = [
 /// The most lines of code in each entry of `src`, without tests, comments and blank lines. Each is
 /// just above the module's size. To raise one, say in the commit why the module must grow.
 const CODE_LINES_MAX: [(&str, usize); 17] = [
-    ("cli", 13_000),
+    ("cli", 12_900),
     ("compat", 3_700),
     ("config", 2_400),
     ("dashboard", 900),
     ("docs", 60),
-    ("kv", 30_500),
+    ("kv", 30_400),
     ("lab", 2_100),
     ("lib", 40),
     ("main", 40),
@@ -35,7 +35,7 @@ const CODE_LINES_MAX: [(&str, usize); 17] = [
     ("protocol", 8_700),
     ("raft", 4_100),
     ("server", 7_500),
-    ("sim", 14_200),
+    ("sim", 14_100),
     ("storage", 6_100),
     ("transport", 3_800),
 ];
