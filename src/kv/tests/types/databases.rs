@@ -151,7 +151,7 @@ fn a_read_of_an_overdue_key_is_marked_in_its_database_only() {
         (0, call("HGET h f"), false),
     ] {
         let statement = statement(number, action);
-        let outcome = client.server.machine.read(statement.clone().into(), clock, REPLY_BYTES_MAX);
+        let outcome = client.server.machine.read(statement.clone(), clock, REPLY_BYTES_MAX);
         assert_eq!(
             matches!(outcome, crate::kv::reply::ReadResult::TooOld(_)),
             is_marked,

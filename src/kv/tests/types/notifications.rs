@@ -22,7 +22,7 @@ impl Client {
 
     /// Runs a command line, and takes the messages since the last as `channel message`.
     fn messages(&mut self, line: &str) -> Vec<String> {
-        let action = parsed(line).expect(line).action.into();
+        let action = parsed(line).expect(line).action;
         self.propose(Proposal::Single(Statement { database: self.database, action }));
         self.take_messages()
     }

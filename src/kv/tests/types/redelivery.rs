@@ -19,7 +19,7 @@ impl Client {
 
     pub(super) fn pop(&mut self, number: u64, line: &str) -> String {
         let proposal = Proposal::Single(self.statement_of(line));
-        assert!(crate::kv::request::Proposal::from(proposal.clone()).pops(), "{line}");
+        assert!(proposal.pops(), "{line}");
         self.hold(number, &[], proposal)
     }
 

@@ -194,7 +194,7 @@ fn the_transactions_of_job_queues_need_no_checkpoint() {
     let finish =
         "LREM queue 1 job; ZREMRANGEBYSCORE retries 0 5; LRANGE queue 0 9; GET k; LPOP queue";
     for lines in [[job; 2000].join(";"), [finish; 20].join(";")] {
-        let statements: Vec<_> = client.statements(&lines).into_iter().map(Into::into).collect();
+        let statements = client.statements(&lines);
         let budget = Budget::of_entry(EntryBudget::default());
         assert!(!may_exceed_budget(&client.server.machine.databases, &statements, &budget));
     }
