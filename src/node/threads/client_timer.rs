@@ -1,7 +1,7 @@
 //! Passes what a tick has produced to the client connections.
 //!
-//! The ticker should not do that itself. A connection is locked while its large request is parsed and
-//! encoded, and no heartbeat would be sent meanwhile.
+//! The ticker should not do that itself. A connection is locked while its large request is parsed
+//! and encoded, and no heartbeat would be sent meanwhile.
 
 use std::sync::Arc;
 
