@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Shared by .ci/run and .ci/soak, which source it from the repository's root.
 
+# Each crate is compiled only once here, so the records for a later compilation would be wasted.
+export CARGO_INCREMENTAL=0
+
 section() { printf '\n==== %s (at %d s) ====\n' "$*" "$SECONDS"; }
 
 as_root() { if [[ $(id -u) == 0 ]]; then "$@"; else sudo "$@"; fi; }
