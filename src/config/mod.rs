@@ -11,7 +11,7 @@
 //! `text` handles encodings, `values` and `units` sizes and durations, and `paths` a leading `~`.
 //!
 //! Settings may differ between servers and between restarts. A limit that affects the result of
-//! applying a log entry must therefore be a constant in [`limits`], or travel in the log:
+//! applying a log entry must therefore be a constant in `limits`, or travel in the log:
 //! two values of it in one cluster would make the replicas diverge.
 
 mod backup;

@@ -85,7 +85,7 @@ pub(crate) enum Action {
 
 /// A command by its name and arguments, as the client sent them.
 ///
-/// The name is in the table of [`commands`](crate::kv::commands), and the arguments fit its arity.
+/// The name is in the table of `kv::commands`, and the arguments fit its arity.
 /// All other syntax is checked when the call is executed, as in Redis.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Call {

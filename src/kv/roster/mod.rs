@@ -1,4 +1,4 @@
-//! The roster: which server has each [place](crate::config::naming), and its addresses.
+//! The roster: which server has each place (see `config::naming`), and its addresses.
 //!
 //! Raft's membership lists only the ids of the voters. The roster adds what operators would
 //! otherwise keep in a file on every host, and the servers that are about to join. It is part of

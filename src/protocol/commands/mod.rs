@@ -2,7 +2,7 @@
 //!
 //! Each command is one row, beside the function that parses it. Arity errors, HELP, COMMAND and the
 //! rights of users are all derived from the rows. The commands on data have theirs in
-//! [`kv::commands`](crate::kv::commands), and those about a connection or a server are here.
+//! `kv::commands`, and those about a connection or a server are here.
 //!
 //! To add a command about the server, add its row and function to one of these files, a variant to
 //! its kind of request, and the arm that executes that variant to `node/commands`.
