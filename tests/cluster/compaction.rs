@@ -223,7 +223,7 @@ fn restart_under_load(cluster: &Cluster, id: usize) -> Result<(), String> {
         assert_eq!(status.code(), Some(0), "{}", cluster.log_text(id));
         cluster.leader();
         cluster.serve(id);
-        wait_for("the restarted server responds", LEADER_TIMEOUT, || cluster.status(id));
+        wait_for("the restarted server responds", cluster.start_timeout(), || cluster.status(id));
     });
     assert!(observed.failures.is_empty(), "clients of the others saw: {:?}", observed.failures);
     println!("server {id}, leader: {leads}: the longest pause was {:?}", observed.slowest);

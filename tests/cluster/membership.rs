@@ -74,7 +74,9 @@ fn history_is_linearizable_across_membership_changes() {
             cluster.kill(leader);
             cluster.leader();
             cluster.serve(leader);
-            wait_for("the restarted server responds", LEADER_TIMEOUT, || cluster.status(leader));
+            wait_for("the restarted server responds", cluster.start_timeout(), || {
+                cluster.status(leader)
+            });
             outside = cluster.follower();
             let members: Vec<usize> = (1..=4).filter(|id| *id != outside).collect();
             change(&cluster, &format!("RAFT REMOVE {outside}"), 3, &members);
