@@ -9,6 +9,11 @@ mod limits;
 #[path = "../../src/lab/tokens.rs"]
 mod tokens;
 
+/// The grader uses its limits by the path that they have in the server.
+mod config {
+    pub(crate) use crate::limits;
+}
+
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
