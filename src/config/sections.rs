@@ -1,6 +1,6 @@
 //! The sections of `cluster.toml` and their defaults.
 //!
-//! A new setting is a field and a default here, an entry in the sample `cluster.toml`, and the code
+//! A new setting is a field and a default here, a row in `docs/operate/settings.md`, and the code
 //! that uses it. Parsing, units, suggestions and `--check-config` all follow from the field.
 
 use std::path::PathBuf;

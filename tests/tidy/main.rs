@@ -12,5 +12,6 @@ mod names;
 mod public_paths;
 mod purity;
 mod scenarios;
+mod settings;
 mod source;
 mod versions;
