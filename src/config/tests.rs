@@ -43,9 +43,15 @@ fn overrides(config: &Path, id: u32) -> ConfigOverrides {
     ConfigOverrides { config: Some(config.to_owned()), id: Some(id), ..ConfigOverrides::default() }
 }
 
-/// The sample is the reference for the settings, so it must list each with its default.
+/// The sample with every default written out, as `--check-config` prints it.
+pub(super) fn complete_sample() -> String {
+    let (_directory, file) = file_with(SAMPLE);
+    let shown = effective(&overrides(&file, 1), &ConfigOverrides::default(), true).expect("valid");
+    shown.to_lines().join("\n")
+}
+
 #[test]
-fn the_sample_states_every_default() {
+fn the_sample_changes_no_default() {
     let sample = parse(SAMPLE).expect("the sample is valid");
     assert_eq!(sample.raft, RaftSection::default());
     assert_eq!(sample.limits, LimitsSection::default());
@@ -58,13 +64,6 @@ fn the_sample_states_every_default() {
     assert_eq!(uncommented.tls, Some(Tls::default()));
     assert_eq!(sample.cluster.id, PLACEHOLDER_CLUSTER);
     assert_eq!(sample.servers.len(), 3);
-
-    let (_directory, file) = file_with(SAMPLE);
-    let shown = effective(&overrides(&file, 1), &ConfigOverrides::default(), true).expect("valid");
-    for line in shown.to_lines() {
-        let left_out = line.ends_with("# default") && !line.starts_with('#');
-        assert!(!left_out, "the sample leaves this out: {line}");
-    }
 }
 
 #[test]

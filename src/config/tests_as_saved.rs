@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::paths::resolve;
-use super::tests::{SAMPLE, parse, problem, with};
+use super::tests::{SAMPLE, complete_sample, parse, problem, with};
 use super::*;
 
 fn load(bytes: &[u8]) -> Result<ClusterConfig, String> {
@@ -95,7 +95,7 @@ fn sizes_and_durations_take_units() {
 /// Also proves that no section is missing from the table in `suggest`.
 #[test]
 fn every_setting_may_be_quoted_and_is_sent_to_its_section() {
-    let sample = parse(SAMPLE).expect("the sample is valid");
+    let sample = parse(&complete_sample()).expect("the sample is valid");
     for (section, settings) in sample.raw.iter().filter(|(name, _)| *name != "cluster") {
         for (key, value) in settings.as_table().into_iter().flatten() {
             let top_level = problem(&with(&format!("{key} = {value}")));

@@ -17,9 +17,9 @@ const HEADER: &str = "\
 #
 #   raft-server serve --bootstrap --config cluster.toml --id 1
 #
-# --id selects the host's [[server]], and can be left out if that has the host's name. The file
-# lists every setting with its default. A size or duration may carry a unit, in quotes: \"64MiB\",
-# \"250ms\". Add --check-config to that command to check the host without starting.
+# --id selects the host's [[server]], and can be left out if that has the host's name. Add
+# --check-config to that command to check the host without starting, and to see every setting.
+# A size or duration may carry a unit, in quotes: \"64MiB\", \"250ms\".
 ";
 
 /// The ports for clients, peers, HTTP and Sentinel clients.
