@@ -37,7 +37,10 @@ chapters! {
     redelivery = "use/redelivery.md",
     importing = "use/importing.md",
 
-    operations = "operate/operations.md",
+    setup = "operate/setup.md",
+    members = "operate/members.md",
+    sizing = "operate/sizing.md",
+    settings = "operate/settings.md",
     deployment = "operate/deployment.md",
     upgrading = "operate/upgrading.md",
     backups = "operate/backups.md",

@@ -3,6 +3,20 @@
 #
 # twemproxy knows one address for each shard. Each is that of an HAProxy (see haproxy.cfg), so a
 # shard survives the loss of a server.
+#
+# twemproxy closes the connection on a command that it does not know, also one that a client sends
+# when it connects. So set these options:
+#   redis-py     protocol=2, lib_name=None, lib_version=None
+#   ioredis      protocol: 2, enableReadyCheck: false, disableClientInfo: true
+#   node-redis   RESP: 2, disableClientInfo: true
+#
+# With twemproxy 0.5.0:
+# - MSET, MGET, DEL and UNLINK are atomic only if all keys have the same hash tag.
+# - EXISTS of several keys and COPY are SILENTLY WRONG unless the keys have the same hash tag.
+# - A lost connection or a timeout is reported as ERR, although the write may have been executed.
+# - SCRIPT LOAD is unavailable, so redis-py's Lock cannot be released. EVAL works.
+# - RENAME, SCAN, KEYS, FLUSHALL, INFO, users and this server's own commands are unavailable.
+# - Each cluster has its own backups, which are taken at different moments.
 raft-server:
   listen: 127.0.0.1:22121
   redis: true
