@@ -3,7 +3,7 @@
 use super::hosts::TIMEOUT;
 use super::page::Runbook;
 use super::site::{ALL, Site};
-use super::{BACK_UP, PIPES, RESTORE, SCHEDULE, SEARCH, UNDO, UNDO_WITHOUT_BACKUP};
+use super::{BACK_UP, PIPES, RECOVER, RESTORE, SCHEDULE, SEARCH, UNDO, UNDO_WITHOUT_BACKUP};
 use crate::support::wait_for;
 
 #[test]
@@ -42,12 +42,32 @@ fn index_before_mistake(found: &str) -> Option<String> {
     Some((index.parse::<u64>().expect("an index") - 1).to_string())
 }
 
+/// Undoes a FLUSHALL and keeps the later writes. Returns the index before that FLUSHALL.
+fn recover_deleted_keys(site: &Site) -> String {
+    let mut runbook = Runbook::open(RECOVER);
+    let search = runbook.next("log dump");
+    assert_eq!(site.ask(1, "SET changed before"), "OK");
+    assert_eq!(site.ask(2, "FLUSHALL"), "OK");
+    assert_eq!(site.ask(3, "MSET changed after later write"), "OK");
+    let index = wait_for("the archive has the mistake", TIMEOUT, || {
+        index_before_mistake(&String::from_utf8_lossy(&site.try_run(1, &search).stdout))
+    });
+    site.run(1, &runbook.next("generate config"));
+    site.run(1, &runbook.next("--until 20516").replace("20516", &index));
+    assert_eq!(site.try_run(1, &runbook.next("import")).status.code(), Some(12));
+    assert_eq!(site.ask(1, "GET changed"), "after");
+    assert_eq!(site.ask(1, "GET later"), "write");
+    site.assert_serves(&ALL);
+    index
+}
+
 #[test]
 #[ignore = "needs root"]
 fn a_flushall_is_undone_with_and_without_the_disks() {
     let site = Site::prepare(3, 15);
     site.configure(Runbook::open(SCHEDULE).settings());
     site.launch();
+    let earlier = recover_deleted_keys(&site);
 
     let mut runbook = Runbook::open(UNDO);
     let search = runbook.next("log dump");
@@ -56,6 +76,7 @@ fn a_flushall_is_undone_with_and_without_the_disks() {
     assert_eq!(site.ask(3, "FLUSHALL"), "OK");
     let index = wait_for("the archive has the mistake", TIMEOUT, || {
         index_before_mistake(&String::from_utf8_lossy(&site.try_run(1, &search).stdout))
+            .filter(|index| *index != earlier)
     });
     ALL.into_iter().for_each(|host| site.lose_disk(host));
     let found = site.run(1, &Runbook::open(SEARCH).next("--key 'user:*'"));

@@ -18,7 +18,9 @@ use page::{Heading, sections};
 
 const OPERATE: &str = "src/docs/operate";
 const README: &str = "README.md";
-const OPERATIONS: &str = "src/docs/operate/operations.md";
+const SETUP: &str = "src/docs/operate/setup.md";
+const MEMBERS: &str = "src/docs/operate/members.md";
+const SIZING: &str = "src/docs/operate/sizing.md";
 const BACKUPS: &str = "src/docs/operate/backups.md";
 const DEPLOYMENT: &str = "src/docs/operate/deployment.md";
 const INSPECTING: &str = "src/docs/operate/inspecting.md";
@@ -37,24 +39,25 @@ macro_rules! runbooks {
 
 runbooks! {
     DEPLOY_BRIEFLY = README, "Deploy it";
-    DEPLOY = OPERATIONS, "Deploy on three hosts";
-    CHECK = OPERATIONS, "Check a cluster";
-    REPLACE_DISK = OPERATIONS, "Replace a lost disk";
-    ADD_OR_REMOVE = OPERATIONS, "Add or remove a server";
-    ADD_REPLICA = OPERATIONS, "Add a read replica";
-    PROMOTE = OPERATIONS, "Promote a read replica";
-    MOVE_LEADER = OPERATIONS, "Move the leader";
-    CHANGE_ADDRESS = OPERATIONS, "Change a server's address";
-    BENCHMARK = OPERATIONS, "Benchmark a cluster";
+    DEPLOY = SETUP, "Deploy on three hosts";
+    CHECK = SETUP, "Check a cluster";
+    REPLACE_DISK = MEMBERS, "Replace a lost disk";
+    ADD_OR_REMOVE = MEMBERS, "Add or remove a server";
+    ADD_REPLICA = MEMBERS, "Add a read replica";
+    PROMOTE = MEMBERS, "Promote a read replica";
+    MOVE_LEADER = MEMBERS, "Move the leader";
+    CHANGE_ADDRESS = MEMBERS, "Change a server's address";
+    BENCHMARK = SIZING, "Benchmark a cluster";
     RESTART = UPGRADING, "Upgrade or restart";
     BACK_UP = BACKUPS, "Back up";
     SCHEDULE = BACKUPS, "On a schedule";
+    RECOVER = BACKUPS, "Recover deleted keys";
     UNDO = BACKUPS, "Undo a mistake";
     UNDO_WITHOUT_BACKUP = BACKUPS, "Without a backup directory";
     SEARCH = INSPECTING, "Search the log";
     RESTORE = BACKUPS, "Restore";
     PIPES = BACKUPS, "Use pipes";
-    SECURE = SECURITY, "Set up a cluster";
+    SECURE = SECURITY, "Secure an existing cluster";
     OTHER_CA = SECURITY, "From another CA";
     RENEW = SECURITY, "Renew and rotate";
     LOST_PASSWORD = USERS, "A lost password";
@@ -65,10 +68,9 @@ runbooks! {
 
 /// The sections whose commands cannot run on these hosts.
 const TITLES_NOT_RUN: &[Heading] = &[
-    // They build the binary. `tests/cli` runs `dev`, and `.ci/soak package` installs the package.
+    // They build the binary. `tests/cli` runs `dev`.
     (README, "Run a cluster"),
-    (SECURITY, "Try it"),
-    (DEPLOYMENT, "Deployment"),
+    (SECURITY, "Security"),
     // They need Kubernetes. `operations::namespaces` runs the StatefulSet's command.
     (DEPLOYMENT, "Kubernetes"),
     (UPGRADING, "Upgrade on Kubernetes"),
