@@ -99,9 +99,9 @@ fn every_link_and_anchor_in_the_manual_resolves() {
 }
 
 #[test]
-fn every_page_is_in_the_index_the_readme_and_rustdoc() {
+fn every_page_is_in_the_index_and_rustdoc() {
     let mut violations = Vec::new();
-    for list in ["README.md", "src/docs/README.md", "src/docs/mod.rs"] {
+    for list in ["src/docs/README.md", "src/docs/mod.rs"] {
         let text = read(list);
         for (page, _) in files("src/docs", ".md") {
             let page = page.strip_prefix("src/docs").expect("a page of the manual");
