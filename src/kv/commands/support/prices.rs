@@ -4,6 +4,10 @@
 //! collection. Version 6 counts little more than those visits, although inserting a member into a
 //! sorted set takes 30 times as long. The prices here are added to them. They suit collections that
 //! are too large for the processor's caches, and they are part of the log format.
+//!
+//! A command pays for each phase before it starts that phase, and before it changes anything. The
+//! old nodes that a transaction keeps in order to be undone are not counted as its memory. They
+//! take at most as much as the collections that it writes to.
 
 /// The number of visits in a millisecond of `limits.entry_time_ms`.
 pub(in crate::kv) const VISITS_PER_MS: usize = 20_000;

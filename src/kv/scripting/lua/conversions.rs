@@ -10,7 +10,7 @@
 //! | arithmetic and `for` | a guard, which is on once the script has a string that needs it |
 //! | `tonumber`, and arguments of functions | the libraries call [`to_number`] |
 //!
-//! `docs/internals/c-library.md` lists all the functions that Lua takes from the C library.
+//! [`super::c_library`] lists all the functions that Lua takes from the C library.
 
 use mlua::{Function, Lua, LuaString, Result, Table, Value};
 

@@ -29,6 +29,7 @@
 //! This module knows nothing of the store: a script reaches it through a [`Host`].
 
 mod base;
+mod c_library;
 mod compiler;
 mod conversions;
 mod errors;

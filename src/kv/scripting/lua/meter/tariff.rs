@@ -3,6 +3,10 @@
 //! At version 6 a step is an instruction of the virtual machine, and other work takes between a
 //! third and ten times as long for each step that it is charged. At version 7 a step stands for
 //! 25 ns in a release build, whatever the work.
+//!
+//! Two steps are one visit of a command, and both are drawn from the entry's budget. The charges
+//! model Lua's hash tables and compiler closely, but not exactly. A script that exploits the
+//! difference takes longer, but still stops at the same step on every server.
 
 /// The number of steps in a millisecond of an entry's budget, from cluster version 7 on.
 pub(crate) const STEPS_PER_MS: u64 = 40_000;

@@ -1,4 +1,4 @@
-//! A script reaches only the C functions that the manual lists, and none of them decides a result.
+//! A script reaches only the C functions that are documented, and none of them decides a result.
 //!
 //! The tests use `cc` and `nm`, which are there wherever the interpreter can be built.
 
@@ -86,12 +86,8 @@ mod with_glibc {
     }
 
     #[test]
-    fn the_manual_lists_every_function_that_the_interpreter_imports() {
-        let page = include_str!(concat!(
-            ::core::env!("CARGO_MANIFEST_DIR"),
-            "/src/docs/internals/c-library.md"
-        ));
-        let table = page.split("\n## ").nth(1).expect("the first section");
+    fn the_documentation_lists_every_function_that_the_interpreter_imports() {
+        let table = include_str!("../c_library.rs");
         let listed: Vec<&str> = (table.lines().filter_map(|row| row.split('|').nth(1)))
             .flat_map(|cell| cell.split('`').skip(1).step_by(2))
             .collect();

@@ -18,6 +18,10 @@
 //!   without making progress.
 //!
 //! A request that gets no memory before its deadline is refused.
+//!
+//! The budget does not cover a few KiB per connection, or the memory that the allocator retains. A
+//! freed buffer stays resident for a moment; `MIMALLOC_ARENA_PURGE_MULT=0` returns it to the system
+//! at once, at some cost in speed.
 
 pub mod account;
 #[cfg(test)]

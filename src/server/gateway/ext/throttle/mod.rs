@@ -17,6 +17,9 @@
 //! window, as in TCP's slow start: twice as many writes as were recently in flight and proved fast.
 //!
 //! The measurements only decide when a write is sent, so they may differ between servers.
+//!
+//! The estimate can be wrong. If a script that a client has been pipelining suddenly becomes slow,
+//! the calls that are already in the log all run, each within its budget.
 
 use std::collections::{BTreeMap, VecDeque};
 
