@@ -30,7 +30,7 @@
 //!
 //! There are two departures from the diagram: those shortcuts, and a polling thread that replaces
 //! the client threads and writers while many connections are open. `[tuning] fast_paths = false`
-//! turns both off. The [architecture](crate::docs::architecture) page lists every thread and lock.
+//! turns both off. The [architecture](crate::docs::architecture) page describes threads and locks.
 
 mod apply;
 mod client;

@@ -1,5 +1,5 @@
 //! The threads that every server has, one file each. The threads of a feature are in its folder of
-//! `ext`. The [architecture](crate::docs::architecture) page has a table of them all.
+//! `ext`. The [architecture](crate::docs::architecture) page has a table of the main ones.
 
 pub mod applier;
 pub mod client_acceptor;
