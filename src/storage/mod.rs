@@ -12,7 +12,7 @@
 //! | [`snapshot`] | files that hold the state machine at one index (§7) | `disk` |
 //! | [`directory`] | the data directory: identity, lock, known peers | all of the above |
 //!
-//! The manual's `storage` page describes the file formats.
+//! The manual's `storage` page gives an overview, and each module describes its file format.
 
 pub(crate) mod archive;
 #[doc(hidden)]
