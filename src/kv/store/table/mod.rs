@@ -18,6 +18,10 @@
 //! The rows and the three trees are copy-on-write. The hash index is not, so a clone has none and
 //! looks keys up in the order. That is fast enough for snapshots and slow queries. A clone that a
 //! transaction rolls back to takes over the index of the table that it replaces.
+//!
+//! Adding keys during a snapshot copies the nodes of the ordered indexes. The old nodes are freed
+//! afterwards, but they share pages with live ones, so that memory stays resident until it is
+//! reused.
 
 mod leaf;
 mod order;
