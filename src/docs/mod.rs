@@ -15,6 +15,7 @@ macro_rules! chapters {
 
 chapters! {
     tour = "learn/tour.md",
+    tour_product = "learn/tour-product.md",
     glossary = "learn/glossary.md",
     lab = "learn/lab.md",
     dashboard = "learn/dashboard.md",
@@ -23,6 +24,7 @@ chapters! {
 
     commands = "use/commands.md",
     command_reference = "use/command-reference.md",
+    locks = "use/locks.md",
     types = "use/types.md",
     clocks = "use/clocks.md",
     scripts = "use/scripts.md",
@@ -53,8 +55,6 @@ chapters! {
     architecture = "internals/architecture.md",
     raft_notes = "internals/raft-notes.md",
     storage = "internals/storage.md",
-    budgets = "internals/budgets.md",
-    c_library = "internals/c-library.md",
     simulator = "internals/simulator.md",
     extending = "internals/extending.md",
     testing = "internals/testing.md",
