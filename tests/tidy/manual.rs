@@ -8,6 +8,13 @@ use raft_server::protocol::commands::COMMANDS;
 
 use crate::source::{assert_none, files, read, root};
 
+/// Includes the README.
+const MANUAL_WORDS_MAX: usize = 50_000;
+const PAGE_WORDS_MAX: usize = 1_800;
+/// These list commands or functions one by one, so they may exceed [`PAGE_WORDS_MAX`].
+const LONG_PAGES: [&str; 2] =
+    ["src/docs/use/command-reference.md", "src/docs/learn/tour-product.md"];
+
 fn pages() -> Vec<(PathBuf, String)> {
     let mut pages = files("src/docs", ".md");
     pages.push((PathBuf::from("README.md"), read("README.md")));
@@ -31,6 +38,28 @@ fn the_readme_has_its_transcript() {
 fn the_readme_stays_short() {
     let lines = read("README.md").lines().count();
     assert!(lines <= 140, "{lines} lines: move details to src/docs");
+}
+
+fn word_count(text: &str) -> usize {
+    text.split_whitespace().count()
+}
+
+#[test]
+fn the_manual_stays_short() {
+    let words: usize = pages().iter().map(|(_, text)| word_count(text)).sum();
+    assert!(words <= MANUAL_WORDS_MAX, "{words} words: leave something out");
+}
+
+#[test]
+fn every_page_stays_short() {
+    let mut violations = Vec::new();
+    for (page, text) in pages() {
+        let words = word_count(&text);
+        if words > PAGE_WORDS_MAX && !LONG_PAGES.iter().any(|long| page == Path::new(long)) {
+            violations.push(format!("{} has {words} words: leave something out", page.display()));
+        }
+    }
+    assert_none(&violations);
 }
 
 #[test]
@@ -130,7 +159,7 @@ fn the_command_reference_matches_the_command_table() {
 /// A row of the tour's tables is `` | `function` | [`name`](file) | … ``.
 #[test]
 fn every_function_of_the_tour_is_in_its_file() {
-    let tour = read("src/docs/learn/tour.md");
+    let tour = read("src/docs/learn/tour.md") + &read("src/docs/learn/tour-product.md");
     let row = |line: &str| {
         let (function, rest) = line.strip_prefix("| `")?.split_once("` | [")?;
         let (file, _) = rest.split_once("](../../")?.1.split_once(')')?;
