@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::support::{BINARY, Cluster, authorize, output_within, text, wait_for};
+use crate::support::{BINARY, Cluster, authorize, build_library, output_within, text, wait_for};
 
 const DISK_ERROR: Option<i32> = Some(7);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -54,12 +54,7 @@ impl FailingSync {
         // The cluster's file system may be mounted with `noexec`.
         let temporary = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
         let directory = temporary.path();
-        let (source, library) = (directory.join("sync.c"), directory.join("sync.so"));
-        fs::write(&source, SOURCE).expect("a writable directory");
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source);
-        let output = compiler.output().expect("start cc");
-        assert!(output.status.success(), "{}", text(&output));
+        let library = build_library(directory, SOURCE);
         FailingSync { library, rule: directory.join("sync-rule"), _directory: temporary }
     }
 

@@ -16,7 +16,7 @@ use super::client::Client;
 use super::connection::{Connection, Protocol};
 use super::security::Security;
 use super::system::{cluster_directory, free_ports, output_within, raise_descriptor_limit, text};
-use super::{BINARY, LEADER_TIMEOUT, fast_paths, secure, wait_for};
+use super::{LEADER_TIMEOUT, fast_paths, secure, server_binary, wait_for};
 
 /// Enough for a log line that follows several slow password hashes, or the delays of a bootstrap.
 const LOG_TIMEOUT: Duration = Duration::from_secs(30);
@@ -120,8 +120,12 @@ impl Cluster {
 
     /// Writes cluster.toml for servers at these client and peer addresses, in these namespaces.
     pub fn prepare_at(places: Vec<(String, String, Option<String>)>) -> Cluster {
+        Cluster::prepare_in(cluster_directory(), places)
+    }
+
+    /// Like `prepare_at`, in this directory.
+    pub fn prepare_in(dir: TempDir, places: Vec<(String, String, Option<String>)>) -> Cluster {
         raise_descriptor_limit();
-        let dir = cluster_directory();
         let unique = dir.path().file_name().expect("a file name").to_string_lossy();
         let id = format!("test-{}", unique.trim_start_matches('.').to_lowercase());
         let mut text = format!("[cluster]\nid = \"{id}\"\n");
@@ -197,10 +201,11 @@ impl Cluster {
         let mut command = match namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
-                command.args(["netns", "exec", &namespace, BINARY]); // execs, so the pid stays
+                // It execs, so the pid stays.
+                command.args(["netns", "exec", &namespace]).arg(server_binary());
                 command
             }
-            None => Command::new(BINARY),
+            None => Command::new(server_binary()),
         };
         command.arg(verb).arg("--config").arg(self.config());
         command.args(["--id", &id.to_string()]).arg("--data").arg(data);

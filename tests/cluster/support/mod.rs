@@ -15,6 +15,7 @@ mod system;
 mod workload;
 
 use std::env;
+use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
 pub use access::{Access, authorize};
@@ -30,6 +31,8 @@ pub use load::{Load, StopOnDrop};
 pub use metrics::Metrics;
 pub use security::PASSWORD;
 pub use stream::Stream;
+#[cfg(target_os = "linux")]
+pub use system::build_library;
 pub use system::{copy_dir, free_ports, output_within, text};
 
 /// The binary under test.
@@ -45,6 +48,11 @@ pub const SMALL_REQUESTS: &str = "key_bytes = 1024\nvalue_bytes = 4096\nline_byt
 
 /// The longest that a few password hashes may take while other tests keep the processors busy.
 const HASH_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What a cluster's servers run: [`BINARY`], unless `RAFT_TEST_BINARY` names another build.
+fn server_binary() -> OsString {
+    env::var_os("RAFT_TEST_BINARY").unwrap_or_else(|| BINARY.into())
+}
 
 /// Whether `RAFT_TEST_WIDE=1` asks for more repetitions of each fault.
 pub fn wide() -> bool {

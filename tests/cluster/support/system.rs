@@ -88,6 +88,18 @@ pub fn output_within(mut command: Command, timeout: Duration) -> Output {
     child.wait_with_output().expect("wait for the child")
 }
 
+/// Compiles C source into a library for `LD_PRELOAD`, and returns its path.
+#[cfg(target_os = "linux")]
+pub fn build_library(directory: &Path, source: &str) -> std::path::PathBuf {
+    let (file, library) = (directory.join("preload.c"), directory.join("preload.so"));
+    fs::write(&file, source).expect("a writable directory");
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(file);
+    let output = compiler.output().expect("start cc");
+    assert!(output.status.success(), "{}", text(&output));
+    library
+}
+
 /// Copies a directory tree with its permissions.
 pub fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("create the directory");
