@@ -1,0 +1,158 @@
+//! Ordinary loads that each fill one of a server's pools. One server is enough for them, because
+//! all servers apply the same entries.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::MIB;
+use super::client::{Outcome, Request, request, request_with};
+use super::dataset::{FILLER_BYTES, collection, set_filler};
+use super::round::CONNECTIONS;
+use super::servers::Servers;
+use crate::support::build_library;
+
+/// Sends the requests in pipelines of `len`. All must succeed.
+fn send(servers: &Servers, len: usize, requests: impl IntoIterator<Item = Request>) {
+    let mut requests = requests.into_iter().peekable();
+    while requests.peek().is_some() {
+        assert_eq!(servers.pipeline(1, requests.by_ref().take(len).collect()), Outcome::Done);
+    }
+}
+
+/// Every result is a recent change, and the entries are too short to cause a snapshot.
+#[test]
+fn a_bitmap_can_be_rebuilt_again_and_again_and_replayed() {
+    let servers = Servers::start(1, 192, &[]);
+    send(&servers, 2, ["SETBIT monday 30000000 1", "SETBIT tuesday 5 1"].map(request));
+    send(&servers, 20, vec![request("BITOP OR week monday tuesday"); 100]);
+    servers.assert_survive_a_restart();
+    assert_eq!(servers.call(1, "BITCOUNT week").number(), 2);
+}
+
+/// Every PFADD changes a string of 12 KB.
+#[test]
+fn many_additions_to_hyperloglogs_fit_beside_other_data() {
+    const COUNTERS: usize = 50;
+    let servers = Servers::start(1, 256, &[]);
+    send(&servers, 20, (0..60_000_000 / FILLER_BYTES).map(set_filler));
+    let add = |number: usize, count: usize| {
+        let visitors = (0..count).map(|it| format!("{number}:{count}:{it}").into_bytes());
+        request_with(&format!("PFADD visitors:{}", number % COUNTERS), visitors)
+    };
+    send(&servers, 10, (0..COUNTERS).map(|number| add(number, 3000)));
+    send(&servers, 500, (0..15_000).map(|number| add(number, 3)));
+    let count = servers.call(1, "PFCOUNT visitors:0").number();
+    servers.assert_survive_a_restart();
+    assert_eq!(servers.call(1, "PFCOUNT visitors:0").number(), count);
+}
+
+/// Every SORT replaces a list of 40 MB, which then waits to be freed.
+#[test]
+fn replaced_results_do_not_pile_up() {
+    let servers = Servers::start(1, 512, &[]);
+    send(&servers, 10, collection("list", "documents", 400, 100_000));
+    send(&servers, 1, vec![request("SORT documents BY nosort STORE selection"); 80]);
+    assert_eq!(servers.call(1, "LLEN selection").number(), 400);
+}
+
+/// Every DUMP makes copies of a value of 12.5 MB.
+#[test]
+fn parallel_dumps_are_answered_or_refused() {
+    const KEYS: usize = 8;
+    let servers = &Servers::start(1, 512, &[]);
+    send(servers, 1, (0..KEYS).map(|key| request(&format!("SETBIT day:{key} 100000000 1"))));
+    let outcomes: Vec<Outcome> = thread::scope(|scope| {
+        let dump = |at: usize| {
+            let (mut client, dump) =
+                (servers.connect(1), request(&format!("DUMP day:{}", at % KEYS)));
+            scope.spawn(move || client.pipeline([dump].into_iter(), 1))
+        };
+        let clients = Vec::from_iter((0..CONNECTIONS).map(dump)).into_iter();
+        clients.flat_map(|it| servers.answered(1, it.join().expect("a client"))).collect()
+    });
+    assert!(outcomes.contains(&Outcome::Done), "{outcomes:?}");
+    assert!(!outcomes.iter().any(|it| matches!(it, Outcome::Invalid(_))), "{outcomes:?}");
+    assert_eq!(servers.call(1, "DBSIZE").number(), KEYS);
+}
+
+/// The cluster holds each pop until its client has received it.
+#[test]
+fn unread_pops_stop_before_they_fill_the_server() {
+    const JOBS: usize = 300_000;
+    let servers = Servers::start(1, 128, &[("redis", "redeliver_pops = true")]);
+    send(&servers, 10, collection("list", "jobs", JOBS, 0));
+    let jobs = || servers.call(1, "LLEN jobs").number();
+    let worker = servers.connect(1).stall((0..JOBS).map(|_| request("LPOP jobs")));
+    worker.wait_for_server();
+    let mut last_pop = (JOBS, Instant::now());
+    servers.wait_for("the pops stop", || {
+        let left = jobs();
+        if left < last_pop.0 {
+            last_pop = (left, Instant::now());
+        }
+        (last_pop.1.elapsed() > Duration::from_secs(1)).then_some(())
+    });
+    assert!(last_pop.0 < JOBS, "nothing was popped");
+    servers.call(1, "SET other 1");
+    drop(worker);
+    // The worker's host has received the first few replies.
+    servers.wait_for("the jobs return", || (jobs() > JOBS / 6 * 5).then_some(()));
+    assert!(servers.cluster.peak_memory_kib(1) * 1024 <= servers.cap_bytes);
+}
+
+/// Delays each sync of a snapshot file, and says so in the server's log.
+const SLOW_SNAPSHOTS: &str = r#"
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int fdatasync(int descriptor) {
+    char link[64], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
+    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/snapshots/")) {
+        fputs("delaying a snapshot\n", stderr);
+        usleep(20000);
+    }
+    return syscall(SYS_fdatasync, descriptor);
+}
+"#;
+
+/// A snapshot keeps the old version of every value that is overwritten while it is written, and
+/// the log cannot be compacted meanwhile.
+#[test]
+fn a_full_store_can_be_overwritten_while_snapshots_are_slow() {
+    let servers = Servers::start(1, 128, &[]);
+    let library = build_library(servers.cluster.path(), SLOW_SNAPSHOTS);
+    servers.kill(1);
+    servers.serve_after(1, &format!("export LD_PRELOAD='{}'", library.display()));
+    servers.leader();
+    let keys = servers.info(1, "maxmemory") / 100 * 88 / FILLER_BYTES;
+    for _ in 0..5 {
+        for part in Vec::from_iter(0..keys).chunks(20) {
+            servers.wait_for("the writes are accepted", || {
+                let requests = part.iter().copied().map(set_filler).collect();
+                (servers.pipeline(1, requests) == Outcome::Done).then_some(())
+            });
+        }
+        servers.call(1, "RAFT SNAPSHOT");
+    }
+    servers.cluster.wait_for_log(1, "delaying a snapshot");
+    servers.assert_survive_a_restart();
+    assert_eq!(servers.call(1, "DBSIZE").number(), keys);
+}
+
+#[test]
+fn clients_that_do_not_read_large_replies_leave_memory_for_others() {
+    let servers = Servers::start(1, 128, &[]);
+    send(&servers, 1, [request_with("SET text", [vec![b't'; 8 * MIB]])]);
+    send(&servers, 10, collection("list", "list", 256, 32 << 10));
+    send(&servers, 10, collection("hash", "hash", 100_000, 0));
+    let reads = ["GETRANGE text 1 -1", "LRANGE list 0 -1", "HGETALL hash", "DUMP list"];
+    let stall = |at: usize| servers.connect(1).stall(vec![request(reads[at % 4]); 8].into_iter());
+    let clients: Vec<_> = (0..CONNECTIONS).map(stall).collect();
+    clients.iter().for_each(|client| client.wait_for_server());
+    servers.call(1, "SET other 1");
+    drop(clients);
+    assert_eq!(servers.call(1, "GET text").bytes().len(), 8 * MIB);
+}

@@ -1,0 +1,216 @@
+//! Three servers survive rounds of commands that are drawn from the command table.
+//!
+//! Meanwhile the store is nearly full and snapshots are written. One follower is away for the
+//! middle third of the time, and returns by a snapshot. At the end all servers are killed and
+//! restarted. A seed fixes the order of the commands, but the clock decides how many rounds there
+//! are. The test prints each round before it runs, so a failure shows the last ones.
+
+use std::collections::VecDeque;
+use std::env;
+use std::time::{Duration, Instant};
+
+use fastrand::Rng;
+
+use super::client::{Background, Outcome};
+use super::dataset::Dataset;
+use super::listeners::Listener;
+use super::round::{self, DRAWS_MAX, Round};
+use super::servers::Servers;
+use super::table::{self, Command};
+use super::{MIB, arguments};
+
+/// For this many rounds, listeners and clients that do not read stay connected.
+const LINGER_ROUNDS: usize = 4;
+
+fn number(variable: &str, default: u64) -> u64 {
+    env::var(variable).map_or(default, |text| text.parse().expect("a number"))
+}
+
+#[test]
+fn small_servers_survive_random_loads_and_a_restart() {
+    let caps = env::var("RAFT_TEST_CAP_MIB").unwrap_or_else(|_| "128,256".to_owned());
+    let duration = Duration::from_secs(number("RAFT_TEST_SECONDS", 6));
+    let mut seeds = number("RAFT_TEST_SEED", 1)..;
+    for cap_mib in caps.split(',').map(|text| text.parse().expect("a number of MiB")) {
+        for seed in seeds.by_ref().take(number("RAFT_TEST_SEEDS", 1) as usize) {
+            run(seed, cap_mib, duration);
+        }
+    }
+}
+
+fn run(seed: u64, cap_mib: usize, duration: Duration) {
+    let mut random = Rng::with_seed(seed);
+    let listeners: Vec<Listener> = Listener::ALL.into_iter().filter(|_| random.bool()).collect();
+    let (redelivery, pauses) = (format!("redeliver_pops = {}", random.bool()), random.bool());
+    println!("RAFT_TEST_SEED={seed} RAFT_TEST_CAP_MIB={cap_mib}: {redelivery}, {listeners:?}");
+    let start = Instant::now();
+    let step = |what: &str| println!("{:.1?}: {what}", start.elapsed());
+
+    let servers = Servers::start(3, cap_mib, &[("redis", &redelivery)]);
+    if listeners.contains(&Listener::Subscriber) {
+        servers.call(1, "CONFIG SET notify-keyspace-events KEA");
+    }
+    let commands = table::read(&servers);
+    let mut load = Load::new(&servers, &commands, listeners, random);
+    step("the store is nearly full");
+    load.run_for(duration / 3);
+
+    let away = servers.leader() % 3 + 1;
+    step(&format!("server {away} is {}", if pauses { "paused" } else { "killed" }));
+    if pauses {
+        servers.pause(away)
+    } else {
+        servers.kill(away)
+    }
+    load.run_for(duration / 3);
+    load.compact_the_log();
+
+    step(&format!("server {away} returns"));
+    let installed = || servers.cluster.log_text(away).matches("installed snapshot=").count();
+    let installed_before = installed();
+    servers.bring_back(away);
+    load.run_for(duration / 3);
+    servers.wait_for("a snapshot is installed", || (installed() > installed_before).then_some(()));
+
+    let (rounds, invalid) = (load.rounds, load.invalid_rounds);
+    assert!(2 * invalid <= rounds, "{invalid} of {rounds} rounds got mostly errors");
+    step("all servers restart");
+    servers.assert_survive_a_restart();
+    step(&format!("seed {seed} has passed {rounds} rounds"));
+}
+
+struct Load<'a> {
+    servers: &'a Servers,
+    dataset: Dataset<'a>,
+    /// Rounds alternate between all commands and the heavy ones, and take each in turn.
+    queues: [VecDeque<&'a Command>; 2],
+    listeners: Vec<Listener>,
+    lingering: VecDeque<Vec<Background>>,
+    random: Rng,
+    rounds: usize,
+    invalid_rounds: usize,
+}
+
+impl<'a> Load<'a> {
+    fn new(
+        servers: &'a Servers,
+        commands: &'a [Command],
+        listeners: Vec<Listener>,
+        mut random: Rng,
+    ) -> Load<'a> {
+        let heavy = commands.iter().filter(|command| command.is_heavy()).collect();
+        let queues = [heavy, Vec::from_iter(commands)].map(|mut commands| {
+            random.shuffle(&mut commands);
+            VecDeque::from(commands)
+        });
+        let mut dataset = Dataset::create(servers, servers.cap_bytes);
+        dataset.fill();
+        let lingering = VecDeque::new();
+        Load {
+            servers,
+            dataset,
+            queues,
+            listeners,
+            lingering,
+            random,
+            rounds: 0,
+            invalid_rounds: 0,
+        }
+    }
+
+    fn run_for(&mut self, duration: Duration) {
+        let start = Instant::now();
+        while start.elapsed() < duration {
+            self.run_round();
+        }
+    }
+
+    fn run_round(&mut self) {
+        let (servers, mut random) = (self.servers, self.random.fork());
+        let queue = &mut self.queues[self.rounds % 2];
+        queue.rotate_left(1);
+        let command = queue[0];
+        self.rounds += 1;
+
+        let ids = servers.running();
+        let id = ids[random.u8(..6) as usize % ids.len()];
+        let mut clients = Vec::new();
+        if self.rounds % LINGER_ROUNDS == 1 {
+            clients.extend(self.listeners.iter().flat_map(|it| it.connect(servers, id)));
+        }
+        if random.u8(..4) == 0 {
+            servers.call(id, "RAFT SNAPSHOT");
+        }
+        let may_track = self.listeners.contains(&Listener::Tracking);
+        let round = Round::draw(command, servers, &self.dataset, may_track, &mut random);
+        let Some(round) = round else {
+            println!("  no arguments fit {}", command.name);
+            self.invalid_rounds += 1;
+            return;
+        };
+        println!("  {round}");
+        // A larger server takes longer to fill.
+        let duration = Duration::from_millis(600 + (servers.cap_bytes / MIB) as u64 * 2);
+        let (outcomes, stalled) = round.run(servers, duration);
+        self.count(&outcomes);
+        clients.extend(stalled);
+        self.lingering.push_front(clients);
+        self.lingering.truncate(LINGER_ROUNDS);
+        if let Some(changed) = round.changed() {
+            self.dataset.repair(&changed);
+            self.dataset.fill();
+        }
+        servers.assert_alive();
+    }
+
+    fn count(&mut self, outcomes: &[Outcome]) {
+        let done = outcomes.iter().filter(|it| **it == Outcome::Done).count();
+        let invalid = outcomes.iter().filter(|it| matches!(it, Outcome::Invalid(_))).count();
+        let error = outcomes.iter().find(|it| **it != Outcome::Done);
+        let error = error.map_or(String::new(), |it| format!("; {it:?}"));
+        println!("    {done} of {} done{error:.120}", outcomes.len());
+        self.invalid_rounds += usize::from(2 * invalid > outcomes.len());
+    }
+
+    /// Writes until the leader has compacted every entry that is in its log now.
+    fn compact_the_log(&mut self) {
+        let servers = self.servers;
+        let status = || servers.wait_for("a status", || servers.cluster.status(servers.leader()));
+        let commit = status().commit;
+        servers.wait_for("the log is compacted", || {
+            self.dataset.overwrite_filler();
+            (status().first_index > commit + 1).then_some(())
+        });
+    }
+}
+
+/// A command for which no draw is valid would be left out of the random loads without notice.
+#[test]
+fn most_draws_are_valid_and_every_command_has_one() {
+    let servers = Servers::start(1, 256, &[]);
+    let mut dataset = Dataset::create(&servers, 4 * MIB);
+    let (commands, mut random) = (table::read(&servers), Rng::with_seed(1));
+    let (mut valid_at_once, mut never_valid) = (0, Vec::new());
+    for command in &commands {
+        let mut error = String::new();
+        let valid = (0..DRAWS_MAX).find_map(|failures| {
+            let words = arguments::draw(command, &dataset, &mut random);
+            match servers.pipeline(1, vec![words.iter().map(|word| word.render(0)).collect()]) {
+                Outcome::Done => return Some((failures, words)),
+                Outcome::Refused(text) | Outcome::Invalid(text) => error = text,
+            }
+            None
+        });
+        let Some((failures, words)) = valid else {
+            never_valid.push(format!("{}: {error}", command.name));
+            continue;
+        };
+        valid_at_once += usize::from(failures == 0);
+        if command.writes || command.is_in("@scripting") {
+            dataset.repair(&round::keys(&words));
+        }
+    }
+    assert!(never_valid.is_empty(), "no draw is valid for {never_valid:#?}");
+    println!("{valid_at_once} of {} first draws are valid", commands.len());
+    assert!(commands.len() > 150 && 2 * valid_at_once > commands.len());
+}
