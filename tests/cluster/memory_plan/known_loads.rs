@@ -46,12 +46,13 @@ fn many_additions_to_hyperloglogs_fit_beside_other_data() {
     assert_eq!(servers.call(1, "PFCOUNT visitors:0").number(), count);
 }
 
-/// Every SORT replaces a list of 40 MB, which then waits to be freed.
+/// Every SORT replaces a list of 40 MB, which then waits to be freed. Lists pile up only if they
+/// are copied faster than they are freed, so a busy machine can hide a failure.
 #[test]
 fn replaced_results_do_not_pile_up() {
     let servers = Servers::start(1, 512, &[]);
     send(&servers, 10, collection("list", "documents", 400, 100_000));
-    send(&servers, 1, vec![request("SORT documents BY nosort STORE selection"); 80]);
+    send(&servers, 8, vec![request("SORT documents BY nosort STORE selection"); 80]);
     assert_eq!(servers.call(1, "LLEN selection").number(), 400);
 }
 
@@ -97,7 +98,8 @@ fn unread_pops_stop_before_they_fill_the_server() {
     drop(worker);
     // The worker's host has received the first few replies.
     servers.wait_for("the jobs return", || (jobs() > JOBS / 6 * 5).then_some(()));
-    assert!(servers.cluster.peak_memory_kib(1) * 1024 <= servers.cap_bytes);
+    let peak_kib = servers.cluster.peak_memory_kib(1);
+    assert!(peak_kib * 1024 <= servers.cap_bytes, "a peak of {peak_kib} KiB");
 }
 
 /// Delays each sync of a snapshot file, and says so in the server's log.

@@ -22,6 +22,9 @@ use super::{MIB, arguments};
 /// For this many rounds, listeners and clients that do not read stay connected.
 const LINGER_ROUNDS: usize = 4;
 
+/// A longer run also has longer rounds.
+const ROUND_TIME_MIN: Duration = Duration::from_millis(800);
+
 fn number(variable: &str, default: u64) -> u64 {
     env::var(variable).map_or(default, |text| text.parse().expect("a number"))
 }
@@ -121,11 +124,11 @@ impl<'a> Load<'a> {
     fn run_for(&mut self, duration: Duration) {
         let start = Instant::now();
         while start.elapsed() < duration {
-            self.run_round();
+            self.run_round(ROUND_TIME_MIN.max(duration / 8));
         }
     }
 
-    fn run_round(&mut self) {
+    fn run_round(&mut self, duration: Duration) {
         let (servers, mut random) = (self.servers, self.random.fork());
         let queue = &mut self.queues[self.rounds % 2];
         queue.rotate_left(1);
@@ -149,8 +152,6 @@ impl<'a> Load<'a> {
             return;
         };
         println!("  {round}");
-        // A larger server takes longer to fill.
-        let duration = Duration::from_millis(600 + (servers.cap_bytes / MIB) as u64 * 2);
         let (outcomes, stalled) = round.run(servers, duration);
         self.count(&outcomes);
         clients.extend(stalled);

@@ -91,7 +91,7 @@ impl Round {
         self.writes.then(|| keys(&self.words))
     }
 
-    /// Repeats the command for about `duration` at most. Returns the outcomes, and the clients that
+    /// Repeats the command for roughly `duration`. Returns the outcomes, and the clients that
     /// do not read.
     pub fn run(&self, servers: &Servers, duration: Duration) -> (Vec<Outcome>, Vec<Background>) {
         let ids = servers.running();
@@ -113,7 +113,9 @@ impl Round {
                 }
             });
             first += batch;
-            if batch >= BATCH_MAX || start.elapsed() * GROWTH as u32 > duration {
+            // A batch that is too small for all connections is not the last, unless time is up.
+            let margin = if batch < CONNECTIONS { 1 } else { GROWTH as u32 };
+            if batch >= BATCH_MAX || start.elapsed() * margin > duration {
                 break;
             }
             batch *= GROWTH;

@@ -7,8 +7,9 @@ use super::servers::Servers;
 const STATEFUL: &str = "multi exec discard once feed monitor hello auth client select reset quit
     subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe";
 
-/// These change the cluster's members, users or settings, or belong to the `backup` tool.
-const ADMINISTRATIVE: &str = "raft fault acl config backup";
+/// These change the cluster's members, users or settings, belong to the `backup` tool, or are off
+/// by default.
+const ADMINISTRATIVE: &str = "raft fault acl config backup cluster";
 
 pub struct Command {
     pub name: String,
