@@ -16,7 +16,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::budget::EntryBudget;
-pub use super::budget::MemberBudgets;
+pub use super::budget::{MemberBudgets, MemberLimits};
 use super::digest::{Digest, Kind};
 use super::roster::{Roster, RosterChange};
 use super::validate::{Validation, ensure};
@@ -35,8 +35,10 @@ impl ClusterVersion {
     /// Gives each entry a budget of time and memory that travels in the log. Commands follow
     /// Redis 7.2 and its later corrections, where version 6 follows Redis 7.0.
     pub const V7: ClusterVersion = ClusterVersion(7);
+    /// Keeps the store, the table of ONCE and the tombstones within the smallest member's memory.
+    pub const V8: ClusterVersion = ClusterVersion(8);
     /// The highest version that this build supports.
-    pub const LATEST: ClusterVersion = ClusterVersion::V7;
+    pub const LATEST: ClusterVersion = ClusterVersion::V8;
 
     /// Whether every rule that this build knows holds at this version.
     pub(crate) fn is_latest(self) -> bool {
@@ -83,6 +85,26 @@ pub enum Control {
     RecordBudgets(MemberBudgets),
     /// Raises the offset between log indexes and the indexes that clients see to this.
     SetIndexOffset(u64),
+    /// Like `RecordBudgets`, with each member's limits on the replicated state.
+    RecordLimits(MemberLimits),
+}
+
+impl Control {
+    /// The entry that replaces the records of all members, in the oldest form that holds them.
+    pub(crate) fn recording(budgets: MemberBudgets) -> Control {
+        match budgets.smallest_limits() {
+            Some(_) => Control::RecordLimits(MemberLimits(budgets)),
+            None => Control::RecordBudgets(budgets),
+        }
+    }
+
+    /// The inverse of `recording`.
+    pub(crate) fn into_budgets(self) -> Option<MemberBudgets> {
+        match self {
+            Control::RecordBudgets(it) | Control::RecordLimits(MemberLimits(it)) => Some(it),
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Display for Control {
@@ -97,7 +119,7 @@ impl fmt::Display for Control {
             Control::SetIndexOffset(offset) => write!(out, "clients see each index + {offset}"),
             Control::TakeLease => out.write_str("lease"),
             Control::EndLease => out.write_str("end of lease"),
-            Control::RecordBudgets(budgets) => budgets.fmt(out),
+            Control::RecordBudgets(it) | Control::RecordLimits(MemberLimits(it)) => it.fmt(out),
             Control::Roster(changes) => {
                 let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
                 write!(out, "roster: {}", changes.join("; "))
@@ -245,6 +267,8 @@ impl ClusterState {
             Control::SetIndexOffset(offset) => self.index_offset = self.index_offset.max(offset),
             Control::RecordBudgets(_) if self.version < since::ENTRY_BUDGETS => {}
             Control::RecordBudgets(ref budgets) => self.set_member_budgets(budgets.clone()),
+            Control::RecordLimits(_) if self.version < since::STATE_LIMITS => {}
+            Control::RecordLimits(ref limits) => self.set_member_budgets(limits.0.clone()),
             Control::Roster(ref changes) => changes.iter().for_each(|it| self.change_roster(it)),
             Control::RaiseVersion(version) => {
                 assert!(
@@ -286,9 +310,11 @@ impl ClusterState {
     }
 
     pub(super) fn hash(&self) -> u64 {
-        let bytes = match self.member_budgets.is_empty() {
-            true => postcard::to_stdvec(self),
-            false => postcard::to_stdvec(&(self, &self.member_budgets)),
+        let budgets = &self.member_budgets;
+        let bytes = match budgets.smallest_limits() {
+            Some(_) => postcard::to_stdvec(&(self, MemberLimits(budgets.clone()))),
+            None if budgets.is_empty() => postcard::to_stdvec(self),
+            None => postcard::to_stdvec(&(self, budgets)),
         };
         let bytes = bytes.expect("writing to memory cannot fail");
         let digest = Digest::of(Kind::Cluster).bytes(&bytes);

@@ -147,6 +147,19 @@ impl StateMachine {
             self.databases.set_time_offset(&mut entry, offset_ms);
         }
         self.cluster.apply(entry.index, control, self.sessions.iter().map(|(server, _)| server));
+        if matches!(control, Control::RecordBudgets(_) | Control::RecordLimits(_)) {
+            self.adopt_limits();
+            self.once.trim(entry.version);
+            self.databases.stores_mut().for_each(Store::trim_tombstones);
+        }
+    }
+
+    /// Passes the members' smallest limits to the tables, so that no entry has to look them up.
+    /// Must run whenever the members' records have changed. It removes nothing.
+    pub(super) fn adopt_limits(&mut self) {
+        let limits = self.cluster.member_budgets().smallest_limits();
+        self.once.set_limit(limits.map(|it| it.once_bytes));
+        self.databases.set_tombstone_limit(limits.map(|it| it.tombstone_bytes));
     }
 
     /// Prefetches the memory that the next GETs, of these keys, will read. Affects only speed.
@@ -203,6 +216,18 @@ impl StateMachine {
     /// The sum of [`Store::memory_bytes`] over all databases, and the shared tables.
     pub fn memory_bytes(&self) -> u64 {
         self.databases.memory_bytes()
+    }
+
+    /// The memory of all that ONCE remembers.
+    #[allow(dead_code)]
+    pub(crate) fn once_memory_bytes(&self) -> u64 {
+        self.once.memory_bytes() as u64
+    }
+
+    /// The memory of the tombstones of all databases.
+    #[allow(dead_code)]
+    pub(crate) fn tombstone_memory_bytes(&self) -> u64 {
+        self.databases().map(|(_, store)| store.tombstones().memory_bytes()).sum()
     }
 
     /// Whether [`take_garbage`](Self::take_garbage) would return anything.
@@ -324,6 +349,7 @@ impl StateMachine {
         self.databases.return_all_pops(&mut entry);
         self.sessions = Sessions::default();
         self.cluster.forget_servers();
+        self.adopt_limits();
         self.databases.channels = Channels::default();
         self.applied_index = index;
     }

@@ -75,5 +75,5 @@ rules! {
     ReplicaIsInNoMajority ReplicaSuccessorIsReplica ReplicaKnowsTheVoters
     OnlyReceivedPopsAreConfirmed PopNumbersBelongToAnIncarnation PopInTransitStaysHeld
     ConfirmationIsRepeated RestartReturnsPops LeaderReturnsPopsOfSilentServer HeldPopsTimeOut
-    PopsAreUndoneInReverse
+    PopsAreUndoneInReverse StoreLimitCountsAbsentVoters
 }

@@ -29,15 +29,15 @@ fn the_version_waits_for_a_member_that_has_never_run() {
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("SET key value"), "+OK");
     assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 6"));
-    let waiting = "cluster version 1; 7 waits for n3 (older, or down)";
+    let waiting = "cluster version 1; 8 waits for n3 (older, or down)";
     assert_eq!(last_status_line(&cluster, leader), waiting);
     assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");
 
     cluster.serve(3);
     for id in 1..=3 {
         wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
-            let is_raised = last_status_line(&cluster, id) == "cluster version 7";
-            (is_raised && directory_format(&cluster, id) == 8).then_some(())
+            let is_raised = last_status_line(&cluster, id) == "cluster version 8";
+            (is_raised && directory_format(&cluster, id) == 9).then_some(())
         });
     }
     assert_eq!(client.request("TIME").len(), 3, "a list of seconds and microseconds");

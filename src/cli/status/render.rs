@@ -45,6 +45,7 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
     if are_all_links_encrypted(probes) {
         lines.push("links between servers: all TLS".to_owned());
     }
+    lines.extend(store_lines(probes));
     lines.extend(budget_line(probes));
     lines.extend(version_line(probes));
     lines
@@ -112,6 +113,21 @@ fn budget_line(probes: &[Probe]) -> Option<String> {
         line.extend(details.entry_memory_limited_by.iter().map(|id| format!(" n{id}")));
     }
     Some(line)
+}
+
+/// The limit on the store, according to the server that has applied most.
+fn store_lines(probes: &[Probe]) -> Vec<String> {
+    let details = statuses(probes).max_by_key(|it| it.report.applied).map(|it| &it.details);
+    let Some(details @ StatusDetails { store_limit_bytes: Some(bytes), .. }) = details else {
+        return Vec::new();
+    };
+    let mut line = format!("the store may take {:.1} MiB", *bytes as f64 / f64::from(1 << 20));
+    if !details.store_limited_by.is_empty() {
+        line += "; it is limited by";
+        line.extend(details.store_limited_by.iter().map(|id| format!(" n{id}")));
+    }
+    let warning = |id| format!("read replica n{id} is TOO SMALL for a store of that size");
+    [line].into_iter().chain(details.small_read_replicas.iter().map(warning)).collect()
 }
 
 /// For example `n2 stream match 120 12 ms ago`.

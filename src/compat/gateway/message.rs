@@ -35,7 +35,9 @@ convert! {
     }
     from GatewayMessage {}
     from WireMessage {
-        WireMessage::Budget(_) | WireMessage::TermStart(_) => unreachable!("`of` drops it"),
+        WireMessage::Budget(_) | WireMessage::Limits(..) | WireMessage::TermStart(_) => {
+            unreachable!("`of` drops it")
+        },
     }
 }
 
@@ -50,7 +52,7 @@ impl GatewayMessage {
     /// `None` for a message that a server which is driven through the library never sends.
     pub(crate) fn of(message: PeerMessage) -> Option<GatewayMessage> {
         match WireMessage::from(message) {
-            WireMessage::Budget(_) | WireMessage::TermStart(_) => None,
+            WireMessage::Budget(_) | WireMessage::Limits(..) | WireMessage::TermStart(_) => None,
             released => Some(released.into()),
         }
     }

@@ -109,3 +109,8 @@ pub(crate) const EXACT_LAG: ClusterVersion = ClusterVersion::V7;
 pub(crate) const CONSUMER_ACTIVITY: ClusterVersion = ClusterVersion::V7;
 /// XSETID refuses an id below that of a deleted entry.
 pub(crate) const STRICT_SET_ID: ClusterVersion = ClusterVersion::V7;
+
+// Version 8.
+
+/// The log records each member's [limits on the state](crate::kv::budget::StateLimits).
+pub(crate) const STATE_LIMITS: ClusterVersion = ClusterVersion::V8;

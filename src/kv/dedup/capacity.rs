@@ -2,8 +2,10 @@
 //!
 //! The table is not part of the store. It evicts its oldest clients instead of refusing new ones,
 //! so counting it would only make the store full. From cluster version 7 on, it is kept in
-//! proportion to the servers' memory and to the store's limit in two other ways.
+//! proportion to the servers' memory and to the store's limit in two other ways. From version 8
+//! on, the members state a limit for the table, which [`Shares`] divides among its parts.
 
+use crate::config::limits::{ONCE_BYTES_MAX, ONCE_GENERATIONS_MAX, ONCE_LARGE_BYTES_MAX};
 use crate::kv::budget::EntryBudget;
 use crate::kv::cluster::{ClusterVersion, since};
 
@@ -23,12 +25,68 @@ pub(in crate::kv) struct Capacity {
 
 impl Capacity {
     /// The limit on a part of the table that has `bytes`, and whose usual limit is `bytes_max`.
-    pub(super) fn limit(self, bytes: usize, bytes_max: usize) -> usize {
+    /// Its `share`, if it has one, takes the place of the proportion to the entry's budget.
+    pub(super) fn limit(self, bytes: usize, bytes_max: usize, share: Option<usize>) -> usize {
         if self.version < since::ENTRY_BUDGETS {
             return bytes_max;
         }
         let mib = (self.budget.memory_bytes >> 20).clamp(SMALLEST_SIZE_MIB, FULL_SIZE_MIB);
-        let scaled_bytes = bytes_max as u64 * mib / FULL_SIZE_MIB;
+        let scaled_bytes = share.map_or(bytes_max as u64 * mib / FULL_SIZE_MIB, |it| it as u64);
         scaled_bytes.min(self.reserve_bytes.unwrap_or(u64::MAX).max(bytes as u64)) as usize
+    }
+}
+
+const GENERATION_BYTES: usize = 1024 * 1024;
+/// One full generation of evicted clients, and one that is filling up and takes twice as much.
+/// These are kept under any limit, because without them a retry could execute again.
+const EVICTED_BYTES_MIN: usize = 3 * GENERATION_BYTES;
+/// What the large clients and all further generations take at most.
+const REMAINDER_BYTES_MAX: usize =
+    ONCE_LARGE_BYTES_MAX + (ONCE_GENERATIONS_MAX - 1) * GENERATION_BYTES;
+
+/// The limits on the parts of the table. How they are computed is part of the log format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Shares {
+    pub(super) ordinary_bytes: usize,
+    pub(super) large_bytes: usize,
+    /// The number of full generations of evicted clients.
+    pub(super) generations: usize,
+}
+
+impl Shares {
+    /// The ordinary clients get half, up to their usual limit. The other parts divide the remainder
+    /// in proportion to their usual limits.
+    pub(super) fn of(bytes: u64) -> Shares {
+        let ordinary_bytes = (bytes / 2).min(ONCE_BYTES_MAX as u64);
+        let remainder = (bytes - ordinary_bytes).saturating_sub(EVICTED_BYTES_MIN as u64);
+        let remainder = remainder.min(REMAINDER_BYTES_MAX as u64);
+        let large_bytes = remainder * ONCE_LARGE_BYTES_MAX as u64 / REMAINDER_BYTES_MAX as u64;
+        Shares {
+            ordinary_bytes: ordinary_bytes as usize,
+            large_bytes: large_bytes as usize,
+            generations: 1 + (remainder - large_bytes) as usize / GENERATION_BYTES,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shares_fit_in_the_limit_and_reach_the_usual_sizes_at_290_mib() {
+        for mib in 6..400 {
+            let Shares { ordinary_bytes, large_bytes, generations } = Shares::of(mib << 20);
+            let evicted_bytes = EVICTED_BYTES_MIN + (generations - 1) * GENERATION_BYTES;
+            assert!((ordinary_bytes + large_bytes + evicted_bytes) as u64 <= mib << 20, "{mib}");
+        }
+        let usual = Shares {
+            ordinary_bytes: ONCE_BYTES_MAX,
+            large_bytes: ONCE_LARGE_BYTES_MAX,
+            generations: ONCE_GENERATIONS_MAX,
+        };
+        assert_eq!([290 << 20, u64::MAX].map(Shares::of), [usual; 2]);
+        assert_ne!(Shares::of(289 << 20), usual);
+        assert_eq!(Shares::of(0).generations, 1);
     }
 }

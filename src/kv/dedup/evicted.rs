@@ -74,10 +74,18 @@ impl<const SIZE: usize, const COUNT: usize> EvictedClients<SIZE, COUNT> {
         if self.newest.len() == SIZE {
             let clients = std::mem::take(&mut self.newest).into_iter().collect();
             self.full.push_back(Generation { clients, sum: std::mem::take(&mut self.newest_sum) });
-            if self.full.len() > COUNT {
-                self.full.pop_front();
-            }
+            self.keep_generations(COUNT);
         }
+    }
+
+    /// Drops all but the newest `count` full generations.
+    pub(super) fn keep_generations(&mut self, count: usize) {
+        self.full.drain(..self.full.len().saturating_sub(count));
+    }
+
+    /// The nodes of the map may be half empty.
+    pub(super) fn memory_bytes(&self) -> usize {
+        (self.full.len() * SIZE + 2 * self.newest.len()) * size_of::<(u64, u64)>()
     }
 
     /// Mixes the clients into `digest`. Without any, as at cluster version 1, it is unchanged.

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::Capacity;
+use super::capacity::Shares;
 use super::evicted::EvictedClients;
 use crate::config::limits::{
     ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_BYTES_MAX,
@@ -36,6 +37,10 @@ use crate::kv::validate::{Validation, ensure};
 
 /// Estimated fixed size of a client or of a cached reply.
 const OVERHEAD_BYTES: usize = 64;
+
+/// What a client takes in the two maps and for its queue of replies, beyond its estimated size.
+/// It counts from cluster version 8 on.
+const INDEX_BYTES: usize = 256;
 
 /// Estimated size of each item in a cached list, beyond its bytes.
 const ITEM_BYTES: usize = 32;
@@ -53,6 +58,8 @@ pub(in crate::kv) struct OnceTable {
     /// Sum of the hashes of all clients.
     sum: Sum,
     pub(in crate::kv) evicted: EvictedClients,
+    /// `None` until the members have stated a limit, from cluster version 8 on.
+    shares: Option<Shares>,
 }
 
 /// The state kept for one client.
@@ -159,8 +166,10 @@ impl OnceTable {
         reply: &Reply,
     ) {
         let version = capacity.version;
-        let bytes_max = capacity.limit(self.bytes - self.large_bytes, ONCE_BYTES_MAX);
-        let large_bytes_max = capacity.limit(self.large_bytes, ONCE_LARGE_BYTES_MAX);
+        let (share, large_share) =
+            self.shares.map(|it| (it.ordinary_bytes, it.large_bytes)).unzip();
+        let bytes_max = capacity.limit(self.bytes - self.large_bytes, ONCE_BYTES_MAX, share);
+        let large_bytes_max = capacity.limit(self.large_bytes, ONCE_LARGE_BYTES_MAX, large_share);
         let known = self.remove(&name);
         let mut client = known.unwrap_or_else(|| Client::new(&name, sequence - 1, index, clock_ms));
         client.last += 1;
@@ -177,16 +186,47 @@ impl OnceTable {
         }
         self.bytes += client.bytes;
         self.large_bytes += client.large_bytes();
+        // A share may be smaller than one large reply, which must outlast other clients' commands.
+        let evicts_large = self.shares.is_none() || client.large_bytes() > 0;
         self.sum.add(client.hash(&name));
         self.by_last_use.insert(client.used_at, name.clone());
         self.clients.insert(name, client);
+        self.evict_beyond(bytes_max, version);
+        if evicts_large {
+            self.evict_large_beyond(large_bytes_max, index, version);
+        }
+    }
+
+    /// Sets the limit on [`memory_bytes`](Self::memory_bytes). It evicts nothing.
+    pub(in crate::kv) fn set_limit(&mut self, bytes: Option<u64>) {
+        self.shares = bytes.map(Shares::of);
+    }
+
+    /// Evicts what does not fit in a limit that has just been set.
+    pub(in crate::kv) fn trim(&mut self, version: ClusterVersion) {
+        let Some(shares) = self.shares else { return };
+        self.evict_beyond(shares.ordinary_bytes, version);
+        let newest = self.large_clients().max().map_or(0, |(used_at, _)| used_at);
+        self.evict_large_beyond(shares.large_bytes, newest, version);
+        self.evicted.keep_generations(shares.generations);
+    }
+
+    /// An estimate that is the same on all servers.
+    pub(in crate::kv) fn memory_bytes(&self) -> usize {
+        self.bytes + self.clients.len() * INDEX_BYTES + self.evicted.memory_bytes()
+    }
+
+    fn evict_beyond(&mut self, bytes_max: usize, version: ClusterVersion) {
         while self.is_over_limit(version, bytes_max) {
             self.evict_least_recent(version);
         }
-        while self.large_bytes > large_bytes_max
-            && let Some((_, name)) =
-                self.least_recent_large().filter(|(used_at, _)| *used_at < index)
-        {
+    }
+
+    /// Evicts only clients that were last used before the index `kept_from`.
+    fn evict_large_beyond(&mut self, bytes_max: usize, kept_from: u64, version: ClusterVersion) {
+        while self.large_bytes > bytes_max {
+            let oldest = self.large_clients().min().filter(|(used_at, _)| *used_at < kept_from);
+            let Some((_, name)) = oldest else { return };
             self.evict(&name, version);
         }
     }
@@ -269,14 +309,16 @@ impl OnceTable {
 
     fn is_over_limit(&self, version: ClusterVersion, bytes_max: usize) -> bool {
         let exempt_bytes = if version >= since::LARGE_ONCE_REPLIES { self.large_bytes } else { 0 };
-        self.clients.len() > ONCE_CLIENTS_MAX
-            || self.bytes - exempt_bytes > bytes_max && self.clients.len() > 1
+        let (bytes, clients) = (self.bytes - exempt_bytes, self.clients.len());
+        let exceeds = |it: Shares| bytes + clients * INDEX_BYTES > it.ordinary_bytes;
+        clients > ONCE_CLIENTS_MAX
+            || clients > 1 && (bytes > bytes_max || self.shares.is_some_and(exceeds))
     }
 
-    /// The index of its last use, and its name.
-    fn least_recent_large(&self) -> Option<(u64, Bytes)> {
+    /// For each, the index of its last use and its name.
+    fn large_clients(&self) -> impl Iterator<Item = (u64, Bytes)> {
         let large = self.clients.iter().filter(|(_, client)| client.large_bytes() > 0);
-        large.map(|(name, client)| (client.used_at, name.clone())).min()
+        large.map(|(name, client)| (client.used_at, name.clone()))
     }
 
     /// Recomputes the hash sums from every reply of every client.
@@ -300,6 +342,9 @@ impl OnceTable {
         let client = self.remove(name).expect("every name belongs to a client");
         if version >= since::EVICTED_CLIENTS {
             self.evicted.insert(name, client.last);
+        }
+        if let Some(shares) = self.shares {
+            self.evicted.keep_generations(shares.generations);
         }
     }
 

@@ -13,8 +13,8 @@
 //!    From cluster version 6 on, these follow: `Cluster`, which is the
 //!    [`ClusterState`](super::cluster::ClusterState); `Roster`, with its records in the order of
 //!    their places; `Users`, a `User` per user in name order, and a `UsersHistory` unless it is
-//!    empty; and `HasHadLease`, `IndexOffset`, `Notifications`, `ScriptTime` and `Budgets`, if
-//!    used.
+//!    empty; and `HasHadLease`, `IndexOffset`, `Notifications`, `ScriptTime` and `Budgets` or
+//!    `Limits`, if used.
 //! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
 //!    removed are included, because they are part of the state.
 //!    From version 6 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 pub(in crate::kv) use super::byte_slice::ByteSlice;
 use super::reply::ReplyRecord;
-use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets};
+use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets, MemberLimits};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
@@ -130,6 +130,8 @@ pub(in crate::kv) enum Record<'a> {
         version: u64,
         deadline: Option<StoredDeadline>,
     },
+    /// In place of `Budgets`, if a member has limits.
+    Limits(MemberLimits),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

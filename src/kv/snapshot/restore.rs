@@ -156,8 +156,9 @@ impl Restore {
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let applied_index = applied_index - cluster.index_offset;
         let script_log = Default::default();
-        let machine =
+        let mut machine =
             StateMachine { databases, sessions, once, cluster, users, applied_index, script_log };
+        machine.adopt_limits();
         let found = machine.state_hash();
         if found == expected { Ok(machine) } else { Err(RestoreError::Hash { found, expected }) }
     }
@@ -269,6 +270,11 @@ impl Restore {
                 self.advance(Stage::Pairs)?;
                 self.cluster.set_member_budgets(budgets);
                 ensure(self.cluster.version() >= since::ENTRY_BUDGETS, "a record is too new")
+            }
+            Record::Limits(limits) => {
+                self.advance(Stage::Pairs)?;
+                self.cluster.set_member_budgets(limits.0);
+                ensure(self.cluster.version() >= since::STATE_LIMITS, "a record is too new")
             }
             Record::IndexOffset(offset) => {
                 self.advance(Stage::Pairs)?;

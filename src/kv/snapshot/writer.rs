@@ -5,6 +5,7 @@ use std::iter;
 use super::record::{ByteSlice, CollectionHead, Record};
 use super::reply::flatten;
 use crate::config::limits::SNAPSHOT_ITEM_BYTES;
+use crate::kv::budget::MemberLimits;
 use crate::kv::cluster::since;
 use crate::kv::database::Database;
 use crate::kv::digest::Sum;
@@ -48,8 +49,11 @@ pub fn write<E>(
     if machine.databases.script_time_us != 0 {
         put(&Record::ScriptTime { unix_us: machine.databases.script_time_us })?;
     }
-    if !machine.cluster.member_budgets().is_empty() {
-        put(&Record::Budgets(machine.cluster.member_budgets().clone()))?;
+    let budgets = machine.cluster.member_budgets().clone();
+    if budgets.smallest_limits().is_some() {
+        put(&Record::Limits(MemberLimits(budgets)))?;
+    } else if !budgets.is_empty() {
+        put(&Record::Budgets(budgets))?;
     }
     if machine.databases.reserve.used_bytes != 0 {
         put(&Record::Reserve(machine.databases.reserve))?;

@@ -32,6 +32,8 @@ pub(in crate::kv) struct Databases {
     pub(in crate::kv) scripts: ScriptTable,
     pub(in crate::kv) channels: Channels,
     pub(in crate::kv) reserve: Reserve,
+    /// The limit on the memory of all tombstones, from cluster version 8 on.
+    tombstone_bytes_max: Option<u64>,
 }
 
 impl Default for Databases {
@@ -56,6 +58,7 @@ impl From<Store> for Databases {
             scripts: ScriptTable::default(),
             channels: Channels::default(),
             reserve: Reserve::default(),
+            tombstone_bytes_max: None,
         }
     }
 }
@@ -130,10 +133,24 @@ impl Databases {
     ) -> &mut Store {
         entry.database = database;
         let at = self.position(database).unwrap_or_else(|at| {
-            self.used.insert(at, (database, self.unused.clone()));
+            self.add_store(at, database);
             at
         });
         &mut self.used[at].1
+    }
+
+    #[cold]
+    fn add_store(&mut self, at: usize, database: Database) {
+        self.used.insert(at, (database, self.unused.clone()));
+        self.set_tombstone_limit(self.tombstone_bytes_max);
+        self.stores_mut().for_each(Store::trim_tombstones);
+    }
+
+    /// Divides the limit among the databases in use.
+    pub(in crate::kv) fn set_tombstone_limit(&mut self, bytes: Option<u64>) {
+        self.tombstone_bytes_max = bytes;
+        let share_bytes = bytes.map(|bytes| bytes / self.used.len() as u64);
+        self.stores_mut().for_each(|store| store.tombstone_bytes_max = share_bytes);
     }
 
     /// Database 0 and those that have been written to, in ascending order.

@@ -4,7 +4,6 @@ use std::ops::RangeInclusive;
 
 use super::clock::Clock;
 use super::clock::StoredDeadline::{self, LogTime, TimeOfDay};
-use super::key::Key;
 use super::table::RowNumber;
 use super::{Class, EntryContext, Store};
 use crate::kv::bytes::Slice;
@@ -87,7 +86,7 @@ impl Store {
         let old = self.table.get(row);
         let (key, version) = (old.key.to_bytes(), old.found.version);
         self.unlink(row);
-        self.tombstones.record(Key::new(key.clone()), version, entry.version);
+        self.record_tombstone(entry, key.clone(), version);
         entry.notify(Class::Expired, "expired", &key);
         entry.record_change(key, None);
     }

@@ -91,6 +91,8 @@ pub struct Store {
     /// Number of flushes since then.
     flushes: Tally,
     tombstones: Tombstones,
+    /// This database's share of the limit on the memory of all tombstones.
+    tombstone_bytes_max: Option<u64>,
     clock: Clock,
     garbage: Garbage,
     pub(super) held_pops: HeldPops,
@@ -209,6 +211,16 @@ impl Store {
             self.tombstones.prune(entry.index); // ext::watch
         }
         removed
+    }
+
+    /// Records a removed key, which was last written or deleted at `index`.
+    fn record_tombstone(&mut self, entry: &EntryContext<'_>, key: Bytes, index: u64) {
+        self.tombstones.record(Key::new(key), index, entry.version);
+        self.trim_tombstones();
+    }
+
+    pub(super) fn trim_tombstones(&mut self) {
+        self.tombstones.trim(self.tombstone_bytes_max.unwrap_or(u64::MAX));
     }
 
     fn has_garbage(&self) -> bool {

@@ -8,6 +8,9 @@
 //! Tombstones are limited in age, number and size. Pruning one raises the *horizon*: an absent key
 //! without a tombstone may have been modified at or before the horizon, but not after it. A WATCH
 //! older than the horizon may have missed a change, so its transaction aborts.
+//!
+//! From cluster version 8 on, the members also limit the memory of all tombstones. The databases
+//! in use have equal shares of it, so a deletion never has to look at another database.
 
 use imbl::{OrdMap, OrdSet};
 
@@ -22,6 +25,10 @@ use crate::kv::validate::{Validation, ensure};
 /// Maximum total size of the keys of the tombstones in one database.
 /// Part of the log format.
 const TOMBSTONE_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The memory of a tombstone beside its key: an item in each of two trees, whose nodes may be half
+/// empty. Part of the log format.
+const OVERHEAD_BYTES: usize = 200;
 
 /// The tombstones and their horizon.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -80,6 +87,18 @@ impl Tombstones {
                 _ => return,
             }
         }
+    }
+
+    /// Prunes the oldest tombstones until the others fit in `bytes_max` of memory.
+    pub(super) fn trim(&mut self, bytes_max: u64) {
+        while self.memory_bytes() > bytes_max {
+            self.prune_oldest();
+        }
+    }
+
+    /// An estimate that is the same on all servers.
+    pub(in crate::kv) fn memory_bytes(&self) -> u64 {
+        (self.bytes + self.by_key.len() * OVERHEAD_BYTES) as u64
     }
 
     /// An upper bound on the index of the last entry that wrote or deleted this absent key.

@@ -99,7 +99,7 @@ impl Store {
             self.unlink(row);
         }
         entry.record_change(key.clone(), None);
-        self.tombstones.record(Key::new(Bytes::from(&key[..])), entry.index, entry.version);
+        self.record_tombstone(entry, Bytes::from(&key[..]), entry.index);
     }
 
     /// Deletes every key. The keys leave tombstones, and one that had already expired does not
@@ -123,6 +123,7 @@ impl Store {
             let index = self.unless_expired(row.found).map_or(row.found.version, |_| entry.index);
             self.tombstones.record(Key::new(row.key.to_bytes()), index, entry.version);
         }
+        self.trim_tombstones();
         self.discard_keys(Tombstones::default());
     }
 

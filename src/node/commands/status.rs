@@ -71,6 +71,22 @@ fn details(server: &Server) -> StatusDetails {
         cluster_version_max: ClusterVersion::LATEST.0,
         upgrade_waits_for: members.filter(is_awaited).map(|member| member.0).collect(),
         health: Some(server.health().map_or_else(Unhealthy::name, |()| "ok").to_owned()),
+        ..store_limit_details(server)
+    }
+}
+
+/// The cluster's limit on the store. A read replica's gateway may have a lower one.
+fn store_limit_details(server: &Server) -> StatusDetails {
+    let limit_of = |id: u32| server.cluster().member_budgets().store_bytes(id);
+    let voters = || server.raft().membership().servers().map(|it| it.0);
+    let limit = voters().filter_map(limit_of).min().filter(|bytes| *bytes < u64::MAX);
+    let Some(bytes) = limit else { return StatusDetails::default() };
+    let (smallest, others): (Vec<_>, Vec<_>) = voters().partition(|id| limit_of(*id) == limit);
+    let is_small = |id: &u32| limit_of(*id).is_some_and(|it| it < bytes);
+    StatusDetails {
+        store_limit_bytes: limit,
+        store_limited_by: if others.is_empty() { Vec::new() } else { smallest },
+        small_read_replicas: server.read_replicas().map(|it| it.0).filter(is_small).collect(),
         ..StatusDetails::default()
     }
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::node::client::to_reply;
 use crate::node::context::Node;
@@ -28,7 +27,8 @@ const NOT_KNOWN: &str =
 
 fn is_about_to_rise(server: &Server) -> bool {
     let mut peers = server.raft().membership().peers_of(server.raft().id());
-    !server.cluster().version().is_latest()
-        && (server.log_has_version(ClusterVersion::LATEST)
-            || peers.all(|peer| server.supported_version(peer).is_some_and(|it| it.is_latest())))
+    let (version, required) = (server.cluster().version(), server.required_version());
+    !version.is_latest()
+        && (required > version && server.log_has_version(required)
+            || peers.all(|peer| server.supported_version(peer).is_some_and(|it| it > version)))
 }

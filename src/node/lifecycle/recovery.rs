@@ -8,6 +8,7 @@ use super::progress::Progress;
 use crate::config::naming::{place, replaces_cluster};
 use crate::config::{Reads, ServerConfig};
 use crate::kv::StateMachine;
+use crate::kv::budget::StateLimits;
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
@@ -268,6 +269,11 @@ fn prepare_server(
 ) {
     server.support_version(ClusterVersion::LATEST);
     server.set_own_budget(options::entry_budget(config));
+    server.set_own_limits(StateLimits {
+        store_bytes: server.gateway().options().store_bytes_max,
+        once_bytes: u64::MAX,
+        tombstone_bytes: u64::MAX,
+    });
     if config.raft.reads == Reads::Lease {
         server.enable_lease_reads();
     }

@@ -4,6 +4,11 @@
 //! replicated, a member counts while it is down, whoever leads. A read replica counts too, because
 //! it executes every entry.
 //!
+//! From cluster version 8 on, a record also has the member's limits on the state. Each gateway
+//! refuses writes at the smallest voter's limit on the store. A read replica does not lower that
+//! limit, because the cluster does not depend on it. Nor does a voter that has never reported its
+//! limits, because a guess could stop all writes, for example after a restore.
+//!
 //! A server whose applied record is missing or wrong attaches its budget to every batch of Raft
 //! messages. So its first vote or acknowledgement carries the report, a lost report is repeated
 //! without a timer, and nothing is sent once the record is right.
@@ -13,8 +18,8 @@
 //! - A leader appends no write at cluster version 7 before its log has a record of every voter, and
 //!   of every report that it has received. A voter that has never reported counts as the smallest
 //!   possible server.
-//! - Only a later incarnation replaces a record, so a delayed report changes nothing, and each
-//!   start of a server changes its record at most once.
+//! - Only a later incarnation replaces a record, so a delayed report changes nothing. Each start
+//!   of a server changes its record at most once, and once more if the version then rises to 8.
 //!
 //! An entry keeps the budget that it was appended under. A server that joins or restarts with less
 //! memory therefore still applies the earlier entries with the larger budget.
@@ -23,8 +28,8 @@ use std::collections::BTreeMap;
 
 use super::upgrade::last_control;
 use crate::config::limits::ENTRY_MEMORY_BYTES_MIN;
-use crate::kv::budget::{EntryBudget, MemberBudget, MemberBudgets};
-use crate::kv::cluster::{Control, since};
+use crate::kv::budget::{EntryBudget, MemberBudget, MemberBudgets, StateLimits};
+use crate::kv::cluster::{ClusterVersion, Control, since};
 use crate::raft::Refused;
 use crate::raft::types::{ServerId, Term};
 use crate::server::Server;
@@ -47,20 +52,41 @@ impl Server {
     /// Declares the most that one entry may take on this server. Either all servers of a cluster
     /// call this when they start, or none does and entries get the default budget.
     pub(crate) fn set_own_budget(&mut self, budget: EntryBudget) {
-        self.budgets.own = Some(MemberBudget { incarnation: self.gateway.incarnation(), budget });
+        self.budgets.own = Some(MemberBudget::new(self.gateway.incarnation(), budget));
         self.is_upkeep_due = true;
         self.compare_own_budget();
     }
 
+    /// Declares this server's limits on the state. Call it right after `set_own_budget`. The limit
+    /// on the store takes the place of the one in the gateway's options.
+    pub(crate) fn set_own_limits(&mut self, limits: StateLimits) {
+        self.budgets.own.as_mut().expect("the budget is set first").limits = Some(limits);
+        self.compare_own_budget();
+        self.follow_store_limit();
+    }
+
+    /// Runs when the records change, and at each tick because the voters may have changed. This
+    /// server's own record is left out, because it may be from before a restart.
+    pub(super) fn follow_store_limit(&mut self) {
+        let Some(own) = self.budgets.own.and_then(|it| it.limits) else { return };
+        let voters = self.raft.membership().peers_of(self.raft.id());
+        let limits = voters.filter_map(|it| self.cluster.member_budgets().store_bytes(it.0));
+        let bytes = limits.fold(own.store_bytes, u64::min);
+        self.gateway.set_store_limit(bytes);
+    }
+
     /// Must run whenever the applied records may have changed.
     pub(super) fn compare_own_budget(&mut self) {
-        let recorded = self.cluster.member_budgets().get(self.raft.id().0).map(|it| it.budget);
-        self.budgets.is_unrecorded = self.budgets.own.is_some_and(|it| Some(it.budget) != recorded);
+        let recorded = self.cluster.member_budgets().get(self.raft.id().0);
+        let is_recorded = |own| recorded.is_some_and(|it| it.allows_same_as(own));
+        self.budgets.is_unrecorded = !self.budgets.own.is_none_or(is_recorded);
     }
 
     pub(in crate::server) fn attach_budget(&self, to: ServerId, outgoing: &mut MessageBatch) {
         if !outgoing.raft.is_empty() && self.peer_has(to, since::ENTRY_BUDGETS) {
-            outgoing.gateway.extend(self.budgets.own.map(PeerMessage::Budget));
+            let has_limits = self.peer_has(to, since::STATE_LIMITS);
+            let report = self.budgets.own.map(|it| with_limits_if(has_limits, it));
+            outgoing.gateway.extend(report.map(PeerMessage::Budget));
         }
     }
 
@@ -69,17 +95,20 @@ impl Server {
     pub(in crate::server) fn observe_budget_in(&mut self, from: ServerId, incoming: &MessageBatch) {
         if let Some(&PeerMessage::Budget(report)) = incoming.gateway.last() {
             let known = self.budgets.reported.get(&from);
-            if known.is_none_or(|it| it.incarnation < report.incarnation) {
+            if known.is_none_or(|it| report.is_newer_than(*it)) {
                 self.budgets.reported.insert(from, report);
                 self.is_upkeep_due = true;
             }
         }
     }
 
-    /// Whether the cluster could move to version 7 without a voter that has never reported.
-    pub(super) fn have_all_reported_budgets(&self) -> bool {
+    /// Whether every voter has reported what the records hold at `version`.
+    pub(super) fn have_all_reported_budgets(&self, version: ClusterVersion) -> bool {
+        let Some(own) = self.budgets.own else { return true };
+        let needs_limits = version >= since::STATE_LIMITS && own.limits.is_some();
+        let is_complete = |report: &MemberBudget| !needs_limits || report.limits.is_some();
         let mut peers = self.raft.membership().peers_of(self.raft.id());
-        self.budgets.own.is_none() || peers.all(|peer| self.budgets.reported.contains_key(&peer))
+        peers.all(|peer| self.budgets.reported.get(&peer).is_some_and(is_complete))
     }
 
     /// Like a timestamp entry, this one would block reads if a majority of the disks were full. It
@@ -91,9 +120,7 @@ impl Server {
         let term = self.raft.current_term();
         if self.budgets.logged.as_ref().is_none_or(|(logged_in, _)| *logged_in != term) {
             let unapplied =
-                last_control(self.raft.log(), self.time.reported_index, |_, control| {
-                    if let Control::RecordBudgets(budgets) = control { Some(budgets) } else { None }
-                });
+                last_control(self.raft.log(), self.time.reported_index, |_, it| it.into_budgets());
             self.budgets.logged = Some((term, unapplied));
         }
         if self.majority_can_write() {
@@ -103,7 +130,7 @@ impl Server {
 
     pub(in crate::server) fn propose_budgets_if_due(&mut self) -> Result<(), Refused> {
         if let Some(budgets) = self.budgets_due() {
-            let entry = self.propose_control(&Control::RecordBudgets(budgets.clone()))?;
+            let entry = self.propose_control(&Control::recording(budgets.clone()))?;
             self.budgets.logged = Some((entry.term, Some(budgets)));
         }
         Ok(())
@@ -120,11 +147,13 @@ impl Server {
             _ => self.cluster.member_budgets(),
         };
         let budget = EntryBudget { memory_bytes: ENTRY_MEMORY_BYTES_MIN, ..own.budget };
-        let unknown = MemberBudget { incarnation: 0, budget };
+        let unknown = MemberBudget::new(0, budget);
+        let has_limits = self.log_has_version(since::STATE_LIMITS);
         let record_of = |server: ServerId| {
             let is_own = server == self.raft.id();
             let report =
                 if is_own { Some(own) } else { self.budgets.reported.get(&server).copied() };
+            let report = report.map(|it| with_limits_if(has_limits, it));
             let record = match (logged.get(server.0), report) {
                 (Some(record), Some(report)) if report.replaces(record) => Some(report),
                 (record, report) => record.or(report),
@@ -145,4 +174,8 @@ impl Server {
             || !self.is_roster_current()
             || self.raft.log().membership_index() > self.raft.commit_index()
     }
+}
+
+fn with_limits_if(has_limits: bool, report: MemberBudget) -> MemberBudget {
+    MemberBudget { limits: report.limits.filter(|_| has_limits), ..report }
 }

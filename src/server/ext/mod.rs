@@ -5,7 +5,7 @@
 //! | `time` | keeps log time across restarts and failovers, and replicates the time of day |
 //! | `lease` | lets a leader answer reads without a round trip |
 //! | `upgrade` | raises the cluster version, and keeps old peers out |
-//! | `budget` | keeps the time and memory of an entry within what every member can afford |
+//! | `budget` | keeps each entry, and the state, within what every member can afford |
 //! | `restore` | moves a restored cluster to indexes that no earlier restore has used |
 //! | `roster` | adds and replaces servers, and binds their ids to data directories |
 //! | `space` | refuses writes and transfers leadership when disks are full |
@@ -71,6 +71,7 @@ impl Server {
         self.propose_timestamp_if_due();
         self.space.transfer_leadership_if_full(&mut self.raft, &self.gateway);
         self.tick_roster();
+        self.follow_store_limit();
         self.health.tick(&self.raft);
     }
 

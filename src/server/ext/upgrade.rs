@@ -15,7 +15,7 @@
 //! | `log_has_version` | in this server's log, committed or not | append entries that need it |
 //! | `cluster().version()` | applied here | execute entries and reads |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::kv::cluster::{ClusterState, ClusterVersion, Control, since};
 use crate::kv::request::encoding;
@@ -32,9 +32,9 @@ pub(in crate::server) struct Versions {
     pub(super) supported: ClusterVersion,
     /// The highest version in any entry or snapshot that this server has seen.
     required: ClusterVersion,
-    /// The entries seen that raise the version to `required`. Several leaders may each have
-    /// appended one, and any of them may be in this server's log.
-    raised_by: BTreeSet<EntryId>,
+    /// The entries seen that raise the version, each with its version. Several leaders may each
+    /// have appended one, and any of them may be in this server's log.
+    raised_by: BTreeMap<EntryId, ClusterVersion>,
     /// The highest version that each peer supported in its last handshake.
     peers: BTreeMap<ServerId, ClusterVersion>,
 }
@@ -44,7 +44,7 @@ impl Versions {
         for entry in entries {
             if let Payload::Command(command) = &entry.payload
                 && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
-                && (self.required..=ClusterVersion::LATEST).contains(&version)
+                && (..=ClusterVersion::LATEST).contains(&version)
             {
                 self.observe_raise(version, entry.id);
             }
@@ -52,10 +52,8 @@ impl Versions {
     }
 
     fn observe_raise(&mut self, version: ClusterVersion, entry: EntryId) {
-        if version > self.required {
-            (self.required, self.raised_by) = (version, BTreeSet::new());
-        }
-        self.raised_by.insert(entry);
+        self.required = self.required.max(version);
+        self.raised_by.insert(entry, version);
     }
 }
 
@@ -101,6 +99,7 @@ impl Server {
             self.is_upkeep_due = true;
             self.versions.required = self.versions.required.max(cluster.version());
             self.compare_own_budget(); // ext::budget
+            self.follow_store_limit(); // ext::budget
         }
     }
 
@@ -147,9 +146,9 @@ impl Server {
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.
     pub fn log_has_version(&self, version: ClusterVersion) -> bool {
-        let is_in_log = |entry: &EntryId| is_stored(self.raft.log(), *entry);
+        let mut raises = self.versions.raised_by.iter();
         self.cluster.version() >= version
-            || self.versions.required >= version && self.versions.raised_by.iter().any(is_in_log)
+            || raises.any(|(entry, to)| *to >= version && is_stored(self.raft.log(), *entry))
     }
 
     /// Whether the log has the version that a gateway's command needs. At the latest version the
@@ -181,7 +180,7 @@ impl Server {
         if self.cluster.version() < self.versions.supported
             && let Message::AppendEntries(request) = message
         {
-            self.versions.raised_by.retain(|entry| is_stored(self.raft.log(), *entry));
+            self.versions.raised_by.retain(|entry, _| is_stored(self.raft.log(), *entry));
             self.versions.observe_entries(&request.entries);
         }
     }
@@ -195,7 +194,7 @@ impl Server {
         if version.is_supported()
             && !self.log_has_version(version)
             && version >= self.versions.required
-            && (version < since::ENTRY_BUDGETS || self.have_all_reported_budgets())
+            && (version < since::ENTRY_BUDGETS || self.have_all_reported_budgets(version))
             && self.raft.log().membership_index() <= self.raft.commit_index()
             && self.majority_can_write()
         {

@@ -209,7 +209,7 @@ impl Gateway {
         self.incarnation
     }
 
-    /// The options given to `new`.
+    /// The options given to `new`. The limit on the store follows the smallest voter.
     pub fn options(&self) -> &Options {
         &self.options
     }
@@ -320,6 +320,10 @@ impl Gateway {
     /// Updates the memory that the local store uses.
     pub fn set_store_bytes(&mut self, bytes: u64) {
         self.space.store_bytes = bytes;
+    }
+
+    pub(in crate::server) fn set_store_limit(&mut self, bytes: u64) {
+        self.options.store_bytes_max = bytes;
     }
 
     /// Whether the store has reached its memory limit.

@@ -1,7 +1,7 @@
-//! The budget of an entry follows the smallest member.
+//! The budget of an entry and the limits on the state follow the smallest member.
 
 use super::cluster::{Cluster, Setup};
-use crate::kv::budget::EntryBudget;
+use crate::kv::budget::{EntryBudget, StateLimits};
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
 
@@ -112,4 +112,46 @@ fn a_voter_that_has_never_reported_counts_as_the_smallest_possible_server() {
     assert_eq!(in_force(&mut cluster), budget(1000, 16));
     cluster.reconnect(3);
     cluster.run_until("it has reported", |it| in_force(it) == budget(1000, 256));
+}
+
+fn declare(cluster: &mut Cluster, id: u32, store_bytes: u64) {
+    cluster.server(id).set_own_budget(budget(1000, 256));
+    let limits = StateLimits { store_bytes, once_bytes: u64::MAX, tombstone_bytes: u64::MAX };
+    cluster.server(id).set_own_limits(limits);
+}
+
+fn store_limits(cluster: &mut Cluster) -> [u64; 3] {
+    [1, 2, 3].map(|id| cluster.server(id).gateway().options().store_bytes_max)
+}
+
+/// The servers that were upgraded first do not restart again, and their budgets stay the same.
+#[test]
+fn the_limits_are_recorded_only_once_the_version_has_risen_to_8() {
+    let mut cluster = cluster_at(ClusterVersion::V7);
+    cluster.server(3).set_own_budget(budget(1000, 256));
+    for (id, store_bytes) in [(1, 9000), (2, 5000)] {
+        cluster.upgrade(id, ClusterVersion::V8);
+        declare(&mut cluster, id, store_bytes);
+    }
+    cluster.run(30);
+    assert_eq!(store_limits(&mut cluster)[..2], [9000, 5000]);
+    assert_eq!(in_force(&mut cluster), budget(1000, 256));
+
+    cluster.upgrade(3, ClusterVersion::V8);
+    declare(&mut cluster, 3, 7000);
+    cluster.run_until("the limit is shared", |it| store_limits(it) == [5000; 3]);
+    let last_index = cluster.leader().raft().log().last_index();
+    cluster.run(100);
+    assert_eq!(cluster.leader().raft().log().last_index(), last_index);
+}
+
+#[test]
+fn a_voter_that_has_never_reported_does_not_limit_the_store() {
+    let mut cluster = cluster_at(ClusterVersion::V8);
+    cluster.stop(3);
+    [(1, 9000), (2, 7000), (3, 5000)].into_iter().for_each(|it| declare(&mut cluster, it.0, it.1));
+    cluster.run(30);
+    assert_eq!(store_limits(&mut cluster), [7000, 7000, 5000]);
+    cluster.reconnect(3);
+    cluster.run_until("it has reported", |it| store_limits(it) == [5000; 3]);
 }

@@ -1,20 +1,48 @@
-//! Checks that no write is executed with more memory than one of the voters has.
+//! Checks that no write is executed with more memory than one of the voters has, and that each
+//! gateway has the smallest voter's limit on the store.
 //!
 //! Each server has a size of its own. Some of its incarnations declare less, which keeps the
 //! records changing. Entries that were appended before such a restart cannot respect it, so the
 //! check is against the full size.
 
-use crate::kv::budget::EntryBudget;
+use crate::kv::budget::{EntryBudget, StateLimits};
 use crate::kv::cluster::{ClusterVersion, Control, since};
 use crate::kv::request::encoding;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Entry, Payload, ServerId};
+use crate::server::Server;
 use crate::sim::base::{CheckResult, Random, ensure, stream};
 
 /// The budget that a server declares in one incarnation.
 pub(crate) fn own_budget(seed: u64, server: ServerId, incarnation: u64) -> EntryBudget {
     let divisor = if incarnation.is_multiple_of(3) { 2 } else { 1 };
     EntryBudget::new(EntryBudget::default().time_ms, size_bytes(seed, server) / divisor)
+}
+
+/// The limits that a server declares in one incarnation. No run reaches them, because the
+/// reference model has no full store, and forgets no deletion.
+pub(crate) fn own_limits(seed: u64, server: ServerId, incarnation: u64) -> StateLimits {
+    let bytes = own_budget(seed, server, incarnation).memory_bytes;
+    StateLimits { store_bytes: bytes << 16, once_bytes: bytes, tombstone_bytes: bytes / 4 }
+}
+
+/// Checks a server right after a tick. Another voter counts with what it declared in the
+/// incarnation that its applied record names, whether it is running or not.
+pub(crate) fn check_store_limit(seed: u64, server: &Server) -> CheckResult {
+    let (id, records) = (server.raft().id(), server.cluster().member_budgets());
+    if server.supported_version(id) < Some(since::STATE_LIMITS) {
+        return Ok(());
+    }
+    let recorded = |voter: ServerId| {
+        let record = records.get(voter.0).filter(|it| it.limits.is_some())?;
+        Some(own_limits(seed, voter, record.incarnation).store_bytes)
+    };
+    let own = own_limits(seed, id, server.gateway().incarnation()).store_bytes;
+    let smallest = server.raft().membership().peers_of(id).filter_map(recorded).fold(own, u64::min);
+    let bytes = server.gateway().options().store_bytes_max;
+    ensure(bytes == smallest, "The store fits the smallest voter", || {
+        format!("{id} allows a store of {bytes} bytes, but the smallest voter allows {smallest}")
+    })
 }
 
 fn size_bytes(seed: u64, server: ServerId) -> u64 {
@@ -34,7 +62,8 @@ pub(crate) fn check_budgets<'a>(
             Payload::Membership(membership) => voters = membership,
             Payload::Command(command) => match encoding::decode_control(&command.0) {
                 Some(Control::RaiseVersion(raised)) => version = version.max(raised),
-                Some(Control::RecordBudgets(records)) if version >= since::ENTRY_BUDGETS => {
+                Some(control) if version >= since::ENTRY_BUDGETS => {
+                    let Some(records) = control.into_budgets() else { continue };
                     let records = records.servers().filter_map(|server| records.get(server));
                     bytes = records.map(|it| it.budget.memory_bytes).fold(u64::MAX, u64::min);
                 }

@@ -8,12 +8,13 @@ use super::redelivery::Settler;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
+use crate::kv::cluster::since;
 use crate::raft::types::{Index, ServerId};
 use crate::server::apply::Task;
 use crate::server::blocking::Waiters;
 use crate::server::{LocalHandoff, RemovalNotice, Server};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, ensure, id_of};
-use crate::sim::check::budget::own_budget;
+use crate::sim::check::budget::{own_budget, own_limits};
 use crate::sim::check::identity::directory_of;
 use crate::sim::check::{ServerChecker, check_recovered_users};
 use crate::sim::nemesis::{Act, CrashKind, Moment};
@@ -119,11 +120,15 @@ impl World {
             incarnation,
             self.random.bits(),
         );
-        server.support_version(self.rollout.start(host));
+        let version = self.rollout.start(host);
+        server.support_version(version);
         if self.plan.takes_leases(host.into()) {
             server.enable_lease_reads();
         }
         server.set_own_budget(own_budget(self.plan.seed, self.id(host), incarnation));
+        if version >= since::STATE_LIMITS {
+            server.set_own_limits(own_limits(self.plan.seed, self.id(host), incarnation));
+        }
         server.observe_cluster(state.cluster());
         server.report_directory(self.id(host), self.host(host).directory, true);
         self.report_places(host, &mut server);

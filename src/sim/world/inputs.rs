@@ -10,6 +10,7 @@ use crate::server::apply::{Task, run_tasks};
 use crate::server::coverage::{self, Branch};
 use crate::server::executed::Finished;
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
+use crate::sim::check::budget::check_store_limit;
 use crate::sim::check::{
     check_forwarded, check_no_divergence, check_read, check_well_formed, forwarded_requests,
 };
@@ -31,6 +32,7 @@ impl World {
         let before = process.checker.before_tick(&process.server)?;
         process.server.tick(now_ms);
         process.checker.after_tick(before, &process.server)?;
+        check_store_limit(self.plan.seed, &process.server)?;
         process.server.check_invariants();
         process.waiters.check_invariants();
         let committed = process.server.last_durable_commit().index;

@@ -2,7 +2,7 @@
 //!
 //! In at least three runs in four, every server has the new binary, which supports the latest
 //! version. In the others, each start is at random with that binary or with an old one, which
-//! supports version 1 in some runs and 6 in others. So servers are upgraded and rolled back, until
+//! supports version 1, 6 or 7, depending on the run. So servers are upgraded and rolled back, until
 //! a leader raises the version beyond the old binary's.
 //! Where the membership changes, one host instead keeps the old binary, so that the version rises
 //! only when it is removed, and it is too old when it is added again. No handshake keeps an old
@@ -30,7 +30,7 @@ use crate::sim::plan::Plan;
 const UPGRADE_AFTER_TICKS: u32 = 20;
 
 /// The versions that the released binaries support, and the version of the new binary.
-const RELEASED: [ClusterVersion; 2] = [ClusterVersion::V1, ClusterVersion::V6];
+const RELEASED: [ClusterVersion; 3] = [ClusterVersion::V1, ClusterVersion::V6, ClusterVersion::V7];
 const NEW: ClusterVersion = ClusterVersion::LATEST;
 
 /// The binaries of a run.
@@ -221,6 +221,7 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
         Some(Control::RecordBudgets(_)) => since::ENTRY_BUDGETS,
+        Some(Control::RecordLimits(_)) => since::STATE_LIMITS,
         Some(Control::Roster(changes)) => {
             changes.iter().map(|it| it.version_needed()).fold(since::ROSTER, Ord::max)
         }

@@ -19,3 +19,4 @@ mod restore;
 mod scheduled_backups;
 mod sentinel;
 mod sentinel_port;
+mod smallest_voter;

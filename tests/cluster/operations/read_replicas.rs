@@ -6,7 +6,7 @@ use super::member::{addresses, json, members, run, says, serve_with, start};
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 
 /// Adds a read replica that the file does not list.
-fn add_replica(cluster: &Cluster, place: usize) {
+pub fn add_replica(cluster: &Cluster, place: usize) {
     serve_with(cluster, place, "--join");
     let add = format!("member add --learner {} --wait", addresses(cluster, place));
     says(cluster, &add, 0, &format!("n{place} is a read replica and has caught up"));

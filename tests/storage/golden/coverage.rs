@@ -20,6 +20,7 @@ const AREAS: [(&str, &[&str]); 10] = [
             "snapshot_v7.txt",
             "snapshot_v7_pops.txt",
             "snapshot_v7_patched.txt",
+            "snapshot_v8.txt",
             "snapshot_replies.txt",
         ],
     ),

@@ -95,6 +95,7 @@ fn values_keep_their_bytes() {
             "Level" => check::<Level>,
             // Private, so `gateway::message` checks it.
             _ if pin.label == "GatewayMessage::Budget" => continue,
+            _ if pin.label == "GatewayMessage::Limits" => continue,
             _ if pin.label == "GatewayMessage::TermStart" => continue,
             "GatewayMessage" => check::<GatewayMessage>,
             "LogState" => check::<LogState>,

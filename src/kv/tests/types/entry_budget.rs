@@ -44,7 +44,7 @@ impl Client {
 
     pub(super) fn with_budget(&self, budget: EntryBudget) -> Client {
         let mut client = self.clone();
-        let budgets = [(1, MemberBudget { incarnation: 1, budget })].into_iter().collect();
+        let budgets = [(1, MemberBudget::new(1, budget))].into_iter().collect();
         client.control(&Control::RecordBudgets(budgets));
         client
     }

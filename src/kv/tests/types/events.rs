@@ -80,9 +80,7 @@ fn a_flush_of_too_many_keys_visits_none() {
 fn a_flush_lists_its_keys_only_if_that_fits_in_the_memory_of_the_entry() {
     let mut client = Client::new();
     let budget = EntryBudget { memory_bytes: 16 << 20, ..EntryBudget::default() };
-    let control = Control::RecordBudgets(
-        [(1, MemberBudget { incarnation: 1, budget })].into_iter().collect(),
-    );
+    let control = Control::RecordBudgets([(1, MemberBudget::new(1, budget))].into_iter().collect());
     client.server.machine.apply_leader_entry(2, 0, Some(&control), &mut Vec::new());
     for (keys, events, effect) in [(100, 100, Effect::Deleted), (200, 1, Effect::Gap)] {
         for number in 0..keys {

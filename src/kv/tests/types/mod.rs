@@ -34,6 +34,7 @@ mod scripts;
 mod set;
 mod snapshot;
 mod sorted_set;
+mod state_limits;
 mod stream;
 mod string;
 mod syntax;

@@ -12,7 +12,7 @@ const OVER_MEMORY: &str = "raise limits.entry_memory_bytes";
 fn client(time_ms: u32, memory_bytes: u64) -> Client {
     let mut client = Client::new();
     let budget = EntryBudget { time_ms, memory_bytes };
-    let budgets = [(1, MemberBudget { incarnation: 1, budget })].into_iter().collect();
+    let budgets = [(1, MemberBudget::new(1, budget))].into_iter().collect();
     client.server.machine.apply_next_control(0, &Control::RecordBudgets(budgets));
     client
 }

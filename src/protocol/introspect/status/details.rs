@@ -54,6 +54,15 @@ pub struct StatusDetails {
     /// The members that have the least memory for an entry, unless all have the same.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entry_memory_limited_by: Vec<u32>,
+    /// The smallest voter's limit on the store, once the log has recorded one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_limit_bytes: Option<u64>,
+    /// The voters that have this limit, unless all have the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub store_limited_by: Vec<u32>,
+    /// The read replicas whose own limit is lower, and which may run out of memory.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub small_read_replicas: Vec<u32>,
 }
 
 impl Default for StatusDetails {
@@ -71,8 +80,11 @@ impl StatusDetails {
         ];
         lines.extend(self.entry_time_ms.map(|ms| format!("entry_time_ms: {ms}")));
         lines.extend(self.entry_memory_bytes.map(|bytes| format!("entry_memory_bytes: {bytes}")));
+        lines.extend(self.store_limit_bytes.map(|bytes| format!("store_limit_bytes: {bytes}")));
         let lists = [
             ("entry_memory_limited_by", &self.entry_memory_limited_by),
+            ("store_limited_by", &self.store_limited_by),
+            ("small_read_replicas", &self.small_read_replicas),
             ("upgrade_waits_for", &self.upgrade_waits_for),
             ("admitted", &self.admitted),
             ("read_replicas", &self.read_replicas),
@@ -121,6 +133,10 @@ impl StatusDetails {
             entry_memory_bytes: fields
                 .or("entry_memory_bytes", None, |it| it.parse().ok().map(Some))?,
             entry_memory_limited_by: fields.or("entry_memory_limited_by", Vec::new(), numbers)?,
+            store_limit_bytes: fields
+                .or("store_limit_bytes", None, |it| it.parse().ok().map(Some))?,
+            store_limited_by: fields.or("store_limited_by", Vec::new(), numbers)?,
+            small_read_replicas: fields.or("small_read_replicas", Vec::new(), numbers)?,
         })
     }
 }
@@ -139,6 +155,8 @@ mod tests {
         (details.authentication, details.admitted) = (true, vec![1002]);
         (details.entry_time_ms, details.entry_memory_bytes) = (Some(500), Some(1 << 30));
         details.entry_memory_limited_by = vec![3];
+        (details.store_limit_bytes, details.store_limited_by) = (Some(1 << 32), vec![2]);
+        details.small_read_replicas = vec![4];
         (details.read_replicas, details.vacated) = (vec![4, 1005], vec![6]);
         (details.removed, details.member_change_pending) = (vec![7], true);
         details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();

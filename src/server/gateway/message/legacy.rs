@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{PeerMessage, ReadRequestId};
-use crate::kv::budget::MemberBudget;
+use crate::kv::budget::{MemberBudget, StateLimits};
 use crate::raft::types::{Command, EntryId, Index, Term, Timestamp};
 use crate::server::gateway::Space;
 
@@ -29,6 +29,7 @@ pub(crate) enum WireMessage {
     Space(Space),
     Budget(MemberBudget),
     TermStart(EntryId),
+    Limits(MemberBudget, StateLimits),
 }
 
 impl From<PeerMessage> for WireMessage {
@@ -56,7 +57,10 @@ impl From<PeerMessage> for WireMessage {
                     ReadRequestId { incarnation: CORRECTION_INCARNATION, serial: term.0 };
                 Self::ReadAnswer { question, read_index: index }
             }
-            PeerMessage::Budget(report) => Self::Budget(report),
+            PeerMessage::Budget(report) => match report.limits {
+                Some(limits) => Self::Limits(report, limits),
+                None => Self::Budget(report),
+            },
             PeerMessage::TermStart(first) => Self::TermStart(first),
         }
     }
@@ -86,6 +90,9 @@ impl From<WireMessage> for PeerMessage {
             WireMessage::Space(space) => Self::Space(space),
             WireMessage::Budget(report) => Self::Budget(report),
             WireMessage::TermStart(first) => Self::TermStart(first),
+            WireMessage::Limits(report, limits) => {
+                Self::Budget(MemberBudget { limits: Some(limits), ..report })
+            }
         }
     }
 }

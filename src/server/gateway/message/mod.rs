@@ -85,7 +85,7 @@ pub(crate) enum PeerMessage {
     /// The index of the leader's latest correction of the time of day. It accompanies a lower read
     /// index.
     TimeCorrection { term: Term, index: Index },
-    /// What one entry may take on the sender. It is the last message of its batch.
+    /// What one entry and the state may take on the sender. It is the last message of its batch.
     Budget(MemberBudget),
     /// The first entry of the sender's term as leader. It accompanies a part of a snapshot.
     TermStart(EntryId),

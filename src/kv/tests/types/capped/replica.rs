@@ -73,7 +73,7 @@ impl Replica {
     /// share their memory, as a server's does with a snapshot that is being written.
     pub(super) fn reset(&mut self, budget: EntryBudget) {
         self.machine = self.first_state.clone();
-        let budgets = [(1, MemberBudget { incarnation: 1, budget })];
+        let budgets = [(1, MemberBudget::new(1, budget))];
         let control = Control::RecordBudgets(budgets.into_iter().collect());
         let (index, now_ms) = (self.next_index(), self.machine.clock_ms());
         self.machine.apply_leader_entry(index, now_ms, Some(&control), &mut Vec::new());

@@ -1,4 +1,4 @@
-//! A rolling upgrade from the release with cluster version 6.
+//! Rolling upgrades from the releases with cluster versions 6 and 7.
 
 use std::thread;
 
@@ -13,8 +13,19 @@ const SCRIPT: &str =
 #[test]
 #[ignore = "needs the released binary in RAFT_TEST_VERSION_6_BINARY; .ci/soak upgrade builds it"]
 fn a_loaded_cluster_at_version_6_is_upgraded_server_by_server() {
-    let old_binary = std::env::var_os("RAFT_TEST_VERSION_6_BINARY");
-    let mixed = MixedCluster::start(old_binary.expect("RAFT_TEST_VERSION_6_BINARY is set").into());
+    upgrade_under_load_from(6);
+}
+
+#[test]
+#[ignore = "needs the released binary in RAFT_TEST_VERSION_7_BINARY; .ci/soak upgrade builds it"]
+fn a_loaded_cluster_at_version_7_is_upgraded_server_by_server() {
+    upgrade_under_load_from(7);
+}
+
+fn upgrade_under_load_from(old: u64) {
+    let variable = format!("RAFT_TEST_VERSION_{old}_BINARY");
+    let old_binary = std::env::var_os(&variable).unwrap_or_else(|| panic!("{variable} is not set"));
+    let mixed = MixedCluster::start(old_binary.into());
     let (cluster, counter, addresses) = (&mixed.cluster, &mixed.counter, mixed.member_addresses());
     let wait_for_version = |version| {
         mixed.wait_until(&format!("cluster version {version}"), &MEMBERS, || {
@@ -24,7 +35,7 @@ fn a_loaded_cluster_at_version_6_is_upgraded_server_by_server() {
             assert_eq!(cluster.client(id).retry(SCRIPT), ":1");
         }
     };
-    wait_for_version(6);
+    wait_for_version(old);
 
     let load = Load::mixed(&addresses);
     let observed = load.run(|| {
@@ -32,15 +43,15 @@ fn a_loaded_cluster_at_version_6_is_upgraded_server_by_server() {
             let _stopper = StopOnDrop(&counter.stop);
             scope.spawn(|| counter.count(addresses.clone()));
             scope.spawn(|| counter.follow(&addresses));
-            super::snapshots_pass_between_the_builds(&mixed, || wait_for_version(6));
+            super::snapshots_pass_between_the_builds(&mixed, || wait_for_version(old));
             super::a_server_is_rolled_back(&mixed);
             mixed.restart(2, New);
             mixed.make_leader(2);
-            wait_for_version(6);
+            wait_for_version(old);
             let table = mixed.status_table();
-            assert!(table.contains("cluster version 6; 7 waits for n3 "), "{table}");
+            assert!(table.contains(&format!("cluster version {old}; 8 waits for n3 ")), "{table}");
             mixed.restart(3, New);
-            wait_for_version(7);
+            wait_for_version(8);
             mixed.restart_from_snapshot(1, New, 3);
         });
     });
@@ -55,5 +66,5 @@ fn a_loaded_cluster_at_version_6_is_upgraded_server_by_server() {
     mixed.stop(2);
     let output = output_within(mixed.command("serve", 2, Old), TIMEOUT);
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
-    assert!(text(&output).contains("has directory format 8"), "{}", text(&output));
+    assert!(text(&output).contains("has directory format 9"), "{}", text(&output));
 }
