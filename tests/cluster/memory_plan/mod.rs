@@ -5,7 +5,7 @@
 //! | [`random_load`] | the seeded test, which repeats commands drawn from the command table |
 //! | [`known_loads`] | loads that each fill one pool |
 //! | [`reports`] | what a server tells its operator about its memory |
-//! | [`cap`], [`servers`], [`client`] | the kernel's limit, the servers under it, and their client |
+//! | [`cap`], [`servers`], [`client`] | the kernel's limit, the servers under it, and a client |
 //! | [`table`], [`arguments`] | the commands' syntax, and random arguments that follow it |
 //! | [`dataset`], [`listeners`], [`round`] | the store's contents, pushed messages, and the load |
 //!
