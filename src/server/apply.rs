@@ -24,7 +24,8 @@ const PREFETCH_TASKS: usize = 32;
 /// A longer command never counts as [short](Task::is_short), so it need not be decoded early.
 pub(crate) const SHORT_ENTRY_BYTES_MAX: usize = 4096;
 
-/// The results so far are reported after an entry that takes this long.
+/// The results so far are reported once their entries have taken this long. That also bounds what
+/// the entries allocate before the driver can look at its memory again.
 const REPORT_AFTER_US: u64 = 10_000;
 
 /// Watches tasks run. `()` ignores them, and has no clock.
@@ -121,9 +122,9 @@ pub(crate) fn run_tasks(
     let (mut answers, mut bytes, mut events_counted) = (0, 0, 0);
     let (mut readers, mut last_reader) = (0, None);
     let mut prefetched = 0_usize;
-    let mut was_slow = false;
+    let mut spent_us = 0;
     while answers < limits.outcomes_max
-        && !was_slow
+        && spent_us < REPORT_AFTER_US
         && bytes <= limits.outcome_bytes_max
         && let Some(task) = tasks.pop_front_if(|task| {
             let is_next_reader = task.reader().is_some_and(|reader| last_reader != Some(reader));
@@ -156,7 +157,7 @@ pub(crate) fn run_tasks(
                 let started_us = observer.now_us();
                 let done = apply(machine, entry, &mut executed, &mut events);
                 let elapsed_us = observer.now_us() - started_us;
-                was_slow = elapsed_us >= REPORT_AFTER_US;
+                spent_us += elapsed_us;
                 if machine.has_garbage() {
                     handoff.discard(machine.take_garbage());
                 }
