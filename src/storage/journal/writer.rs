@@ -19,7 +19,7 @@ use crate::raft::types::{Entry, EntryId, HardState, Index, SnapshotId};
 use crate::storage::disk::{Disk, DiskFile};
 
 /// The memory of a larger batch is not kept for the next one.
-const BUFFER_BYTES_MAX: usize = 4 * limits::WRITE_BYTES_MAX;
+const BUFFER_BYTES_MAX: usize = 2 * limits::WRITE_BYTES_MAX;
 
 /// The parameters for opening a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
