@@ -26,6 +26,11 @@ pub mod bench;
 pub mod gateway;
 pub mod limits;
 
+/// Pages of the manual that have been split or removed.
+pub(crate) mod docs {
+    pub use crate::docs::{limits as budgets, scripts as c_library, setup as operations};
+}
+
 pub(crate) mod root {
     pub use super::{bench, gateway, limits};
 
