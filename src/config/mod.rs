@@ -21,6 +21,7 @@ mod effective;
 mod error;
 mod file;
 pub(crate) mod limits;
+pub(crate) mod memory;
 pub(crate) mod naming;
 mod operations;
 mod overrides;

@@ -23,6 +23,13 @@ pub(crate) fn with(more: &str) -> String {
     format!("cluster.id = \"blue\"\n{more}\n{SERVER}")
 }
 
+/// Server 1 of [`with`].
+pub(super) fn server_with(more: &str) -> ServerConfig {
+    let (_directory, file) = file_with(&with(more));
+    let flags = ConfigOverrides { config: Some(file), id: Some(1), ..ConfigOverrides::default() };
+    effective(&flags, &ConfigOverrides::default(), false).expect("the settings are valid")
+}
+
 /// Writes `text` to a temporary file. Returns the guard of its directory, and its path.
 fn file_with(text: &str) -> (tempfile::TempDir, PathBuf) {
     let directory = tempfile::tempdir().expect("a temporary directory");

@@ -219,13 +219,11 @@ impl StateMachine {
     }
 
     /// The memory of all that ONCE remembers.
-    #[allow(dead_code)]
     pub(crate) fn once_memory_bytes(&self) -> u64 {
         self.once.memory_bytes() as u64
     }
 
     /// The memory of the tombstones of all databases.
-    #[allow(dead_code)]
     pub(crate) fn tombstone_memory_bytes(&self) -> u64 {
         self.databases().map(|(_, store)| store.tombstones().memory_bytes()).sum()
     }

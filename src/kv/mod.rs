@@ -100,6 +100,7 @@ mod tests;
 pub use crate::compat::kv::*;
 pub use machine::StateMachine;
 pub(crate) use scripting::StopReason;
+pub(crate) use scripting::lua::{limit_script_cache, script_cache_bytes};
 #[doc(hidden)]
 pub use {
     read_context::ReadClock, request::encoding::DecodeError, request::encoding::check,

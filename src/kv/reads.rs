@@ -5,15 +5,17 @@
 //! it is returned with a copy-on-write view of its database, for another thread to run.
 
 use super::cluster::ClusterVersion;
-use super::commands::{Budget, Executed, Random, finished};
+use super::commands::{Budget, READ_COPY_BYTES_MAX, Random, finished};
 use super::database::Database;
 use super::digest::mix;
 use super::machine::StateMachine;
 use super::read_context::{QueryContext, ReadClock};
-use super::reply::{ReadResult, Reply, SlowQuery};
-use super::request::{Action, Call, KeySubset, Query, Statement};
-use super::store::{Databases, Store};
+use super::reply::{InvalidRequest, ReadResult, Reply, SlowQuery};
+use super::request::{Action, KeySubset, Query, Statement};
 use crate::config::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
+
+/// Short keys and values exist as the reply and as its encoding, whose buffer doubles as it grows.
+const MEMORY_PER_REPLY_BYTE: usize = 3;
 
 impl StateMachine {
     /// Runs a statement that only reads, and marks a result that depends on an entry still to
@@ -63,7 +65,16 @@ impl StateMachine {
             },
             Action::Call(call) => {
                 let seed = mix(mix(self.applied_index) ^ now_ms) ^ self.databases.next_read();
-                match finished(read_call(call, &self.databases, database, &context, seed)) {
+                let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
+                let (databases, random) = (&self.databases, &Random::new(seed));
+                let store = databases.get(database);
+                let executed = match call.inspects() {
+                    true => call.read(context.version, databases, database, &budget, random),
+                    false => {
+                        call.evaluate_at(now_ms, context.version, store, None, &budget, random)
+                    }
+                };
+                match finished(executed) {
                     Some(reply) => return ReadResult::Reply(reply),
                     None => (Action::Call(call.clone()), seed),
                 }
@@ -75,33 +86,10 @@ impl StateMachine {
         let databases = inspects.then(|| self.databases.clone());
         let seed = seed ^ mix(self.databases.next_read() ^ now_ms << 20);
         let context = QueryContext { work_left: DEFERRED_WORK_MAX, ..context };
-        ReadResult::Slow(Box::new(SlowQuery { store, databases, action, context, seed }))
+        let query =
+            SlowQuery { store, databases, action, context, seed, memory_bytes_max: usize::MAX };
+        ReadResult::Slow(Box::new(query))
     }
-}
-
-fn read_call(
-    call: &Call,
-    databases: &Databases,
-    database: Database,
-    context: &QueryContext,
-    seed: u64,
-) -> Executed {
-    if !call.inspects() {
-        return evaluate(call, databases.get(database), None, context, seed);
-    }
-    let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
-    call.read(context.version, databases, database, &budget, &Random::new(seed))
-}
-
-fn evaluate(
-    call: &Call,
-    store: &Store,
-    subset: Option<&KeySubset<'_>>,
-    context: &QueryContext,
-    seed: u64,
-) -> Executed {
-    let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
-    call.evaluate_at(context.now_ms, context.version, store, subset, &budget, &Random::new(seed))
 }
 
 impl ReadResult {
@@ -118,31 +106,64 @@ impl ReadResult {
 impl SlowQuery {
     /// Runs the query to completion.
     pub(crate) fn run(&self) -> Reply {
-        let SlowQuery { store, databases, action, context, seed } = self;
-        let executed = match (action, databases) {
-            (Action::Query(query), _) => {
-                store.evaluate(query, &mut context.clone()).map(|it| context.bounded(it))
-            }
-            (Action::Call(call), Some(databases)) => {
-                read_call(call, databases, Database::FIRST, context, *seed)
-            }
-            (Action::Call(call), None) => evaluate(call, store, None, context, *seed),
-            _ => unreachable!("only reads are deferred"),
-        };
-        executed.unwrap_or_else(Reply::from)
+        self.execute(&self.action, None)
     }
 
     /// Runs a SCAN, KEYS or RANDOMKEY on a subset of the keys, in place of the KEYS that was
     /// deferred, on its view.
     pub(crate) fn list(&self, listing: &Action, subset: &KeySubset<'_>) -> Reply {
-        let SlowQuery { store, context, seed, .. } = self;
-        let executed = match listing {
-            Action::Query(query) => {
-                store.list(query, subset, &mut context.clone()).map(|it| context.bounded(it))
-            }
-            Action::Call(call) => evaluate(call, store, Some(subset), context, *seed),
-            Action::Command(_) | Action::Script(_) => unreachable!("a listing only reads"),
+        self.execute(listing, Some(subset))
+    }
+
+    /// Calls one of those with a limit on its memory. `None` if it needs more.
+    pub(crate) fn run_within(
+        &mut self,
+        memory_bytes: usize,
+        run: impl FnOnce(&SlowQuery) -> Reply,
+    ) -> Option<Reply> {
+        self.memory_bytes_max = memory_bytes;
+        let reply = run(self);
+        let is_stopped = matches!(reply.as_invalid(), Some(InvalidRequest::CreatesTooMuch { .. }));
+        (!is_stopped).then_some(reply)
+    }
+
+    fn execute(&self, action: &Action, subset: Option<&KeySubset<'_>>) -> Reply {
+        let call = match action {
+            Action::Query(query) => return self.query(query, subset),
+            Action::Call(call) => call,
+            Action::Command(_) | Action::Script(_) => unreachable!("only reads are deferred"),
+        };
+        let QueryContext { now_ms, work_left, reply_bytes_max, version, .. } = self.context;
+        let budget = &Budget::of_read(work_left, reply_bytes_max, self.memory_bytes_max);
+        let random = &Random::new(self.seed);
+        let executed = match &self.databases {
+            Some(databases) => call.read(version, databases, Database::FIRST, budget, random),
+            None => call.evaluate_at(now_ms, version, &self.store, subset, budget, random),
         };
         executed.unwrap_or_else(Reply::from)
+    }
+
+    /// A query has no budget, so the limit on its reply stands in for the limit on its memory.
+    fn query(&self, query: &Query, subset: Option<&KeySubset<'_>>) -> Reply {
+        let (mut context, bytes_max) = (self.context.clone(), self.memory_bytes_max);
+        let copied_bytes = match query {
+            Query::GetMany { keys } => keys.len() * READ_COPY_BYTES_MAX,
+            _ => usize::MAX,
+        };
+        let share_bytes = bytes_max / MEMORY_PER_REPLY_BYTE;
+        let is_lowered = share_bytes < copied_bytes.min(context.reply_bytes_max);
+        if is_lowered {
+            context.reply_bytes_max = share_bytes;
+        }
+        let executed = match subset {
+            Some(subset) => self.store.list(query, subset, &mut context),
+            None => self.store.evaluate(query, &mut context),
+        };
+        match executed.map_or_else(Reply::from, |it| context.bounded(it)) {
+            reply if is_lowered && reply == Reply::reply_too_big(share_bytes) => {
+                InvalidRequest::CreatesTooMuch { bytes: bytes_max, bytes_max }.into()
+            }
+            reply => reply,
+        }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::client::Client;
 use super::client::settings::RuntimeSettings;
 use super::context::Node;
+use super::ext::memory::pressure;
 use super::ext::{self, Applied, feed};
 use super::shared_server::ApplyBatch;
 use crate::kv::StateMachine;
@@ -19,8 +20,9 @@ use crate::server::executed::Executed;
 /// something to send.
 ///
 /// A large batch is executed in parts. That bounds the memory of the answers, and lets the first
-/// clients continue while the rest is executed.
-pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
+/// clients continue while the rest is executed. Only a caller that `may_wait` is held up between
+/// the parts while memory is short.
+pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[Arc<Client>])) {
     let ApplyBatch { tasks, answers, mut clock, compacted_index } = batch;
     if !answers.is_empty() {
         wake(&ext::answers_ready(node, answers));
@@ -31,6 +33,9 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) {
     let timer = (!is_simple).then(|| node.replay.time_batch(&tasks)); // ext::replay
     let mut tasks = VecDeque::from(tasks);
     loop {
+        if may_wait {
+            pressure::wait_while(node, || ext::must_wait(node, is_simple)); // ext::memory
+        }
         let mut machine = node.state_machine.lock();
         let later =
             if is_simple { VecDeque::new() } else { split_after_hash(&machine, &mut tasks) };

@@ -18,6 +18,7 @@ use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
 use super::spawner::Spawner;
 use crate::config::ServerConfig;
+use crate::config::memory::MemoryPlan;
 use crate::kv::StateMachine;
 use crate::kv::store::Host;
 use crate::server::Unhealthy;
@@ -79,6 +80,7 @@ impl Node {
 /// What the `start` of a feature can use. No thread runs yet.
 pub struct Setup<'a> {
     pub config: &'a ServerConfig,
+    pub plan: &'a MemoryPlan,
     /// This server and its incarnation.
     pub host: Host,
     pub server: &'a Arc<SharedServer>,

@@ -6,7 +6,7 @@
 //! | step | its own thread | done by the caller if |
 //! |---|---|---|
 //! | send messages to a peer | peer sender | the link is up and idle |
-//! | apply entries and run reads | applier | the batch is small |
+//! | apply entries and run reads | applier | the batch is small, and memory is not short |
 //! | write replies to a client | client writer | the client is on the blocking driver |
 //!
 //! Whatever a shortcut cannot finish at once goes to the step's own thread. No shortcut changes
@@ -16,11 +16,11 @@
 
 use std::sync::Arc;
 
-use super::apply;
 use super::client::{Client, ClientSocket, wake_all};
 use super::context::Node;
 use super::links::Link;
 use super::shared_server::{ApplyBatch, Outputs, SharedServer};
+use super::{apply, ext};
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use crate::server::apply::Task;
@@ -55,7 +55,7 @@ pub fn submit(node: &Node, input: impl FnOnce(&mut Server)) {
 
 fn perform(node: &Node, mut outputs: Outputs) {
     let peers = std::mem::take(&mut outputs.send);
-    let small_batch = outputs.apply.take_if(|batch| is_small(batch));
+    let small_batch = outputs.apply.take_if(|batch| is_small(batch) && !ext::must_wait(node, true));
     node.server.dispatch(outputs); // first, so that the disk works while this thread sends
     for peer in peers {
         if let Some(link) = node.links.get(peer)
@@ -65,7 +65,7 @@ fn perform(node: &Node, mut outputs: Outputs) {
         }
     }
     if let Some(batch) = small_batch {
-        apply::execute(node, batch, &|clients| send_replies(node, clients));
+        apply::execute(node, batch, false, &|clients| send_replies(node, clients));
     }
 }
 

@@ -10,11 +10,11 @@ use crossbeam_channel::{Receiver, bounded, select};
 use super::context::Node;
 use super::error::{ServeError, ShutdownReason};
 use super::ext::membership::bootstrap::{self, WhenEmpty};
-use super::ext::{self, faults, http, rollback, tls};
+use super::ext::{self, faults, http, memory, rollback, tls};
 use super::lifecycle::descriptors::Budget;
 use super::lifecycle::inputs::Inputs;
 use super::lifecycle::progress::Progress;
-use super::lifecycle::{listen, options, recovery, service_manager, shutdown};
+use super::lifecycle::{listen, recovery, service_manager, shutdown};
 use super::logging::logger::{self, Logger};
 use super::peers::port::PeerPort;
 use super::peers::{addresses, peer_tls};
@@ -32,7 +32,7 @@ use crate::storage::directory::DataDirectory;
 /// If the cluster admits the server at other addresses than it has bound, the program is executed
 /// again with its arguments.
 pub(crate) fn run_server(config: &ServerConfig, when_empty: WhenEmpty) -> Result<(), ServeError> {
-    let config = &options::fit_to_memory(addresses::adopt(config));
+    let config = &memory::available::fit_to_memory(addresses::adopt(config)); // ext::memory
     let logger = start_logger(config)?;
     let result = run(config, when_empty, &logger);
     logger.silence_other_threads();

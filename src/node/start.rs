@@ -44,7 +44,7 @@ pub fn start_threads(
     storage: Storage,
     Started { inputs, budget, faults, http, shutdown }: Started,
 ) -> Result<Arc<Node>, ServeError> {
-    let RecoveredState { server, machine, identity, known_peers, founding, snapshot } = state;
+    let RecoveredState { server, machine, identity, known_peers, founding, snapshot, plan } = state;
     let Storage { log_files, snapshots } = storage;
     let threads = &Arc::new(Spawner::new());
 
@@ -56,9 +56,10 @@ pub fn start_threads(
     let channels = Channels { log_writer, applier, snapshotter, links: links.clone(), shutdown };
     let host = Host { server: config.id, incarnation: identity.incarnation };
     let server = Arc::new(SharedServer::new(server, channels));
-    let setup = &Setup { config, host, server: &server, machine: &machine, threads };
+    let setup = &Setup { config, plan: &plan, host, server: &server, machine: &machine, threads };
 
     // The threads.
+    let snapshot_urgency = log_files.snapshot_urgency.clone();
     ticker::start(threads)?;
     log_writer::start(setup, log_files, budget.recycled_segments, writes)?;
     threads.spawn("applier", move |node| applier::run(node, &batches))?;
@@ -67,20 +68,18 @@ pub fn start_threads(
 
     // What they share.
     let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.tls.as_ref());
-    let memory = memory::start(setup)?; // ext::memory
+    let memory = memory::start(setup, snapshot_urgency)?; // ext::memory
+    let ids = ClientIds::new(host.server, host.incarnation);
     Ok(threads.release(Node {
         config: config.clone(),
         started: Instant::now(),
         health: Mutex::new(Ok(())),
         settings: RuntimeSettings::new(&machine),
-        clients: Clients::new(budget.clients, ClientIds::new(host.server, host.incarnation)),
+        clients: Clients::new(budget.clients, ids, memory.slow_reads.clone()),
         client_warnings: Default::default(),
         poller,
         snapshot_files: SnapshotFiles::new(snapshot),
-        snapshot_handoff: SharedHandoff::new(
-            server.channels.snapshotter.clone(),
-            memory.garbage.clone(),
-        ),
+        snapshot_handoff: SharedHandoff::new(server.channels.snapshotter.clone(), &memory),
 
         // ext::*
         auth: auth::start(setup, inputs.password)?,
@@ -93,7 +92,7 @@ pub fn start_threads(
         feed: feed::start(setup),
         http,
         membership: membership::start(setup, &peers)?,
-        monitor: monitor::start(),
+        monitor: monitor::start(setup),
         pubsub: pubsub::start(setup),
         readiness: readiness::start(setup),
         redelivery: redelivery::start(setup),
@@ -103,7 +102,7 @@ pub fn start_threads(
         sentinel: sentinel::start(),
         stats: stats::start(setup),
         tls: inputs.tls,
-        tracking: tracking::start(memory.budget.limit_bytes),
+        tracking: tracking::start(setup),
         memory,
 
         server,

@@ -35,9 +35,6 @@ use crate::server::gateway::ClientId;
 /// yet unable to settle it, for example because its disk hangs.
 pub(crate) const HELD_MS_MAX: u64 = 30_000;
 
-/// Limits the memory of one server's pops in transit, apart from their elements.
-pub(crate) const IN_TRANSIT_BYTES_MAX: usize = 80 * 1024 * 1024;
-
 /// The most confirmations that ride on one pop.
 const CONFIRMATIONS_PER_POP_MAX: usize = 256;
 
@@ -68,18 +65,20 @@ pub(crate) struct SettlementContext {
 }
 
 impl PopLedger {
-    /// Numbers a client's pop. Returns what its entry must carry, or `None` at the limit.
-    pub(crate) fn begin(&mut self, client: ClientId, statements: &[Statement]) -> Option<PopHold> {
-        if self.in_transit_bytes >= IN_TRANSIT_BYTES_MAX {
-            return None;
-        }
+    /// Numbers a client's pop. Returns what its entry must carry.
+    pub(crate) fn begin(&mut self, client: ClientId, statements: &[Statement]) -> PopHold {
         let pops = statements.iter().filter(|it| it.pops());
         let bytes = pops.map(|it| HeldPop::OVERHEAD_BYTES + it.bytes()).sum();
         self.in_transit_bytes += bytes;
         self.last_number += 1;
         self.in_transit.insert(self.last_number, (client, bytes));
         let first = self.unsent.len().saturating_sub(CONFIRMATIONS_PER_POP_MAX);
-        Some(PopHold { number: self.last_number, confirmed: self.unsent.drain(first..).collect() })
+        PopHold { number: self.last_number, confirmed: self.unsent.drain(first..).collect() }
+    }
+
+    /// The memory of the pops in transit, here and in the store, apart from their elements.
+    pub(crate) fn in_transit_bytes(&self) -> usize {
+        self.in_transit_bytes
     }
 
     /// The client has received the reply.
@@ -181,14 +180,14 @@ mod tests {
 
     /// Each held pop has a copy of its key.
     #[test]
-    fn the_pops_in_transit_are_limited_by_their_size() {
-        let call = Call::new(b"LPOP", vec![vec![0; IN_TRANSIT_BYTES_MAX / 100].into()], 0);
+    fn the_pops_in_transit_are_counted_with_their_keys() {
+        let call = Call::new(b"LPOP", vec![vec![0; 100_000].into()], 0);
         let pop = [Statement::in_first(Action::Call(call.expect("it is in the table")))];
         let mut ledger = PopLedger::default();
-        let fill = |it: &mut PopLedger| (0..200).map_while(|_| it.begin(ClientId(1), &pop)).count();
-        assert_eq!(fill(&mut ledger), 100);
+        (0..3).for_each(|_| drop(ledger.begin(ClientId(1), &pop)));
+        assert_eq!(ledger.in_transit_bytes() / 100_000, 3);
         ledger.mark_received(1);
         ledger.abandon(2);
-        assert_eq!(fill(&mut ledger), 2);
+        assert_eq!(ledger.in_transit_bytes() / 100_000, 1);
     }
 }

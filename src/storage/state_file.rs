@@ -162,13 +162,23 @@ pub fn save_restored<D: Disk>(
 }
 
 /// Builds the state from a snapshot's items, and checks it against the header.
-pub fn build<R: DiskReader>(mut reader: Reader<R>) -> Result<StateMachine, StateFileError> {
+pub fn build<R: DiskReader>(reader: Reader<R>) -> Result<StateMachine, StateFileError> {
+    build_while(reader, &mut |_| Ok(()))
+}
+
+/// Like [`build`], but stops if `check` fails. It is called after each item, with their total size.
+pub(crate) fn build_while<R: DiskReader, E: From<StateFileError> + From<SnapshotError>>(
+    mut reader: Reader<R>,
+    check: &mut dyn FnMut(u64) -> Result<(), E>,
+) -> Result<StateMachine, E> {
     let id = reader.header().id;
     let state_hash = reader.header().state_hash;
     let invalid = |source| StateFileError::State { id, source };
-    let mut restore = Restore::default();
+    let (mut restore, mut read_bytes) = (Restore::default(), 0);
     while let Some(item) = reader.next_item()? {
         restore.item(item).map_err(invalid)?;
+        read_bytes += item.len() as u64;
+        check(read_bytes)?;
     }
     let state = restore.finish().map_err(invalid)?;
     let checks = [
@@ -177,7 +187,7 @@ pub fn build<R: DiskReader>(mut reader: Reader<R>) -> Result<StateMachine, State
         ("the hash", state.state_hash() == state_hash),
     ];
     match checks.into_iter().find(|(_, agree)| !agree) {
-        Some((what, _)) => Err(StateFileError::Differs { id, what }),
+        Some((what, _)) => Err(StateFileError::Differs { id, what }.into()),
         None => Ok(state),
     }
 }

@@ -5,16 +5,13 @@ use clap::Args;
 
 use super::{config, fill, parse_reference, quoted, warn_of_open_cluster};
 use crate::cli::exit::Failure;
-use crate::config::limits::{ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_SHARE};
+use crate::config::memory::MEMORY_BYTES_MIN;
 
 /// A pod's `controller-revision-hash` label adds 11 characters to the name, and may have 63.
 const NAME_BYTES_MAX: usize = 52;
 
 /// Less would not even hold the log.
-const SIZE_BYTES_MIN: u64 = 64 << 20;
-
-// On a smaller server, even the smallest budget of an entry would exceed its share of the memory.
-const _: () = assert!(SIZE_BYTES_MIN / ENTRY_MEMORY_SHARE >= ENTRY_MEMORY_BYTES_MIN);
+const SIZE_BYTES_MIN: u64 = MEMORY_BYTES_MIN;
 
 /// The Secret's files appear beside `cluster.toml`.
 const SECURE_SECTIONS: &str = "

@@ -17,6 +17,3 @@ pub(crate) const ENTRY_MEMORY_BYTES_MIN: u64 = 16 << 20;
 
 /// Well below the 4 GiB that the length of a string can express.
 pub(crate) const ENTRY_MEMORY_BYTES_CEILING: u64 = 1 << 30;
-
-/// By default one entry may take one part in this many of a server's memory.
-pub(crate) const ENTRY_MEMORY_SHARE: u64 = 4;

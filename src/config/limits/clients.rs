@@ -44,8 +44,8 @@ pub const REFUSED_PIPELINE_PAUSE_MS: u64 = 250;
 /// A connection is closed if its refused pipeline does not pause within this time.
 pub const REFUSED_PIPELINE_MS_MAX: u64 = 2000;
 
-/// Size of the change buffer, from which a FEED that lags or reconnects catches up. It covers every
-/// log entry still in memory, unless small entries produce large changes.
+/// Largest default size of the change buffer, from which a FEED that lags or reconnects catches up. It
+/// covers every log entry still in memory, unless small entries produce large changes.
 pub const CHANGE_BUFFER_BYTES_MAX: usize = 192 * 1024 * 1024;
 
 /// Maximum number of concurrent backups per server. Each holds a snapshot file open, which keeps
@@ -81,8 +81,8 @@ pub const PATTERN_STEPS_MAX: usize = 4_000_000;
 /// A subscriber is disconnected if a message arrives while it has more than this left to read.
 pub const SUBSCRIBER_BACKLOG_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// Maximum size of the messages that a server has applied and not yet passed to its connections.
-/// Beyond it, the server drops messages and disconnects its subscribers.
+/// Maximum size of the messages that a large server has applied and not yet passed to its
+/// connections. Beyond it, the server drops messages and disconnects its subscribers.
 pub const UNDELIVERED_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Maximum number of closed connections that one entry reports.
@@ -105,9 +105,6 @@ pub(crate) const ENTRY_TRACKING_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Maximum number of connections to one server that have sent MONITOR. Each has a thread.
 pub(crate) const MONITORS_MAX: usize = 32;
-
-/// A monitor that falls this far behind is disconnected.
-pub(crate) const MONITOR_BACKLOG_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// How many arguments of a request a monitor sees, including the command name.
 pub(crate) const MONITOR_ARGUMENTS_MAX: usize = 1024;

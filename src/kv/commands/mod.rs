@@ -67,6 +67,6 @@ pub(crate) use support::{
     Section, Spec, Subcommand, check_length, commands, is,
 };
 pub(super) use support::{
-    BLOCK_BYTES, Budget, Executed, Failure, Random, Step, VISITS_PER_MS, finished,
+    BLOCK_BYTES, Budget, Failure, READ_COPY_BYTES_MAX, Random, Step, VISITS_PER_MS, finished,
 };
 pub(crate) use table::{TABLE, find, form, parse};

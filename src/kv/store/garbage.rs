@@ -34,6 +34,15 @@ impl Garbage {
         self.0.is_empty()
     }
 
+    /// About how much memory dropping it would free.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        let bytes = |item: &Item| match item {
+            Item::Collection(collection) => collection.memory_bytes() as u64,
+            Item::Store(contents, row_bytes) => contents.0.len() as u64 * row_bytes,
+        };
+        self.0.iter().map(bytes).sum()
+    }
+
     /// Frees one collection or a few thousand keys, and returns about how many bytes that were.
     pub fn free_part(&mut self) -> u64 {
         if let Some(Item::Store(contents, row_bytes)) = self.0.last_mut()

@@ -107,20 +107,18 @@ impl Client {
         result
     }
 
-    /// Takes the gateway's answers. The caller then wakes the driver.
+    /// Takes the gateway's answers. The caller then wakes the driver. Returns whether it must also
+    /// pass the client to the threads for slow reads.
     pub fn deliver_answers(
-        self: &Arc<Self>,
+        &self,
         answers: impl IntoIterator<Item = (Slot, Answer)>,
         now: Instant,
-    ) {
-        let needs_query_thread = self.with_connection(|connection| {
+    ) -> bool {
+        self.with_connection(|connection| {
             connection.meter().set_time(now);
             answers.into_iter().for_each(|(slot, answer)| connection.accept_answer(slot, answer));
             connection.needs_query_thread()
-        });
-        if needs_query_thread && !self.spawn("query", Client::answer_long_queries) {
-            self.with_connection(Connection::next_long_query); // records that none is running
-        }
+        })
     }
 
     /// Runs `work` on a temporary thread, so that it delays no other client. If there is no thread,
@@ -138,14 +136,6 @@ impl Client {
             self.abort();
         }
         spawned.is_ok()
-    }
-
-    fn answer_long_queries(self: &Arc<Self>) {
-        while let Some((slot, run)) = self.with_connection(Connection::next_long_query) {
-            self.deliver_answers([(slot, Answer::Done(run()))], Instant::now());
-            self.wake();
-        }
-        self.wake(); // a closed connection waits for this thread
     }
 
     /// Passes the next chunk of output to `write`, which is called without the lock. `buffer` is

@@ -10,6 +10,7 @@ use parking_lot::RwLock;
 use super::callers::Callers;
 use super::{Client, ClientIds};
 use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
+use crate::node::ext::memory::slow_reads::SlowReads;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::{Answer, Answered};
 
@@ -20,6 +21,7 @@ pub struct Clients {
     pub accepted: AtomicU64,
     pub own_requests: Callers<Answer>,
     ids: ClientIds,
+    slow_reads: Arc<SlowReads>,
     table: RwLock<Table>,
 }
 
@@ -37,9 +39,9 @@ impl Table {
 }
 
 impl Clients {
-    pub fn new(connections_max: usize, ids: ClientIds) -> Clients {
+    pub fn new(connections_max: usize, ids: ClientIds, slow_reads: Arc<SlowReads>) -> Clients {
         let (accepted, table) = Default::default();
-        Clients { connections_max, accepted, own_requests: Callers::new(), ids, table }
+        Clients { connections_max, accepted, own_requests: Callers::new(), ids, slow_reads, table }
     }
 
     pub fn next_id(&self) -> ClientId {
@@ -91,7 +93,9 @@ impl Clients {
             let consecutive = std::iter::from_fn(|| answers.next_if(|next| next.client == id));
             match self.get(id) {
                 Some(client) => {
-                    client.deliver_answers(consecutive.map(|it| (it.slot, it.answer)), now);
+                    if client.deliver_answers(consecutive.map(|it| (it.slot, it.answer)), now) {
+                        self.slow_reads.submit(&client); // ext::memory
+                    }
                     clients.push(client);
                 }
                 None => consecutive.for_each(|it| self.own_requests.resolve(id, it.answer)),

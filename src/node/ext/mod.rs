@@ -13,7 +13,7 @@
 //! | [`feed`] | FEED: the changes to the keys, as a stream |
 //! | [`http`] | the HTTP port |
 //! | [`membership`] | founding and joining a cluster, finding the peers, RAFT commands |
-//! | [`memory`] | the memory budget of the connections, and freeing large values |
+//! | [`memory`] | keeping the server within its memory plan |
 //! | [`monitor`] | MONITOR |
 //! | [`pubsub`] | SUBSCRIBE, PUBLISH and keyspace notifications |
 //! | [`readiness`] | whether the server is live, and ready for clients |
@@ -61,6 +61,7 @@ pub mod tracking;
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use self::connection::Features;
@@ -69,6 +70,7 @@ use super::client::reply_queue::ReplyQueue;
 use super::client::{Client, Connection};
 use super::context::Node;
 use super::error::ServeError;
+use crate::config::memory::Pool;
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
 use crate::protocol::Session;
@@ -125,6 +127,11 @@ pub fn connection_closed(node: &Node, client: &Arc<Client>) -> bool {
 
 // ---- Batches. ----
 
+/// Whether the next tasks must wait until memory has been freed.
+pub fn must_wait(node: &Node, is_simple: bool) -> bool {
+    memory::pressure::must_wait(node, is_simple) || node.pubsub.is_backlogged()
+}
+
 /// [`apply::run_tasks`], with the features that follow each single task.
 pub fn run_tasks(
     node: &Node,
@@ -136,6 +143,8 @@ pub fn run_tasks(
 ) -> (Executed, Vec<Event>) {
     let (handoff, mut watch) = (&mut &node.snapshot_handoff, node.replay.lock_watch());
     let observer = replay::Observer { watch: watch.as_deref_mut(), timer };
+    let gauge = &node.memory.gauge;
+    timer.inspect(|_| gauge.entry.begin(gauge));
     let results = if node.tracking.is_idle() {
         apply::run_tasks(machine, tasks, clock, limits, handoff, observer)
     } else {
@@ -146,6 +155,10 @@ pub fn run_tasks(
         wake(&invalidator.into_receivers());
         results
     };
+    if timer.is_some() {
+        gauge.entry.end();
+        node.scripts.measure_cache();
+    }
     if let Some(watch) = &mut watch {
         node.replay.pause_watch(watch, machine);
     }
@@ -249,6 +262,32 @@ pub fn collect_metrics(node: &Node, out: &mut stats::metrics::scrape::Scrape) {
     disk::collect_metrics(node, out);
     backups::metrics::collect(node, out);
     redelivery::collect_metrics(node, out);
+}
+
+/// The use and the limit of each pool of memory. `server` has the numbers that need its mutex.
+pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::PoolReport> {
+    let (memory, gauge) = (&node.memory, &node.memory.gauge);
+    let store_bytes = server.store_bytes.min(gauge.plan.bytes(Pool::Store));
+    let [once_bytes, tombstone_bytes] = memory.state_bytes(&node.state_machine);
+    memory.report(|pool| match pool {
+        Pool::Store => store_bytes,
+        Pool::Reserve => server.store_bytes - store_bytes,
+        Pool::Entry => gauge.entry.grown_bytes(gauge),
+        Pool::Clients => memory.budget.used_bytes() as u64,
+        Pool::Process => 0,
+        Pool::Log => server.log_bytes,
+        Pool::Changes => node.feed.bytes() as u64,
+        Pool::SlowReads => gauge.reserved_bytes.load(Relaxed),
+        Pool::Garbage => gauge.garbage_bytes.load(Relaxed),
+        Pool::Pops => node.redelivery.in_transit_bytes() as u64,
+        Pool::Tracking => node.tracking.update(|table| table.bytes()) as u64,
+        Pool::Subscribers => node.pubsub.undelivered_bytes.load(Relaxed) as u64,
+        Pool::Monitors => node.monitor.bytes() as u64,
+        Pool::Once => once_bytes,
+        Pool::Tombstones => tombstone_bytes,
+        Pool::CompiledScripts => node.scripts.compiled_bytes.load(Relaxed),
+        Pool::Snapshots => gauge.snapshots.grown_bytes(gauge),
+    })
 }
 
 /// A single request has arrived on the peer port. Returns the answer, or the reason for refusing.

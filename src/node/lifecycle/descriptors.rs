@@ -11,10 +11,11 @@ use crate::config::{ServerConfig, TlsMode};
 /// Maximum number of HTTP connections. Each has a thread. A low `ulimit -n` lowers it.
 const HTTP_CONNECTIONS_MAX: usize = 256;
 
-/// The server's own needs. 19 are always open: the standard streams, the directory lock, four
+/// The server's own needs. 20 are always open: the standard streams, the directory lock, four
 /// directories, two listeners with their spares, the newest segment and its successor, the newest
-/// snapshot, and two pairs for polling and for signals. The rest are temporary: snapshots in
-/// progress, replacement files, directory listings, connections about to be refused.
+/// snapshot, two pairs for polling and for signals, and the gauge of the memory. The rest are
+/// temporary: snapshots in progress, replacement files, directory listings, connections about to be
+/// refused.
 const FOR_SERVER: usize = 28;
 
 /// With TLS on the client port: a pair for polling, and the handshake that exceeds the limit.

@@ -5,15 +5,19 @@ use std::time::{Duration, Instant};
 
 use super::options;
 use super::progress::Progress;
+use crate::config::memory::{MemoryPlan, Pool};
 use crate::config::naming::{place, replaces_cluster};
 use crate::config::{Reads, ServerConfig};
 use crate::kv::StateMachine;
-use crate::kv::budget::StateLimits;
+use crate::kv::budget::{EntryBudget, StateLimits};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
 use crate::node::error::ServeError;
 use crate::node::ext::membership::founding::FoundingFacts;
+use crate::node::ext::memory::available;
+use crate::node::ext::memory::gauge::Gauge;
+use crate::node::ext::memory::loading::{self, LoadError};
 use crate::node::ext::rollback;
 use crate::node::logging::logger;
 use crate::node::shared_server::unix_ms;
@@ -49,6 +53,7 @@ pub struct RecoveredState {
     /// Whether its cluster is still being founded.
     pub founding: FoundingFacts,
     pub snapshot: Option<SnapshotFile<RealDisk>>,
+    pub plan: MemoryPlan,
 }
 
 /// The open files, which individual threads will own.
@@ -106,7 +111,8 @@ pub fn recover(
     let snapshot_urgency = Urgency::default();
     let (snapshots, snapshot) = open_snapshots(config, directory, snapshot_urgency.clone())?;
     progress.set_stage("building the state from its snapshot");
-    let machine = load_state(config, snapshot.as_ref())?;
+    let plan = available::plan(config); // ext::memory
+    let machine = load_state(config, &plan, snapshot.as_ref())?;
     progress.set_stage("reading the journal");
     let run_id = random_id()?;
     let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
@@ -140,7 +146,7 @@ pub fn recover(
     let founding = FoundingFacts::new(directory, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
-    let mut server = build_server(config, members, log, snapshot_bytes, run_id);
+    let mut server = build_server(config, &plan, members, log, snapshot_bytes, run_id);
     server.restore_commit_index(committed);
     let clock = open_clock(config, directory, &mut server, &machine)?;
     declare_restore(directory, &mut server, &machine);
@@ -148,8 +154,8 @@ pub fn recover(
     let (disk, format) = (directory.journal_disk()?, FormatMarker::new(&config.data, identity)?);
     let log_files = LogFiles { journal, disk, format, clock, snapshot_urgency };
     let identity = handshake_identity;
-    prepare_server(config, &mut server, &machine, &identity, &known_peers);
-    let state = RecoveredState { server, machine, identity, known_peers, founding, snapshot };
+    prepare_server(config, &plan, &mut server, &machine, &identity, &known_peers);
+    let state = RecoveredState { server, machine, identity, known_peers, founding, snapshot, plan };
     Ok((state, Storage { log_files, snapshots }))
 }
 
@@ -170,14 +176,17 @@ fn open_snapshots(
 
 fn load_state(
     config: &ServerConfig,
+    plan: &MemoryPlan,
     newest: Option<&SnapshotFile<RealDisk>>,
 ) -> Result<StateMachine, ServeError> {
     let Some(file) = newest else { return Ok(StateMachine::default()) };
     let start = Instant::now();
-    let state = state_file::load(file).map_err(|error| match error {
-        StateFileError::State {
-            source: RestoreError::Encoding { found: found @ 2..6 }, ..
-        } => ServeError::from(unreleased_version(&config.data, found)),
+    // ext::memory
+    let state = loading::load(&Gauge::new(plan.clone()), file).map_err(|error| match error {
+        LoadError::File(StateFileError::State {
+            source: RestoreError::Encoding { found: found @ 2..6 },
+            ..
+        }) => ServeError::from(unreleased_version(&config.data, found)),
         error => error.into(),
     })?;
     let (id, keys, bytes) = (file.id(), file.header().keys, file.length_bytes());
@@ -240,6 +249,7 @@ fn open_journal(
 /// `members` is empty for a server that joins an existing cluster.
 fn build_server(
     config: &ServerConfig,
+    plan: &MemoryPlan,
     members: &[ServerId],
     log: recovery::Recovered,
     snapshot_bytes: u64,
@@ -251,7 +261,7 @@ fn build_server(
     };
     let recovery::Recovered { hard_state, snapshot, entries, incarnation, .. } = log;
     let recovered = raft::Recovered { hard_state, snapshot, snapshot_bytes, entries };
-    let (raft_options, gateway_options) = options::server_options(config);
+    let (raft_options, gateway_options) = options::server_options(config, plan);
     let id = ServerId(config.id);
     let mut server =
         Server::new(id, membership, raft_options, gateway_options, recovered, incarnation, seed);
@@ -262,17 +272,18 @@ fn build_server(
 /// Gives the server its settings, and what the other files say.
 fn prepare_server(
     config: &ServerConfig,
+    plan: &MemoryPlan,
     server: &mut Server,
     machine: &StateMachine,
     identity: &Identity,
     known_peers: &KnownPeers,
 ) {
     server.support_version(ClusterVersion::LATEST);
-    server.set_own_budget(options::entry_budget(config));
+    server.set_own_budget(EntryBudget::new(config.limits.entry_time_ms, plan.bytes(Pool::Entry)));
     server.set_own_limits(StateLimits {
-        store_bytes: server.gateway().options().store_bytes_max,
-        once_bytes: u64::MAX,
-        tombstone_bytes: u64::MAX,
+        store_bytes: plan.bytes(Pool::Store),
+        once_bytes: plan.bytes(Pool::Once),
+        tombstone_bytes: plan.bytes(Pool::Tombstones),
     });
     if config.raft.reads == Reads::Lease {
         server.enable_lease_reads();

@@ -207,7 +207,7 @@ mod tests {
         let (shutdown, reasons) = bounded(1);
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
-        let clients = Clients::new(1, Default::default());
+        let clients = Clients::new(1, Default::default(), Default::default());
         let result = stop_gracefully(&harness.server, &clients, || false, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);

@@ -4,27 +4,32 @@
 //! state that it has built from a leader's snapshot here to be applied. The state that it replaces,
 //! and other garbage, goes on to the reclaimer.
 
-use crossbeam_channel::Sender;
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 
 use crate::kv::StateMachine;
 use crate::kv::store::Garbage;
+use crate::node::ext::memory::Memory;
+use crate::node::ext::memory::gauge::Gauge;
+use crate::node::ext::memory::reclaimer::Reclaimer;
 use crate::node::notifier::Notifier;
 use crate::raft::types::SnapshotId;
 use crate::server::{LocalHandoff, SnapshotHandoff};
 
 /// A thread-safe [`LocalHandoff`].
-#[derive(Debug)]
 pub struct SharedHandoff {
     states: Mutex<LocalHandoff>,
     snapshotter: Notifier,
-    reclaimer: Sender<Garbage>,
+    reclaimer: Reclaimer,
+    gauge: Arc<Gauge>,
 }
 
 impl SharedHandoff {
     /// `snapshotter` is notified when there is a state to write.
-    pub fn new(snapshotter: Notifier, reclaimer: Sender<Garbage>) -> SharedHandoff {
-        SharedHandoff { states: Mutex::default(), snapshotter, reclaimer }
+    pub(crate) fn new(snapshotter: Notifier, memory: &Memory) -> SharedHandoff {
+        let (reclaimer, gauge) = (memory.reclaimer.clone(), Arc::clone(&memory.gauge));
+        SharedHandoff { states: Mutex::default(), snapshotter, reclaimer, gauge }
     }
 
     pub fn take_to_write(&self) -> Option<(SnapshotId, StateMachine)> {
@@ -44,6 +49,7 @@ impl SharedHandoff {
 
 impl SnapshotHandoff for &SharedHandoff {
     fn freeze(&mut self, snapshot: SnapshotId, state: StateMachine) {
+        self.gauge.snapshots.begin(&self.gauge); // it ends when the snapshotter drops the view
         self.states.lock().freeze(snapshot, state);
         self.snapshotter.notify();
     }
@@ -53,9 +59,6 @@ impl SnapshotHandoff for &SharedHandoff {
     }
 
     fn discard(&mut self, garbage: Garbage) {
-        if !garbage.is_empty() {
-            // If the queue is full, the error has the garbage, and dropping it frees that.
-            drop(self.reclaimer.try_send(garbage));
-        }
+        self.reclaimer.discard(garbage);
     }
 }

@@ -4,12 +4,14 @@
 //! in the meantime arrive together as its next batch.
 
 use crate::node::context::Node;
+use crate::node::ext::scripts;
 use crate::node::notifier::Wakeups;
 use crate::node::shared_server::ApplyBatch;
 use crate::node::{apply, fast_path};
 
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
+    scripts::limit_cache(node); // ext::scripts
     while let Some(batch) = batches.receive(None) {
-        apply::execute(node, batch, &|clients| fast_path::send_replies(node, clients));
+        apply::execute(node, batch, true, &|clients| fast_path::send_replies(node, clients));
     }
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::kv::StateMachine;
 use crate::node::context::Node;
+use crate::node::ext::memory::loading;
 use crate::node::notifier::Wakeups;
 use crate::node::snapshots::files::SnapshotFiles;
 use crate::raft::quorum::Membership;
@@ -37,7 +38,7 @@ pub fn run(node: &Node, snapshots: Snapshots<RealDisk>, wakeups: &Wakeups) {
     loop {
         snapshotter.discard_if_abandoned(&mut incoming);
         if let Some((id, state)) = node.snapshot_handoff.take_to_write() {
-            snapshotter.save(id, &state);
+            snapshotter.save(id, state);
         } else if let Some(work) = node.server.update(Server::take_snapshot_work) {
             snapshotter.receive(work, &mut incoming);
         } else if incoming.is_some() {
@@ -49,12 +50,15 @@ pub fn run(node: &Node, snapshots: Snapshots<RealDisk>, wakeups: &Wakeups) {
 }
 
 impl Snapshotter<'_> {
-    fn save(&self, id: SnapshotId, state: &StateMachine) {
+    fn save(&self, id: SnapshotId, state: StateMachine) {
         let (node, start) = (self.node, Instant::now());
         let members = node.server.read(|server| {
             server.raft().snapshots().membership_being_written().servers().collect::<Vec<_>>()
         });
-        match state_file::save(&self.snapshots, &node.config.cluster, members, id, state) {
+        let saved = state_file::save(&self.snapshots, &node.config.cluster, members, id, &state);
+        drop(state);
+        node.memory.gauge.snapshots.end(); // ext::memory
+        match saved {
             Ok(file) => {
                 let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
                 log::debug!("wrote snapshot={id} keys={keys} ms={ms}");
@@ -119,7 +123,13 @@ impl Snapshotter<'_> {
     /// Verifies the complete file, makes it durable, and builds the state that replaces ours.
     fn install(&self, transfer: SnapshotTransferId, file: Receiver<RealDisk>) {
         let (node, id, start) = (self.node, file.id(), Instant::now());
-        let (file, state) = match state_file::install(file) {
+        // ext::memory
+        let gauge = &node.memory.gauge;
+        gauge.snapshots.begin(gauge);
+        let loaded = file.finish_if(|file| loading::load(gauge, file));
+        gauge.snapshots.end();
+
+        let (file, state) = match loaded {
             Ok(installed) => installed,
             Err(error) => {
                 log::error!("cannot install the leader's snapshot={id}: {error}");

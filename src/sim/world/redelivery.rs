@@ -76,10 +76,7 @@ impl World {
         }
         self.end_pop(host, client, None);
         let settler = &mut self.process(host).settler;
-        let hold = settler
-            .ledger
-            .begin(client, std::slice::from_ref(attempt))
-            .expect("a run has few pops");
+        let hold = settler.ledger.begin(client, std::slice::from_ref(attempt));
         settler.attempts.insert(client, hold.number);
         Some(hold)
     }

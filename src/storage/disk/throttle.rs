@@ -28,12 +28,18 @@ pub enum Throttle {
 #[derive(Clone, Debug, Default)]
 pub struct Urgency {
     is_on: Arc<AtomicBool>,
+    is_awaited: Arc<AtomicBool>,
 }
 
 impl Urgency {
     /// Sets or clears the flag. Takes effect at the next pause.
     pub fn set(&self, is_on: bool) {
         self.is_on.store(is_on, Ordering::Relaxed);
+    }
+
+    /// Lifts the throttle too, for a caller that waits for the job to free memory.
+    pub(crate) fn set_awaited(&self, is_awaited: bool) {
+        self.is_awaited.store(is_awaited, Ordering::Relaxed);
     }
 
     /// Whether the flag is set.
@@ -70,7 +76,9 @@ impl Throttle {
 
     fn pause_after(&self, step: Duration) -> Duration {
         match self {
-            Throttle::Considerate(urgency) if !urgency.is_on() => {
+            Throttle::Considerate(urgency)
+                if !urgency.is_on() && !urgency.is_awaited.load(Ordering::Relaxed) =>
+            {
                 (step * THROTTLE_PAUSE_FACTOR).min(Duration::from_millis(THROTTLE_PAUSE_MS_MAX))
             }
             Throttle::Considerate(_) | Throttle::Full => Duration::ZERO,

@@ -50,11 +50,21 @@
  * @property {boolean} is_teaching It accepts FAULT.
  * @property {FaultState} faults
  * @property {string[]} why The lines of WHY.
+ * @property {Pool[]} [pools] Its memory. An older server has none.
  * @property {ReportedEvent[]} events
  * @property {ReportedMessage[]} messages Those that it has received.
  * @property {number} messages_skipped How many more it has received since the cursor.
  * @property {Sample[]} [samples] Only with `history=1`. Other requests leave the cursor's position
  *   in the samples as it is.
+ */
+
+/**
+ * One part of a server's memory: see `config/memory.rs`.
+ * @typedef {object} Pool
+ * @property {string} name
+ * @property {number} used_bytes
+ * @property {number} limit_bytes
+ * @property {string} when_full
  */
 
 /**

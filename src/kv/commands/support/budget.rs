@@ -20,6 +20,9 @@ const ITEM_BYTES: usize = 8;
 /// What each element that is created counts in addition to its length, for its memory.
 pub(super) const ELEMENT_BYTES: usize = 48;
 
+/// The reply to a read copies values up to this length, and shares longer ones with the store.
+pub(in crate::kv) const READ_COPY_BYTES_MAX: usize = 512;
+
 /// The charges are estimates: they miss the spare capacity of a list of replies, for example. So
 /// this fraction of an entry's memory is held back.
 const MARGIN_DIVISOR: u64 = 16;
@@ -30,7 +33,7 @@ pub(crate) struct Budget {
     work: Allowance,
     reply_bytes: Allowance,
     created_bytes: Allowance,
-    /// `None` below cluster version 7, and for a read outside the log.
+    /// `None` below cluster version 7, and for a read on the applier.
     memory: Option<Memory>,
     /// The pending entries that the store has space for.
     pub(in crate::kv) deliveries: Cell<Deliveries>,
@@ -48,6 +51,8 @@ struct Memory {
     temporary_bytes: Cell<usize>,
     /// The longest value in the reply, which is not part of the sum.
     longest_value_bytes: Cell<usize>,
+    /// It is that of a read outside the log, which is charged for what its reply copies.
+    is_read: bool,
 }
 
 impl Memory {
@@ -86,9 +91,19 @@ impl Budget {
         Budget { memory, ..Budget::new(work, ENTRY_REPLY_BYTES_MAX, usize::MAX) }
     }
 
+    /// The budget of a slow read.
+    pub(in crate::kv) fn of_read(work: usize, reply_bytes: usize, bytes_max: usize) -> Budget {
+        let memory = Some(Memory { bytes_max, is_read: true, ..Memory::default() });
+        Budget { memory, ..Budget::new(work, reply_bytes, 0) }
+    }
+
+    fn is_read(&self) -> bool {
+        self.memory.as_ref().is_some_and(|memory| memory.is_read)
+    }
+
     /// Whether it was made by [`Budget::of_entry`].
     pub(in crate::kv) fn has_prices(&self) -> bool {
-        self.memory.is_some()
+        self.memory.is_some() && !self.is_read()
     }
 
     /// The size that a copy of a value is charged. A reply that lists the value is never charged
@@ -150,7 +165,7 @@ impl Budget {
     /// Charges for taking a step this many times.
     #[inline]
     pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
-        if !self.has_prices() {
+        if self.memory.is_none() {
             return Ok(());
         }
         let price = step.price();
@@ -273,7 +288,12 @@ impl Budget {
         let with_items = |item_bytes| items.saturating_mul(item_bytes).saturating_add(bytes);
         self.reply_bytes.take(with_items(ITEM_BYTES)).then_some(()).ok_or_else(failure)?;
         self.surcharge(items)?;
-        self.allocate(with_items(ELEMENT_BYTES) - exempt_bytes, |it| &it.reply_bytes)
+        let shared_bytes = bytes.saturating_sub(items.saturating_mul(READ_COPY_BYTES_MAX));
+        let memory_bytes = match self.is_read() {
+            true => (with_items(ELEMENT_BYTES) - shared_bytes).saturating_mul(2), // also encoded
+            false => with_items(ELEMENT_BYTES) - exempt_bytes,
+        };
+        self.allocate(memory_bytes, |it| &it.reply_bytes)
     }
 
     /// Charges for the memory of items that do not count toward the size of the reply.
@@ -315,7 +335,11 @@ impl Budget {
         let value = value.into();
         self.visit(1)?;
         self.reply_value(1, value.len())?;
-        Ok(Reply::Value(value.to_bytes()))
+        let bytes = value.to_bytes();
+        if bytes.len() > READ_COPY_BYTES_MAX && self.is_read() && bytes.as_ptr() != value.as_ptr() {
+            self.keep(bytes.len())?;
+        }
+        Ok(Reply::Value(bytes))
     }
 
     /// Like `value`, with `Nothing` for an absent one.

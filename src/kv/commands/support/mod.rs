@@ -26,7 +26,7 @@ pub(crate) use crate::kv::command_flags::{Flag, FlagSet, Secrets};
 pub use arguments::excerpt;
 pub(super) use arguments::index_range;
 pub(crate) use arguments::{Arguments, ParseLimits, Parsed, check_length, is};
-pub(in crate::kv) use budget::Budget;
+pub(in crate::kv) use budget::{Budget, READ_COPY_BYTES_MAX};
 pub(super) use context::{Reader, Writer};
 pub(in crate::kv) use failure::{Executed, Failure, finished};
 pub(in crate::kv) use prices::{BLOCK_BYTES, Step, VISITS_PER_MS};

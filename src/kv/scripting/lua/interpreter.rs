@@ -9,10 +9,6 @@ use super::globals::Globals;
 use super::meter::{self, Halt, Heap};
 use super::{Conversions, Digest, Host, Invocation, Limit, RespValue, errors, math};
 
-/// The memory for compiled scripts on each thread that runs scripts. A full cache is emptied. No
-/// outcome depends on this limit.
-const SCRIPT_CACHE_BYTES_MAX: usize = 16 << 20;
-
 /// Between scripts, garbage is collected when it exceeds the live memory by this much.
 const GARBAGE_BYTES: usize = 256 << 10;
 
@@ -179,7 +175,11 @@ impl Interpreter {
             meter::collect(&self.lua).ok()?;
             self.live_bytes = self.lua.used_memory();
         }
-        (self.live_bytes + self.text_bytes <= SCRIPT_CACHE_BYTES_MAX).then_some(self)
+        (self.cache_bytes() <= super::CACHE_BYTES_MAX.get()).then_some(self)
+    }
+
+    pub(super) fn cache_bytes(&self) -> usize {
+        self.live_bytes + self.text_bytes
     }
 }
 

@@ -57,6 +57,21 @@ pub(crate) const REDIS_VERSION: &str = "7.2.0";
 thread_local! {
     /// Only a cache: no result depends on whether it exists, or on what it has run.
     static INTERPRETER: Cell<Option<Interpreter>> = const { Cell::new(None) };
+    /// The memory for the compiled scripts in it. A full cache is emptied.
+    static CACHE_BYTES_MAX: Cell<usize> = const { Cell::new(16 << 20) };
+}
+
+/// Limits the compiled scripts that this thread keeps.
+pub(crate) fn limit_script_cache(bytes_max: usize) {
+    CACHE_BYTES_MAX.set(bytes_max);
+}
+
+/// The memory of the compiled scripts that this thread keeps.
+pub(crate) fn script_cache_bytes() -> usize {
+    let interpreter = INTERPRETER.take();
+    let bytes = interpreter.as_ref().map_or(0, Interpreter::cache_bytes);
+    INTERPRETER.set(interpreter);
+    bytes
 }
 
 /// The SHA-1 of a script's text.

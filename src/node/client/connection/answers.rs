@@ -13,10 +13,20 @@ use crate::server::gateway::answer::Answer;
 const UNDROPPED_ELEMENTS_MAX: usize = 1024;
 
 /// A query that is too slow for the applier, with its own view of the store.
-pub(super) struct LongQuery {
-    slot: Slot,
+pub struct LongQuery {
+    pub slot: Slot,
     query: Box<SlowQuery>,
     filter: Option<KeyFilter>,
+}
+
+impl LongQuery {
+    /// `None` if the query needs more than this much memory.
+    pub fn run(&mut self, memory_bytes: usize) -> Option<Reply> {
+        self.query.run_within(memory_bytes, |query| match &self.filter {
+            Some(filter) => filter.list(query),
+            None => query.run(),
+        })
+    }
 }
 
 impl Connection {
@@ -94,7 +104,7 @@ impl Connection {
         self.reply_after_local_steps(slot, to_reply(answer));
     }
 
-    /// Whether the caller must start a thread that calls `next_long_query` until it returns `None`.
+    /// Whether the caller must have a thread call `next_long_query` until it returns `None`.
     pub fn needs_query_thread(&mut self) -> bool {
         let is_needed = !self.long_queries.is_empty() && !self.is_running_queries;
         self.is_running_queries |= is_needed;
@@ -102,10 +112,9 @@ impl Connection {
     }
 
     /// The next query. Run it without the lock, and pass its reply to `accept_answer`.
-    pub fn next_long_query(&mut self) -> Option<(Slot, impl FnOnce() -> Reply + use<>)> {
+    pub fn next_long_query(&mut self) -> Option<LongQuery> {
         let next = self.long_queries.pop_front();
         self.is_running_queries = next.is_some();
-        let LongQuery { slot, query, filter } = next?;
-        Some((slot, move || filter.map_or_else(|| query.run(), |filter| filter.list(&query))))
+        next
     }
 }

@@ -18,7 +18,7 @@
 //! next one may be parsed. Each feature keeps its own state in [`Features`], and is reached through
 //! the methods `on_…`.
 
-mod answers;
+pub mod answers;
 pub mod blocked;
 mod local_steps;
 mod pipeline;

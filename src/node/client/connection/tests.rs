@@ -177,7 +177,7 @@ fn a_long_query_does_not_wait_for_the_client_to_read() {
     driver.connection.accept_answer(Slot(2), deferred);
     assert!(driver.connection.needs_query_thread());
     assert!(!driver.connection.needs_query_thread(), "one thread is enough");
-    assert_eq!(driver.connection.next_long_query().map(|(slot, _)| slot), Some(Slot(2)));
+    assert_eq!(driver.connection.next_long_query().map(|query| query.slot), Some(Slot(2)));
 }
 
 fn subscribed() -> Driver {

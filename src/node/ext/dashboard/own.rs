@@ -62,6 +62,7 @@ pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Repor
         messages_skipped: 0,
         samples: wants_history.then(samples),
         timings: node.server.measurements.latest.read(),
+        pools: dashboard.pools.lock().clone(),
         position: Position { message: received, ..start },
     };
     report.advance(after);

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use super::records::report::{Sample, push_sample, unix_time_ms};
 use crate::config::limits::REPORT_LOCK_MS_MAX;
 use crate::node::context::Node;
+use crate::node::ext;
+use crate::node::ext::memory::ServerBytes;
 use crate::node::ext::stats::meter::RequestOutcome;
 use crate::node::ext::stats::process::ProcessUsage;
 use crate::node::logging::histogram::{BOUNDS_US, Distribution};
@@ -28,7 +30,7 @@ pub struct Sampler {
 struct Gauges {
     replication_lag: Option<u64>,
     apply_lag: u64,
-    store_bytes: u64,
+    memory: ServerBytes,
     store_limit_bytes: u64,
 }
 
@@ -61,6 +63,9 @@ impl Sampler {
         let [fsync_p50_us, fsync_p99_us] = percentiles_us(&self.fsync, &before.fsync);
         let (time_ms, measured) = (unix_time_ms() as u64, &node.server.measurements);
         let gauges = node.server.try_read(Duration::from_millis(REPORT_LOCK_MS_MAX), Gauges::of);
+        if let Some(pools) = gauges.map(|it| ext::memory_pools(node, it.memory)) {
+            *node.dashboard.pools.lock() = pools;
+        }
         let limit = |bytes: u64| (bytes != 0 && bytes != u64::MAX).then_some(bytes);
         let process_bytes = ProcessUsage::read().resident_bytes;
         let samples = &mut node.dashboard.samples.lock();
@@ -77,7 +82,7 @@ impl Sampler {
             fsync_p99_us,
             replication_lag: gauges.and_then(|it| it.replication_lag),
             apply_lag: gauges.map(|it| it.apply_lag),
-            store_bytes: gauges.map(|it| it.store_bytes),
+            store_bytes: gauges.map(|it| it.memory.store_bytes),
             store_limit_bytes: gauges.and_then(|it| limit(it.store_limit_bytes)),
             process_bytes,
             disk_bytes: measured.disk_used_bytes.load(Relaxed),
@@ -95,7 +100,7 @@ impl Gauges {
         Gauges {
             replication_lag: server.raft().is_leader().then(|| lags.max().unwrap_or(0)),
             apply_lag: status.commit_index.0.saturating_sub(status.last_applied.0),
-            store_bytes: server.store_memory_bytes(),
+            memory: ServerBytes::of(server),
             store_limit_bytes: server.gateway().options().store_bytes_max,
         }
     }

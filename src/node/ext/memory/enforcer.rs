@@ -96,11 +96,25 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
         }
         let timeout = if stall.bytes >= largest_bytes / 2 { timeout } else { STALL_TIMEOUT };
         if stall.duration >= timeout && is_caused_by_client(&client, stall, now) {
-            evict(node, &client, stall, now);
+            let cause = match stall.has_unread_replies {
+                true => "does not read its replies",
+                false => "does not complete its request or transaction",
+            };
+            evict(node, &client, stall.bytes, cause, now);
             grant_reservations(node);
         }
     }
     budget.evictions() > evictions
+}
+
+/// Evicts the connection with the most unsent replies, even if its client is reading them, because
+/// the server is running out of memory. Returns whether there was one.
+pub fn evict_largest_unread(node: &Node) -> bool {
+    let unsent_bytes = |client: &Client| client.with_connection(|it| it.unsent_bytes());
+    let sizes = node.clients.all().into_iter().map(|client| (unsent_bytes(&client), client));
+    let Some((bytes @ 1.., client)) = sizes.max_by_key(|(bytes, _)| *bytes) else { return false };
+    evict(node, &client, bytes, "reads its replies too slowly", Instant::now());
+    true
 }
 
 /// Whether another connection waits, or the others alone exceed the budget. They can do so without
@@ -122,19 +136,14 @@ fn is_caused_by_client(client: &Client, stall: Stall, now: Instant) -> bool {
     again.is_some_and(|again| again.duration >= stall.duration)
 }
 
-fn evict(node: &Node, client: &Client, stall: Stall, now: Instant) {
+fn evict(node: &Node, client: &Client, bytes: usize, cause: &'static str, now: Instant) {
     let budget = &node.memory.budget;
     budget.count_eviction();
-    let cause = match stall.has_unread_replies {
-        true => "does not read its replies",
-        false => "does not complete its request or transaction",
-    };
     if let Some(times) = node.client_warnings.count(cause, now) {
         log::warn!(
-            "evicting client {} times={times}: it holds {} bytes and {cause}, while \
+            "evicting client {} times={times}: it holds {bytes} bytes and {cause}, while \
              limits.client_memory_bytes ({}) is used up",
             client.address,
-            stall.bytes,
             budget.limit_bytes
         );
     }

@@ -1,49 +1,102 @@
-//! The memory of the client connections, and of values that the store has dropped.
+//! Keeps the server within its [memory plan](crate::config::memory).
+//!
+//! A pool that drops or refuses is counted by the feature that it belongs to. The pools that wait
+//! are here.
 //!
 //! | file | contents |
 //! |---|---|
+//! | [`available`], [`cgroup`] | how much memory the server has |
+//! | [`gauge`] | how much of it is free |
+//! | [`pressure`] | when the applier must wait |
 //! | [`budget`] | the one budget of all connections, and each connection's account |
 //! | [`connection`] | what a connection holds, and when it must wait for more |
 //! | [`read_ahead`] | reading the socket of a connection that cannot parse yet |
 //! | [`enforcer`] | the thread that grants reservations and evicts stalled clients |
+//! | [`slow_reads`] | the threads that run slow reads |
 //! | [`reclaimer`] | the thread that frees large values |
-//! | [`cgroup`] | the limit that a container puts on the process |
+//! | [`loading`] | a snapshot that does not fit |
 
+pub(crate) mod available;
 pub(crate) mod budget;
-pub(crate) mod cgroup;
+mod cgroup;
 pub(crate) mod connection;
 pub mod enforcer;
+pub(crate) mod gauge;
+pub(crate) mod loading;
+pub(crate) mod pressure;
 pub(crate) mod read_ahead;
 pub mod reclaimer;
+pub(crate) mod slow_reads;
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use crossbeam_channel::{Sender, bounded};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use self::budget::MemoryBudget;
-use crate::kv::store::Garbage;
+use self::gauge::Gauge;
+use self::reclaimer::Reclaimer;
+use self::slow_reads::SlowReads;
+use crate::config::memory::Pool;
+use crate::kv::StateMachine;
 use crate::node::client::Clients;
 use crate::node::context::Setup;
 use crate::node::error::ServeError;
-use crate::node::lifecycle::options;
 use crate::node::notifier::notifier;
-use crate::node::spawner::{LazyThread, spawn};
+use crate::node::spawner::LazyThread;
+use crate::server::Server;
+use crate::storage::disk::Urgency;
 
-/// Maximum number of entries whose garbage waits to be freed. The applier frees any more itself.
-const GARBAGE_QUEUE_MAX: usize = 4096;
+const STATE_WAIT_MAX: Duration = Duration::from_millis(5);
 
-pub fn start(setup: &Setup) -> Result<Memory, ServeError> {
-    let ((garbage, queue), (notify_enforcer, wakeups)) = (bounded(GARBAGE_QUEUE_MAX), notifier());
-    spawn("reclaimer", move || reclaimer::run(&queue))?;
-    let budget = MemoryBudget::new(options::client_memory_bytes(setup.config), notify_enforcer);
-    let enforcer = setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups));
-    Ok(Memory { budget, garbage, enforcer })
+pub fn start(setup: &Setup, snapshot_urgency: Urgency) -> Result<Memory, ServeError> {
+    let (gauge, (notify_enforcer, wakeups)) =
+        (Arc::new(Gauge::new(setup.plan.clone())), notifier());
+    Ok(Memory {
+        budget: MemoryBudget::new(setup.plan.size(Pool::Clients), notify_enforcer),
+        reclaimer: Reclaimer::start(&gauge)?,
+        slow_reads: Arc::new(SlowReads::new(setup)),
+        enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),
+        snapshot_urgency,
+        state_bytes: Mutex::default(),
+        gauge,
+    })
 }
 
 pub struct Memory {
+    pub gauge: Arc<Gauge>,
     pub budget: Arc<MemoryBudget>,
-    pub garbage: Sender<Garbage>,
+    pub reclaimer: Reclaimer,
+    pub slow_reads: Arc<SlowReads>,
     enforcer: LazyThread,
+    snapshot_urgency: Urgency,
+    /// The last result of [`state_bytes`](Self::state_bytes).
+    state_bytes: Mutex<[u64; 2]>,
+}
+
+/// The pools that are counted under the server mutex.
+#[derive(Clone, Copy)]
+pub struct ServerBytes {
+    pub store_bytes: u64,
+    pub log_bytes: u64,
+}
+
+impl ServerBytes {
+    pub fn of(server: &Server) -> ServerBytes {
+        let log = server.raft().log();
+        let log_bytes = log.bytes_between(log.base().index, log.last_index());
+        ServerBytes { store_bytes: server.store_memory_bytes(), log_bytes }
+    }
+}
+
+/// One pool as INFO, the metrics and the dashboard show it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct PoolReport {
+    pub name: String,
+    pub used_bytes: u64,
+    pub limit_bytes: u64,
+    pub when_full: String,
 }
 
 impl Memory {
@@ -54,5 +107,29 @@ impl Memory {
     /// The budget, divided evenly among the connections.
     pub fn share_bytes(&self, clients: &Clients) -> usize {
         self.budget.limit_bytes / clients.count().max(1)
+    }
+
+    /// The memory of ONCE and of the tombstones. While the applier is busy, these are the numbers
+    /// from the last call.
+    pub fn state_bytes(&self, machine: &Mutex<StateMachine>) -> [u64; 2] {
+        if let Some(it) = machine.try_lock_for(STATE_WAIT_MAX) {
+            *self.state_bytes.lock() = [it.once_memory_bytes(), it.tombstone_memory_bytes()];
+        }
+        *self.state_bytes.lock()
+    }
+
+    /// Every pool. The process is charged with all memory that no other pool has.
+    pub fn report(&self, used_bytes: impl Fn(Pool) -> u64) -> Vec<PoolReport> {
+        let report = |pool: Pool| PoolReport {
+            name: pool.name().to_owned(),
+            used_bytes: used_bytes(pool),
+            limit_bytes: self.gauge.plan.bytes(pool),
+            when_full: pool.when_full().name().to_owned(),
+        };
+        let mut pools: Vec<_> = Pool::all().map(report).collect();
+        let counted_bytes = pools.iter().map(|pool| pool.used_bytes).sum();
+        pools[Pool::Process as usize].used_bytes =
+            self.gauge.used_bytes().saturating_sub(counted_bytes);
+        pools
     }
 }

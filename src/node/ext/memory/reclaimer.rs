@@ -3,27 +3,55 @@
 //!
 //! It frees a value in parts and pauses in between, because other threads allocate too.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 
+use super::gauge::Gauge;
+use crate::config::memory::Pool;
 use crate::kv::store::Garbage;
+use crate::node::error::ServeError;
+use crate::node::spawner::spawn;
 
-/// The rate at which garbage is freed.
+/// The rate at which garbage is freed, unless memory is short.
 const FREED_BYTES_PER_SECOND: f64 = 256.0 * 1024.0 * 1024.0;
 
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// With more garbage than this in the queue, the rate is not limited.
-const BACKLOG_MAX: usize = 16;
-
 /// The allocator returns free pages only while it is being used, so an idle server must ask it to.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
 
-pub fn run(queue: &Receiver<Garbage>) {
+/// The channel to the reclaimer. Its pool limits it.
+#[derive(Clone)]
+pub struct Reclaimer {
+    queue: Sender<(Garbage, u64)>,
+    gauge: Arc<Gauge>,
+}
+
+impl Reclaimer {
+    pub fn start(gauge: &Arc<Gauge>) -> Result<Reclaimer, ServeError> {
+        let ((queue, garbage), own_gauge) = (unbounded(), Arc::clone(gauge));
+        spawn("reclaimer", move || run(&own_gauge, &garbage))?;
+        Ok(Reclaimer { queue, gauge: Arc::clone(gauge) })
+    }
+
+    /// If the pool is full, the caller frees the garbage itself. Until then the pool takes any
+    /// amount, so that a FLUSHALL takes no time.
+    pub fn discard(&self, garbage: Garbage) {
+        let (bytes, waiting_bytes) = (garbage.memory_bytes(), &self.gauge.garbage_bytes);
+        if bytes > 0 && waiting_bytes.load(Relaxed) < self.gauge.plan.bytes(Pool::Garbage) {
+            waiting_bytes.fetch_add(bytes, Relaxed);
+            self.queue.send((garbage, bytes)).expect("the reclaimer never ends");
+        }
+    }
+}
+
+fn run(gauge: &Gauge, queue: &Receiver<(Garbage, u64)>) {
     loop {
-        let mut garbage = match queue.recv_timeout(COLLECT_INTERVAL) {
+        let (mut garbage, total_bytes) = match queue.recv_timeout(COLLECT_INTERVAL) {
             Ok(garbage) => garbage,
             Err(RecvTimeoutError::Timeout) => {
                 mimalloc::collect(false);
@@ -33,10 +61,12 @@ pub fn run(queue: &Receiver<Garbage>) {
         };
         while !garbage.is_empty() {
             let bytes = garbage.free_part();
-            if queue.len() <= BACKLOG_MAX {
+            let is_last = garbage.is_empty() && queue.is_empty();
+            if !is_last && !gauge.is_short_for(Pool::Entry) {
                 let pause = Duration::from_secs_f64(bytes as f64 / FREED_BYTES_PER_SECOND);
                 thread::sleep(pause.min(PAUSE_MAX));
             }
         }
+        gauge.garbage_bytes.fetch_sub(total_bytes, Relaxed);
     }
 }

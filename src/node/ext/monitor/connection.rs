@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::{MonitorQueue, Monitors, excerpt};
-use crate::config::limits::MONITOR_BACKLOG_BYTES_MAX;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Flag, Secrets};
@@ -92,7 +91,7 @@ impl Connection {
         if !self.session.rights().is_some_and(|rights| rights.may_run_monitor()) {
             return Err("its user has lost the right to MONITOR");
         }
-        let bytes_max = MONITOR_BACKLOG_BYTES_MAX.min(self.replies.budget().limit_bytes);
+        let bytes_max = self.ext.monitor.monitors.bytes_max.min(self.replies.budget().limit_bytes);
         let lines = lines.filter(|_| self.replies.backlog_bytes() <= bytes_max);
         let lines = lines.ok_or("it reads too slowly")?;
         if !lines.is_empty() {

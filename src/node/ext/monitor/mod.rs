@@ -12,25 +12,27 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::{Mutex, RwLock};
 
-use crate::config::limits::{
-    MONITOR_ARGUMENTS_MAX, MONITOR_BACKLOG_BYTES_MAX, MONITOR_REQUEST_BYTES_MAX, MONITORS_MAX,
-};
+use crate::config::limits::{MONITOR_ARGUMENTS_MAX, MONITOR_REQUEST_BYTES_MAX, MONITORS_MAX};
+use crate::config::memory::Pool;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
+use crate::node::context::Setup;
 use crate::node::ext::stats::slow_log;
 use crate::node::notifier::Notifier;
 
 /// How much of an argument is shown once the earlier ones have used up the limit.
 const LATE_ARGUMENT_BYTES_MAX: usize = 128;
 
-pub fn start() -> Arc<Monitors> {
-    Arc::default()
+pub fn start(setup: &Setup) -> Arc<Monitors> {
+    Arc::new(Monitors { queues: RwLock::default(), bytes_max: setup.plan.size(Pool::Monitors) })
 }
 
 /// The monitors of one server. Its locks are taken after a connection's, never before.
 #[derive(Default)]
 pub struct Monitors {
     pub queues: RwLock<Vec<Arc<MonitorQueue>>>,
+    /// A monitor that falls this far behind is disconnected.
+    bytes_max: usize,
 }
 
 /// The lines that one monitor has yet to take.
@@ -59,15 +61,21 @@ impl Monitors {
         let mut line = format!("{seconds}.{micros:06} [{} {address}]", database.number());
         arguments.iter().for_each(|argument| append_quoted(argument, &mut line));
         let line = Bytes::from(line);
-        self.queues.read().iter().for_each(|queue| queue.push(&line));
+        self.queues.read().iter().for_each(|queue| queue.push(&line, self.bytes_max));
+    }
+
+    /// The queues share their lines, so the longest has them all.
+    pub fn bytes(&self) -> usize {
+        let bytes = |queue: &Arc<MonitorQueue>| queue.pending.lock().as_ref().map(|it| it.1);
+        self.queues.read().iter().filter_map(bytes).max().unwrap_or(0)
     }
 }
 
 impl MonitorQueue {
-    fn push(&self, line: &Bytes) {
+    fn push(&self, line: &Bytes, bytes_max: usize) {
         let mut pending = self.pending.lock();
         match &mut *pending {
-            Some((lines, bytes)) if *bytes < MONITOR_BACKLOG_BYTES_MAX => {
+            Some((lines, bytes)) if *bytes < bytes_max => {
                 lines.push(line.clone());
                 *bytes += size_of::<Bytes>() + line.len();
             }

@@ -20,12 +20,14 @@ pub mod reporter;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 pub use self::index::SubscriberIndex;
-use crate::config::limits::{MESSAGE_OVERHEAD_BYTES, UNDELIVERED_BYTES_MAX};
+use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
+use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::{Channels, Effect, Event, Host};
 use crate::node::client::Client;
@@ -35,6 +37,10 @@ use crate::node::spawner::LazyThread;
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 
+/// For how long the applier waits for a publisher whose pool is full. After that messages are
+/// dropped, so that slow patterns cannot hold up the whole server.
+const BACKLOG_WAIT_MAX: Duration = Duration::from_millis(250);
+
 pub fn start(setup: &Setup) -> PubSub {
     let ((has_items, items), (has_closed, closed)) = (notifier(), notifier());
     PubSub {
@@ -42,6 +48,8 @@ pub fn start(setup: &Setup) -> PubSub {
         names: Default::default(),
         delivered: AtomicU64::new(0),
         disconnected: AtomicU64::new(0),
+        undelivered_bytes: AtomicUsize::new(0),
+        undelivered_bytes_max: setup.plan.size(Pool::Subscribers),
         queue: Mutex::default(),
         closed: Mutex::default(),
         hosts: Mutex::new(setup.machine.channels().hosts()),
@@ -83,6 +91,9 @@ pub struct PubSub {
     pub delivered: AtomicU64,
     /// Subscribers that were disconnected because they would have missed a message.
     pub disconnected: AtomicU64,
+    /// The messages in the queue, and those that the publisher has taken and not yet passed on.
+    pub undelivered_bytes: AtomicUsize,
+    undelivered_bytes_max: usize,
     queue: Mutex<Queue>,
     /// The closed connections whose subscriptions the cluster may still count.
     closed: Mutex<BTreeSet<u64>>,
@@ -125,9 +136,21 @@ struct Queue {
     items: Vec<Item>,
     /// The size of the messages among them.
     bytes: usize,
+    /// Since when the pool has been full.
+    full_since: Option<Instant>,
 }
 
 impl PubSub {
+    fn is_full(&self) -> bool {
+        self.undelivered_bytes.load(Relaxed) > self.undelivered_bytes_max
+    }
+
+    /// Whether the applier should give the publisher time to catch up.
+    pub fn is_backlogged(&self) -> bool {
+        let full_since = || *self.queue.lock().full_since.get_or_insert_with(Instant::now);
+        self.is_full() && full_since().elapsed() < BACKLOG_WAIT_MAX
+    }
+
     /// Call it before the next batch can start.
     pub fn batch_applied(
         &self,
@@ -161,7 +184,10 @@ impl PubSub {
         let mut queue = self.queue.lock();
         let mut restore = restored_at;
         // A batch is admitted whole, so that one large entry does not overflow the queue.
-        let is_full = queue.bytes > UNDELIVERED_BYTES_MAX;
+        let (is_full, earlier_bytes) = (self.is_full(), queue.bytes);
+        if !is_full {
+            queue.full_since = None;
+        }
         for event in events.extract_if(.., |event| event.is_message()) {
             queue.items.extend(restore.take_if(|at| *at < event.index).map(|_| Item::Restored));
             match &event.effect {
@@ -180,6 +206,7 @@ impl PubSub {
             clients.dedup();
             queue.items.push(Item::Recorded(clients));
         }
+        self.undelivered_bytes.fetch_add(queue.bytes - earlier_bytes, Relaxed);
         let has_items = !queue.items.is_empty();
         drop(queue);
         if has_items {
@@ -196,6 +223,11 @@ impl PubSub {
 }
 
 impl Queue {
+    /// Empties the queue. Returns the items and their size.
+    fn take(&mut self) -> (Vec<Item>, usize) {
+        (std::mem::take(&mut self.items), std::mem::take(&mut self.bytes))
+    }
+
     /// Drops a message. Consecutive ones leave one gap.
     fn push_gap(&mut self, mut event: Event) {
         let last = self.items.last();

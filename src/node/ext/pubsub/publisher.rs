@@ -80,7 +80,7 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
         Publisher { node, index, round, write_buffer, checked_at: now, leaderless_at: now };
     loop {
         wakeups.wait_timeout(CHECK_INTERVAL);
-        let items = mem::take(&mut *node.pubsub.queue.lock()).items;
+        let (items, bytes) = node.pubsub.queue.lock().take();
         for item in items {
             publisher.take(item);
             let Round { bytes, count, .. } = publisher.round;
@@ -89,6 +89,7 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
             }
         }
         publisher.finish_round();
+        node.pubsub.undelivered_bytes.fetch_sub(bytes, Relaxed);
         if publisher.checked_at.elapsed() >= CHECK_INTERVAL {
             publisher.check_health();
         }

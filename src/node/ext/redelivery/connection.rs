@@ -21,7 +21,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
 use crate::node::client::connection::Connection;
 use crate::server::gateway::Slot;
-use crate::server::redelivery::{HELD_MS_MAX, IN_TRANSIT_BYTES_MAX};
+use crate::server::redelivery::HELD_MS_MAX;
 
 /// Longer than TCP delays an acknowledgement.
 const STALL_MIN: Duration = Duration::from_millis(250);
@@ -99,13 +99,14 @@ impl Connection {
         if !has_version || self.replies.is_silent(slot) {
             return Ok(None);
         }
-        let hold = ledger.pops.lock().begin(self.id, statements).ok_or_else(|| {
-            Reply::error(&format!(
-                "OOM the pops whose replies this server's clients have not read take \
-                 {IN_TRANSIT_BYTES_MAX} bytes (redis.redeliver_pops); nothing was executed, send \
-                 shorter pipelines"
-            ))
-        })?;
+        let (mut pops, bytes_max) = (ledger.pops.lock(), ledger.bytes_max);
+        if pops.in_transit_bytes() >= bytes_max {
+            return Err(Reply::error(&format!(
+                "OOM the pops whose replies this server's clients have not read take {bytes_max} \
+                 bytes (redis.redeliver_pops); nothing was executed, send shorter pipelines"
+            )));
+        }
+        let hold = pops.begin(self.id, statements);
         self.ext.redelivery.in_transit.push_back(Pop {
             number: hold.number,
             slot,

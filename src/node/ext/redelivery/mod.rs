@@ -19,6 +19,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
+use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::cluster::since;
 use crate::kv::store::Host;
@@ -37,10 +38,11 @@ pub fn start(setup: &Setup) -> Redelivery {
         );
     });
     let log_had_version = setup.server.read(|it| it.log_has_version(since::REDELIVERY));
+    let bytes_max = setup.plan.size(Pool::Pops);
     let redelivery = Redelivery {
         is_enabled,
         host: setup.host,
-        ledger: Arc::new(SharedLedger { log_had_version, pops: Mutex::default() }),
+        ledger: Arc::new(SharedLedger { log_had_version, bytes_max, pops: Mutex::default() }),
         settler: setup.threads.lazy("pop-settler", |node| settler::run(node)),
         send_queues: send_queues.ok().flatten().unwrap_or_default(),
         held_elements: AtomicU64::new(0),
@@ -79,6 +81,8 @@ pub struct Redelivery {
 pub struct SharedLedger {
     /// The recovered log allows held pops, even before the server has applied it.
     log_had_version: bool,
+    /// Further pops are refused while this much is in transit.
+    bytes_max: usize,
     /// No other lock is taken while this one is held.
     pops: Mutex<PopLedger>,
 }
@@ -86,6 +90,10 @@ pub struct SharedLedger {
 impl Redelivery {
     pub fn ledger_if_enabled(&self) -> Option<Arc<SharedLedger>> {
         self.is_enabled.then(|| Arc::clone(&self.ledger))
+    }
+
+    pub fn in_transit_bytes(&self) -> usize {
+        self.ledger.pops.lock().in_transit_bytes()
     }
 
     pub fn start_settler_if_needed(&self, machine: &StateMachine) {

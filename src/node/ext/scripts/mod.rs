@@ -15,20 +15,22 @@ use std::time::Instant;
 use log::Level;
 use parking_lot::RwLock;
 
+use crate::config::memory::{Pool, store_reserve_bytes};
+use crate::kv;
 use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
-use crate::node::context::Setup;
+use crate::node::context::{Node, Setup};
 use crate::node::logging::sampler::LogSampler;
 use crate::server::gateway::Gateway;
 
-/// The writes that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.
-const RESERVE_DIVISOR: u64 = 16;
+/// What the writes that take jobs from a queue may add to the store while a disk is full.
+const FULL_DISK_RESERVE_BYTES: u64 = 1024 * 1024;
 
-/// A small store has a larger fraction, within these bounds, because its workers need as much.
-const SMALL_RESERVE_DIVISOR: u64 = 4;
-const RESERVE_BYTES_MIN: u64 = 64 * 1024;
-const SMALL_RESERVE_BYTES: u64 = 1024 * 1024;
+/// Call it on the thread that runs the scripts.
+pub fn limit_cache(node: &Node) {
+    kv::limit_script_cache(node.memory.gauge.plan.size(Pool::CompiledScripts));
+}
 
 pub fn start(setup: &Setup) -> Arc<AppliedScripts> {
     let table = RwLock::new(setup.machine.scripts().clone());
@@ -47,6 +49,8 @@ pub struct AppliedScripts {
     /// The limit on the memory of the store, or 0 before the first tick.
     store_bytes_max: AtomicU64,
     is_disk_full: AtomicBool,
+    /// The memory of the compiled scripts.
+    pub compiled_bytes: AtomicU64,
     messages: LogSampler,
     stops: LogSampler,
     stop_counts: [AtomicU64; StopReason::ALL.len()],
@@ -87,6 +91,11 @@ impl AppliedScripts {
                 log::log!(level, "a script logs: {message}");
             }
         }
+    }
+
+    /// Call after a batch that may have run scripts, on its thread.
+    pub fn measure_cache(&self) {
+        self.compiled_bytes.store(kv::script_cache_bytes() as u64, Relaxed);
     }
 
     /// Call after each batch of entries.
@@ -130,15 +139,13 @@ impl AppliedScripts {
     /// The limit on the store in nominal bytes, unless there is none or it is not known yet.
     pub fn store_limit(&self) -> Option<StoreLimit> {
         if self.is_disk_full.load(Relaxed) {
-            return Some(StoreLimit { bytes_max: 0, reserve_bytes: SMALL_RESERVE_BYTES });
+            return Some(StoreLimit { bytes_max: 0, reserve_bytes: FULL_DISK_RESERVE_BYTES });
         }
         let bytes =
             Some(self.store_bytes_max.load(Relaxed)).filter(|it| (1..u64::MAX).contains(it))?;
-        let small_bytes =
-            (bytes / SMALL_RESERVE_DIVISOR).clamp(RESERVE_BYTES_MIN, SMALL_RESERVE_BYTES);
         Some(StoreLimit {
             bytes_max: bytes.saturating_add_signed(self.nominal_excess_bytes.load(Relaxed)),
-            reserve_bytes: (bytes / RESERVE_DIVISOR).max(small_bytes),
+            reserve_bytes: store_reserve_bytes(bytes),
         })
     }
 }

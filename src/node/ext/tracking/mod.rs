@@ -18,15 +18,16 @@ use std::sync::Arc;
 pub use self::observer::TrackingObserver;
 pub use self::table::SharedTracking;
 use self::table::TooManyPrefixes;
+use crate::config::memory::Pool;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::node::client::answer::refuse_listener;
 use crate::node::client::{Client, Connection};
-use crate::node::context::Node;
+use crate::node::context::{Node, Setup};
 use crate::protocol::types::{Invalidation, TrackingOptions};
 use crate::server::gateway::ClientId;
 
-pub fn start(client_memory_bytes: usize) -> SharedTracking {
-    SharedTracking::new(client_memory_bytes)
+pub fn start(setup: &Setup) -> SharedTracking {
+    SharedTracking::new(setup.plan.size(Pool::Tracking))
 }
 
 /// CLIENT TRACKING: on with these options, or else off.
@@ -52,8 +53,8 @@ pub fn set(node: &Node, client: &Client, options: Option<&TrackingOptions>) -> R
             Reply::Ok
         }
         Err(TooManyPrefixes { bytes_max }) => Reply::from(InvalidRequest::TooBig(format!(
-            "the tracked prefixes of this server may take {bytes_max} bytes (an eighth of \
-             limits.client_memory_bytes); use fewer"
+            "the tracked prefixes of this server may take {bytes_max} bytes; use fewer, or \
+             raise limits.client_memory_bytes"
         ))),
     }
 }

@@ -22,11 +22,11 @@ pub struct SharedTracking {
 }
 
 impl SharedTracking {
-    /// The keys may take half as much as the connections' buffers, and the prefixes an eighth.
-    pub fn new(client_memory_bytes: usize) -> SharedTracking {
+    /// The prefixes may take a fifth of the pool, and the keys the rest.
+    pub fn new(pool_bytes: usize) -> SharedTracking {
         let table = TrackingTable {
-            read_bytes_max: client_memory_bytes / 2,
-            prefix_bytes_max: client_memory_bytes / 8,
+            read_bytes_max: pool_bytes / 5 * 4,
+            prefix_bytes_max: pool_bytes / 5,
             ..TrackingTable::default()
         };
         SharedTracking { table: Mutex::new(table), is_idle: AtomicBool::new(true) }
@@ -77,6 +77,10 @@ pub struct TooManyPrefixes {
 }
 
 impl TrackingTable {
+    pub fn bytes(&self) -> usize {
+        self.reads.bytes + self.prefix_bytes
+    }
+
     /// Adds a client, or replaces its prefixes.
     pub fn join(&mut self, client: ClientId, prefixes: &[Bytes]) -> Result<(), TooManyPrefixes> {
         let old_bytes = self.clients.get(&client).map_or(0, |it| prefix_bytes(&it.prefixes));

@@ -1,8 +1,9 @@
-// The panel about the selected server: its condition, its own account (WHY), and its variables.
+// The panel about the selected server: its condition, its own account (WHY), its variables and its
+// memory.
 
 import { highestLeader, isNoVoter, statusOf } from '../../picture/roles.js';
 import { html, setAttributes, setText } from '../../shared/dom.js';
-import { formatCount, formatDuration } from '../../shared/format.js';
+import { formatBytes, formatCount, formatDuration } from '../../shared/format.js';
 import { PREDICATES, hasReport } from '../model/server.js';
 import { placeOf } from '../net/addresses.js';
 import { createServerFaults } from './server-faults.js';
@@ -37,12 +38,12 @@ export function createServerPanel(model, commands, onClose) {
   const [trouble, faults] = [html('p', { class: 'server-trouble' }), createServerFaults(commands)];
   const [whyTitle, why] = [html('h3'), html('ul', { 'data-why': true })];
   const [values, client] = [VARIABLES.map(() => html('dd')), html('dd')];
-  const progress = createProgress();
+  const [progress, memory] = [createProgress(), createMemory()];
   const details = html('div', { class: 'server-details' }, whyTitle, why, html('h3', {}, 'State'),
     html('dl', {},
       ...VARIABLES.flatMap(([name], position) => [html('dt', {}, name), values[position]]),
       html('dt', {}, 'client port'), client),
-    progress.element);
+    progress.element, memory.element);
   const attributes = { class: 'card server-panel', tabindex: -1, hidden: true };
   const element = html('section', { ...attributes, 'aria-labelledby': title.id },
     html('header', {}, title, role, close), faults.element, trouble, details);
@@ -64,6 +65,7 @@ export function createServerPanel(model, commands, onClose) {
       if (!state) return;
       VARIABLES.forEach(([, format], position) => setText(values[position], format(state)));
       progress.render(id, highestLeader(frame.servers));
+      memory.render(record?.report?.pools ?? []);
       setText(client, record?.client ?? '');
       const age = formatDuration(Math.max(1000, Math.round(age_ms / 1000) * 1000));
       setText(whyTitle, isUp ? 'What it says (WHY)' : `What it said ${age} ago (WHY)`);
@@ -87,6 +89,28 @@ function createProgress() {
     setText(title, `At the leader, n${leader.id}`);
     setText(match, formatCount(follower.match_index));
     setText(next, formatCount(follower.next_index));
+  }
+
+  return { element, render };
+}
+
+/** The use and the limit of each pool. It is closed at first, because a lesson does not need it. */
+function createMemory() {
+  const list = html('dl');
+  const element = html('details', { 'data-memory': true }, html('summary', {}, 'Memory'), list);
+
+  /** @type {(pools: import('../protocol.js').Pool[]) => void} */
+  function render(pools) {
+    setAttributes(element, { hidden: pools.length === 0 });
+    if (list.children.length !== 2 * pools.length) {
+      list.replaceChildren(...pools.flatMap(() => [html('dt'), html('dd')]));
+    }
+    pools.forEach(({ name, used_bytes, limit_bytes, when_full }, position) => {
+      const value = list.children[2 * position + 1];
+      setText(list.children[2 * position], name);
+      setText(value, `${formatBytes(used_bytes)} of ${formatBytes(limit_bytes)}`);
+      setAttributes(value, { title: `When full: ${when_full}` });
+    });
   }
 
   return { element, render };

@@ -104,6 +104,7 @@ impl MirrorState {
             messages: newer(&all.messages, start.message, |it| it.sequence),
             samples: samples.map(|samples| newer(samples, start.sample, |it| it.sequence)),
             timings: all.timings.clone(),
+            pools: all.pools.clone(),
             ..*all
         };
         report.advance(after);

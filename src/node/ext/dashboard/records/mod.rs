@@ -25,6 +25,7 @@ use self::report::{Sample, unix_time_ms};
 use self::store::LatestStore;
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
+use crate::node::ext::memory::PoolReport;
 use crate::server::Server;
 
 /// No thread waits for the server mutex while it holds one of these locks.
@@ -35,14 +36,16 @@ pub struct Records {
     pub captures: Captures,
     pub store: LatestStore,
     pub samples: Mutex<VecDeque<Sample>>,
+    /// The memory as of the last sample.
+    pub pools: Mutex<Vec<PoolReport>>,
     /// By server id. It is empty without a viewer.
     pub mirrors: Mutex<BTreeMap<u32, Arc<Mirror>>>,
 }
 
 impl Records {
     pub fn new(timeline: Arc<Timeline>) -> Records {
-        let (captures, store, samples, mirrors) = Default::default();
-        Records { run: fastrand::u32(1..), timeline, captures, store, samples, mirrors }
+        let (captures, store, samples, pools, mirrors) = Default::default();
+        Records { run: fastrand::u32(1..), timeline, captures, store, samples, pools, mirrors }
     }
 
     /// Adds a sentence about a fault to the timeline.

@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::store::StoreView;
 use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::ext::faults::FaultState;
+use crate::node::ext::memory::PoolReport;
 use crate::node::ext::stats::measurements::Timing;
 
 const REPORT_EVENTS_MAX: usize = 512;
@@ -46,6 +47,8 @@ pub struct Report {
     pub samples: Option<VecDeque<Sample>>,
     #[serde(default)]
     pub timings: Vec<Timing>,
+    #[serde(default)]
+    pub pools: Vec<PoolReport>,
     /// Where the reader is after this report.
     pub position: Position,
 }

@@ -7,7 +7,7 @@
 //! every feed of its database that reaches it.
 //!
 //! A change is kept about as long as its entry stays in the in-memory log, whose memory the value
-//! shares. There is also a limit in bytes.
+//! shares. There is also a limit in bytes, from the memory plan.
 //!
 //! Everything that a subscriber is told comes from `read_if`, under one lock. That is why a report
 //! of its progress can never overtake a change.
@@ -168,6 +168,11 @@ impl ChangeBuffer {
         }
     }
 
+    pub fn bytes(&self) -> usize {
+        let state = self.state.lock();
+        state.bytes + state.versions.bytes
+    }
+
     /// The index up to which the changes have been appended.
     pub fn applied_index(&self) -> u64 {
         self.state.lock().applied_index
@@ -303,6 +308,13 @@ impl State {
         });
     }
 
+    /// Whether the oldest change must go. One that is too large for the buffer stays for the
+    /// subscribers until the later ones fill it, or a small server could feed no long value.
+    fn is_over(&self, bytes_max: usize, oldest_bytes: usize) -> bool {
+        let is_spared = oldest_bytes > bytes_max / 2 && !self.subscribers.is_empty();
+        self.bytes + self.versions.bytes - if is_spared { oldest_bytes } else { 0 } > bytes_max
+    }
+
     fn drop_old(&mut self, compacted_index: u64, dropped_max: usize, bytes_max: usize) {
         if self.versions.bytes > 0 {
             // Long strings are dropped before other changes, but may keep half of the space.
@@ -311,7 +323,7 @@ impl State {
         let mut dropped = 0;
         while let Some(oldest) = self.changes.front()
             && (oldest.index <= compacted_index && dropped < dropped_max
-                || self.bytes + self.versions.bytes > bytes_max)
+                || self.is_over(bytes_max, weight(oldest.bytes())))
         {
             if dropped % PREFETCHED_CHANGES == 0 {
                 Bytes::prefetch_ref_counts(

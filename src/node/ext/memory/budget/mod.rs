@@ -17,7 +17,8 @@
 //! - The thread `client-memory` serves the waiting connections, and evicts those that hold memory
 //!   without making progress.
 //!
-//! A request that gets no memory before its deadline is refused.
+//! A request that gets no memory before its deadline is refused. If unread replies still threaten
+//! the server, [`pressure`](super::pressure) stops the applier.
 //!
 //! The budget does not cover a few KiB per connection, or the memory that the allocator retains. A
 //! freed buffer stays resident for a moment; `MIMALLOC_ARENA_PURGE_MULT=0` returns it to the system

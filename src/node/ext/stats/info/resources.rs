@@ -3,8 +3,9 @@
 use super::store_bytes_max;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
-use crate::node::ext::client_list;
+use crate::node::ext::memory::{PoolReport, ServerBytes};
 use crate::node::ext::stats::process::{ProcessUsage, system_memory_bytes};
+use crate::node::ext::{self, client_list};
 use crate::protocol::ClientKind;
 use crate::protocol::introspect::StatusReport;
 use crate::server::Server;
@@ -79,7 +80,12 @@ pub fn memory(node: &Node) -> Vec<String> {
         "number_of_libraries:0".to_owned(),
         "mem_clients_slaves:0".to_owned(),
         format!("mem_clients_normal:{}", node.memory.budget.used_bytes()),
+        format!("memory_limit:{}", node.memory.gauge.plan.memory_bytes),
     ]);
+    for pool in ext::memory_pools(node, node.server.read(ServerBytes::of)) {
+        let PoolReport { name, used_bytes: used, limit_bytes: limit, when_full } = pool;
+        lines.push(format!("pool_{name}:used={used},limit={limit},when_full={when_full}"));
+    }
     lines
 }
 

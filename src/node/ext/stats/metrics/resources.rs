@@ -5,6 +5,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::scrape::{Scrape, Value};
 use crate::kv::StopReason;
 use crate::node::context::Node;
+use crate::node::ext;
+use crate::node::ext::memory::ServerBytes;
 use crate::node::ext::stats::meter::RequestOutcome;
 use crate::node::ext::stats::requests::CommandTotals;
 use crate::server::gateway::Level;
@@ -17,6 +19,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     connections(node, out);
     pubsub(node, out);
     scripts(node, out);
+    memory_pools(node, out);
     let (store, store_max, pending, pending_bytes, level) = node.server.read(|server| {
         let (gateway, level) = (server.gateway(), server.space().level);
         let store_max = gateway.options().store_bytes_max;
@@ -40,6 +43,14 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("disk_limit_bytes", help, limit.load(Relaxed));
     let help = "Whether the disk has no space for writes that grow the store.";
     out.gauge("disk_full", help, (level < Level::Ample).into());
+}
+
+fn memory_pools(node: &Node, out: &mut Scrape) {
+    let pools = ext::memory_pools(node, node.server.read(ServerBytes::of));
+    let used = out.family("memory_pool_bytes", "The memory that each pool uses.");
+    pools.iter().for_each(|it| used.add(&[("pool", &it.name)], Value::Gauge(it.used_bytes)));
+    let limits = out.family("memory_pool_limit_bytes", "Each pool's share of the memory.");
+    pools.iter().for_each(|it| limits.add(&[("pool", &it.name)], Value::Gauge(it.limit_bytes)));
 }
 
 fn scripts(node: &Node, out: &mut Scrape) {

@@ -1,0 +1,54 @@
+//! How much memory this server has, and its plan for that memory.
+
+use std::path::Path;
+
+use rustix::process::{Resource, getrlimit};
+
+use super::cgroup;
+use crate::config::memory::{MemoryPlan, Pool};
+use crate::config::{LimitsSection, Member, Origin, ServerConfig};
+
+/// A resource limit also counts the threads' stacks in full, although little of them is ever used.
+const STACK_RESERVE_BYTES: u64 = 64 << 20;
+
+/// Servers whose peer addresses have the same host share its memory equally.
+pub fn plan(config: &ServerConfig) -> MemoryPlan {
+    let host = |member: &Member| member.peer.rsplit_once(':').map(|(host, _)| host.to_owned());
+    let own_host = host(config.member());
+    let servers = config.members.iter().filter(|member| host(member) == own_host).count();
+    MemoryPlan::new(memory_bytes(servers as u64), config)
+}
+
+/// Lowers the default limits to what the plan allows, so that CONFIG GET shows those in force.
+pub fn fit_to_memory(mut config: ServerConfig) -> ServerConfig {
+    let plan = plan(&config);
+    let is_default = |key| config.origin(&format!("limits.{key}_bytes")) == Some(Origin::Default);
+    let defaults = ["request", "transaction", "line", "value"].map(is_default);
+    let LimitsSection { request_bytes, transaction_bytes, line_bytes, value_bytes, .. } =
+        &mut config.limits;
+    let sizes = [request_bytes, transaction_bytes, line_bytes, value_bytes];
+    for (bytes, _) in sizes.into_iter().zip(defaults).filter(|(_, is_default)| *is_default) {
+        *bytes = plan.request_bytes_max().min(*bytes);
+    }
+    config.limits.feed_history_bytes = plan.size(Pool::Changes);
+    config.limits.uncommitted_bytes = plan.log.backlog_bytes as usize;
+    config
+}
+
+/// The memory beyond which the system ends this process, if it has the host to itself.
+pub fn hard_limit_bytes() -> u64 {
+    memory_bytes(1)
+}
+
+/// A share of the machine's memory, or of its cgroup's limit; `u64::MAX` if both are unknown. A
+/// resource limit, such as `ulimit -d`, is not shared.
+fn memory_bytes(servers: u64) -> u64 {
+    let mut system = sysinfo::System::new();
+    system.refresh_memory();
+    let machine = Some(system.total_memory()).filter(|bytes| *bytes > 0);
+    let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
+    let share = limits.min().map_or(u64::MAX, |bytes| bytes / servers);
+    let own_limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
+    let usable = |bytes: u64| bytes.saturating_sub(STACK_RESERVE_BYTES).max(bytes / 4);
+    own_limits.into_iter().flatten().map(usable).fold(share, u64::min)
+}

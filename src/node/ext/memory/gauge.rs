@@ -1,0 +1,95 @@
+//! Measures the memory of the process, and knows which of it will soon be freed.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+
+use super::available;
+use crate::config::memory::{MemoryPlan, Pool};
+
+pub struct Gauge {
+    pub plan: MemoryPlan,
+    /// What the process may use: its memory, or as much more as its settings ask for and the system
+    /// has.
+    limit_bytes: u64,
+    /// `None` on a system without `/proc`. Memory then never counts as short.
+    statm: Option<File>,
+    /// The snapshots that are being written or loaded.
+    pub snapshots: Activity,
+    /// The batch that is being applied, unless it has only short commands.
+    pub entry: Activity,
+    /// What the running slow reads may allocate.
+    pub reserved_bytes: AtomicU64,
+    /// What the reclaimer has yet to free.
+    pub garbage_bytes: AtomicU64,
+}
+
+/// Work whose memory cannot be counted. It is charged with what the process has grown by since.
+#[derive(Default)]
+pub struct Activity {
+    running: AtomicUsize,
+    start_bytes: AtomicU64,
+}
+
+impl Gauge {
+    pub fn new(plan: MemoryPlan) -> Gauge {
+        let wanted_bytes = plan.memory_bytes.max(plan.total_bytes());
+        Gauge {
+            plan,
+            limit_bytes: wanted_bytes.min(available::hard_limit_bytes()),
+            statm: File::open("/proc/self/statm").ok(),
+            snapshots: Activity::default(),
+            entry: Activity::default(),
+            reserved_bytes: AtomicU64::new(0),
+            garbage_bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// The resident memory, without the mapped files, which the system can take back. It takes one
+    /// system call.
+    pub fn used_bytes(&self) -> u64 {
+        let mut text = [0; 160];
+        let length = self.statm.as_ref().and_then(|file| file.read_at(&mut text, 0).ok());
+        let fields = str::from_utf8(&text[..length.unwrap_or(0)]).unwrap_or_default().split(' ');
+        let pages = |field| fields.clone().nth(field).and_then(|it| it.parse::<u64>().ok());
+        let (resident, of_files) = (pages(1).unwrap_or(0), pages(2).unwrap_or(0));
+        resident.saturating_sub(of_files) * rustix::param::page_size() as u64
+    }
+
+    /// What the process may still allocate. Its own share is left as a margin.
+    pub fn unused_bytes(&self) -> u64 {
+        self.limit_bytes.saturating_sub(self.used_bytes() + self.plan.bytes(Pool::Process))
+    }
+
+    /// What is neither used nor reserved.
+    pub fn free_bytes(&self) -> u64 {
+        self.unused_bytes().saturating_sub(self.reserved_bytes.load(SeqCst))
+    }
+
+    /// Whether less is free than the share of `pool`.
+    pub fn is_short_for(&self, pool: Pool) -> bool {
+        self.free_bytes() < self.plan.bytes(pool)
+    }
+}
+
+impl Activity {
+    pub fn begin(&self, gauge: &Gauge) {
+        if self.running.fetch_add(1, Relaxed) == 0 {
+            self.start_bytes.store(gauge.used_bytes(), Relaxed);
+        }
+    }
+
+    pub fn end(&self) {
+        self.running.fetch_sub(1, Relaxed);
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.running.load(Relaxed) > 0
+    }
+
+    pub fn grown_bytes(&self, gauge: &Gauge) -> u64 {
+        let grown_bytes = || gauge.used_bytes().saturating_sub(self.start_bytes.load(Relaxed));
+        if self.is_running() { grown_bytes() } else { 0 }
+    }
+}

@@ -1,0 +1,79 @@
+//! Makes the applier wait while memory is short.
+//!
+//! Nearly all memory is allocated by the applier, or because of what it has done. So it is enough
+//! to stop that one thread: requests then wait in the log and in their connections, whose sizes are
+//! limited. It waits only for memory that is freed without its help:
+//!
+//! | pool | is freed when |
+//! |---|---|
+//! | snapshots, log | the snapshot is complete, which is then written at full speed |
+//! | slow reads | they have finished, and dropped their views of the store |
+//! | garbage | the reclaimer has freed it |
+//! | clients | they have read their replies, or have been evicted |
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::enforcer;
+use crate::config::memory::Pool;
+use crate::node::context::Node;
+
+/// Polling keeps wake-ups out of the code that frees memory.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// For how long everyone waits for the clients with the most unread replies.
+const UNREAD_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Whether the applier must wait before it goes on. `is_simple` says that it has only reads and
+/// short commands to execute. The first tests are cheap, and usually false.
+pub fn must_wait(node: &Node, is_simple: bool) -> bool {
+    let (memory, gauge) = (&node.memory, &node.memory.gauge);
+    let is_short = || gauge.is_short_for(if is_simple { Pool::Process } else { Pool::Entry });
+    if gauge.snapshots.is_running() {
+        let log_bytes = || node.server.read(|server| server.raft().bytes_after_snapshot());
+        return is_short() || log_bytes() > gauge.plan.replay_bytes_max();
+    }
+    if memory.slow_reads.has_work() || gauge.garbage_bytes.load(Relaxed) > 0 {
+        return is_short();
+    }
+    has_excess(node) && is_short() && has_unread_excess(node)
+}
+
+/// Waits while `is_blocked`, and frees what can be freed meanwhile.
+#[inline]
+pub fn wait_while(node: &Node, is_blocked: impl Fn() -> bool) {
+    if is_blocked() {
+        free_memory_while(node, &is_blocked);
+    }
+}
+
+#[cold]
+fn free_memory_while(node: &Node, is_blocked: &dyn Fn() -> bool) {
+    let mut since = Instant::now();
+    mimalloc::collect(true);
+    while is_blocked() {
+        node.memory.snapshot_urgency.set_awaited(true);
+        thread::sleep(POLL_INTERVAL);
+        if since.elapsed() >= UNREAD_WAIT_MAX {
+            while has_unread_excess(node) && enforcer::evict_largest_unread(node) {}
+            since = Instant::now();
+        }
+        mimalloc::collect(true);
+    }
+    node.memory.snapshot_urgency.set_awaited(false);
+}
+
+/// Replies are charged only when they exist, and one connection may exceed the budget anyway. So
+/// only twice the budget shows that clients do not keep up.
+fn has_excess(node: &Node) -> bool {
+    node.memory.budget.used_bytes() / 2 > node.memory.budget.limit_bytes
+}
+
+/// Whether the connections hold far too much, and replies are the reason. Their requests would not
+/// be freed by waiting.
+pub fn has_unread_excess(node: &Node) -> bool {
+    let clients = || node.clients.all().into_iter();
+    let unsent_bytes = || clients().map(|it| it.with_connection(|it| it.unsent_bytes()));
+    has_excess(node) && unsent_bytes().sum::<usize>() > node.memory.budget.limit_bytes
+}
