@@ -21,6 +21,10 @@ const SMALL_RESERVATIONS: [(&str, &str); 3] = [
     ("MALLOC_ARENA_MAX", "1"),
 ];
 
+/// Marks the restarted program. The variables above cannot, because the loader removes glibc's own
+/// variables from a privileged program.
+const RESTARTED: &str = "RAFT_SERVER_RESTARTED";
+
 fn main() -> ExitCode {
     restart_if_memory_is_limited();
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MS);
@@ -36,9 +40,12 @@ fn restart_if_memory_is_limited() {
     let unset = || SMALL_RESERVATIONS.into_iter().filter(|(name, _)| env::var_os(name).is_none());
     let mut arguments = env::args_os();
     if is_limited
+        && env::var_os(RESTARTED).is_none()
         && unset().next().is_some()
         && let (Ok(program), Some(name)) = (env::current_exe(), arguments.next())
     {
-        let _continue_as_is = Command::new(program).arg0(name).args(arguments).envs(unset()).exec();
+        let variables = unset().chain([(RESTARTED, "1")]);
+        let _continue_as_is =
+            Command::new(program).arg0(name).args(arguments).envs(variables).exec();
     }
 }
