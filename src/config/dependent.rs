@@ -4,7 +4,9 @@
 //! lowers one limit need not name all that depend on it. A key that the file sets is never changed.
 
 use super::ClusterConfig;
-use crate::config::limits::{REPLY_BYTES_CEILING, V1_KEY_BYTES_MAX, V1_VALUE_BYTES_MAX};
+use crate::config::limits::{
+    REPLY_BYTES_CEILING, V1_KEY_BYTES_MAX, V1_VALUE_BYTES_MAX, default_entry_time_ms,
+};
 
 /// Lowest allowed value of `limits.request_bytes`.
 pub(super) const REQUEST_BYTES_MIN: usize = 4096;
@@ -19,6 +21,9 @@ impl ClusterConfig {
         let capacity_bytes = (set.gateway_bytes.min(set.uncommitted_bytes))
             .min(client_memory.unwrap_or(usize::MAX))
             .max(REQUEST_BYTES_MIN);
+        if is_default("entry_time_ms") {
+            set.entry_time_ms = default_entry_time_ms(set.request_deadline_ms);
+        }
         if is_default("request_bytes") {
             set.request_bytes = set.request_bytes.min(capacity_bytes);
         }
@@ -82,6 +87,13 @@ mod tests {
         let low = limits("gateway_bytes = '8MiB'");
         let sizes = [low.request_bytes, low.transaction_bytes, low.line_bytes, low.value_bytes];
         assert_eq!(sizes, [8 * MIB; 4]);
+    }
+
+    #[test]
+    fn the_time_of_an_entry_follows_the_deadline_unless_it_is_set() {
+        let time_ms = |ms| limits(&format!("request_deadline_ms = {ms}")).entry_time_ms;
+        assert_eq!([1000, 5000, 10_000, 50_000].map(time_ms), [400, 2000, 4000, 10_000]);
+        assert_eq!(limits("request_deadline_ms = 1000\nentry_time_ms = 2000").entry_time_ms, 2000);
     }
 
     #[test]

@@ -89,7 +89,7 @@ pub struct LimitsSection {
     /// 0 means an eighth of all memory, up to a default.
     pub client_memory_bytes: usize,
     /// Nominal time that one log entry may take, in milliseconds. The lowest among the members
-    /// applies.
+    /// applies. The default is two fifths of `request_deadline_ms`, and at most 10 s.
     pub entry_time_ms: u32,
     /// Memory that one log entry may take, in bytes. The lowest among the members applies. 0 means
     /// a quarter of all memory, up to a default.
@@ -189,7 +189,7 @@ impl Default for LimitsSection {
             feed_history_bytes: limits::CHANGE_BUFFER_BYTES_MAX,
             store_bytes: 0,
             client_memory_bytes: 0,
-            entry_time_ms: limits::ENTRY_TIME_MS,
+            entry_time_ms: limits::default_entry_time_ms(limits::REQUEST_DEADLINE_MS),
             entry_memory_bytes: 0,
         }
     }

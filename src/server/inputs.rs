@@ -52,6 +52,8 @@ impl Server {
         if self.raft.last_timestamp() < last_timestamp {
             self.clock.observe_discard(self.raft.last_timestamp()); // the disk is full
         }
+        let next = Some(self.executed_index().next()).filter(|it| *it <= self.raft.commit_index());
+        self.gateway.observe_applier(next); // ext::throttle
         self.gateway.tick();
         self.is_upkeep_due = true;
         self.relay();

@@ -1,7 +1,14 @@
 //! The defaults and the ranges of `limits.entry_time_ms` and `limits.entry_memory_bytes`.
 
-/// The default nominal time of one entry: a fifth of the default deadline of a request.
+/// The nominal time of one entry until the log records a budget. Part of the log format.
 pub(crate) const ENTRY_TIME_MS: u32 = 1_000;
+
+/// The default of `limits.entry_time_ms`: two fifths of a request's deadline. A request then
+/// survives two endless scripts in a row, or one that takes twice as long as it is charged. A very
+/// long deadline is meant for slow links, and does not make a longer stall acceptable.
+pub(crate) fn default_entry_time_ms(request_deadline_ms: u64) -> u32 {
+    (request_deadline_ms / 5 * 2).clamp(ENTRY_TIME_MS_MIN.into(), 10_000) as u32
+}
 
 /// Less would stop ordinary scripts.
 pub(crate) const ENTRY_TIME_MS_MIN: u32 = 10;

@@ -304,6 +304,7 @@ impl Gateway {
         elapsed_us: u64,
     ) {
         let Some(reply) = reply else { return };
+        self.observe_entry_time(ServerId(request.server), elapsed_us); // ext::throttle
         let Some(&PendingWrite { client, slot, .. }) = self.pending_write(request) else { return };
         self.writes.progress_at = self.now;
         if !self.throttle.started.is_empty() {

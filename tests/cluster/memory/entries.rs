@@ -76,7 +76,7 @@ fn assert_all_serve(cluster: &Cluster) {
 #[test]
 fn small_servers_survive_runaway_scripts_and_large_commands_and_their_replay() {
     let cluster = Cluster::prepare(3);
-    cluster.limit("request_deadline_ms = '5m'");
+    cluster.limit("request_deadline_ms = '5m'\nentry_time_ms = 1000");
     cluster.set("raft", "election_ms = [3000, 4000]");
     (1..=3).for_each(|id| cluster.init(id));
     (1..=3).for_each(|id| serve_with_mib(&cluster, id, 256));

@@ -45,7 +45,9 @@ fn a_stopped_script_names_its_limit_and_is_logged_and_counted() {
 #[test]
 #[ignore = "keeps three servers busy for many seconds"]
 fn endless_scripts_are_undone_and_cost_no_election() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::prepare(3);
+    cluster.limit("entry_time_ms = 1000");
+    cluster.start_all();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let [mut one, mut other] = [leader, follower].map(|id| Connection::open(&cluster.address(id)));
     wait_for("the version rises", REPLY_TIMEOUT, || {

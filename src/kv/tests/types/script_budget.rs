@@ -83,3 +83,29 @@ fn a_stopped_script_is_reported_with_its_digest_and_user() {
     assert_eq!((script.reason, &script.digest), (StopReason::Memory, &digest));
     assert_eq!(script.user, "default");
 }
+
+/// A quarter of 200,000 due jobs, with a quarter of the default time.
+#[test]
+fn a_large_backlog_of_jobs_is_moved_at_once() {
+    let mut client = client(crate::config::LimitsSection::default().entry_time_ms / 4, 96 << 20);
+    for first in (0..50_000).step_by(1000) {
+        let job = |it: u32| {
+            format!(
+                " {it} {}",
+                sha1_smol::Sha1::from(it.to_string()).digest().to_string().repeat(5)
+            )
+        };
+        client.check(&format!(
+            "ZADD due{} => :1000",
+            String::from_iter((first..first + 1000).map(job))
+        ));
+    }
+    let text = "local due = redis.call('ZRANGE', 'due', 0, 50000, 'BYSCORE')
+        redis.call('ZREMRANGEBYSCORE', 'due', 0, 50000)
+        for first = 1, #due, 100 do
+          redis.call('RPUSH', 'queue', unpack(due, first, first + 99))
+          for _ = 1, 100 do redis.call('RPUSH', 'tokens', 1) end
+        end
+        return #due";
+    assert_eq!(run(&mut client, &[text]), "[:50000]");
+}

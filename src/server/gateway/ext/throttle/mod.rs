@@ -1,7 +1,7 @@
 //! Keeps slow writes from piling up in the log.
 //!
 //! Every server applies the log in order, so a request waits for all entries before it. One entry
-//! has a budget of about a second, but 32 of them in a pipeline would outlast everybody's deadline.
+//! has a budget of two seconds, so three in a row would outlast everybody's deadline.
 //! So a write that may be slow stays in its connection's queue until its *lane* has capacity, while
 //! other connections' cheap requests go ahead. The waiting connections take turns.
 //!
@@ -16,6 +16,10 @@
 //! A script that was fast may be slow with other arguments. So lanes and connections also have a
 //! window, as in TCP's slow start: twice as many writes as were recently in flight and proved fast.
 //!
+//! The servers take turns too, without any message. Each applies every slow entry, so each pauses
+//! after it, the longer the more recently it has had its own turn. The first to end its pause sends
+//! a slow write, and the others wait because they see their appliers busy.
+//!
 //! The measurements only decide when a write is sent, so they may differ between servers.
 //!
 //! The estimate can be wrong. If a script that a client has been pipelining suddenly becomes slow,
@@ -26,6 +30,7 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::config::limits::TICK_MS;
 use crate::kv::request::encoding::decode_untagged;
 use crate::kv::request::{Action, Statement, WorkKind};
+use crate::raft::types::{Index, ServerId};
 use crate::server::gateway::{Answer, RequestKind};
 use crate::server::gateway::{ClientId, Gateway, Refusal, Slot};
 
@@ -38,6 +43,10 @@ const SLOW_US: u64 = 50_000;
 /// The pause after a slow write is this fraction of its time. Without a pause, a client that sends
 /// one request at a time would get only one answer for each slow write.
 const PAUSE_DIVISOR: u64 = 4;
+
+/// The pauses of two servers differ by this fraction of that time, which should suffice to commit
+/// an entry and to notice that it is slow.
+const STAGGER_DIVISOR: u64 = 8;
 
 /// A write that takes this long restarts the deadlines of the requests behind it.
 const NOTICEABLE_US: u64 = 1_000;
@@ -59,6 +68,10 @@ pub(in crate::server::gateway) struct Throttle {
     slow: Lane,
     /// The tick at which the next slow write may start.
     paused_until: u64,
+    /// The servers that have recently sent a slow entry, with its tick, oldest first.
+    slow_senders: Vec<(ServerId, u64)>,
+    /// The committed entry that the applier is busy with, and since which tick.
+    applying: Option<(Index, u64)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +155,10 @@ impl Throttle {
             && match id {
                 LaneId::Slow => self.slow.window.in_flight == 0 && now >= self.paused_until,
                 LaneId::Untried => {
-                    self.untried.is_open(now) && self.started.values().all(|it| it.0 != kind)
+                    let is_paused = self.untried.estimate_us >= SLOW_US && now < self.paused_until;
+                    !is_paused
+                        && self.untried.is_open(now)
+                        && self.started.values().all(|it| it.0 != kind)
                 }
                 LaneId::Own(_) => self.lane(id).is_open(now),
             };
@@ -184,9 +200,6 @@ impl Throttle {
             }
         }
         self.lane(LaneId::Own(kind)).observe(elapsed_us, now);
-        if elapsed_us >= SLOW_US {
-            self.paused_until = now + ticks(elapsed_us / PAUSE_DIVISOR);
-        }
     }
 }
 
@@ -195,6 +208,37 @@ fn ticks(time_us: u64) -> u64 {
 }
 
 impl Gateway {
+    /// The state machine has taken `elapsed_us` to apply a write that any server has sent.
+    #[inline]
+    pub(in crate::server::gateway) fn observe_entry_time(
+        &mut self,
+        sender: ServerId,
+        elapsed_us: u64,
+    ) {
+        if elapsed_us < SLOW_US {
+            return;
+        }
+        let senders = &mut self.throttle.slow_senders;
+        senders.retain(|&(server, at)| server != sender && self.now - at <= WINDOW_MEMORY_TICKS);
+        senders.push((sender, self.now));
+        let turn = senders.iter().position(|it| it.0 == self.id).unwrap_or(0) as u64;
+        let pause_us = elapsed_us / PAUSE_DIVISOR + turn * elapsed_us / STAGGER_DIVISOR;
+        self.throttle.paused_until = self.throttle.paused_until.max(self.now + ticks(pause_us));
+    }
+
+    /// Call this before each tick, with the first committed entry that is not applied, if any.
+    pub(crate) fn observe_applier(&mut self, next: Option<Index>) {
+        let throttle = &mut self.throttle;
+        let Some(next) = next.filter(|_| !throttle.slow_senders.is_empty()) else {
+            return throttle.applying = None;
+        };
+        let since = throttle.applying.filter(|it| it.0 == next).map_or(self.now, |it| it.1);
+        throttle.applying = Some((next, since));
+        if self.now - since >= ticks(SLOW_US) {
+            throttle.paused_until = throttle.paused_until.max(self.now + 2); // past the next tick
+        }
+    }
+
     /// The state machine has taken `elapsed_us` to apply a write, which is about to be answered.
     pub(in crate::server::gateway) fn observe_write_time(
         &mut self,

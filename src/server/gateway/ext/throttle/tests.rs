@@ -19,9 +19,13 @@ struct Leader {
 
 impl Leader {
     fn new() -> Leader {
+        Leader::with_id(ServerId(1))
+    }
+
+    fn with_id(id: ServerId) -> Leader {
         let options = Options { deadline_ticks: ticks(5 * SECOND), ..Options::default() };
-        let mut gateway = Gateway::new(ServerId(1), 1, options);
-        gateway.observe_leader(Some(ServerId(1)), Term(1));
+        let mut gateway = Gateway::new(id, 1, options);
+        gateway.observe_leader(Some(id), Term(1));
         Leader { gateway, log: VecDeque::new(), last_slot: 0 }
     }
 
@@ -199,4 +203,35 @@ fn a_write_that_ends_as_unknown_frees_its_lane() {
     leader.log.clear();
     leader.scripts(2, 1, 1);
     assert_eq!(leader.apply(FAST), [2]);
+}
+
+/// The three gateways share one log, and the client of each repeats an endless script.
+#[test]
+fn servers_with_slow_writes_take_turns() {
+    const SCRIPT_US: u64 = 2 * SECOND;
+    let mut servers = [1, 2, 3].map(|id| Leader::with_id(ServerId(id)));
+    let (mut log, mut senders, mut busy_ticks) = (VecDeque::new(), Vec::new(), 0);
+    for tick in 0..ticks(60 * SECOND) {
+        for server in &mut servers {
+            if server.gateway.pending_requests() == 0 {
+                server.scripts(1, 1, 1);
+            }
+            let next = log.front().map(|_| Index(senders.len() as u64));
+            server.gateway.observe_applier(next);
+            server.wait(TICK_MS * 1000);
+            log.extend(server.log.drain(..).map(|(_, request)| request));
+        }
+        // At first no server knows that the script is slow.
+        assert!(log.len() <= 1 || tick < ticks(15 * SECOND), "{} at tick {tick}", log.len());
+        busy_ticks += u64::from(!log.is_empty());
+        if let Some(request) = log.pop_front_if(|_| busy_ticks == ticks(SCRIPT_US)) {
+            for server in &mut servers {
+                server.gateway.write_applied(request, Some(Reply::Ok), SCRIPT_US);
+            }
+            senders.push(request.server);
+            busy_ticks = 0;
+        }
+    }
+    let last = &senders[senders.len() - 6..];
+    assert!((1..=3).all(|server| last.contains(&server)), "{senders:?}");
 }
