@@ -12,7 +12,7 @@ use crate::kv::snapshot::{RestoreError, UserCount, contents, roster_in};
 use crate::storage::directory;
 use crate::storage::disk::DiskReader;
 use crate::storage::snapshot::{self, Reader, SnapshotError, Summary, file_name};
-use crate::storage::state_file::{self, StateFileError};
+use crate::storage::state_file::StateFileError;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -193,7 +193,7 @@ fn print_one<R: DiskReader>(
 /// hash of its state.
 fn verify_file(spool: &Spool) -> Result<Summary, StateFileError> {
     let summary = spool.reader()?.verify()?;
-    state_file::build(spool.reader()?)?;
+    super::backup::verify::verify(spool)?;
     Ok(summary)
 }
 

@@ -71,7 +71,6 @@ pub(crate) mod rdb;
 pub(crate) mod read_context;
 mod read_keys;
 mod reads;
-mod records;
 pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod restore_index;

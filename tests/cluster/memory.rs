@@ -4,6 +4,8 @@
 mod budget;
 mod entries;
 mod store;
+#[cfg(target_os = "linux")]
+mod tools;
 
 use std::time::{Duration, Instant};
 

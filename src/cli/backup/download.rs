@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::cli::client::Connector;
 use crate::config::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
 use crate::storage::snapshot::{Header, SnapshotError};
-use crate::storage::state_file::{self, StateFileError};
+use crate::storage::state_file::StateFileError;
 
 use super::spool::Spool;
 use crate::cli::client::blocking::{self, Connection};
@@ -91,18 +91,13 @@ fn begin(server: &mut Connection, address: &str) -> Result<Announced, DownloadEr
     }
 }
 
-/// Loads the file with the code that startup uses, which also checks the state's hash.
 fn verify(file: &Spool, announced: &Announced) -> Result<Header, DownloadError> {
-    let reader = file.reader().map_err(unreadable)?;
-    let header = reader.header().clone();
+    let header = file.reader().map_err(unreadable)?.header().clone();
     let last = header.id.last;
     if (last.index.0, last.term.0) != (announced.index, announced.term) {
         return Err(server_error(DAMAGED, "sent a different snapshot than it announced"));
     }
-    let state = state_file::build(reader).map_err(unreadable)?;
-    if state.key_count() as u64 != header.keys {
-        return Err(server_error(DAMAGED, "sent a snapshot with a wrong key count"));
-    }
+    super::verify::verify(file).map_err(unreadable)?;
     Ok(header)
 }
 

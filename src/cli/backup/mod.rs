@@ -1,11 +1,12 @@
 //! `raft-server backup`: saves a snapshot of a running cluster to a file.
 //!
-//! A backup is a byte-for-byte copy of a server's snapshot file. It is loaded and checked against
-//! its hash before it reaches its [destination].
+//! A backup is a byte-for-byte copy of a server's snapshot file. It is checked against its hash
+//! before it reaches its [destination].
 
 pub(crate) mod destination;
 mod download;
 pub(crate) mod spool;
+pub(crate) mod verify;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;

@@ -1,54 +1,54 @@
-//! A backup that can be read more than once, wherever it comes from or goes to.
+//! Bytes that can be read more than once, and that may not fit in memory.
 //!
 //! A backup is verified in full before it is used or passed on, which a pipe does not allow. So a
-//! stream is first copied to an unnamed temporary file. A container may have no writable directory
-//! for one, and then the copy is kept in memory.
+//! stream is first copied to an unnamed temporary file. A migration keeps what it knows about each
+//! key in such files too. A tool may share its memory limit with a server, so they should be on a
+//! disk. Only if no directory can be written is memory used instead, with a warning.
 
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
+use std::env;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IsTerminal, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use crate::config::is_standard_stream;
 use crate::storage::disk::{DiskReader, read_from};
 use crate::storage::snapshot::{Reader, SnapshotError};
 
 use crate::cli::exit::{FAILED, Failure, failure};
+use crate::cli::output;
 
 /// Far more than a snapshot's header.
 const CHUNK_BYTES: u64 = 1 << 20;
+
+/// A temporary spool moves to a file when it exceeds this size.
+const MEMORY_BYTES_MAX: u64 = 1 << 20;
 
 /// What error messages call a spool that holds a download.
 pub const TEMPORARY_NAME: &str = "(temporary file in TMPDIR)";
 
 pub struct Spool {
-    store: Store,
+    store: RefCell<Store>,
     /// For error messages.
     name: PathBuf,
 }
 
 enum Store {
     File(File),
-    Memory(RefCell<Vec<u8>>),
+    Memory(Vec<u8>),
 }
 
 impl Spool {
     pub fn of(file: File, name: PathBuf) -> Spool {
-        Spool { store: Store::File(file), name }
+        Spool { store: Store::File(file).into(), name }
     }
 
     /// An empty spool that leaves nothing behind, even if the process is killed.
     pub fn temporary(name: &str) -> Spool {
-        let path = std::env::temp_dir().join(format!("raft-server-{:016x}", fastrand::u64(..)));
-        let mut options = OpenOptions::new();
-        let created = options.read(true).write(true).create_new(true).mode(0o600).open(&path);
-        let store = match created.and_then(|file| fs::remove_file(&path).map(|()| file)) {
-            Ok(file) => Store::File(file),
-            Err(_) => Store::Memory(RefCell::default()),
-        };
-        Spool { store, name: name.into() }
+        Spool { store: Store::Memory(Vec::new()).into(), name: name.into() }
     }
 
     /// Opens a backup, or copies a pipe. `-` is standard input.
@@ -109,11 +109,29 @@ impl Spool {
     }
 
     pub fn clear(&self) -> Result<(), Failure> {
-        match &self.store {
-            Store::File(file) => file.set_len(0).map_err(|it| self.failed("truncating", it))?,
-            Store::Memory(bytes) => bytes.borrow_mut().clear(),
+        self.resize(0).map_err(|it| self.failed("truncating", it))
+    }
+
+    /// Truncates, or extends with zeros.
+    pub fn resize(&self, length_bytes: u64) -> io::Result<()> {
+        match &mut *self.store_for(length_bytes)? {
+            Store::File(file) => file.set_len(length_bytes)?,
+            Store::Memory(held) => held.resize(length_bytes as usize, 0),
         }
         Ok(())
+    }
+
+    /// The store, ready to grow to this length.
+    fn store_for(&self, length_bytes: u64) -> io::Result<RefMut<'_, Store>> {
+        let mut store = self.store.borrow_mut();
+        if let Store::Memory(held) = &*store
+            && (held.len() as u64..length_bytes).contains(&MEMORY_BYTES_MAX)
+            && let Some(file) = temporary_file()
+        {
+            file.write_all_at(held, 0)?;
+            *store = Store::File(file);
+        }
+        Ok(store)
     }
 
     /// Appends `bytes`. `offset_bytes` is the length so far.
@@ -121,12 +139,11 @@ impl Spool {
         self.write(offset_bytes, bytes).map_err(|source| self.failed("writing", source))
     }
 
-    fn write(&self, offset_bytes: u64, bytes: &[u8]) -> io::Result<()> {
-        match &self.store {
+    pub fn write(&self, offset_bytes: u64, bytes: &[u8]) -> io::Result<()> {
+        match &mut *self.store_for(offset_bytes + bytes.len() as u64)? {
             Store::File(file) => file.write_all_at(bytes, offset_bytes),
             Store::Memory(held) => {
-                let mut held = held.borrow_mut();
-                let mut cursor = io::Cursor::new(&mut *held);
+                let mut cursor = io::Cursor::new(held);
                 cursor.set_position(offset_bytes);
                 cursor.write_all(bytes)
             }
@@ -156,16 +173,16 @@ impl Spool {
 
 impl DiskReader for &Spool {
     fn length_bytes(&self) -> io::Result<u64> {
-        match &self.store {
+        match &*self.store.borrow() {
             Store::File(file) => Ok(file.metadata()?.len()),
-            Store::Memory(held) => Ok(held.borrow().len() as u64),
+            Store::Memory(held) => Ok(held.len() as u64),
         }
     }
 
     fn read_at(&self, offset_bytes: u64, bytes: &mut [u8]) -> io::Result<()> {
-        match &self.store {
+        match &*self.store.borrow() {
             Store::File(file) => file.read_exact_at(bytes, offset_bytes),
-            Store::Memory(held) => read_from(&held.borrow(), offset_bytes, bytes),
+            Store::Memory(held) => read_from(held, offset_bytes, bytes),
         }
     }
 }
@@ -210,6 +227,42 @@ impl Seek for Cursor<'_> {
         self.offset_bytes = offset_bytes.ok_or(io::ErrorKind::InvalidInput)?;
         Ok(self.offset_bytes)
     }
+}
+
+/// Uses TMPDIR if that is set. Otherwise `/tmp` is often in memory, and a container may have no
+/// writable directory other than its data volume.
+fn temporary_file() -> Option<File> {
+    let create = |directory: PathBuf| {
+        let path = directory.join(format!("raft-server-{:016x}", fastrand::u64(..)));
+        let mut options = OpenOptions::new();
+        let file = options.read(true).write(true).create_new(true).mode(0o600).open(&path).ok()?;
+        fs::remove_file(&path).ok().map(|()| file)
+    };
+    let named = |variable| env::var_os(variable).filter(|it| !it.is_empty()).map(PathBuf::from);
+    let others = ["/tmp".into(), "/var/tmp".into()].into_iter().chain(named("RAFT_SERVER_DATA"));
+    let file =
+        named("TMPDIR").and_then(create).or_else(|| others.filter_map(create).find(is_on_disk));
+    static WARNING: Once = Once::new();
+    if file.is_none() {
+        WARNING.call_once(|| {
+            output::warn(
+                "temporary files are kept in memory, which a server on this host may need: set \
+                 TMPDIR to a writable directory on a disk",
+            )
+        });
+    }
+    file
+}
+
+#[cfg(target_os = "linux")]
+fn is_on_disk(file: &File) -> bool {
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+    !rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type == TMPFS_MAGIC)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_on_disk(_: &File) -> bool {
+    true
 }
 
 fn duplicate(stream: impl AsFd) -> io::Result<File> {

@@ -162,7 +162,13 @@ spec:
               readOnly: true
             - name: data
               mountPath: /var/lib/raft-server
+            - name: tmp
+              mountPath: /tmp
       volumes:
+        # For `backup`, `export` and `import`. It is on the node's disk, because files in memory
+        # would count toward the server's limit.
+        - name: tmp
+          emptyDir: {}
         - name: config
           projected:
             defaultMode: 288 # 0440

@@ -7,12 +7,34 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use serde::{Deserialize, Serialize};
+
 use crate::kv::rdb::{Stream, Value};
 
 use super::contents::{Contents, Found, TOLERANCE_MS, unix_ms};
+use super::spooled::KeyTable;
+use crate::cli::exit::Failure;
+
+/// The longest encoding of an `Option<Claim>`.
+const CLAIM_BYTES: usize = 23;
+
+#[derive(Default)]
+pub struct Claims(KeyTable<CLAIM_BYTES>);
+
+impl Claims {
+    pub fn get(&self, database: u64, key: &[u8]) -> Result<Option<Claim>, Failure> {
+        Ok(self.0.get(database, key)?.and_then(|bytes| postcard::from_bytes(&bytes).ok()?))
+    }
+
+    pub fn set(&mut self, database: u64, key: &[u8], claim: Option<Claim>) -> Result<(), Failure> {
+        let mut bytes = [0; CLAIM_BYTES];
+        postcard::to_slice(&claim, &mut bytes).expect("a claim fits");
+        self.0.put(database, key, bytes).map(drop)
+    }
+}
 
 /// What this run last saw or wrote under a key of the target.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Claim {
     /// The target did not have the key before, so deleting it only undoes this run's own write.
     pub is_created: bool,

@@ -6,7 +6,6 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use crate::config::{expand_home, is_standard_stream};
-use crate::kv::StateMachine;
 use clap::Args;
 
 use super::file::{self, FileSource, Format};
@@ -17,7 +16,7 @@ use super::server::{Target, TargetArguments, Url};
 use crate::cli::backup::spool::Spool;
 use crate::cli::backup::{self, destination};
 use crate::cli::connection::ConnectionArguments;
-use crate::cli::exit::Failure;
+use crate::cli::exit::{Failure, OK};
 use crate::cli::values;
 
 #[derive(Args)]
@@ -83,7 +82,7 @@ impl ExportArguments {
         let endpoint = self.redis.endpoint(url)?;
         // A wrong password shows before the download, during which Redis may close an idle link.
         drop(endpoint.connect()?);
-        let mut source = FileSource::of_state(self.state()?);
+        let mut source = FileSource::of_backup(self.backup()?)?;
         let name = if self.from.is_some() { "the backup" } else { "the cluster" };
         source.check_deletion(self.policy, name)?;
         let mut target = Target::redis(&endpoint, &mut scope, &mut report)?;
@@ -102,9 +101,14 @@ impl ExportArguments {
         if format == Format::Rdb {
             destination::check_not_terminal(path, "RDB")?;
         }
-        let fill = |spool: &Spool| file::write(&self.state()?, &scope, format, spool);
+        let fill = |spool: &Spool| file::write(&self.backup()?, &scope, format, spool);
         let (report, _) = destination::write(path, self.force, fill)?;
-        destination::report(path, &report.lines(self.json))
+        if !is_standard_stream(path) {
+            return report.print(self.json);
+        }
+        // The export is complete, whatever becomes of its report.
+        let _ = report.write(self.json, std::io::stderr());
+        Ok(OK)
     }
 
     fn format_of(&self, path: &Path) -> Result<Format, Failure> {
@@ -121,10 +125,10 @@ impl ExportArguments {
         }
     }
 
-    fn state(&self) -> Result<StateMachine, Failure> {
-        file::read_state(&match &self.from {
-            Some(path) => Spool::open(path)?,
-            None => backup::to_spool(&self.connection.target(&self.addresses, "an ADDRESS")?)?,
-        })
+    fn backup(&self) -> Result<Spool, Failure> {
+        match &self.from {
+            Some(path) => Spool::open(path),
+            None => backup::to_spool(&self.connection.target(&self.addresses, "an ADDRESS")?),
+        }
     }
 }

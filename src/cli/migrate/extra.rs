@@ -8,6 +8,7 @@ use super::contents::{Found, Key, unix_ms};
 use super::passes::Migration;
 use super::report::Remark;
 use super::source::{Caveats, Source, batches};
+use super::spooled::List;
 use crate::cli::exit::Failure;
 
 impl Migration<'_> {
@@ -17,63 +18,89 @@ impl Migration<'_> {
         caveats: &mut Caveats,
     ) -> Result<(), Failure> {
         let is_source_complete = caveats.doubts.is_empty();
-        let candidates = self.candidates(caveats)?;
-        for run in candidates.chunk_by(|one, other| one.0 == other.0) {
-            let (database, keys) = (run[0].0, Vec::from_iter(run.iter().map(|it| it.1.clone())));
-            for keys in batches(&keys) {
-                let present = self.target.read(database, keys)?;
-                let (gained, now_ms) = (source.has_gained(database, keys)?, unix_ms());
-                caveats.has_changed |= gained.contains(&true);
-                let mut deletions = Vec::new();
-                for ((key, present), is_gained) in keys.iter().zip(present).zip(gained) {
-                    let is_gone = match &present {
-                        Found::Absent => true,
-                        // The target's clock may be behind.
-                        Found::Key(contents) => contents.has_expired(now_ms),
-                        Found::Unreadable(_) => false,
-                    };
-                    if is_gone || is_gained {
-                        continue;
-                    }
-                    let name = (database, key.clone());
-                    if self.claims.get(&name).is_some_and(|it| !it.is_intact(&present)) {
-                        self.claims.remove(&name);
-                        if self.policy.merge {
-                            continue;
-                        }
-                    }
-                    match self.reason_to_keep(&name, is_source_complete) {
-                        Some(why) => self.pass.extra.push(Remark::on_key(database, key, &why)),
-                        None => deletions.push(key),
+        for chunk in self.candidates(caveats)?.chunks() {
+            let mut chunk = chunk?;
+            chunk.dedup();
+            chunk.retain(|name| caveats.unread.iter().all(|it| it.database != Some(name.0)));
+            for run in chunk.chunk_by(|one, other| one.0 == other.0) {
+                let (database, keys) =
+                    (run[0].0, Vec::from_iter(run.iter().map(|it| it.1.clone())));
+                for mut keys in batches(&keys) {
+                    while !keys.is_empty() {
+                        let present = self.target.read(database, keys)?;
+                        let (read, rest) = keys.split_at(present.len());
+                        let gained = source.has_gained(database, read)?;
+                        caveats.has_changed |= gained.contains(&true);
+                        let extra = read.iter().zip(present).zip(gained).filter(|it| !it.1);
+                        self.keep_or_delete(database, extra.map(|it| it.0), is_source_complete)?;
+                        keys = rest;
                     }
                 }
-                self.delete(database, &deletions)?;
             }
         }
         Ok(())
     }
 
-    /// The keys that the target may have and that the scan has not found, in order.
-    fn candidates(&mut self, caveats: &mut Caveats) -> Result<Vec<(u64, Key)>, Failure> {
-        let is_candidate = |name: &(u64, Key)| {
-            let is_unread = caveats.unread.iter().any(|it| it.database == Some(name.0));
-            !is_unread && !self.pass.outcomes.contains_key(name)
-        };
-        if self.policy.merge {
-            let created = self.claims.iter().filter(|(_, claim)| claim.is_created);
-            let created = created.map(|(name, _)| name).filter(|name| is_candidate(name));
-            let mut created = Vec::from_iter(created.cloned());
-            created.sort_unstable();
-            return Ok(created);
+    fn keep_or_delete<'k>(
+        &mut self,
+        database: u64,
+        keys: impl Iterator<Item = (&'k Key, Found)>,
+        is_source_complete: bool,
+    ) -> Result<(), Failure> {
+        let (mut deletions, now_ms) = (Vec::new(), unix_ms());
+        for (key, present) in keys {
+            let is_gone = match &present {
+                Found::Absent => true,
+                // The target's clock may be behind.
+                Found::Key(contents) => contents.has_expired(now_ms),
+                Found::Unreadable(_) => false,
+            };
+            if is_gone {
+                continue;
+            }
+            let mut claim = self.claims.get(database, key)?;
+            if claim.take_if(|it| !it.is_intact(&present)).is_some() {
+                self.claims.set(database, key, None)?;
+                if self.policy.merge {
+                    continue;
+                }
+            }
+            let is_created = claim.is_some_and(|it| it.is_created);
+            match self.reason_to_keep(&(database, key.clone()), is_created, is_source_complete) {
+                Some(why) => self.pass.extra.push(&Remark::on_key(database, key, &why))?,
+                None => deletions.push(key),
+            }
         }
-        let (keys, of_target) = self.target.list(self.scope, &is_candidate)?;
-        caveats.doubts.extend(of_target.doubts.into_iter().chain(of_target.unread));
-        Ok(keys)
+        self.delete(database, &deletions)
     }
 
-    fn reason_to_keep(&self, name: &(u64, Key), is_source_complete: bool) -> Option<String> {
-        let may_delete =
-            self.policy.delete || self.claims.get(name).is_some_and(|it| it.is_created);
+    /// The keys that the target may have and that the scan has not found.
+    fn candidates(&mut self, caveats: &mut Caveats) -> Result<List<(u64, Key)>, Failure> {
+        if !self.policy.merge {
+            let (keys, of_target) = self.target.list(self.scope, &self.pass.keys)?;
+            caveats.doubts.extend(of_target.doubts.into_iter().chain(of_target.unread));
+            return Ok(keys);
+        }
+        let mut lost = List::default();
+        for chunk in self.created.chunks() {
+            for (database, key) in chunk? {
+                if self.pass.keys.get(database, &key)?.is_none()
+                    && self.claims.get(database, &key)?.is_some_and(|it| it.is_created)
+                {
+                    lost.push(&(database, key))?;
+                }
+            }
+        }
+        Ok(lost)
+    }
+
+    fn reason_to_keep(
+        &self,
+        name: &(u64, Key),
+        is_created: bool,
+        is_source_complete: bool,
+    ) -> Option<String> {
+        let may_delete = self.policy.delete || is_created;
         let why = match self.refused.get(name) {
             _ if !is_source_complete => "it is kept, because the source may be incomplete",
             _ if !may_delete => "--delete removes it, and --merge accepts it",
@@ -89,8 +116,11 @@ impl Migration<'_> {
         self.write(database, &Vec::from_iter(keys.iter().map(|key| (&key[..], None))))?;
         for name in keys.iter().map(|key| (database, key.to_vec())) {
             if !self.refused.contains_key(&name) {
-                let is_created = self.claims.remove(&name).is_some_and(|it| it.is_created);
-                self.report.deleted += u64::from(!is_created);
+                let claim = self.claims.get(database, &name.1)?;
+                self.report.deleted += u64::from(!claim.is_some_and(|it| it.is_created));
+                if claim.is_some() {
+                    self.claims.set(database, &name.1, None)?;
+                }
             }
         }
         Ok(())

@@ -18,6 +18,7 @@
 //! | `source` | what the passes need from a source |
 //! | `server` | a running Redis or the cluster |
 //! | `file` | RDB files, JSON lines and backups |
+//! | `spooled` | a table and a list on disk, so that memory does not grow with the number of keys |
 //! | `report` | progress and the result |
 
 mod claim;
@@ -31,3 +32,4 @@ mod report;
 mod scope;
 mod server;
 mod source;
+mod spooled;

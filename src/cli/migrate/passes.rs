@@ -9,12 +9,13 @@ use std::collections::{BTreeMap, HashMap};
 
 use clap::Args;
 
-use super::claim::Claim;
+use super::claim::{Claim, Claims};
 use super::contents::{Contents, Found, Key, unix_ms};
 use super::report::{Progress, Remark, Report};
 use super::scope::Scope;
 use super::server::{Change, Target};
 use super::source::{Batch, Caveats, Source};
+use super::spooled::{KeySet, List};
 use crate::cli::exit::Failure;
 
 const PASSES_MAX: u32 = 4;
@@ -43,7 +44,7 @@ pub struct Policy {
 }
 
 /// What a pass has made of a key of the source.
-pub enum Outcome {
+enum Outcome {
     /// With the type, and with what the target cannot make use of.
     Equal(&'static str, Option<&'static str>),
     Written,
@@ -56,7 +57,9 @@ pub struct Migration<'a> {
     pub scope: &'a Scope,
     pub policy: Policy,
     pub report: Report,
-    pub claims: HashMap<(u64, Key), Claim>,
+    pub claims: Claims,
+    /// With `--merge`, the keys that this run has created.
+    pub created: List<(u64, Key)>,
     /// The keys that the target has refused, with its errors.
     pub refused: HashMap<(u64, Key), String>,
     pub pass: Pass,
@@ -68,11 +71,29 @@ pub struct Pass {
     pub is_last: bool,
     pub writes: usize,
     /// Every key that the source has.
-    pub outcomes: BTreeMap<(u64, Key), Outcome>,
-    pub extra: Vec<Remark>,
+    pub keys: KeySet,
+    pub extra: List<Remark>,
+    not_copied: List<Remark>,
+    /// The keys that are equal, by type.
+    equal: BTreeMap<&'static str, u64>,
     expired: u64,
     /// The databases that the target cannot hold: how many keys each has, and why.
     skipped: BTreeMap<u64, (usize, String)>,
+}
+
+impl Pass {
+    fn record(&mut self, database: u64, key: &[u8], outcome: &Outcome) -> Result<(), Failure> {
+        self.keys.put(database, key, [])?;
+        let reason = match outcome {
+            Outcome::Equal(kind, shortcoming) => {
+                *self.equal.entry(kind).or_default() += 1;
+                *shortcoming
+            }
+            Outcome::Listed(reason) => Some(reason.as_str()),
+            Outcome::Written => None,
+        };
+        self.not_copied.extend(reason.map(|it| Remark::on_key(database, key, it)))
+    }
 }
 
 /// Copies, verifies, and adds the result to `report`.
@@ -83,8 +104,8 @@ pub fn run(
     policy: Policy,
     report: Report,
 ) -> Result<Report, Failure> {
-    let (claims, refused, pass) = Default::default();
-    let mut migration = Migration { target, scope, policy, report, claims, refused, pass };
+    let (claims, created, refused, pass) = Default::default();
+    let mut migration = Migration { target, scope, policy, report, claims, created, refused, pass };
     let (mut number, mut follows_clean_pass) = (1, false);
     loop {
         let mut caveats = migration.run_pass(source, number)?;
@@ -94,7 +115,7 @@ pub fn run(
         let is_done = if is_clean { !needs_confirmation } else { policy.dry_run };
         if is_done || number == PASSES_MAX {
             caveats.has_changed |= needs_confirmation;
-            return Ok(migration.finish(caveats));
+            return migration.finish(caveats);
         }
         (number, follows_clean_pass) = (number + 1, is_clean);
     }
@@ -117,40 +138,68 @@ impl Migration<'_> {
     }
 
     fn synchronize(&mut self, batch: Batch<'_>) -> Result<(), Failure> {
-        let Batch { database, keys, read, is_stored, .. } = batch;
+        let Batch { database, mut keys, read, is_stored, .. } = batch;
         if let Some(reason) = self.target.refuses_database(database)? {
             self.pass.skipped.entry(database).or_insert((0, reason)).0 += keys.len();
             return Ok(());
         }
-        // The target first: a key that expires in between is then absent from the source.
-        let present = self.target.read(database, keys)?;
-        let wanted = read()?;
-        let (mut changes, now_ms) = (Vec::new(), unix_ms());
-        for ((key, wanted), present) in keys.iter().zip(&wanted).zip(&present) {
-            let name = (database, key.clone());
-            let outcome = match wanted {
-                Found::Absent => continue,
-                Found::Unreadable(reason) => Outcome::Listed(reason.clone()),
-                Found::Key(wanted) if is_stored && wanted.has_expired(now_ms) => {
-                    self.pass.expired += 1;
-                    continue;
-                }
-                Found::Key(wanted) => {
-                    let outcome = self.decide(&name, wanted, present);
-                    if matches!(outcome, Outcome::Written) {
-                        changes.push((&key[..], Some(wanted)));
+        while !keys.is_empty() {
+            // The target first: a key that expires in between is then absent from the source.
+            let present = self.target.read(database, keys)?;
+            let wanted = read(&keys[..present.len()])?;
+            let (mut changes, now_ms) = (Vec::new(), unix_ms());
+            for ((key, wanted), present) in keys.iter().zip(&wanted).zip(present) {
+                let outcome = match wanted {
+                    Found::Absent => continue,
+                    Found::Unreadable(reason) => Outcome::Listed(reason.clone()),
+                    Found::Key(wanted) if is_stored && wanted.has_expired(now_ms) => {
+                        self.pass.expired += 1;
+                        continue;
                     }
-                    outcome
-                }
-            };
-            self.pass.outcomes.insert(name, outcome);
+                    Found::Key(wanted) => {
+                        let outcome = self.compare(&(database, key.clone()), wanted, &present)?;
+                        if matches!(outcome, Outcome::Written) {
+                            changes.push((&key[..], Some(wanted)));
+                        }
+                        outcome
+                    }
+                };
+                self.pass.record(database, key, &outcome)?;
+            }
+            self.write(database, &changes)?;
+            keys = &keys[wanted.len()..];
         }
-        self.write(database, &changes)
+        Ok(())
     }
 
-    fn decide(&mut self, name: &(u64, Key), wanted: &Contents, present: &Found) -> Outcome {
+    /// Decides on a key, and stores its new claim.
+    fn compare(
+        &mut self,
+        name: &(u64, Key),
+        wanted: &Contents,
+        present: &Found,
+    ) -> Result<Outcome, Failure> {
+        let before = self.claims.get(name.0, &name.1)?;
+        let mut claim = before;
+        let outcome = self.decide(name, wanted, present, &mut claim);
+        if claim != before {
+            self.claims.set(name.0, &name.1, claim)?;
+        }
+        let is_created = |claim: Option<Claim>| claim.is_some_and(|it| it.is_created);
+        if self.policy.merge && is_created(claim) && !is_created(before) {
+            self.created.push(name)?;
+        }
+        Ok(outcome)
+    }
+
+    fn decide(
+        &self,
+        name: &(u64, Key),
+        wanted: &Contents,
+        present: &Found,
+        claim: &mut Option<Claim>,
+    ) -> Outcome {
         let target = self.target.name();
-        let claim = self.claims.get(name).copied();
         let intact = claim.filter(|it| it.is_intact(present));
         let is_absent = matches!(present, Found::Absent);
         let is_created = is_absent || intact.is_some_and(|it| it.is_created);
@@ -160,7 +209,7 @@ impl Migration<'_> {
             Found::Key(present) => match wanted.difference(present) {
                 Some(what) => format!("{target} has this key with other contents ({what})"),
                 None => {
-                    self.claims.insert(name.clone(), Claim::new(present, is_created));
+                    *claim = Some(Claim::new(present, is_created));
                     let shortcoming = wanted.has_field_deadlines.then_some(FIELD_DEADLINES);
                     return Outcome::Equal(wanted.value.type_name(), shortcoming);
                 }
@@ -178,7 +227,7 @@ impl Migration<'_> {
                 "it keeps changing; stop the writers, and run again with --replace: {difference}"
             ),
             None => {
-                self.claims.insert(name.clone(), Claim::new(wanted, is_created));
+                *claim = Some(Claim::new(wanted, is_created));
                 return Outcome::Written;
             }
         })
@@ -192,29 +241,21 @@ impl Migration<'_> {
         Ok(())
     }
 
-    fn finish(self, mut caveats: Caveats) -> Report {
+    fn finish(self, mut caveats: Caveats) -> Result<Report, Failure> {
         let Migration { mut report, pass, .. } = self;
+        assert_eq!(pass.writes, 0, "the reported pass has written nothing");
         if caveats.has_changed {
             caveats.doubt(STILL_WRITTEN);
         }
-        report.not_copied.extend(caveats.unread);
+        report.not_copied.extend(caveats.unread)?;
         for (database, (keys, reason)) in pass.skipped {
             let text = format!("{keys} keys: {reason}");
-            report.not_copied.push(Remark::on_database(database, &text));
+            report.not_copied.push(&Remark::on_database(database, &text))?;
         }
-        for ((database, key), outcome) in &pass.outcomes {
-            let reason = match outcome {
-                Outcome::Equal(kind, shortcoming) => {
-                    report.count(kind);
-                    *shortcoming
-                }
-                Outcome::Listed(reason) => Some(reason.as_str()),
-                Outcome::Written => unreachable!("the reported pass has written nothing"),
-            };
-            report.not_copied.extend(reason.map(|it| Remark::on_key(*database, key, it)));
-        }
-        (report.extra, report.not_checked) = (pass.extra, caveats.doubts);
-        report.expired = pass.expired;
-        report
+        pass.not_copied.chunks().try_for_each(|chunk| report.not_copied.extend(chunk?))?;
+        pass.equal.into_iter().for_each(|(kind, keys)| report.count(kind, keys));
+        report.not_checked.extend(caveats.doubts)?;
+        (report.extra, report.expired) = (pass.extra, pass.expired);
+        Ok(report)
     }
 }

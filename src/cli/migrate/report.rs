@@ -1,11 +1,13 @@
 //! The progress of a migration, on standard error, and its result.
 
 use std::collections::BTreeMap;
+use std::io::{self, BufWriter, Write};
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::source::Batch;
+use super::spooled::List;
 use crate::cli::exit::{self, Failure};
 use crate::cli::output;
 
@@ -41,7 +43,7 @@ impl Progress {
 }
 
 /// Something that keeps the target from counting as equal to the source.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Remark {
     pub database: Option<u64>,
     /// With bytes other than printable ASCII escaped.
@@ -78,10 +80,10 @@ pub struct Report {
     /// The same, by type.
     types: BTreeMap<&'static str, u64>,
     /// What the source holds and the target does not.
-    pub not_copied: Vec<Remark>,
+    pub not_copied: List<Remark>,
     /// The keys that only the target has.
-    pub extra: Vec<Remark>,
-    pub not_checked: Vec<Remark>,
+    pub extra: List<Remark>,
+    pub not_checked: List<Remark>,
     /// The keys that `--delete` has removed.
     pub deleted: u64,
     /// The keys of a file or a backup whose deadlines have passed.
@@ -96,12 +98,12 @@ struct Json<'a> {
 }
 
 impl Report {
-    pub fn count(&mut self, kind: &'static str) {
-        self.keys += 1;
-        *self.types.entry(kind).or_default() += 1;
+    pub fn count(&mut self, kind: &'static str, keys: u64) {
+        self.keys += keys;
+        *self.types.entry(kind).or_default() += keys;
     }
 
-    fn remarks(&self) -> [(&'static str, &[Remark]); 3] {
+    fn remarks(&self) -> [(&'static str, &List<Remark>); 3] {
         [
             ("not copied", &self.not_copied),
             ("extra", &self.extra),
@@ -110,41 +112,49 @@ impl Report {
     }
 
     fn is_verified(&self) -> bool {
-        self.remarks().iter().all(|(_, remarks)| remarks.is_empty())
+        self.remarks().iter().all(|(_, remarks)| remarks.len() == 0)
     }
 
     /// Returns the exit code.
     pub fn print(&self, json: bool) -> Result<i32, Failure> {
-        output::print_lines(&self.lines(json))?;
+        self.write(json, output::Stdout::default())?;
         Ok(if self.is_verified() { exit::OK } else { exit::FALSE })
     }
 
-    pub fn lines(&self, json: bool) -> Vec<String> {
+    pub fn write(&self, json: bool, output: impl Write) -> Result<(), Failure> {
+        let mut output = BufWriter::new(output);
         if json {
             let json = Json { report: self, verified: self.is_verified() };
-            return vec![serde_json::to_string(&json).expect("a report serializes to JSON")];
+            serde_json::to_writer(&mut output, &json).map_err(io::Error::from)?;
+        } else {
+            for (title, remarks) in self.remarks() {
+                for chunk in remarks.chunks() {
+                    chunk?.iter().try_for_each(|it| writeln!(output, "{}", it.line(title)))?;
+                }
+            }
+            write!(output, "{}", self.summary())?;
         }
-        let mut lines = Vec::new();
-        for (title, remarks) in self.remarks() {
-            lines.extend(remarks.iter().map(|remark| remark.line(title)));
-        }
+        writeln!(output)?;
+        Ok(output.flush()?)
+    }
+
+    fn summary(&self) -> String {
         let types: String =
             self.types.iter().map(|(it, count)| format!(", {count} {it}")).collect();
         let (keys, listed) = (self.keys, self.not_copied.len());
         let mut summary = format!("{keys} keys copied and verified{types}; {listed} not copied");
         let others = [
-            (self.extra.len() as u64, "extra"),
-            (self.not_checked.len() as u64, "not checked"),
+            (self.extra.len(), "extra"),
+            (self.not_checked.len(), "not checked"),
             (self.deleted, "deleted"),
             (self.expired, "already expired"),
         ];
         for (count, what) in others.into_iter().filter(|(count, _)| *count > 0) {
             summary += &format!("; {count} {what}");
         }
-        if !self.extra.is_empty() || !self.not_checked.is_empty() {
+        if self.extra.len() + self.not_checked.len() > 0 {
             summary += "; the copy as a whole is NOT verified";
         }
-        lines.push(summary);
-        lines
+        summary
     }
 }

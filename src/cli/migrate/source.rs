@@ -10,7 +10,7 @@ pub const BATCH_KEYS: usize = 500;
 const BATCH_KEY_BYTES: usize = 32 * 1024;
 
 pub trait Source {
-    /// Visits every key within the scope, perhaps more than once.
+    /// Visits every key within the scope once.
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure>;
 
     /// For each of these keys, which the last scan did not find, whether it exists now.
@@ -18,6 +18,11 @@ pub trait Source {
 }
 
 pub type Visit<'a> = &'a mut dyn FnMut(Batch<'_>) -> Result<(), Failure>;
+
+/// A batch ends early once its values have about this size, but it has at least one key.
+pub const BATCH_VALUE_BYTES: usize = 2 << 20;
+
+pub type ReadKeys<'a> = &'a mut dyn FnMut(&[Key]) -> Result<Vec<Found>, Failure>;
 
 /// Some keys of one database.
 pub struct Batch<'a> {
@@ -27,8 +32,8 @@ pub struct Batch<'a> {
     pub keys: &'a [Key],
     /// They are from a file, which keeps a key after its deadline.
     pub is_stored: bool,
-    /// Returns what the keys hold at that moment. It may be called once.
-    pub read: &'a mut dyn FnMut() -> Result<Vec<Found>, Failure>,
+    /// Takes the next unread keys, and returns what one or more of the first hold at that moment.
+    pub read: ReadKeys<'a>,
 }
 
 /// Why a scan may not have shown all that a server or a file holds.

@@ -11,17 +11,23 @@ use crate::config::limits::PACKED_ELEMENT_BYTES_MAX;
 use crate::kv::digest::Sum;
 use crate::kv::validate::{Validation, ensure};
 
+/// [`Builder::discard`] waits until the elements have this size.
+const DISCARDED_CHUNK_BYTES: usize = 32 * 1024;
+
 /// A collection under construction. Elements are appended, so the leaves end up full.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(in crate::kv) struct Builder {
     form: Form,
     tree: Tree,
+    /// What the discarded elements add to the sum of the hashes.
+    discarded: Sum,
 }
 
 impl Builder {
     pub(in crate::kv) fn new(form: Form) -> Builder {
         let has_orders = !matches!(form, Form::List | Form::IntegerSet);
-        Builder { form, tree: Tree::new(Layout { has_orders, has_values: form.has_values() }) }
+        let tree = Tree::new(Layout { has_orders, has_values: form.has_values() });
+        Builder { form, tree, discarded: Sum::default() }
     }
 
     /// Validates and adds the next element, in the order of [`Collection::each_element`].
@@ -74,8 +80,33 @@ impl Builder {
         }
     }
 
+    /// Frees the elements so far, for a caller that needs only [`Builder::into_hash`].
+    ///
+    /// The last element stays, because the next must follow it, and a list hashes each pair of
+    /// neighbours. It is therefore in two chunks, and its own sum is subtracted once.
+    pub(in crate::kv) fn discard(&mut self) -> Validation {
+        if self.tree.bytes() < DISCARDED_CHUNK_BYTES || self.form.packed_len_max().is_some() {
+            return Ok(());
+        }
+        let mut next = Builder::new(self.form);
+        next.tree.push(self.tree.nth(self.tree.len() - 1));
+        let overlap = next.clone().into_sum()?;
+        self.discarded = std::mem::replace(self, next).into_sum()?;
+        self.discarded.subtract(overlap.value());
+        Ok(())
+    }
+
+    /// The hash of the collection of all `len` elements, including the discarded ones.
+    pub(in crate::kv) fn into_hash(self, len: u64) -> Result<u64, &'static str> {
+        Ok(super::collection_hash(self.form, len, self.into_sum()?))
+    }
+
+    fn into_sum(self) -> Result<Sum, &'static str> {
+        Ok(Sum::from_iter([self.discarded.value(), self.finish()?.sum().value()]))
+    }
+
     pub(in crate::kv) fn finish(self) -> Result<Collection, &'static str> {
-        let Builder { form, tree } = self;
+        let Builder { form, tree, .. } = self;
         ensure(tree.len() > 0, "a collection is empty")?;
         let sum = || tree.iter().map(entry_hash).collect::<Sum>();
         let packed = || Packed::collect(form.has_values(), sum(), tree.iter());

@@ -95,6 +95,10 @@ impl Form {
     }
 }
 
+fn collection_hash(form: Form, len: u64, sum: Sum) -> u64 {
+    Digest::of(Kind::Element).number(form as u64).number(len).number(sum.value()).value()
+}
+
 impl Collection {
     /// What TYPE returns.
     pub(super) fn type_name(&self) -> &'static str {
@@ -119,7 +123,11 @@ impl Collection {
 
     /// The hash of its form and contents, in constant time.
     pub(super) fn state_hash(&self) -> u64 {
-        self.hash_with(match self {
+        self.hash_with(self.sum())
+    }
+
+    fn sum(&self) -> Sum {
+        match self {
             Collection::Hash(hash) => hash.0.0.sum(),
             Collection::List(list) => list.0.sum(),
             Collection::Stream(stream) => stream.sum(),
@@ -128,12 +136,11 @@ impl Collection {
                 Members::Packed(packed) => packed.sum(),
                 Members::Trees(trees) => trees.sum,
             },
-        })
+        }
     }
 
     fn hash_with(&self, sum: Sum) -> u64 {
-        let digest = Digest::of(Kind::Element).number(self.form() as u64);
-        digest.number(self.len() as u64).number(sum.value()).value()
+        collection_hash(self.form(), self.len() as u64, sum)
     }
 
     /// What OBJECT ENCODING returns: Redis' name for the nearest representation.

@@ -7,8 +7,19 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterState;
 use crate::kv::collections::{Builder, Collection, Element, Form, StreamBuilder, StreamPart};
 use crate::kv::database::Database;
-use crate::kv::store::{Databases, LoadedValue, Loader, StoredDeadline};
+use crate::kv::rdb;
+use crate::kv::store::{Databases, HashedValue, LoadedValue, Loader, StoredDeadline};
 use crate::kv::validate::{Validation, ensure};
+
+/// What becomes of the keys. They are validated and hashed in any case.
+#[derive(Debug, Default)]
+pub(super) enum Destination {
+    #[default]
+    Store,
+    Nowhere,
+    /// Those that have not expired wait here until they are taken.
+    Records(Vec<rdb::Record>),
+}
 
 /// The databases so far.
 #[derive(Debug, Default)]
@@ -20,6 +31,9 @@ pub(super) struct Keys {
     pub(super) swapped_at: u64,
     /// The collection whose elements are being read.
     open: Option<OpenCollection>,
+    pub(super) destination: Destination,
+    /// The keys that have not expired, and did not go to the store.
+    pub(super) passed: u64,
 }
 
 #[derive(Debug)]
@@ -54,6 +68,54 @@ impl Keys {
         self.finished.load(number, finished, mem::take(&mut self.swapped_at))
     }
 
+    pub(super) fn key(
+        &mut self,
+        key: &[u8],
+        value: LoadedValue<'_>,
+        version: u64,
+        deadline: Option<StoredDeadline>,
+    ) -> Validation {
+        if matches!(self.destination, Destination::Store) {
+            return self.store.key(key, value, version, deadline);
+        }
+        let hashed = match &value {
+            LoadedValue::String(it) => HashedValue::String(it),
+            LoadedValue::Patched(it) => HashedValue::Patched(it),
+            LoadedValue::Collection(it) => HashedValue::Collection(it.state_hash()),
+        };
+        if self.pass(key, hashed, version, deadline)?
+            && let Destination::Records(records) = &mut self.destination
+        {
+            let unix_ms = |at| self.store.clock().expire_time_ms(at, version).cast_signed();
+            records.push(rdb::Record {
+                database: self.database.number().into(),
+                key: key.to_vec(),
+                expires_at_ms: deadline.map(unix_ms),
+                value: match value {
+                    LoadedValue::String(it) | LoadedValue::Patched(it) => {
+                        rdb::Value::String(it.to_vec())
+                    }
+                    LoadedValue::Collection(it) => it.to_rdb(),
+                },
+            });
+        }
+        Ok(())
+    }
+
+    /// Hashes and counts a key that does not go to the store. Returns false if it has expired.
+    fn pass(
+        &mut self,
+        key: &[u8],
+        value: HashedValue<'_>,
+        version: u64,
+        deadline: Option<StoredDeadline>,
+    ) -> Result<bool, &'static str> {
+        self.store.hash_key(key, value, version, deadline)?;
+        let exists = deadline.is_none_or(|at| !self.store.clock().has_reached(at));
+        self.passed += u64::from(exists);
+        Ok(exists)
+    }
+
     pub(super) fn is_within_collection(&self) -> bool {
         self.open.is_some()
     }
@@ -71,25 +133,36 @@ impl Keys {
 
     pub(super) fn element(&mut self, element: Element<'_>) -> Validation {
         let open = self.open.as_mut().ok_or("an element belongs to no collection")?;
+        let discards = matches!(self.destination, Destination::Nowhere);
         let is_complete = match (&mut open.contents, element) {
             (Contents::Elements(builder, count), _) => {
                 builder.push(element)?;
+                if discards {
+                    builder.discard()?;
+                }
                 *count += 1;
                 *count == open.len
             }
             (Contents::Stream(builder), Element::Stream(part)) => {
                 builder.push(part)?;
+                if discards {
+                    builder.discard();
+                }
                 matches!(part, StreamPart::Counters(_))
             }
             _ => return Err("an element does not match the type of its collection"),
         };
         let Some(full) = self.open.take_if(|_| is_complete) else { return Ok(()) };
         let collection: Collection = match full.contents {
+            Contents::Elements(builder, len) if discards => {
+                let value = HashedValue::Collection(builder.into_hash(len)?);
+                return self.pass(&full.key, value, full.version, full.deadline).map(drop);
+            }
             Contents::Elements(builder, _) => builder.finish()?,
             Contents::Stream(builder) => builder.finish().into(),
         };
         ensure(collection.len() as u64 == full.len, "a stream has a wrong number of entries")?;
-        self.store.key(&full.key, LoadedValue::Collection(collection), full.version, full.deadline)
+        self.key(&full.key, LoadedValue::Collection(collection), full.version, full.deadline)
     }
 
     pub(super) fn finish(mut self) -> Result<Databases, &'static str> {

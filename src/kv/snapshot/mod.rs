@@ -46,6 +46,7 @@ mod keys;
 pub(super) mod record;
 pub(super) mod reply;
 mod restore;
+mod verifier;
 mod writer;
 
 pub use super::collections::{
@@ -53,4 +54,5 @@ pub use super::collections::{
 };
 pub use inspect::{CollectionKey, Content, Pair, UserCount, contents, pairs, roster_in};
 pub use restore::{Restore, RestoreError};
+pub(crate) use verifier::{Verified, Verifier};
 pub use writer::write;

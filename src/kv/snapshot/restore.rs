@@ -63,7 +63,7 @@ pub struct Restore {
     /// From the header, as is `clock_ms`.
     applied_index: u64,
     clock_ms: u64,
-    keys: Keys,
+    pub(super) keys: Keys,
     scripts: ScriptTable,
     sessions: Sessions,
     once: OnceTable,
@@ -183,12 +183,12 @@ impl Restore {
         match record {
             Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline } => {
                 self.advance(Stage::Pairs)?;
-                self.keys.store.key(key, LoadedValue::String(value), version, deadline)
+                self.keys.key(key, LoadedValue::String(value), version, deadline)
             }
             Record::PatchedPair { key, value, version, deadline } => {
                 self.advance(Stage::Pairs)?;
                 ensure(self.cluster.version() >= since::PATCHED_STRINGS, "a record is too new")?;
-                self.keys.store.key(key.0, LoadedValue::Patched(value.0), version, deadline)
+                self.keys.key(key.0, LoadedValue::Patched(value.0), version, deadline)
             }
             Record::Tombstone { key: ByteSlice(key), index } => {
                 self.advance(Stage::Tombstones)?;

@@ -8,7 +8,9 @@
 //! memory use would creep up to many times the size of the data.
 
 use super::clock::{Clock, StoredDeadline};
-use super::table::{Large, NewValue, RowHeader, RowNumber};
+use super::table::{
+    Large, NewValue, RowHeader, RowNumber, collection_digest, finish_hash, pair_digest,
+};
 use super::{COPIED_STRING_BYTES_MAX, HeldPop, PatchedString, PopId, PopOrigin, Store, Tombstones};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Collection;
@@ -20,6 +22,7 @@ pub(in crate::kv) struct Loader {
     applied_index: u64,
     store: Store,
     last_row: Option<RowNumber>,
+    last_hashed_key: Option<Bytes>,
     /// The held pop whose elements are being read.
     open_pop: Option<(PopId, HeldPop)>,
 }
@@ -32,13 +35,21 @@ pub(in crate::kv) enum LoadedValue<'a> {
     Collection(Collection),
 }
 
+/// A value of which only the hash is needed.
+pub(in crate::kv) enum HashedValue<'a> {
+    String(&'a [u8]),
+    Patched(&'a [u8]),
+    /// With the collection's hash.
+    Collection(u64),
+}
+
 impl Loader {
     /// Starts an empty store with the values from a snapshot's header.
     pub(in crate::kv) fn new(applied_index: u64, clock_ms: u64, horizon: u64) -> Loader {
         let tombstones = Tombstones::with_horizon(horizon);
         let clock = Clock { log_ms: clock_ms, ..Clock::default() };
         let store = Store { clock, tombstones, ..Store::default() };
-        Loader { applied_index, store, last_row: None, open_pop: None }
+        Loader { applied_index, store, ..Loader::default() }
     }
 
     /// Sets the offset of the time of day. Must precede the pairs.
@@ -76,6 +87,35 @@ impl Loader {
         store.expired += usize::from(store.has_passed(deadline));
         self.last_row = Some(row);
         Ok(())
+    }
+
+    /// Like `key`, but adds the key only to the store's hash. The store is then of no other use.
+    pub(in crate::kv) fn hash_key(
+        &mut self,
+        key: &[u8],
+        value: HashedValue<'_>,
+        version: u64,
+        deadline: Option<StoredDeadline>,
+    ) -> Validation {
+        let digest = match value {
+            HashedValue::String(it) => pair_digest(key, it),
+            HashedValue::Patched(it) => {
+                ensure(it.len() > COPIED_STRING_BYTES_MAX, "a patched string is too short")?;
+                PatchedString::new(it.into()).digest(key)
+            }
+            HashedValue::Collection(hash) => collection_digest(key, hash),
+        };
+        ensure(self.is_applied(version), "a key's version is out of range")?;
+        self.check_deadline(deadline)?;
+        let last = self.last_hashed_key.replace(key.into());
+        ensure(last.is_none_or(|last| *last < *key), "keys are not in order")?;
+        self.store.totals.hashes.add(finish_hash(digest, version, deadline));
+        self.store.discarded += 1;
+        Ok(())
+    }
+
+    pub(in crate::kv) fn clock(&self) -> Clock {
+        self.store.clock
     }
 
     /// Validates and adds the next tombstone.

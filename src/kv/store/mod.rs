@@ -61,7 +61,7 @@ pub(super) use databases::Databases;
 pub use garbage::Garbage;
 pub(super) use held_pops::PopOrigin;
 pub(crate) use held_pops::{HeldPop, HeldPops, PopId};
-pub(super) use loader::{LoadedValue, Loader};
+pub(super) use loader::{HashedValue, LoadedValue, Loader};
 pub(super) use notifications::Class;
 pub(crate) use notifications::Notifications;
 pub(crate) use patched::PatchedString;
@@ -86,6 +86,8 @@ pub struct Store {
     totals: Totals,
     /// Number of keys that have expired but are not yet removed.
     expired: usize,
+    /// Number of keys that are in the hash but not in the table. See [`Loader::hash_key`].
+    discarded: usize,
     /// Number of keys that have expired since the store was created or loaded.
     expirations: Tally,
     /// Number of flushes since then.

@@ -88,7 +88,8 @@ impl Store {
     /// The hash of the store. The secondary indexes are derived from the values and not hashed.
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Table).number(self.clock.log_ms);
-        let digest = digest.number(self.totals.hashes.value()).number(self.table.len() as u64);
+        let keys = self.table.len() + self.discarded;
+        let digest = digest.number(self.totals.hashes.value()).number(keys as u64);
         self.held_pops.add_to(digest.number(self.tombstones.hash())).value()
     }
 

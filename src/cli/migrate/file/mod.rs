@@ -12,15 +12,14 @@ mod source;
 
 use std::io::{self, BufWriter, Write};
 
-use crate::kv::StateMachine;
 use crate::kv::rdb::{self, Item, Record};
-use crate::storage::state_file;
 use clap::ValueEnum;
 
 use super::contents::Contents;
 use super::report::Report;
 use super::scope::Scope;
 use crate::cli::backup::spool::Spool;
+use crate::cli::backup::verify::Records;
 use crate::cli::exit::{DAMAGED, Failure, failure};
 use crate::cli::output;
 use reader::Reader;
@@ -35,25 +34,28 @@ pub enum Format {
     Json,
 }
 
-/// Loads and verifies a backup.
-pub fn read_state(backup: &Spool) -> Result<StateMachine, Failure> {
-    state_file::build(backup.reader().map_err(failure)?).map_err(failure)
+/// The keys of a backup. It is verified when the last has been read.
+fn records(backup: &Spool) -> Result<impl Iterator<Item = Result<Record, Failure>>, Failure> {
+    let mut records = Records::of(backup).map_err(failure)?;
+    Ok(std::iter::from_fn(move || records.next_record().map_err(failure).transpose()))
 }
 
 /// Writes the keys within the scope, then reads them back and compares them.
 pub fn write(
-    state: &StateMachine,
+    backup: &Spool,
     scope: &Scope,
     format: Format,
     file: &Spool,
 ) -> Result<Report, Failure> {
-    let records = || state.records().filter(|it| scope.contains(it.database, &it.key));
+    let is_wanted = |record: &Result<Record, Failure>| {
+        record.as_ref().ok().is_none_or(|it| scope.contains(it.database, &it.key))
+    };
     file.clear()?;
-    encode(records(), format, file).map_err(|error| file.failed("writing", error))?;
+    encode(records(backup)?.filter(is_wanted), format, file)?;
     let (mut reader, mut report) = (Reader::new(file, format)?, Report::default());
-    let mut records = records();
+    let mut records = records(backup)?.filter(is_wanted);
     loop {
-        let (written, read) = match (records.next(), reader.next_item()?) {
+        let (written, read) = match (records.next().transpose()?, reader.next_item()?) {
             (None, None) => return Ok(report),
             (None, Some(_)) => return Err(differs(file, "it has more keys")),
             (Some(written), read) => (written, read),
@@ -64,7 +66,7 @@ pub fn write(
             let key = key.escape_ascii();
             return Err(differs(file, &format!("database {database}: \"{key}\" differs ({what})")));
         }
-        report.count(kind);
+        report.count(kind, 1);
     }
 }
 
@@ -74,17 +76,19 @@ fn differs(file: &Spool, how: &str) -> Failure {
 }
 
 fn encode(
-    mut records: impl Iterator<Item = Record>,
+    mut records: impl Iterator<Item = Result<Record, Failure>>,
     format: Format,
     file: &Spool,
-) -> io::Result<()> {
+) -> Result<(), Failure> {
+    let failed = |error: io::Error| file.failed("writing", error);
     let mut output = BufWriter::with_capacity(reader::BUFFER_BYTES, file.cursor());
     if format == Format::Json {
-        records.try_for_each(|record| json::write(record, &mut output))?;
-        return output.flush();
+        records.try_for_each(|record| json::write(record?, &mut output).map_err(failed))?;
+        return output.flush().map_err(failed);
     }
-    let mut writer = rdb::Writer::new(output)?;
+    let mut writer = rdb::Writer::new(output).map_err(failed)?;
     for record in records {
+        let record = record?;
         if record.value.suits_only_older_servers() {
             output::note(&format!(
                 "warning: database {}: the stream \"{}\" has a string whose length Redis 8.8 and \
@@ -93,9 +97,9 @@ fn encode(
                 record.key.escape_ascii()
             ));
         }
-        writer.write(&record)?;
+        writer.write(&record).map_err(failed)?;
     }
-    writer.finish().map(drop)
+    writer.finish().map(drop).map_err(failed)
 }
 
 fn difference(written: Record, read: Option<Item>) -> Option<&'static str> {

@@ -1,26 +1,25 @@
 //! A file as a source. All of it is checked when it is opened, so a damaged file writes nothing.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use crate::config::is_standard_stream;
-use crate::kv::StateMachine;
 use crate::kv::rdb::{Item, Record, Value};
 
 use super::reader::{Reader, unusable};
-use super::{Format, read_state};
+use super::{Format, records};
 use crate::cli::backup::spool::Spool;
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Contents, Found, Key};
 use crate::cli::migrate::passes::Policy;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::Scope;
-use crate::cli::migrate::source::{BATCH_KEYS, Batch, Caveats, Source, Visit, batches};
-
-/// A batch ends early once its values have about this size.
-const BATCH_VALUE_BYTES: usize = 16 << 20;
+use crate::cli::migrate::source::{
+    BATCH_KEYS, BATCH_VALUE_BYTES, Batch, Caveats, Source, Visit, batches,
+};
+use crate::cli::migrate::spooled::KeySet;
 
 const MORE_FOLLOWS: &str = "what follows the RDB data in the file: if it is an append-only file, \
                             load it into Redis and import from there";
@@ -32,7 +31,7 @@ pub struct FileSource {
 
 enum Stored {
     File(Spool, Format),
-    State(Box<StateMachine>),
+    Backup(Spool),
 }
 
 impl FileSource {
@@ -46,16 +45,18 @@ impl FileSource {
                            compressed, decompress it into a pipe and import -";
                 return Err(unusable(&file, why));
             }
-            return Ok(FileSource::of_state(read_state(&file)?));
+            return FileSource::of_backup(file);
         };
         let keys_by_database = check_contents(&file, format)?;
         Ok(FileSource { stored: Stored::File(file, format), keys_by_database })
     }
 
-    pub fn of_state(state: StateMachine) -> FileSource {
+    pub fn of_backup(backup: Spool) -> Result<FileSource, Failure> {
         let mut keys_by_database = BTreeMap::new();
-        state.records().for_each(|it| *keys_by_database.entry(it.database).or_default() += 1);
-        FileSource { stored: Stored::State(Box::new(state)), keys_by_database }
+        for record in records(&backup)? {
+            *keys_by_database.entry(record?.database).or_default() += 1;
+        }
+        Ok(FileSource { stored: Stored::Backup(backup), keys_by_database })
     }
 
     /// Refuses `--delete` if there are no keys, as when the command that writes a file has failed,
@@ -76,8 +77,8 @@ impl FileSource {
         mut visit: impl FnMut(Item) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         match &self.stored {
-            Stored::State(state) => {
-                state.records().map(Item::Record).try_for_each(visit).map(|()| false)
+            Stored::Backup(backup) => {
+                records(backup)?.try_for_each(|it| visit(Item::Record(it?))).map(|()| false)
             }
             Stored::File(file, format) => {
                 let mut reader = Reader::new(file, *format)?;
@@ -95,7 +96,7 @@ impl FileSource {
             let mut found = found.into_iter();
             for keys in batches(&keys) {
                 let mut values = Vec::from_iter(found.by_ref().take(keys.len()));
-                let read = &mut || Ok(std::mem::take(&mut values));
+                let read = &mut |keys: &[Key]| Ok(values.drain(..keys.len()).collect());
                 visit(Batch { database, keys_expected, keys, is_stored: true, read })?;
             }
         }
@@ -115,6 +116,7 @@ impl Pending {
     /// Returns whether it is full.
     fn push(&mut self, database: u64, key: Key, found: Found) -> bool {
         self.keys += 1;
+        self.value_bytes += key.len();
         if let Found::Key(contents) = &found {
             self.value_bytes += value_bytes(&contents.value);
         }
@@ -193,16 +195,17 @@ fn check_path(path: &Path) -> Result<(), Failure> {
 /// Reads the whole file, and returns how many keys each database has.
 fn check_contents(file: &Spool, format: Format) -> Result<BTreeMap<u64, u64>, Failure> {
     let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
+    let mut keys = KeySet::default();
     while let Some(item) = reader.next_item()? {
         if let Item::Record(Record { database, key, .. })
         | Item::Unsupported { database, key: Some(key), .. } = item
         {
-            let keys: &mut HashSet<Key> = databases.entry(database).or_default();
-            if let Some(key) = keys.replace(key) {
+            *databases.entry(database).or_default() += 1;
+            if !keys.put(database, &key, [])? {
                 let key = key.escape_ascii();
                 return Err(unusable(file, &format!("database {database} has \"{key}\" twice")));
             }
         }
     }
-    Ok(databases.into_iter().map(|(database, keys)| (database, keys.len() as u64)).collect())
+    Ok(databases)
 }

@@ -10,6 +10,7 @@ use crate::cli::client::{Connector, Rejection};
 
 use crate::cli::client::blocking::{self, Connection};
 use crate::cli::exit::{DENIED, FAILED, Failure};
+use crate::cli::migrate::source::BATCH_KEYS;
 
 /// For each read and write.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -42,14 +43,26 @@ pub enum Interruption {
     Denied(String),
     /// The server refuses a command for another reason.
     Refused(String),
+    /// The replies exceed [`Link::reply_bytes_left`]. The link can still be used.
+    TooLarge,
+    /// A temporary file has failed.
+    Local(Failure),
+}
+
+impl From<Failure> for Interruption {
+    fn from(failure: Failure) -> Interruption {
+        Interruption::Local(failure)
+    }
 }
 
 impl From<Interruption> for Failure {
     fn from(interruption: Interruption) -> Failure {
-        use Interruption::{Closed, Denied, Refused, Unavailable};
+        use Interruption::{Closed, Denied, Local, Refused, TooLarge, Unavailable};
         match interruption {
             Closed(text) | Unavailable(text) | Refused(text) => Failure::new(FAILED, text),
             Denied(text) => Failure::new(DENIED, text),
+            TooLarge => Failure::new(FAILED, "the replies are too large"),
+            Local(failure) => failure,
         }
     }
 }
@@ -72,6 +85,10 @@ pub struct Link {
     pub address: String,
     pub features: Features,
     database: u64,
+    /// If set, the memory that further replies may take in total.
+    pub reply_bytes_left: Option<usize>,
+    /// How many keys to read at once, judging by the size of the last ones.
+    pub batch_keys: usize,
 }
 
 impl Link {
@@ -95,13 +112,21 @@ impl Link {
     }
 
     fn new(socket: Box<dyn Socket>, address: String) -> Link {
-        Link { stream: BufReader::new(socket), address, features: Features::default(), database: 0 }
+        let (stream, features) = (BufReader::new(socket), Features::default());
+        Link {
+            stream,
+            address,
+            features,
+            database: 0,
+            reply_bytes_left: None,
+            batch_keys: BATCH_KEYS,
+        }
     }
 
     /// Finds out which commands a Redis has. It checks the number of arguments before the user's
     /// rights, so this works for any user.
     pub fn detect_features(&mut self) -> Result<(), Interruption> {
-        let mut knows = |name: &[u8]| {
+        let mut knows = |name: &[u8]| -> Result<bool, Interruption> {
             let reply = self.call(&[name])?;
             Ok(reply.error().is_some_and(|error| error.contains("wrong number of arguments")))
         };
@@ -113,11 +138,21 @@ impl Link {
     /// One reply for each command. All are sent first, so either they or their replies must be
     /// short enough for the socket's buffers.
     pub fn exchange(&mut self, pipeline: &Pipeline) -> Result<Vec<Received>, Interruption> {
-        let replies =
-            self.stream.get_mut().write_all(&pipeline.bytes).and_then(|()| {
-                (0..pipeline.commands).map(|_| resp::read(&mut self.stream)).collect()
-            });
-        let replies: Vec<Received> = replies.map_err(|error| self.interruption(&error))?;
+        let sent = self.stream.get_mut().write_all(&pipeline.bytes);
+        sent.map_err(|error| self.interruption(&error))?;
+        let mut replies = Vec::new();
+        for _ in 0..pipeline.commands {
+            let reply = resp::read(&mut self.stream).map_err(|error| self.interruption(&error))?;
+            if let Some(left) = &mut self.reply_bytes_left {
+                *left = left.saturating_sub(memory_bytes(&reply));
+            }
+            if self.reply_bytes_left != Some(0) {
+                replies.push(reply);
+            }
+        }
+        if replies.len() < pipeline.commands {
+            return Err(Interruption::TooLarge);
+        }
         let mut errors = replies.iter().filter_map(Received::error);
         match errors.find(|error| TEMPORARY.contains(&code(error))) {
             Some(error) => {
@@ -177,6 +212,15 @@ impl Link {
             _ => Interruption::Unavailable(format!("{address} has failed: {error}")),
         }
     }
+}
+
+fn memory_bytes(reply: &Received) -> usize {
+    size_of_val(reply)
+        + match reply {
+            Received::Bulk(bytes) => bytes.capacity(),
+            Received::Array(items) => items.iter().map(memory_bytes).sum(),
+            _ => 0,
+        }
 }
 
 /// The first word of an error.

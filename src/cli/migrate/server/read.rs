@@ -6,6 +6,7 @@ use crate::kv::rdb::Value;
 use super::link::{Interruption, Link, Pipeline, items, pairs, parse};
 use super::stream::{self, Unread};
 use crate::cli::migrate::contents::{Contents, Found, Key};
+use crate::cli::migrate::source::{BATCH_KEYS, BATCH_VALUE_BYTES};
 
 /// A collection up to this length is read with one command, and a longer one in parts of it.
 const PART_ELEMENTS: i64 = 1000;
@@ -79,8 +80,28 @@ impl Described<'_> {
     }
 }
 
-/// Reads the keys in three round trips, and more for streams and large collections.
+/// Reads one or more of the first keys. Their size is known only afterwards, so an attempt that
+/// takes too much memory is dropped, and repeated with fewer keys.
 pub fn keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
+    loop {
+        let count = link.batch_keys.min(keys.len());
+        let allowed_bytes = if count > 1 { BATCH_VALUE_BYTES } else { usize::MAX };
+        link.reply_bytes_left = Some(allowed_bytes);
+        let result = all_keys(link, &keys[..count]);
+        let used_bytes = allowed_bytes - link.reply_bytes_left.take().unwrap_or(0);
+        if matches!(result, Err(Interruption::TooLarge)) {
+            link.batch_keys = count.div_ceil(4);
+            continue;
+        }
+        if used_bytes < BATCH_VALUE_BYTES / 3 {
+            link.batch_keys = link.batch_keys.max(2 * count).min(BATCH_KEYS);
+        }
+        return result;
+    }
+}
+
+/// Reads the keys in three round trips, and more for streams and large collections.
+fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
     let mut all: Vec<Found> = keys.iter().map(|_| Found::Absent).collect();
     let (mut lengths, mut present) = (Pipeline::default(), Vec::new());
     for ((key, found), described) in keys.iter().zip(&mut all).zip(describe(link, keys)?) {

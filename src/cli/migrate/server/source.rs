@@ -30,7 +30,7 @@ impl ServerSource {
         if matches!(functions, Received::Array(it) if !it.is_empty())
             || info.number("number_of_functions").is_some_and(|number| number > 0)
         {
-            report.not_copied.push(Remark::new("Redis Functions are not supported"));
+            report.not_copied.push(&Remark::new("Redis Functions are not supported"))?;
         }
         let sharding = Sharding::read(&mut link, &info)?;
         // Without it, the replica of a shard redirects every read. Other servers refuse it.
@@ -42,7 +42,7 @@ impl ServerSource {
             return Err(link.refusal("READONLY", error).into());
         }
         if let Sharding::Shard(slots) = &sharding {
-            report.not_copied.extend(scope.limit_to_shard(slots, "import"));
+            report.not_copied.extend(scope.limit_to_shard(slots, "import"))?;
         }
         Ok(ServerSource { link, sharding })
     }
@@ -69,7 +69,7 @@ impl Source for ServerSource {
             let mut scan = Scan::new(database, scope);
             while let Some(page) = scan.next_page(link)? {
                 for keys in batches(&page) {
-                    let read = &mut || Ok(read::keys(link, keys)?);
+                    let read = &mut |keys: &[Key]| Ok(read::keys(link, keys)?);
                     visit(Batch { database, keys_expected, keys, is_stored: false, read })?;
                 }
             }

@@ -3,8 +3,7 @@
 //! Its user may not be allowed to ask. Each question therefore has a fallback, and what cannot be
 //! found out becomes a *doubt*: a remark that keeps the migration from counting as verified.
 
-use std::collections::{BTreeMap, HashSet};
-use std::hash::{BuildHasher, RandomState};
+use std::collections::BTreeMap;
 
 use crate::cli::client::resp::Received;
 use crate::config::limits::DATABASES;
@@ -14,6 +13,7 @@ use crate::cli::migrate::contents::Key;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::{Scope, Slots};
 use crate::cli::migrate::source::{BATCH_KEYS, Caveats};
+use crate::cli::migrate::spooled::KeySet;
 
 /// How many databases are tried if INFO does not list them.
 const PROBED_DATABASES_MAX: u64 = 1024;
@@ -212,15 +212,13 @@ pub struct Scan<'a> {
     scope: &'a Scope,
     /// `None` after the last page.
     cursor: Option<Vec<u8>>,
-    /// A hash of each key so far, in or out of scope. SCAN may return a key twice.
-    listed: HashSet<u64>,
-    hasher: RandomState,
+    /// Each key so far, in or out of scope. SCAN may return a key twice.
+    listed: KeySet,
 }
 
 impl<'a> Scan<'a> {
     pub fn new(database: u64, scope: &'a Scope) -> Scan<'a> {
-        let (listed, hasher) = Default::default();
-        Scan { database, scope, cursor: Some(b"0".to_vec()), listed, hasher }
+        Scan { database, scope, cursor: Some(b"0".to_vec()), listed: KeySet::default() }
     }
 
     pub fn next_page(&mut self, link: &mut Link) -> Result<Option<Vec<Key>>, Interruption> {
@@ -230,9 +228,14 @@ impl<'a> Scan<'a> {
         let reply = link.require(&[b"SCAN", &cursor, b"COUNT", count.as_bytes()])?;
         let mut page = reply.into_strings().into_iter();
         self.cursor = page.next().filter(|cursor| cursor != b"0");
-        let page: Vec<Key> = page.collect();
-        self.listed.extend(page.iter().map(|key| self.hasher.hash_one(key)));
-        Ok(Some(page.into_iter().filter(|key| self.scope.contains(self.database, key)).collect()))
+        let mut keys = Vec::new();
+        for key in page {
+            if self.listed.put(self.database, &key, [])? && self.scope.contains(self.database, &key)
+            {
+                keys.push(key);
+            }
+        }
+        Ok(Some(keys))
     }
 
     /// After the last page: a doubt if the server has keys that it did not list. A raft-server
@@ -243,7 +246,7 @@ impl<'a> Scan<'a> {
         info: &Info,
         keys_before: u64,
     ) -> Result<Option<Remark>, Interruption> {
-        let (keys, listed) = (keys_before.min(size(link)?), self.listed.len() as u64);
+        let (keys, listed) = (keys_before.min(size(link)?), self.listed.len());
         if listed + info.expired_keys_max(self.database) >= keys {
             return Ok(None);
         }

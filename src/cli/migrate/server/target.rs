@@ -18,6 +18,7 @@ use crate::cli::migrate::contents::{Found, Key};
 use crate::cli::migrate::report::Report;
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::Caveats;
+use crate::cli::migrate::spooled::{KeySet, List};
 
 /// How long the cluster may be unavailable.
 const RETRY_FOR: Duration = Duration::from_secs(60);
@@ -57,7 +58,7 @@ impl Target {
         match &sharding {
             Sharding::Standalone => {}
             Sharding::Shard(slots) => {
-                report.not_copied.extend(scope.limit_to_shard(slots, "export to"))
+                report.not_copied.extend(scope.limit_to_shard(slots, "export to"))?
             }
             Sharding::Unknown(why) => {
                 return Err(Failure::new(FAILED, format!("{}: cannot check {why}", link.address)));
@@ -86,6 +87,7 @@ impl Target {
         Ok(error.map(|error| format!("Redis refuses SELECT: {error}")))
     }
 
+    /// Reads one or more of the first keys.
     pub fn read(&mut self, database: u64, keys: &[Key]) -> Result<Vec<Found>, Failure> {
         self.connection.retrying(|link| link.select(database).and_then(|()| read::keys(link, keys)))
     }
@@ -104,22 +106,20 @@ impl Target {
         self.connection.retrying(|link| self.writer.remove_abandoned(link))
     }
 
-    /// The keys within the scope that `is_wanted` accepts, and what could not be listed.
+    /// The keys within the scope other than `known`, and what could not be listed.
     pub fn list(
         &mut self,
         scope: &Scope,
-        is_wanted: &dyn Fn(&(u64, Key)) -> bool,
-    ) -> Result<(Vec<(u64, Key)>, Caveats), Failure> {
+        known: &KeySet,
+    ) -> Result<(List<(u64, Key)>, Caveats), Failure> {
         self.connection.retrying(|link| {
-            let (mut keys, mut caveats) = (Vec::new(), Caveats::default());
-            match list(link, scope, is_wanted, &mut keys, &mut caveats) {
+            let (mut keys, mut caveats) = (List::default(), Caveats::default());
+            match list(link, scope, known, &mut keys, &mut caveats) {
                 Err(Interruption::Denied(text) | Interruption::Refused(text)) => {
                     caveats.doubt(&text)
                 }
                 result => result?,
             }
-            keys.sort_unstable();
-            keys.dedup();
             Ok((keys, caveats))
         })
     }
@@ -128,8 +128,8 @@ impl Target {
 fn list(
     link: &mut Link,
     scope: &Scope,
-    is_wanted: &dyn Fn(&(u64, Key)) -> bool,
-    keys: &mut Vec<(u64, Key)>,
+    known: &KeySet,
+    keys: &mut List<(u64, Key)>,
     caveats: &mut Caveats,
 ) -> Result<(), Interruption> {
     if let Some(only) = scope.database
@@ -141,8 +141,11 @@ fn list(
     for (database, size) in survey::databases(link, &info, scope, caveats)? {
         let mut scan = Scan::new(database, scope);
         while let Some(page) = scan.next_page(link)? {
-            let page = page.into_iter().filter(|it| !Writer::is_temporary(it));
-            keys.extend(page.map(|key| (database, key)).filter(is_wanted));
+            for key in page.into_iter().filter(|it| !Writer::is_temporary(it)) {
+                if known.get(database, &key)?.is_none() {
+                    keys.push(&(database, key))?;
+                }
+            }
         }
         caveats.doubts.extend(scan.hidden(link, &info, size)?);
     }

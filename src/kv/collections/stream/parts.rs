@@ -143,6 +143,15 @@ impl StreamBuilder {
         Ok(())
     }
 
+    /// Frees a block other than the last. The stream keeps its length and its hash, and is of no
+    /// other use afterwards.
+    pub(in crate::kv) fn discard(&mut self) {
+        let blocks = &mut Arc::make_mut(&mut self.stream.0).blocks;
+        if let Some(&(first, _)) = blocks.get_min().filter(|_| blocks.len() > 1) {
+            blocks.remove(&first);
+        }
+    }
+
     /// Call this after the counters.
     pub(in crate::kv) fn finish(mut self) -> Stream {
         self.finish_group();

@@ -274,5 +274,9 @@ fn records_are_the_keys_that_exist_with_their_deadlines() {
     };
     let list = record(0, "l", None, Value::List(vec![b"a".into()]));
     let string = record(3, "k", Some(4_000_000_000_000), Value::String(b"v".into()));
-    assert_eq!(Vec::from_iter(client.server.machine.records()), [list, string]);
+    let mut verifier = crate::kv::snapshot::Verifier::new(true);
+    let items = crate::kv::tests::snapshot::items(&client.server.machine);
+    let records = items.iter().flat_map(|item| verifier.item(item).expect("it is valid"));
+    assert_eq!(Vec::from_iter(records), [list, string]);
+    assert_eq!(verifier.finish().map(|it| it.keys), Ok(2));
 }

@@ -90,6 +90,34 @@ fn large_collections_span_items_and_behave_the_same_when_restored() {
     assert_eq!(restored.server.machine, original.server.machine);
 }
 
+#[test]
+fn a_snapshot_is_verified_against_its_hash_without_keeping_the_keys() {
+    let mut client = populated();
+    let padding = "x".repeat(100);
+    for (command, prefix) in [("SADD", ""), ("RPUSH", ""), ("HSET", "# "), ("ZADD", "# ")] {
+        let elements = each(&format!("{prefix}#{padding}"), 2000);
+        client.check(&format!("{command} large-{command} {elements} => :2000"));
+    }
+    (0..500).for_each(|_| _ = client.run(&format!("XADD large-XADD * field {padding}")));
+    client.check("SETRANGE patched 100000 x\nSETRANGE patched 5 x");
+    let machine = &client.server.machine;
+    for wants_records in [false, true] {
+        let verify = |items: &[Vec<u8>]| {
+            let mut verifier = crate::kv::snapshot::Verifier::new(wants_records);
+            items.iter().try_for_each(|item| verifier.item(item).map(drop))?;
+            verifier.finish().map(|it| (it.state_hash, it.keys))
+        };
+        let intact = items(machine);
+        assert_eq!(verify(&intact), Ok((machine.state_hash(), machine.key_count() as u64)));
+        for number in 0..intact.len() {
+            let Some(at) = memchr::memmem::find(&intact[number], b"xxx") else { continue };
+            let mut damaged = intact.clone();
+            damaged[number][at + 2] = b'y';
+            assert!(verify(&damaged).is_err(), "item {number}");
+        }
+    }
+}
+
 /// The records of a collection that claims to have `len` elements.
 fn collection<'a>(form: Form, len: u64, elements: &[Element<'a>]) -> Vec<Record<'a>> {
     let head = CollectionHead { key: ByteSlice(b"k"), form, len, version: 1, deadline: None };

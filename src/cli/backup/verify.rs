@@ -1,0 +1,60 @@
+//! Reads a backup from start to end with little memory, and verifies it on the way.
+
+use crate::kv::rdb::Record;
+use crate::kv::snapshot::{Verified, Verifier};
+use crate::storage::snapshot::Reader;
+use crate::storage::state_file::StateFileError;
+
+use super::spool::Spool;
+
+/// Checks every checksum and record, and the state against the header.
+pub fn verify(backup: &Spool) -> Result<(), StateFileError> {
+    Records::new(backup, false)?.next_record().map(drop)
+}
+
+/// The keys of a backup, by database and then in key order.
+pub struct Records<'a> {
+    reader: Reader<&'a Spool>,
+    /// `None` at the end.
+    verifier: Option<Verifier>,
+    decoded: std::vec::IntoIter<Record>,
+}
+
+impl<'a> Records<'a> {
+    pub fn of(backup: &'a Spool) -> Result<Records<'a>, StateFileError> {
+        Records::new(backup, true)
+    }
+
+    fn new(backup: &'a Spool, wants_records: bool) -> Result<Records<'a>, StateFileError> {
+        let verifier = Some(Verifier::new(wants_records));
+        Ok(Records { reader: backup.reader()?, verifier, decoded: Default::default() })
+    }
+
+    /// Returns `None` at the end. Only then has the backup been verified.
+    pub fn next_record(&mut self) -> Result<Option<Record>, StateFileError> {
+        let id = self.reader.header().id;
+        let invalid = |source| StateFileError::State { id, source };
+        while self.decoded.len() == 0
+            && let Some(verifier) = &mut self.verifier
+        {
+            if let Some(item) = self.reader.next_item()? {
+                self.decoded = verifier.item(item).map_err(invalid)?.into_iter();
+            } else if let Some(verifier) = self.verifier.take() {
+                self.check_header(&verifier.finish().map_err(invalid)?)?;
+            }
+        }
+        Ok(self.decoded.next())
+    }
+
+    fn check_header(&self, state: &Verified) -> Result<(), StateFileError> {
+        let header = self.reader.header();
+        let checks = [
+            ("the index", state.applied_index == header.id.last.index.0),
+            ("the log time", state.clock_ms == header.id.stamp.0),
+            ("the hash", state.state_hash == header.state_hash),
+            ("the key count", state.keys == header.keys),
+        ];
+        let differing = checks.into_iter().find(|(_, agrees)| !agrees);
+        differing.map_or(Ok(()), |(what, _)| Err(StateFileError::Differs { id: header.id, what }))
+    }
+}
