@@ -258,3 +258,14 @@ fn a_directory_of_cluster_version_7_is_replayed_with_its_budget_and_without_its_
         assert_eq!(client.request(command).join(" "), reply, "{command}");
     }
 }
+
+#[test]
+fn a_directory_of_cluster_version_8_is_dumped_and_served_with_its_limits() {
+    let cluster = with_fixture("cluster-8");
+    let dump = Command::new(BINARY).args(["log", "dump"]).arg(cluster.data(1)).output();
+    let journal = text(&dump.expect("start the binary"));
+    assert!(journal.contains(", and a store of 5000000 bytes"), "{journal}");
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    assert_eq!(client.request("MGET before after"), ["*2", "+snapshot", "+log"]);
+}
