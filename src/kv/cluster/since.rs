@@ -114,3 +114,5 @@ pub(crate) const STRICT_SET_ID: ClusterVersion = ClusterVersion::V7;
 
 /// The log records each member's [limits on the state](crate::kv::budget::StateLimits).
 pub(crate) const STATE_LIMITS: ClusterVersion = ClusterVersion::V8;
+/// A script pays for the cache misses in long chains of colliding strings.
+pub(crate) const STRING_CACHE_MISSES: ClusterVersion = ClusterVersion::V8;

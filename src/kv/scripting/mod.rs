@@ -268,6 +268,7 @@ impl<'a> Scripting<'a> {
             seed,
             conversions: self.conversions,
             entry_bytes: shares_budget.then_some(entry.budget.memory_bytes as usize),
+            charges_cache_misses: self.version >= since::STRING_CACHE_MISSES,
         };
 
         let user = self.users.author_of(self.revision);

@@ -118,6 +118,7 @@ impl Interpreter {
             .entry_bytes
             .map(|bytes| Heap::new(bytes, costs.bytes, lua.used_memory(), self.jump_bytes_max));
         let result = meter::start(lua, *steps_left, heap, is_new).and_then(|()| {
+            meter::set_charges_cache_misses(lua, invocation.charges_cache_misses);
             meter::charge_light(lua, costs.steps_per_run)?;
             // This finds out how much memory the entry has left.
             meter::lend(lua, host, |_| Ok(()))?;

@@ -89,6 +89,8 @@ pub(crate) struct Invocation<'a> {
     pub(crate) conversions: Conversions,
     /// The memory of the whole entry. `None` selects the charges and limits of cluster version 6.
     pub(crate) entry_bytes: Option<usize>,
+    /// Colliding strings cost more once they exceed the processor's cache.
+    pub(crate) charges_cache_misses: bool,
 }
 
 /// The steps to charge before [`check`]. [`run`] charges a fixed share of them, because whether it

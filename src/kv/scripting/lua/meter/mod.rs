@@ -245,6 +245,11 @@ pub(super) fn start(lua: &Lua, steps_left: u64, heap: Option<Heap>, is_new: bool
     charge(lua, tariff.tick)
 }
 
+/// Sets whether this run pays for the cache misses in long chains of strings.
+pub(super) fn set_charges_cache_misses(lua: &Lua, is_on: bool) {
+    meter(lua).strings.similar.charges_cache_misses = is_on;
+}
+
 /// Ends the run, and undoes what it has changed in the meter's tables.
 pub(super) fn finish(lua: &Lua) -> Meter {
     let mut account = std::mem::take(&mut *meter(lua));

@@ -14,6 +14,11 @@ const CACHED_BYTES_PER_STEP: u64 = 1024;
 const UNCACHED_BYTES_PER_STEP: u64 = 384;
 const CACHE_BYTES: usize = 12 << 20;
 
+/// Each link is a cache line. Beyond this many, a chain has left the cache by the time that a script
+/// returns to it from other chains, and each link takes a whole step.
+const CACHED_LINKS: usize = 16 * 1024;
+const LINK_BYTES: usize = 64;
+
 /// A string is ignored while its chain and its length are below these.
 const LONG_CHAIN: u32 = 16;
 const LONG_STRING_BYTES: usize = 4096;
@@ -44,6 +49,10 @@ pub(super) struct Similar {
     old_in_long_chains: u32,
     /// What collisions have cost since the last collection.
     pub(super) recent_steps: u64,
+    pub(super) charges_cache_misses: bool,
+    /// An upper bound on the strings that collide with another, and the hash of the last one.
+    colliding: usize,
+    last_hash: u32,
 }
 
 impl Similar {
@@ -78,7 +87,11 @@ impl Similar {
         let bytes_per_step =
             if is_cached { CACHED_BYTES_PER_STEP } else { UNCACHED_BYTES_PER_STEP };
         let links = u64::from(chain.max(colliding) + self.old_in_long_chains);
-        let collision_steps = links / LINKS_PER_STEP + compared_bytes / bytes_per_step;
+        self.colliding += usize::from(is_new && colliding > 0);
+        let is_other_chain = std::mem::replace(&mut self.last_hash, hash) != hash;
+        let is_cold = self.charges_cache_misses && is_other_chain && self.colliding > CACHED_LINKS;
+        let link_steps = (links / LINKS_PER_STEP).max(if is_cold { colliding.into() } else { 0 });
+        let collision_steps = link_steps + compared_bytes / bytes_per_step;
         self.recent_steps += collision_steps;
         steps + collision_steps
     }
@@ -100,6 +113,7 @@ impl Similar {
             *count > 1
         });
         self.old_in_long_chains += std::mem::take(&mut self.recent_in_long_chains);
+        self.colliding = self.colliding.min(live_bytes / LINK_BYTES);
         self.recent_steps = 0;
     }
 }

@@ -1,6 +1,6 @@
 //! The steps of a script decide whether its entry is undone, so they are part of the log format.
 
-use super::{measure, measure_at_version_6};
+use super::{Counter, measure, measure_at_version_6};
 use crate::kv::scripting::lua::compile_steps;
 
 /// Each statement with the steps of running it 1,000 times. Instructions are counted in thousands,
@@ -45,4 +45,21 @@ fn scripts_cost_the_steps_of_cluster_version_6() {
     let measured = steps_of_statements(measure_at_version_6);
     let compiled = compile_steps(STATEMENTS.map(|(statement, _)| statement).join(" ").as_bytes());
     assert_eq!((measured, compiled), (STATEMENTS.map(|(_, steps)| steps), 15_776));
+}
+
+/// Lua's hash skips the digits, so the strings of each length share a chain.
+#[test]
+fn many_long_chains_cost_more_from_cluster_version_8_on() {
+    let steps = |strings: u32, charges_cache_misses| {
+        let text = format!(
+            "local t = {{}} for i = 1, {strings} do
+               t[i] = ('%05d'):format(i) .. ('x'):rep(224 + i % 50 * 8) end return 0"
+        );
+        let mut counter = Counter { charges_cache_misses, ..Counter::default() };
+        let (result, steps) = counter.run(1 << 30, 0, &text);
+        assert_eq!(result, "0");
+        steps
+    };
+    assert_eq!(steps(5_000, true), steps(5_000, false));
+    assert!(steps(40_000, true) > steps(40_000, false) / 5 * 6);
 }

@@ -23,6 +23,7 @@ struct Counter {
     is_version_6: bool,
     /// Only the conversions are those of version 7.
     has_old_charges: bool,
+    charges_cache_misses: bool,
     entry_bytes: Option<usize>,
 }
 
@@ -62,6 +63,7 @@ impl Counter {
             seed,
             conversions,
             entry_bytes,
+            charges_cache_misses: self.charges_cache_misses,
         };
         let result = super::run(&invocation, &mut steps_left, self);
         (result.map_or_else(|limit| format!("{limit:?}"), |it| render(&it)), steps - steps_left)

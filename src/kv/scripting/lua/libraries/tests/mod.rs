@@ -30,6 +30,7 @@ impl Recorder {
             seed: 0,
             conversions,
             entry_bytes: Some(ENTRY_BYTES),
+            charges_cache_misses: true,
         };
         lua::run(&invocation, &mut steps, self)
     }
