@@ -68,14 +68,14 @@ fn settings_that_add_up_to_too_much_apply_with_a_warning() {
     assert_eq!([&pools["clients"], &pools["changes"]].map(|it| it.limit_bytes), [120 * MIB; 2]);
 }
 
-/// The checksum of every file below `directory`.
+/// The checksum of every file below `directory`, except the lock, which names the last process.
 fn checksums(directory: &Path) -> BTreeMap<PathBuf, u32> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).expect("list the directory") {
         let path = entry.expect("list the directory").path();
         if path.is_dir() {
             found.extend(checksums(&path));
-        } else {
+        } else if !path.ends_with("LOCK") {
             let checksum = crc32fast::hash(&fs::read(&path).expect("read the file"));
             found.insert(path, checksum);
         }
