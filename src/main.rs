@@ -22,8 +22,8 @@ const SMALL_RESERVATIONS: [(&str, &str); 3] = [
 ];
 
 /// Marks the restarted program. The variables above cannot, because the loader removes glibc's own
-/// variables from a privileged program.
-const RESTARTED: &str = "RAFT_SERVER_RESTARTED";
+/// variables from a privileged program. A name that starts with `RAFT_SERVER_` would be a setting.
+const RESTARTED: &str = "RAFT_RESTARTED_UNDER_LIMIT";
 
 fn main() -> ExitCode {
     restart_if_memory_is_limited();
