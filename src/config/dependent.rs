@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn the_time_of_an_entry_follows_the_deadline_unless_it_is_set() {
         let time_ms = |ms| limits(&format!("request_deadline_ms = {ms}")).entry_time_ms;
-        assert_eq!([1000, 5000, 10_000, 50_000].map(time_ms), [400, 2000, 4000, 10_000]);
+        assert_eq!([1000, 5000, 10_000, 50_000].map(time_ms), [1000, 2000, 4000, 10_000]);
         assert_eq!(limits("request_deadline_ms = 1000\nentry_time_ms = 2000").entry_time_ms, 2000);
     }
 

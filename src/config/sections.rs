@@ -89,7 +89,7 @@ pub struct LimitsSection {
     /// 0 means an eighth of all memory, up to a default.
     pub client_memory_bytes: usize,
     /// Nominal time that one log entry may take, in milliseconds. The lowest among the members
-    /// applies. The default is two fifths of `request_deadline_ms`, and at most 10 s.
+    /// applies. The default is two fifths of `request_deadline_ms`, between 1 and 10 s.
     pub entry_time_ms: u32,
     /// Memory that one log entry may take, in bytes. The lowest among the members applies. 0 means
     /// a quarter of all memory, up to a default.

@@ -5,9 +5,10 @@ pub(crate) const ENTRY_TIME_MS: u32 = 1_000;
 
 /// The default of `limits.entry_time_ms`: two fifths of a request's deadline. A request then
 /// survives two endless scripts in a row, or one that takes twice as long as it is charged. A very
-/// long deadline is meant for slow links, and does not make a longer stall acceptable.
+/// long deadline is meant for slow links, and does not make a longer stall acceptable. A short
+/// deadline does not lower the time below the default of release 0.1.2.
 pub(crate) fn default_entry_time_ms(request_deadline_ms: u64) -> u32 {
-    (request_deadline_ms / 5 * 2).clamp(ENTRY_TIME_MS_MIN.into(), 10_000) as u32
+    (request_deadline_ms / 5 * 2).clamp(ENTRY_TIME_MS.into(), 10_000) as u32
 }
 
 /// Less would stop ordinary scripts.
