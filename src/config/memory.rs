@@ -1,12 +1,12 @@
 //! The memory plan: one table that divides a server's memory into pools.
 //!
-//! Four pools take a fixed fraction of the memory, and the store's reserve follows from the store.
+//! Five pools take a fixed fraction of the memory, and the store's reserve follows from the store.
 //! The others divide the rest by weight. Most pools have a ceiling, and what the ceilings leave
 //! over on a large server goes to the snapshots. The shares add up to less than the memory.
 //!
 //! A pool that drops or refuses does so at its share. A pool that waits may first use memory that
 //! the others leave free, because the size of a reply, or of what a snapshot keeps alive, is not
-//! known beforehand. `node/ext/memory` measures what is free, and makes the applier wait.
+//! known beforehand. So may the connections. `node/ext/memory` measures what is free.
 //!
 //! A setting replaces its pool's share and changes no other, so the sum can exceed the memory.
 
@@ -28,13 +28,17 @@ pub(crate) enum Pool {
     Store,
     /// What the writes that drain a full store add to it.
     Reserve,
-    /// All that one entry allocates. A large request, or a snapshot from the leader while it is
-    /// loaded, takes this share too.
+    /// All that one entry allocates. The server keeps this much free if it can, so it is also the
+    /// space for the copies of a large request, and for loading a snapshot from the leader.
     Entry,
     /// The requests, transactions and unsent replies of all connections.
     Clients,
     /// Stacks, the buffers of files and links, users, and what the allocator keeps for reuse.
     Process,
+    /// The replies and the clients that ONCE remembers.
+    Once,
+    /// What each connection takes while it is idle.
+    Connections,
     /// The entries in memory. [`LogShares`] divides it.
     Log,
     /// The change buffer of FEED.
@@ -51,8 +55,6 @@ pub(crate) enum Pool {
     Subscribers,
     /// Lines that wait for the monitors, which share them.
     Monitors,
-    /// The replies and the clients that ONCE remembers.
-    Once,
     /// Deleted keys, which WATCH remembers.
     Tombstones,
     CompiledScripts,
@@ -83,10 +85,10 @@ enum Share {
 }
 
 /// One more than the sum of the weights.
-const WEIGHTS: u64 = 32;
+const WEIGHTS: u64 = 35;
 
 /// What the weights divide on a server below [`MEMORY_BYTES_MIN`].
-const WEIGHTED_BYTES_MIN: u64 = 8 * MIB;
+const WEIGHTED_BYTES_MIN: u64 = 4 * MIB;
 
 const UNLIMITED: u64 = u64::MAX;
 
@@ -94,7 +96,7 @@ const UNLIMITED: u64 = u64::MAX;
 type Row = (Pool, &'static str, Share, u64, u64, WhenFull);
 
 /// In the order of [`Pool`].
-const TABLE: [Row; 17] = {
+const TABLE: [Row; 18] = {
     use {Pool::*, Share::*, WhenFull::*};
     [
         (Store, "store", Fraction(3), 0, UNLIMITED, Refuse),
@@ -102,7 +104,9 @@ const TABLE: [Row; 17] = {
         (Entry, "entry", Fraction(4), ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_BYTES, Refuse),
         (Clients, "clients", Fraction(8), 4 * MIB, 256 * MIB, Wait),
         (Process, "process", Fraction(16), 8 * MIB, 64 * MIB, Wait),
-        (Log, "log", Weight(11), 0, 384 * MIB, Wait),
+        (Once, "once", Fraction(32), 4 * MIB, 290 * MIB, Drop),
+        (Connections, "connections", Weight(3), 0, 128 * MIB, Refuse),
+        (Log, "log", Weight(13), 0, 384 * MIB, Wait),
         (Changes, "changes", Weight(3), 0, CHANGE_BUFFER_BYTES_MAX as u64, Drop),
         (SlowReads, "slow_reads", Weight(2), 0, 256 * MIB, Wait),
         (Garbage, "garbage", Weight(1), 0, 256 * MIB, Wait),
@@ -110,7 +114,6 @@ const TABLE: [Row; 17] = {
         (Tracking, "tracking", Weight(2), 0, 160 * MIB, Drop),
         (Subscribers, "subscribers", Weight(2), 0, UNDELIVERED_BYTES_MAX as u64, Drop),
         (Monitors, "monitors", Weight(1), 0, 16 * MIB, Drop),
-        (Once, "once", Weight(2), 0, 290 * MIB, Drop),
         (Tombstones, "tombstones", Weight(1), 0, 288 * MIB, Drop),
         (CompiledScripts, "compiled_scripts", Weight(2), 0, 16 * MIB, Drop),
         (Snapshots, "snapshots", Weight(2), 0, UNLIMITED, Wait),
@@ -267,7 +270,8 @@ impl MemoryPlan {
         pools.map(|pool| self.bytes(pool)).into_iter().fold(0, u64::saturating_add)
     }
 
-    /// The default limit on a request, which the entry's share must hold.
+    /// The default limit on a request. One of this size is accepted only while most of the memory
+    /// is free.
     pub(crate) fn request_bytes_max(&self) -> usize {
         usize::try_from(self.memory_bytes / 5).unwrap_or(usize::MAX).max(USUAL_REQUEST_BYTES_MAX)
     }
@@ -319,7 +323,7 @@ mod tests {
             let plan = MemoryPlan::new(memory_bytes, &config);
             assert!(plan.total_bytes() < memory_bytes, "{plan:?}");
             assert_eq!((plan.bytes(Pool::Store), plan.warning()), (memory_bytes / 3, None));
-            assert!(Pool::all().all(|pool| plan.bytes(pool) >= MIB / 4), "{plan:?}");
+            assert!(Pool::all().all(|pool| plan.bytes(pool) >= MIB / 8), "{plan:?}");
             let LogShares { backlog_bytes, snapshot_bytes, tail_bytes, .. } = plan.log;
             assert!(backlog_bytes + snapshot_bytes + tail_bytes <= plan.bytes(Pool::Log));
             memory_bytes += memory_bytes / 61;

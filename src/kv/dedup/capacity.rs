@@ -5,7 +5,10 @@
 //! proportion to the servers' memory and to the store's limit in two other ways. From version 8
 //! on, the members state a limit for the table, which [`Shares`] divides among its parts.
 
-use crate::config::limits::{ONCE_BYTES_MAX, ONCE_GENERATIONS_MAX, ONCE_LARGE_BYTES_MAX};
+use crate::config::limits::{
+    ONCE_BYTES_MAX, ONCE_GENERATIONS_MAX, ONCE_LARGE_BYTES_MAX, ONCE_LARGE_CLIENT_BYTES,
+    ONCE_REPLIES_BYTES_MAX,
+};
 use crate::kv::budget::EntryBudget;
 use crate::kv::cluster::{ClusterVersion, since};
 
@@ -40,9 +43,6 @@ const GENERATION_BYTES: usize = 1024 * 1024;
 /// One full generation of evicted clients, and one that is filling up and takes twice as much.
 /// These are kept under any limit, because without them a retry could execute again.
 const EVICTED_BYTES_MIN: usize = 3 * GENERATION_BYTES;
-/// What the large clients and all further generations take at most.
-const REMAINDER_BYTES_MAX: usize =
-    ONCE_LARGE_BYTES_MAX + (ONCE_GENERATIONS_MAX - 1) * GENERATION_BYTES;
 
 /// The limits on the parts of the table. How they are computed is part of the log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -54,18 +54,23 @@ pub(super) struct Shares {
 }
 
 impl Shares {
-    /// The ordinary clients get half, up to their usual limit. The other parts divide the remainder
-    /// in proportion to their usual limits.
+    /// The ordinary clients get half of what is not kept under any limit, up to their usual limit.
+    /// Most of the remainder goes to further generations, because a forgotten name can execute a
+    /// command twice, while a forgotten reply is only unknown.
     pub(super) fn of(bytes: u64) -> Shares {
-        let ordinary_bytes = (bytes / 2).min(ONCE_BYTES_MAX as u64);
-        let remainder = (bytes - ordinary_bytes).saturating_sub(EVICTED_BYTES_MIN as u64);
-        let remainder = remainder.min(REMAINDER_BYTES_MAX as u64);
-        let large_bytes = remainder * ONCE_LARGE_BYTES_MAX as u64 / REMAINDER_BYTES_MAX as u64;
-        Shares {
-            ordinary_bytes: ordinary_bytes as usize,
-            large_bytes: large_bytes as usize,
-            generations: 1 + (remainder - large_bytes) as usize / GENERATION_BYTES,
-        }
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        let spare_bytes = bytes.saturating_sub(EVICTED_BYTES_MIN);
+        let floor_bytes = (bytes / 2).min(GENERATION_BYTES);
+        let ordinary_bytes = (spare_bytes / 2).clamp(floor_bytes, ONCE_BYTES_MAX);
+        let remainder = spare_bytes.saturating_sub(ordinary_bytes);
+        let further = (remainder / 4 * 3 / GENERATION_BYTES).min(ONCE_GENERATIONS_MAX - 1);
+        let large_bytes = (remainder - further * GENERATION_BYTES).min(ONCE_LARGE_BYTES_MAX);
+        Shares { ordinary_bytes, large_bytes, generations: 1 + further }
+    }
+
+    /// A client above this size counts as large, so that it cannot evict all ordinary ones.
+    pub(super) fn large_client_bytes(self) -> usize {
+        (self.ordinary_bytes / 8).clamp(2 * ONCE_REPLIES_BYTES_MAX, ONCE_LARGE_CLIENT_BYTES)
     }
 }
 
@@ -75,7 +80,7 @@ mod tests {
 
     #[test]
     fn the_shares_fit_in_the_limit_and_reach_the_usual_sizes_at_290_mib() {
-        for mib in 6..400 {
+        for mib in 4..400 {
             let Shares { ordinary_bytes, large_bytes, generations } = Shares::of(mib << 20);
             let evicted_bytes = EVICTED_BYTES_MIN + (generations - 1) * GENERATION_BYTES;
             assert!((ordinary_bytes + large_bytes + evicted_bytes) as u64 <= mib << 20, "{mib}");

@@ -94,8 +94,9 @@ impl Client {
     }
 
     /// Its size if it is large, or else 0.
-    fn large_bytes(&self) -> usize {
-        if self.bytes > ONCE_LARGE_CLIENT_BYTES { self.bytes } else { 0 }
+    fn large_bytes(&self, shares: Option<Shares>) -> usize {
+        let bytes_max = shares.map_or(ONCE_LARGE_CLIENT_BYTES, Shares::large_client_bytes);
+        if self.bytes > bytes_max { self.bytes } else { 0 }
     }
 
     fn hash(&self, name: &[u8]) -> u64 {
@@ -185,9 +186,9 @@ impl OnceTable {
             client.sum.subtract(reply_hash(sequence, &oldest));
         }
         self.bytes += client.bytes;
-        self.large_bytes += client.large_bytes();
+        self.large_bytes += client.large_bytes(self.shares);
         // A share may be smaller than one large reply, which must outlast other clients' commands.
-        let evicts_large = self.shares.is_none() || client.large_bytes() > 0;
+        let evicts_large = self.shares.is_none() || client.large_bytes(self.shares) > 0;
         self.sum.add(client.hash(&name));
         self.by_last_use.insert(client.used_at, name.clone());
         self.clients.insert(name, client);
@@ -200,6 +201,7 @@ impl OnceTable {
     /// Sets the limit on [`memory_bytes`](Self::memory_bytes). It evicts nothing.
     pub(in crate::kv) fn set_limit(&mut self, bytes: Option<u64>) {
         self.shares = bytes.map(Shares::of);
+        self.large_bytes = self.clients.values().map(|it| it.large_bytes(self.shares)).sum();
     }
 
     /// Evicts what does not fit in a limit that has just been set.
@@ -272,7 +274,7 @@ impl OnceTable {
         let name = Bytes::from(name);
         let client = Client::new(&name, last, used_at, used_ms);
         self.bytes += client.bytes;
-        self.large_bytes += client.large_bytes();
+        self.large_bytes += client.large_bytes(self.shares);
         self.by_last_use.insert(used_at, name.clone());
         self.clients.insert(name, client);
         Ok(())
@@ -285,10 +287,10 @@ impl OnceTable {
         let name = name.ok_or("a reply belongs to no client")?;
         let client = self.clients.get_mut(&name).expect("the client was just found");
         let bytes = reply_bytes(&reply);
-        self.large_bytes -= client.large_bytes();
+        self.large_bytes -= client.large_bytes(self.shares);
         client.bytes += bytes;
         self.bytes += bytes;
-        self.large_bytes += client.large_bytes();
+        self.large_bytes += client.large_bytes(self.shares);
         client.replies.push_back(Arc::new(reply));
         let is_possible = client.replies.len() as u64 <= client.last;
         ensure(is_possible && !client.is_over_limit(&name), "a client has too many replies")
@@ -317,7 +319,7 @@ impl OnceTable {
 
     /// For each, the index of its last use and its name.
     fn large_clients(&self) -> impl Iterator<Item = (u64, Bytes)> {
-        let large = self.clients.iter().filter(|(_, client)| client.large_bytes() > 0);
+        let large = self.clients.iter().filter(|(_, client)| client.large_bytes(self.shares) > 0);
         large.map(|(name, client)| (client.used_at, name.clone()))
     }
 
@@ -352,7 +354,7 @@ impl OnceTable {
         let client = self.clients.remove(name)?;
         self.by_last_use.remove(&client.used_at);
         self.bytes -= client.bytes;
-        self.large_bytes -= client.large_bytes();
+        self.large_bytes -= client.large_bytes(self.shares);
         self.sum.subtract(client.hash(name));
         Some(client)
     }

@@ -275,6 +275,7 @@ pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::Poo
         Pool::Entry => gauge.entry.grown_bytes(gauge),
         Pool::Clients => memory.budget.used_bytes() as u64,
         Pool::Process => 0,
+        Pool::Connections => node.clients.count() as u64 * memory::pressure::CONNECTION_BYTES,
         Pool::Log => server.log_bytes,
         Pool::Changes => node.feed.bytes() as u64,
         Pool::SlowReads => gauge.reserved_bytes.load(Relaxed),

@@ -12,6 +12,7 @@ use crate::node::client::{Client, ClientSocket};
 use crate::node::context::Node;
 use crate::node::ext;
 use crate::node::ext::auth::unauthenticated;
+use crate::node::ext::memory::pressure;
 use crate::protocol::{self, Session};
 use crate::server::gateway::ClientId;
 use crate::transport::listener::{Accepted, Listener};
@@ -42,8 +43,10 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = create_client(node, socket, address);
-    // ext::auth
-    let refusal = if !node.clients.add(&client) && !unauthenticated::replace_oldest(node, &client) {
+    // ext::auth, ext::memory
+    let refusal = if pressure::refuses_connection(node) {
+        "the memory is used up"
+    } else if !node.clients.add(&client) && !unauthenticated::replace_oldest(node, &client) {
         "limits.connections is reached"
     } else if let Some(poller) = client_driver::poller_if_busy(node) {
         return client.use_polling_driver(poller);

@@ -1,8 +1,8 @@
 //! Makes the applier wait while memory is short.
 //!
-//! Nearly all memory is allocated by the applier, or because of what it has done. So it is enough
-//! to stop that one thread: requests then wait in the log and in their connections, whose sizes are
-//! limited. It waits only for memory that is freed without its help:
+//! Most memory is allocated by the applier, or because of what it has done. While that thread is
+//! stopped, requests wait in the log and in their connections. (Large requests and new connections
+//! are checked when they arrive.) The applier waits only for memory that is freed without its help:
 //!
 //! | pool | is freed when |
 //! |---|---|
@@ -24,6 +24,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// For how long everyone waits for the clients with the most unread replies.
 const UNREAD_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// What an idle connection takes, including the kernel's record of its socket.
+pub const CONNECTION_BYTES: u64 = 8 * 1024;
+
+/// Whether another connection would leave too little memory for an entry.
+pub fn refuses_connection(node: &Node) -> bool {
+    let (gauge, bytes) = (&node.memory.gauge, node.clients.count() as u64 * CONNECTION_BYTES);
+    bytes > gauge.plan.bytes(Pool::Connections) && gauge.is_short_for(Pool::Entry)
+}
 
 /// Whether the applier must wait before it goes on. `is_simple` says that it has only reads and
 /// short commands to execute. The first tests are cheap, and usually false.
