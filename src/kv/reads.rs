@@ -146,11 +146,15 @@ impl SlowQuery {
     /// A query has no budget, so the limit on its reply stands in for the limit on its memory.
     fn query(&self, query: &Query, subset: Option<&KeySubset<'_>>) -> Reply {
         let (mut context, bytes_max) = (self.context.clone(), self.memory_bytes_max);
-        let copied_bytes = match query {
-            Query::GetMany { keys } => keys.len() * READ_COPY_BYTES_MAX,
-            _ => usize::MAX,
+        let stopped = || InvalidRequest::CreatesTooMuch { bytes: bytes_max, bytes_max }.into();
+        let (list_bytes, copied_bytes) = match query {
+            Query::GetMany { keys } => {
+                (keys.len() * 2 * size_of::<Reply>(), keys.len() * READ_COPY_BYTES_MAX)
+            }
+            _ => (0, usize::MAX),
         };
-        let share_bytes = bytes_max / MEMORY_PER_REPLY_BYTE;
+        let Some(left_bytes) = bytes_max.checked_sub(list_bytes) else { return stopped() };
+        let share_bytes = left_bytes / MEMORY_PER_REPLY_BYTE;
         let is_lowered = share_bytes < copied_bytes.min(context.reply_bytes_max);
         if is_lowered {
             context.reply_bytes_max = share_bytes;
@@ -160,9 +164,7 @@ impl SlowQuery {
             None => self.store.evaluate(query, &mut context),
         };
         match executed.map_or_else(Reply::from, |it| context.bounded(it)) {
-            reply if is_lowered && reply == Reply::reply_too_big(share_bytes) => {
-                InvalidRequest::CreatesTooMuch { bytes: bytes_max, bytes_max }.into()
-            }
+            reply if is_lowered && reply == Reply::reply_too_big(share_bytes) => stopped(),
             reply => reply,
         }
     }

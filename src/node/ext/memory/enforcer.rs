@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::budget::MemoryBudget;
+use crate::config::memory::Pool;
 use crate::node::client::{Client, ClientSocket, Connection, Stall};
 use crate::node::context::Node;
 use crate::node::notifier::Wakeups;
@@ -64,18 +65,23 @@ fn grant_reservations(node: &Node) {
             }
         }
     };
-    serve(MemoryBudget::next_waiter, Connection::grant_reservation);
+    // The overdraft comes out of the memory that is kept free for an entry.
+    match budget.waiting() > 0 && node.memory.gauge.is_short_for(Pool::Entry) {
+        true => serve(MemoryBudget::next_waiter, Connection::grant_free_reservation),
+        false => serve(MemoryBudget::next_waiter, Connection::grant_reservation),
+    }
     serve(MemoryBudget::small_waiter, Connection::grant_free_reservation);
 }
 
-/// Samples all connections, wakes those with an overdue request, and evicts as many as necessary.
+/// Samples all connections, wakes those whose request may be due, and evicts as many as necessary.
 /// Returns whether it evicted any.
 fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
     let budget = &node.memory.budget;
     let sample = |client: Arc<Client>| {
-        let (stall, is_overdue) =
-            client.with_connection(|it| (it.observe_stall(now), it.is_overdue(now)));
-        if is_overdue {
+        let (stall, is_due) = client.with_connection(|it| {
+            (it.observe_stall(now), it.is_overdue(now) || it.awaits_free_memory())
+        });
+        if is_due {
             client.wake();
         }
         let stall = stall?;

@@ -58,13 +58,13 @@ impl Gauge {
     }
 
     /// What the process may still allocate. Its own share is left as a margin.
-    pub fn unused_bytes(&self) -> u64 {
+    pub fn free_or_reserved_bytes(&self) -> u64 {
         self.limit_bytes.saturating_sub(self.used_bytes() + self.plan.bytes(Pool::Process))
     }
 
     /// What is neither used nor reserved.
     pub fn free_bytes(&self) -> u64 {
-        self.unused_bytes().saturating_sub(self.reserved_bytes.load(SeqCst))
+        self.free_or_reserved_bytes().saturating_sub(self.reserved_bytes.load(SeqCst))
     }
 
     /// Whether less is free than the share of `pool`.

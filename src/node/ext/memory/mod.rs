@@ -54,7 +54,11 @@ pub fn start(setup: &Setup, snapshot_urgency: Urgency) -> Result<Memory, ServeEr
     let (gauge, (notify_enforcer, wakeups)) =
         (Arc::new(Gauge::new(setup.plan.clone())), notifier());
     Ok(Memory {
-        budget: MemoryBudget::new(setup.plan.size(Pool::Clients), notify_enforcer),
+        budget: MemoryBudget::new(
+            setup.plan.size(Pool::Clients),
+            notify_enforcer,
+            Some(gauge.clone()),
+        ),
         reclaimer: Reclaimer::start(&gauge)?,
         slow_reads: Arc::new(SlowReads::new(setup)),
         enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),

@@ -12,6 +12,7 @@ use std::time::Instant;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use parking_lot::Mutex;
 
+use super::gauge::Gauge;
 use super::pressure;
 use crate::config::memory::{MemoryPlan, Pool};
 use crate::kv::reply::Reply;
@@ -127,17 +128,10 @@ fn answer(node: &Node, client: &Client, mut query: LongQuery) {
 /// Reserves `bytes`, after waiting for other reads and for unread replies if necessary. Returns
 /// less only if that is all that the server has left.
 fn reserve(node: &Node, bytes: u64) -> u64 {
-    let (gauge, reads) = (&node.memory.gauge, &node.memory.slow_reads);
-    let _turn = reads.reserving.lock();
-    let leaves_entry = || gauge.free_bytes() >= bytes + gauge.plan.bytes(Pool::Entry);
-    let others_bytes = || gauge.reserved_bytes.load(SeqCst);
-    let is_in_pool = || others_bytes() + bytes <= gauge.plan.bytes(Pool::SlowReads);
-    let is_blocked = || {
-        !leaves_entry()
-            && (others_bytes() > 0 && !is_in_pool() || pressure::has_unread_excess(node))
-    };
-    pressure::wait_while(node, is_blocked);
-    let fits = is_in_pool() || leaves_entry();
+    let gauge = &node.memory.gauge;
+    let _turn = node.memory.slow_reads.reserving.lock();
+    pressure::wait_while(node, || must_wait(node, bytes));
+    let fits = fits_in_pool(gauge, bytes) || leaves_entry_free(gauge, bytes);
     gauge.reserved_bytes.fetch_add(bytes, SeqCst);
     if fits {
         return bytes;
@@ -146,9 +140,24 @@ fn reserve(node: &Node, bytes: u64) -> u64 {
     // entry, and holds this lock during the current one.
     drop(node.state_machine.lock());
     mimalloc::collect(true);
-    let granted_bytes = bytes.min(gauge.unused_bytes());
+    let granted_bytes = bytes.min(gauge.free_or_reserved_bytes());
     gauge.reserved_bytes.fetch_sub(bytes - granted_bytes, SeqCst);
     granted_bytes
+}
+
+/// Whether memory is short, and other reads or unread replies hold some that they will give back.
+fn must_wait(node: &Node, bytes: u64) -> bool {
+    let gauge = &node.memory.gauge;
+    let follows_others = gauge.reserved_bytes.load(SeqCst) > 0 && !fits_in_pool(gauge, bytes);
+    !leaves_entry_free(gauge, bytes) && (follows_others || pressure::has_unread_excess(node))
+}
+
+fn fits_in_pool(gauge: &Gauge, bytes: u64) -> bool {
+    gauge.reserved_bytes.load(SeqCst) + bytes <= gauge.plan.bytes(Pool::SlowReads)
+}
+
+fn leaves_entry_free(gauge: &Gauge, bytes: u64) -> bool {
+    gauge.free_bytes() >= bytes + gauge.plan.bytes(Pool::Entry)
 }
 
 /// It is not TRYAGAIN, because later requests of the pipeline may have been executed.

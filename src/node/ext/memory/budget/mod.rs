@@ -39,6 +39,7 @@ use parking_lot::Mutex;
 
 pub use self::account::Account;
 use self::waiters::Waiters;
+use super::gauge::Gauge;
 use crate::kv::bytes::Bytes;
 use crate::node::notifier::Notifier;
 use crate::server::gateway::ClientId;
@@ -46,6 +47,10 @@ use crate::server::gateway::ClientId;
 /// A connection is small if its reservation and the values in its replies are below this size. That
 /// includes the estimate for a PREFIX without a limit.
 const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
+
+/// A request that has been received is copied into its log entry, the journal's buffer and the
+/// store.
+const REQUEST_COPIES: u64 = 3;
 
 pub struct MemoryBudget {
     pub limit_bytes: usize,
@@ -62,11 +67,17 @@ pub struct MemoryBudget {
     evictions: AtomicU64,
     /// Wakes the thread `client-memory`.
     enforcer: Notifier,
+    /// `None` in tests of the budget alone.
+    gauge: Option<Arc<Gauge>>,
 }
 
 impl MemoryBudget {
     /// An unused budget. `enforcer` is notified when a connection begins to wait.
-    pub fn new(limit_bytes: usize, enforcer: Notifier) -> Arc<MemoryBudget> {
+    pub fn new(
+        limit_bytes: usize,
+        enforcer: Notifier,
+        gauge: Option<Arc<Gauge>>,
+    ) -> Arc<MemoryBudget> {
         Arc::new(MemoryBudget {
             limit_bytes,
             used_bytes: AtomicUsize::new(0),
@@ -77,13 +88,14 @@ impl MemoryBudget {
             values: Mutex::default(),
             evictions: AtomicU64::new(0),
             enforcer,
+            gauge,
         })
     }
 
     /// A budget for tests that do not concern memory.
     #[cfg(test)]
     pub fn unlimited() -> Arc<MemoryBudget> {
-        MemoryBudget::new(usize::MAX, crate::node::notifier::notifier().0)
+        MemoryBudget::new(usize::MAX, crate::node::notifier::notifier().0, None)
     }
 
     /// The part of the budget that large connections cannot reserve.
@@ -108,6 +120,13 @@ impl MemoryBudget {
     /// Whether a connection may grow by `bytes` without a reservation.
     pub fn is_plentiful(&self, bytes: usize) -> bool {
         self.used_bytes().saturating_add(bytes) <= self.limit_bytes / 4
+    }
+
+    /// Whether the server has memory for the copies of a request, which the budget does not cover.
+    /// Those of a small request fit in the pool of the log.
+    pub fn has_memory_for_copies(&self, request_bytes: usize) -> bool {
+        let fits = |gauge: &Arc<Gauge>| gauge.free_bytes() >= REQUEST_COPIES * request_bytes as u64;
+        request_bytes <= self.limit_bytes / 4 || self.gauge.as_ref().is_none_or(fits)
     }
 
     /// Whether a reservation may well fail, so that sockets must be read in small steps.

@@ -226,6 +226,12 @@ impl Connection {
         self.ext.memory.refuse_at.is_some_and(|at| at <= now)
     }
 
+    /// Whether a large request waits for the server's memory, and not for the budget. Nothing
+    /// announces that memory, so the driver must call `advance` now and then.
+    pub fn awaits_free_memory(&self) -> bool {
+        self.ext.memory.paused.is_some() && !self.ext.memory.is_waiting()
+    }
+
     fn refuse_waiting_request(&mut self) -> Result<Incoming, NoRequest> {
         let refusal = Reply::busy(
             "the memory for clients (limits.client_memory_bytes) is used up; nothing was executed, \
@@ -270,7 +276,11 @@ impl Connection {
             self.ext.memory.account.stop_waiting();
             return Ok(incoming);
         }
-        if estimate > 0 && !self.may_grow(incoming.bytes + estimate) {
+        let lacks_memory = !self.replies.budget().has_memory_for_copies(incoming.bytes);
+        if lacks_memory {
+            self.ext.memory.account.stop_waiting();
+        }
+        if lacks_memory || estimate > 0 && !self.may_grow(incoming.bytes + estimate) {
             self.ext.memory.paused = Some(Box::new((incoming, estimate)));
             return Err(NoRequest::NeedsMemory);
         }
@@ -441,7 +451,9 @@ impl Connection {
     fn has_repaid_overdraft(&self) -> bool {
         let continues_transaction =
             self.session.has_large_transaction(SLACK_BYTES) && !self.ext.memory.is_waiting();
-        let has_finished = self.has_no_replies() && self.ext.memory.read_ahead.bytes == 0;
+        let has_finished = self.has_no_replies()
+            && self.ext.memory.read_ahead.bytes == 0
+            && !self.awaits_free_memory();
         // A blocked client may wait indefinitely.
         (has_finished || self.is_blocked_on_keys()) && !continues_transaction
     }
