@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::MIB;
-use super::client::{Outcome, Request, request, request_with};
+use super::client::{Client, Outcome, Request, request, request_with};
 use super::dataset::{FILLER_BYTES, collection, set_filler};
 use super::round::CONNECTIONS;
 use super::servers::Servers;
@@ -157,4 +157,46 @@ fn clients_that_do_not_read_large_replies_leave_memory_for_others() {
     servers.call(1, "SET other 1");
     drop(clients);
     assert_eq!(servers.call(1, "GET text").bytes().len(), 8 * MIB);
+}
+
+/// A server of 128 MiB whose store is nearly full.
+fn nearly_full() -> Servers {
+    let servers = Servers::start(1, 128, &[]);
+    send(&servers, 20, (0..servers.info(1, "maxmemory") / 100 * 88 / FILLER_BYTES).map(set_filler));
+    servers
+}
+
+/// Such a request is copied several times on its way into the store.
+#[test]
+fn the_largest_requests_are_answered_or_refused_beside_a_full_store() {
+    let servers = nearly_full();
+    let overwrite = |count| {
+        let pairs = (0..count).flat_map(|number| set_filler(number).into_iter().skip(1));
+        request_with("MSET", pairs)
+    };
+    let absent_keys = request_with("MGET", (0..1_000_000).map(|it| it.to_string().into_bytes()));
+    for request in [overwrite(24 * MIB / FILLER_BYTES), absent_keys] {
+        let outcome = servers.pipeline(1, vec![request]);
+        assert!(!matches!(outcome, Outcome::Invalid(_)), "{outcome:?}");
+    }
+    servers.wait_for("a request that fits is accepted", || {
+        (servers.pipeline(1, vec![overwrite(6 * MIB / FILLER_BYTES)]) == Outcome::Done)
+            .then_some(())
+    });
+    servers.assert_survive_a_restart();
+}
+
+#[test]
+#[ignore = "takes most descriptors of the process; .ci/soak runs it"]
+fn idle_connections_are_refused_before_they_fill_the_server() {
+    const ATTEMPTS: usize = 9000;
+    let servers = nearly_full();
+    let mut first = servers.connect(1);
+    let is_served = |client: &mut Client| {
+        client.call(&request("PING")).is_ok_and(|reply| reply.outcome() == Outcome::Done)
+    };
+    let connect = |_| Some(servers.connect(1)).and_then(|mut it| is_served(&mut it).then_some(it));
+    let clients: Vec<Client> = (0..ATTEMPTS).map_while(connect).collect();
+    assert!((1000..ATTEMPTS).contains(&clients.len()), "{} were served", clients.len());
+    assert!(is_served(&mut first));
 }

@@ -70,11 +70,11 @@ fn a_lower_limit_evicts_clients_at_once_and_none_executes_again() {
 #[test]
 fn a_small_table_keeps_one_generation_of_evicted_clients() {
     let mut table = OnceTable::default();
-    table.set_limit(Some(6 * MIB as u64));
+    table.set_limit(Some(5 * MIB as u64));
     let count = 3 * ONCE_GENERATION_CLIENTS;
     for index in 1..=count {
         record(&mut table, index, &Reply::Ok);
-        assert!(table.memory_bytes() <= 6 * MIB, "after {index} clients");
+        assert!(table.memory_bytes() <= 5 * MIB, "after {index} clients");
     }
     let remembered = (count - ONCE_GENERATION_CLIENTS).to_string().into();
     let forgotten = Reply::from(Unknown::OnceForgotten { last: 1 });
@@ -92,4 +92,15 @@ fn the_newest_large_reply_outlasts_the_commands_of_ordinary_clients() {
     table.trim(ClusterVersion::V8);
     let kept: Vec<_> = table.clients().map(|(name, _)| name.clone()).collect();
     assert_eq!(kept, ["1", "3", "4"].map(bytes));
+}
+
+#[test]
+fn a_reply_as_large_as_the_ordinary_share_evicts_no_ordinary_client() {
+    let mut table = OnceTable::default();
+    table.set_limit(Some(MIB as u64));
+    let long = Reply::Value(vec![0; MIB / 2].into());
+    for (index, reply) in (1..).zip([&Reply::Ok, &long, &Reply::Ok]) {
+        record(&mut table, index, reply);
+    }
+    assert_eq!(table.clients().count(), 3);
 }
