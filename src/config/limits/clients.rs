@@ -44,8 +44,8 @@ pub const REFUSED_PIPELINE_PAUSE_MS: u64 = 250;
 /// A connection is closed if its refused pipeline does not pause within this time.
 pub const REFUSED_PIPELINE_MS_MAX: u64 = 2000;
 
-/// Largest default size of the change buffer, from which a FEED that lags or reconnects catches up. It
-/// covers every log entry still in memory, unless small entries produce large changes.
+/// Largest default size of the change buffer, from which a FEED that lags or reconnects catches
+/// up. It covers every log entry still in memory, unless small entries produce large changes.
 pub const CHANGE_BUFFER_BYTES_MAX: usize = 192 * 1024 * 1024;
 
 /// Maximum number of concurrent backups per server. Each holds a snapshot file open, which keeps

@@ -322,7 +322,7 @@ impl Gateway {
         self.space.store_bytes = bytes;
     }
 
-    pub(in crate::server) fn set_store_limit(&mut self, bytes: u64) {
+    pub(crate) fn set_store_limit(&mut self, bytes: u64) {
         self.options.store_bytes_max = bytes;
     }
 

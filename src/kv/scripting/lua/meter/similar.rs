@@ -14,8 +14,8 @@ const CACHED_BYTES_PER_STEP: u64 = 1024;
 const UNCACHED_BYTES_PER_STEP: u64 = 384;
 const CACHE_BYTES: usize = 12 << 20;
 
-/// Each link is a cache line. Beyond this many, a chain has left the cache by the time that a script
-/// returns to it from other chains, and each link takes a whole step.
+/// Each link is a cache line. Beyond this many, a chain has left the cache by the time that a
+/// script returns to it from other chains, and each link takes a whole step.
 const CACHED_LINKS: usize = 16 * 1024;
 const LINK_BYTES: usize = 64;
 
