@@ -78,6 +78,9 @@ pub(crate) enum WhenFull {
 enum Share {
     /// One part in this many of the memory.
     Fraction(u64),
+    /// The same in whole MiB, for a share that decides the results of entries. A machine's memory
+    /// differs by a few pages from one boot to the next.
+    Rounded(u64),
     /// See [`store_reserve_bytes`].
     OfStore,
     /// This many of [`WEIGHTS`] parts of what the others leave.
@@ -101,7 +104,7 @@ const TABLE: [Row; 18] = {
     [
         (Store, "store", Fraction(3), 0, UNLIMITED, Refuse),
         (Reserve, "reserve", OfStore, 0, UNLIMITED, Refuse),
-        (Entry, "entry", Fraction(4), ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_BYTES, Refuse),
+        (Entry, "entry", Rounded(4), ENTRY_MEMORY_BYTES_MIN, ENTRY_MEMORY_BYTES, Refuse),
         (Clients, "clients", Fraction(8), 4 * MIB, 256 * MIB, Wait),
         (Process, "process", Fraction(16), 8 * MIB, 64 * MIB, Wait),
         (Once, "once", Fraction(32), 4 * MIB, 290 * MIB, Drop),
@@ -187,6 +190,7 @@ impl MemoryPlan {
         for (pool, _, share, floor, ceiling, _) in TABLE {
             let bytes = match share {
                 Share::Fraction(divisor) => memory_bytes / divisor,
+                Share::Rounded(divisor) => (memory_bytes / divisor + MIB / 2) / MIB * MIB,
                 Share::OfStore => store_reserve_bytes(plan.bytes(Pool::Store)),
                 Share::Weight(weight) => rest_bytes.max(WEIGHTED_BYTES_MIN) / WEIGHTS * weight,
             };
@@ -207,9 +211,6 @@ impl MemoryPlan {
             let implied = MemoryPlan::by_default(set.store_bytes.saturating_mul(3));
             self.set(Pool::Entry, self.bytes(Pool::Entry).min(implied.bytes(Pool::Entry)));
         }
-        // Whole MiB, because the log records this, and a machine's memory differs by a few pages
-        // from one boot to the next.
-        self.set(Pool::Entry, (self.bytes(Pool::Entry) + MIB / 2) / MIB * MIB);
         if set.entry_memory_bytes > 0 {
             self.set(Pool::Entry, set.entry_memory_bytes);
         }
