@@ -140,6 +140,7 @@ fn the_limits_are_recorded_only_once_the_version_has_risen_to_8() {
     cluster.upgrade(3, ClusterVersion::V8);
     declare(&mut cluster, 3, 7000);
     cluster.run_until("the limit is shared", |it| store_limits(it) == [5000; 3]);
+    cluster.run(30); // the last server's limits may have an entry of their own
     let last_index = cluster.leader().raft().log().last_index();
     cluster.run(100);
     assert_eq!(cluster.leader().raft().log().last_index(), last_index);

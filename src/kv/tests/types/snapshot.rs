@@ -99,7 +99,7 @@ fn a_snapshot_is_verified_against_its_hash_without_keeping_the_keys() {
         client.check(&format!("{command} large-{command} {elements} => :2000"));
     }
     (0..500).for_each(|_| _ = client.run(&format!("XADD large-XADD * field {padding}")));
-    client.check("SETRANGE patched 100000 x\nSETRANGE patched 5 x");
+    client.check("SETBIT patched 800000 1\nSETBIT patched 5 1");
     let machine = &client.server.machine;
     for wants_records in [false, true] {
         let verify = |items: &[Vec<u8>]| {

@@ -214,6 +214,7 @@ fn servers_with_slow_writes_take_turns() {
     for tick in 0..ticks(60 * SECOND) {
         for server in &mut servers {
             if server.gateway.pending_requests() == 0 {
+                server.gateway.end_pipeline(ClientId(1)); // its last turn may have come too late
                 server.scripts(1, 1, 1);
             }
             let next = log.front().map(|_| Index(senders.len() as u64));
