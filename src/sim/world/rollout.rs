@@ -64,7 +64,10 @@ impl Rollout {
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let hosts = Default::default();
-        let old = RELEASED[if is_under_way { random.position(RELEASED.len()) } else { 0 }];
+        // Version 1 differs most from the latest, so it gets half of the upgrades.
+        let is_later = is_under_way && random.position(2) == 1;
+        let later = 1 + plan.seed as usize % (RELEASED.len() - 1);
+        let old = RELEASED[if is_later { later } else { 0 }];
         Rollout { random, old, is_under_way, last_to_upgrade, is_raised: false, hosts }
     }
 
