@@ -1,5 +1,6 @@
 //! The progress of a migration, on standard error, and its result.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::time::{Duration, Instant};
@@ -43,12 +44,27 @@ impl Progress {
 }
 
 /// Something that keeps the target from counting as equal to the source.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remark {
     pub database: Option<u64>,
     /// With bytes other than printable ASCII escaped.
     key: Option<String>,
     reason: String,
+}
+
+/// The remarks about a whole source or database come before those about single keys.
+impl Ord for Remark {
+    fn cmp(&self, other: &Remark) -> Ordering {
+        let [own, other] =
+            [self, other].map(|it| (it.key.is_some(), it.database, &it.key, &it.reason));
+        own.cmp(&other)
+    }
+}
+
+impl PartialOrd for Remark {
+    fn partial_cmp(&self, other: &Remark) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Remark {
