@@ -83,6 +83,9 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
     const leader = await cluster.leader();
     await server(leader === 1 ? 2 : 1).click();
     await page.locator('[data-progress]', { hasText: /match_index\d+next_index\d+/ }).waitFor();
+    await page.locator('[data-memory] summary').click();
+    await page.locator('[data-memory] dl', { hasText: /^store.+ of .+snapshots.+ of / }).waitFor();
+    await page.locator('[data-memory] summary').click();
     const title = await server(3).evaluate((element) => {
       element.dispatchEvent(new MouseEvent('click', { bubbles: true }));
       return document.getElementById('server-title').textContent;
