@@ -165,17 +165,17 @@ spec:
             - name: tmp
               mountPath: /tmp
       volumes:
-        # For `backup`, `export` and `import`. It is on the node's disk, because files in memory
-        # would count toward the server's limit.
-        - name: tmp
-          emptyDir: {}
         - name: config
           projected:
             defaultMode: 288 # 0440
             sources:
               - configMap:
                   name: ${name}
-${secret}  volumeClaimTemplates:
+${secret}        # For `backup`, `export` and `import`. It is on the node's disk, because files in memory
+        # would count toward the server's limit.
+        - name: tmp
+          emptyDir: {}
+  volumeClaimTemplates:
     - metadata:
         name: data
       spec:
