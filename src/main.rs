@@ -15,9 +15,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const PURGE_DELAY_MS: c_long = 25;
 
 /// With these variables, mimalloc and glibc map little more memory than they use.
-const SMALL_RESERVATIONS: [(&str, &str); 3] = [
+const SMALL_RESERVATIONS: [(&str, &str); 4] = [
     ("MIMALLOC_ARENA_RESERVE", "32MiB"),
     ("MIMALLOC_ARENA_EAGER_COMMIT", "0"),
+    ("MIMALLOC_ARENA_MAX_OBJECT_SIZE", "4MiB"),
     ("MALLOC_ARENA_MAX", "1"),
 ];
 
