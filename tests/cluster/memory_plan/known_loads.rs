@@ -186,6 +186,23 @@ fn the_largest_requests_are_answered_or_refused_beside_a_full_store() {
     servers.assert_survive_a_restart();
 }
 
+/// Each write causes a snapshot, which copies the value while the next write arrives.
+#[test]
+fn writers_of_the_longest_value_take_turns_with_the_snapshots() {
+    let servers = &Servers::start(1, 128, &[]);
+    let set = || request_with("SET long", [vec![b'v'; 15 * MIB]]);
+    send(servers, 1, [set()]);
+    send(servers, 20, (0..20 * MIB / FILLER_BYTES).map(set_filler));
+    thread::scope(|scope| {
+        for mut client in (0..4).map(|_| servers.connect(1)) {
+            // A refusal before the request has arrived in full closes the connection.
+            scope.spawn(move || drop(client.pipeline(vec![set(); 2].into_iter(), 1)));
+        }
+    });
+    servers.assert_survive_a_restart();
+    assert_eq!(servers.call(1, "STRLEN long").number(), 15 * MIB);
+}
+
 #[test]
 #[ignore = "takes most descriptors of the process; .ci/soak runs it"]
 fn idle_connections_are_refused_before_they_fill_the_server() {

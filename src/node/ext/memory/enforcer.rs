@@ -66,7 +66,8 @@ fn grant_reservations(node: &Node) {
         }
     };
     // The overdraft comes out of the memory that is kept free for an entry.
-    match budget.waiting() > 0 && node.memory.gauge.is_short_for(Pool::Entry) {
+    let gauge = &node.memory.gauge;
+    match budget.waiting() > 0 && !gauge.admits_large(gauge.plan.bytes(Pool::Entry)) {
         true => serve(MemoryBudget::next_waiter, Connection::grant_free_reservation),
         false => serve(MemoryBudget::next_waiter, Connection::grant_reservation),
     }

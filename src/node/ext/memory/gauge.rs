@@ -71,6 +71,12 @@ impl Gauge {
     pub fn is_short_for(&self, pool: Pool) -> bool {
         self.free_bytes() < self.plan.bytes(pool)
     }
+
+    /// Whether a large request may take this much. A snapshot that is being written may need as
+    /// much again at any moment, to copy a long value.
+    pub fn admits_large(&self, bytes: u64) -> bool {
+        self.free_bytes() >= if self.snapshots.is_running() { 2 * bytes } else { bytes }
+    }
 }
 
 impl Activity {

@@ -125,7 +125,7 @@ impl MemoryBudget {
     /// Whether the server has memory for the copies of a request, which the budget does not cover.
     /// Those of a small request fit in the pool of the log.
     pub fn has_memory_for_copies(&self, request_bytes: usize) -> bool {
-        let fits = |gauge: &Arc<Gauge>| gauge.free_bytes() >= REQUEST_COPIES * request_bytes as u64;
+        let fits = |gauge: &Arc<Gauge>| gauge.admits_large(REQUEST_COPIES * request_bytes as u64);
         request_bytes <= self.limit_bytes / 4 || self.gauge.as_ref().is_none_or(fits)
     }
 
