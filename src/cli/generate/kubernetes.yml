@@ -171,8 +171,8 @@ spec:
             sources:
               - configMap:
                   name: ${name}
-${secret}        # For `backup`, `export` and `import`. It is on the node's disk, because files in memory
-        # would count toward the server's limit.
+${secret}        # For `backup`, `export` and `import`. It is on the node's disk, because files
+        # in memory would count toward the server's limit.
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
