@@ -39,14 +39,15 @@ pub fn refuses_connection(node: &Node) -> bool {
 pub fn must_wait(node: &Node, is_simple: bool) -> bool {
     let (memory, gauge) = (&node.memory, &node.memory.gauge);
     let is_short = || gauge.is_short_for(if is_simple { Pool::Process } else { Pool::Entry });
+    // Even a short command can have a long reply.
+    if has_excess(node) && gauge.is_short_for(Pool::Entry) && has_unread_excess(node) {
+        return true;
+    }
     if gauge.snapshots.is_running() {
         let log_bytes = || node.server.read(|server| server.raft().bytes_after_snapshot());
         return is_short() || log_bytes() > gauge.plan.replay_bytes_max();
     }
-    if memory.slow_reads.has_work() || gauge.garbage_bytes.load(Relaxed) > 0 {
-        return is_short();
-    }
-    has_excess(node) && is_short() && has_unread_excess(node)
+    (memory.slow_reads.has_work() || gauge.garbage_bytes.load(Relaxed) > 0) && is_short()
 }
 
 /// Waits while `is_blocked`, and frees what can be freed meanwhile.
