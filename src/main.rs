@@ -14,12 +14,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// seconds, the buffers of busy clients would add up to much more than their budget.
 const PURGE_DELAY_MS: c_long = 25;
 
-/// With these variables, mimalloc and glibc map little more memory than they use.
-const SMALL_RESERVATIONS: [(&str, &str); 4] = [
+/// With these variables, mimalloc, glibc and the threads map little more memory than they use.
+const SMALL_RESERVATIONS: [(&str, &str); 5] = [
     ("MIMALLOC_ARENA_RESERVE", "32MiB"),
     ("MIMALLOC_ARENA_EAGER_COMMIT", "0"),
     ("MIMALLOC_ARENA_MAX_OBJECT_SIZE", "4MiB"),
     ("MALLOC_ARENA_MAX", "1"),
+    ("RUST_MIN_STACK", "524288"),
 ];
 
 /// Marks the restarted program. The variables above cannot, because the loader removes glibc's own

@@ -12,7 +12,15 @@ use super::logging::sampler::LogSampler;
 
 /// Starts a named thread that the server cannot run without.
 pub fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<(), ServeError> {
-    let started = thread::Builder::new().name(name.to_owned()).spawn(body);
+    spawn_with(thread::Builder::new(), name, body)
+}
+
+fn spawn_with(
+    thread: thread::Builder,
+    name: &str,
+    body: impl FnOnce() + Send + 'static,
+) -> Result<(), ServeError> {
+    let started = thread.name(name.to_owned()).spawn(body);
     started.map(drop).map_err(|source| ServeError::System { doing: "starting a thread", source })
 }
 
@@ -32,6 +40,17 @@ impl<T: Send + Sync + 'static> Spawner<T> {
     ) -> Result<(), ServeError> {
         let shared = Arc::clone(&self.0);
         spawn(name, move || body(shared.wait()))
+    }
+
+    /// Like [`spawn`](Self::spawn), with a stack that does not depend on the environment.
+    pub fn spawn_with_stack(
+        &self,
+        name: &str,
+        stack_bytes: usize,
+        body: impl FnOnce(&Arc<T>) + Send + 'static,
+    ) -> Result<(), ServeError> {
+        let (shared, thread) = (Arc::clone(&self.0), thread::Builder::new());
+        spawn_with(thread.stack_size(stack_bytes), name, move || body(shared.wait()))
     }
 
     /// Prepares a thread without starting it.

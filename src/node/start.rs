@@ -62,7 +62,9 @@ pub fn start_threads(
     let snapshot_urgency = log_files.snapshot_urgency.clone();
     ticker::start(threads)?;
     log_writer::start(setup, log_files, budget.recycled_segments, writes)?;
-    threads.spawn("applier", move |node| applier::run(node, &batches))?;
+    threads.spawn_with_stack("applier", applier::STACK_BYTES, move |node| {
+        applier::run(node, &batches)
+    })?;
     threads.spawn("snapshotter", move |node| snapshotter::run(node, snapshots, &snapshot_work))?;
     let poller = config.tuning.fast_paths.then(|| client_poller::prepare(threads)).transpose()?;
 

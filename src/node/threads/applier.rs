@@ -9,6 +9,9 @@ use crate::node::notifier::Wakeups;
 use crate::node::shared_server::ApplyBatch;
 use crate::node::{apply, fast_path};
 
+/// Holds the deepest recursion that a script is allowed.
+pub const STACK_BYTES: usize = 2 << 20;
+
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
     scripts::limit_cache(node); // ext::scripts
     while let Some(batch) = batches.receive(None) {
