@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use super::client::{Clients, PollQueue, RuntimeSettings};
 use super::ext::{
     auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
-    monitor, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats, tracking,
+    monitor, problems, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats,
+    tracking,
 };
 use super::links::Links;
 use super::logging::sampler::LogSampler;
@@ -59,6 +60,7 @@ pub struct Node {
     pub membership: membership::Discovery,
     pub memory: memory::Memory,
     pub monitor: Arc<monitor::Monitors>,
+    pub problems: problems::Problems,
     pub pubsub: pubsub::PubSub,
     pub readiness: readiness::Readiness,
     pub redelivery: redelivery::Redelivery,

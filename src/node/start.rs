@@ -11,7 +11,8 @@ use super::context::{Node, Setup};
 use super::error::{ServeError, ShutdownReason};
 use super::ext::{
     auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
-    monitor, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats, tracking,
+    monitor, problems, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats,
+    tracking,
 };
 use super::lifecycle::descriptors::Budget;
 use super::lifecycle::inputs::Inputs;
@@ -95,6 +96,7 @@ pub fn start_threads(
         http,
         membership: membership::start(setup, &peers)?,
         monitor: monitor::start(setup),
+        problems: problems::start(setup)?,
         pubsub: pubsub::start(setup),
         readiness: readiness::start(setup),
         redelivery: redelivery::start(setup),

@@ -15,6 +15,7 @@
 //! | [`membership`] | founding and joining a cluster, finding the peers, RAFT commands |
 //! | [`memory`] | keeping the server within its memory plan |
 //! | [`monitor`] | MONITOR |
+//! | [`problems`] | the list of what is wrong with the server |
 //! | [`pubsub`] | SUBSCRIBE, PUBLISH and keyspace notifications |
 //! | [`readiness`] | whether the server is live, and ready for clients |
 //! | [`redelivery`] | returning popped elements that no client has received |
@@ -47,6 +48,7 @@ pub mod http;
 pub mod membership;
 pub mod memory;
 pub mod monitor;
+pub mod problems;
 pub mod pubsub;
 pub mod readiness;
 pub mod redelivery;
@@ -65,6 +67,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use self::connection::Features;
+use self::problems::Problem;
 use super::client::connection::TurnReport;
 use super::client::reply_queue::ReplyQueue;
 use super::client::{Client, Connection};
@@ -262,6 +265,13 @@ pub fn collect_metrics(node: &Node, out: &mut stats::metrics::scrape::Scrape) {
     disk::collect_metrics(node, out);
     backups::metrics::collect(node, out);
     redelivery::collect_metrics(node, out);
+}
+
+/// What is wrong with the server now.
+fn collect_problems(node: &Node) -> Vec<Problem> {
+    let mut out = Vec::new();
+    tls::problems(node, &mut out);
+    out
 }
 
 /// The use and the limit of each pool of memory. `server` has the numbers that need its mutex.

@@ -35,7 +35,7 @@ pub(crate) struct Findings {
 /// Checks what a start with these settings would read and bind.
 pub(crate) fn check(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Findings, ServeError> {
     let Inputs { tls, password, mut warnings } = Inputs::load(config, when_empty)?;
-    warnings.extend(tls.as_deref().and_then(tls::expiry_warning).map(|(_, text)| text)); // ext::tls
+    warnings.extend(tls.as_deref().and_then(tls::expiry_problem).map(|it| it.to_string())); // ext::tls
     let is_for_this_host = is_for_this_host(config, when_empty);
     if is_for_this_host {
         warnings.extend(check_host(config, when_empty)?);

@@ -6,11 +6,13 @@
 
 mod explain;
 mod members;
+mod problem;
 mod status;
 mod why;
 
 pub use explain::explain;
 pub use members::{MemberReport, MemberState, MembersReport};
+pub(crate) use problem::{Problem, Severity};
 pub(crate) use status::ServerStatus;
 pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusError, StatusReport};
 pub use why::{voters_and_quorum, why};

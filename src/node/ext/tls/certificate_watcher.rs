@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::node::ext::tls;
 use crate::transport::tls::{RenewalWatch, TlsCredentials};
@@ -11,18 +11,10 @@ use crate::transport::tls::{RenewalWatch, TlsCredentials};
 /// A change takes effect at the second poll after it.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the warning about a certificate that expires soon is repeated.
-const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
-
 pub fn run(credentials: &Arc<TlsCredentials>) {
     let mut watch = RenewalWatch::new(Arc::clone(credentials));
-    let mut warned_at = Instant::now();
     loop {
         thread::sleep(POLL_INTERVAL);
-        if warned_at.elapsed() >= EXPIRY_CHECK_INTERVAL {
-            warned_at = Instant::now();
-            super::warn_of_expiry(credentials);
-        }
         match watch.poll() {
             None => {}
             Some(Ok(())) => tls::describe("certificates reloaded", credentials),

@@ -13,13 +13,12 @@ pub mod handshaker;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use log::Level;
-
 use crate::config::limits::CERTIFICATE_WARNING_DAYS;
 use crate::config::naming::{configured_cluster, place};
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::context::Node;
 use crate::node::error::ServeError;
+use crate::node::ext::problems::Problem;
 use crate::node::ext::stats::metrics::operations::timestamp;
 use crate::node::ext::stats::metrics::scrape::Scrape;
 use crate::node::spawner::spawn;
@@ -65,27 +64,23 @@ pub fn describe(event: &str, credentials: &TlsCredentials) {
     let certificate = credentials.certificate();
     let expires = humantime::format_rfc3339_seconds(certificate.not_after);
     log::info!("{event} subject=\"{}\" expires={expires}", certificate.subject);
-    warn_of_expiry(credentials);
 }
 
-fn warn_of_expiry(credentials: &TlsCredentials) {
-    if let Some((level, text)) = expiry_warning(credentials) {
-        log::log!(level, "{text}");
-    }
+pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    out.extend(node.tls.as_deref().and_then(expiry_problem));
 }
 
-/// What to say if the server's certificate expires soon, or has expired.
-pub fn expiry_warning(credentials: &TlsCredentials) -> Option<(Level, String)> {
-    let left = credentials.certificate().not_after.duration_since(SystemTime::now());
-    let (level, state) = match left.map(|left| left.as_secs().div_ceil(DAY.as_secs())) {
-        Ok(days @ ..=CERTIFICATE_WARNING_DAYS) => {
-            (Level::Warn, format!("expires within days={days}"))
-        }
-        Ok(_) => return None,
-        Err(_) => (Level::Error, "has expired".to_owned()),
-    };
+/// The server's certificate expires soon, or has expired.
+pub fn expiry_problem(credentials: &TlsCredentials) -> Option<Problem> {
     let command = format!("raft-server certs --renew --id {}", credentials.name().server);
-    Some((level, format!("this server's certificate {state}: renew it with `{command}`")))
+    let advice = format!("renew it with `{command}`");
+    let Ok(left) = credentials.certificate().not_after.duration_since(SystemTime::now()) else {
+        let what = "this server's certificate has expired";
+        return Some(Problem::error("certificate-expiry", what, advice));
+    };
+    let days = left.as_secs().div_ceil(DAY.as_secs());
+    let what = format!("this server's certificate expires within days={days}");
+    (days <= CERTIFICATE_WARNING_DAYS).then(|| Problem::warning("certificate-expiry", what, advice))
 }
 
 pub fn collect_metrics(node: &Node, out: &mut Scrape) {
