@@ -8,7 +8,8 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use rustix::buffer::spare_capacity;
-use rustix::io::{Errno, retry_on_intr};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
 use rustix::net::{RecvFlags, recv};
 use socket2::{SockRef, TcpKeepalive};
 
@@ -127,21 +128,22 @@ impl io::Read for Nonblocking<'_> {
     }
 }
 
-/// Whether a read would return at once: with bytes, the end of the input or an error.
+/// Whether a read would return at once: with bytes, the end of the input or an error. A peek would
+/// clear that error, and the next read would then take a reset for an orderly close.
 pub(crate) fn has_input(stream: &TcpStream) -> bool {
-    let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-    !matches!(recv(stream, &mut [0_u8; 1], flags), Err(Errno::AGAIN | Errno::INTR))
+    is_ready(stream, PollFlags::IN)
+}
+
+fn is_ready(stream: &TcpStream, flags: PollFlags) -> bool {
+    let mut sockets = [PollFd::new(stream, flags)];
+    matches!(retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default()))), Ok(1))
 }
 
 /// Whether the other side has stopped sending, or the socket has failed. Only Linux can tell while
 /// there is unread input.
 pub(crate) fn is_read_closed(stream: &TcpStream) -> bool {
     #[cfg(target_os = "linux")]
-    {
-        use rustix::event::{PollFd, PollFlags, Timespec, poll};
-        let mut sockets = [PollFd::new(stream, PollFlags::RDHUP)];
-        matches!(retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default()))), Ok(1))
-    }
+    return is_ready(stream, PollFlags::RDHUP);
     #[cfg(not(target_os = "linux"))]
     match peek_nonblocking(stream) {
         Ok(byte) => byte.is_none(),
@@ -192,6 +194,22 @@ mod tests {
     use rustix::fs::{OFlags, fcntl_getfl};
 
     use super::*;
+
+    #[test]
+    fn looking_for_input_does_not_hide_a_reset() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let client = TcpStream::connect(listener.local_addr().expect("it is bound"));
+        let client = client.expect("the listener is open");
+        let (server, _) = listener.accept().expect("a client has connected");
+        assert!(!has_input(&server));
+        SockRef::from(&client).set_linger(Some(Duration::ZERO)).expect("it is open");
+        drop(client);
+        while !has_input(&server) {
+            std::thread::yield_now();
+        }
+        let read = receive_nonblocking(&server, &mut [0]);
+        assert_eq!(read.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
+    }
 
     #[test]
     fn a_nonblocking_send_returns_when_the_socket_is_full_and_leaves_it_blocking() {
