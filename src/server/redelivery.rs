@@ -81,7 +81,7 @@ impl PopLedger {
         self.in_transit_bytes
     }
 
-    /// The client has received the reply.
+    /// The client has received the reply, or the pop is dropped for a reason that was logged.
     pub(crate) fn mark_received(&mut self, number: u64) {
         self.end_transit(number);
         self.newly_received.insert(number);
@@ -143,6 +143,12 @@ impl SettlementContext {
 }
 
 impl Server {
+    /// Whether the leader has been missing for so long that clients may be giving up. A transfer
+    /// of leadership is much shorter, and makes no request fail.
+    pub(crate) fn lacks_leader_for_long(&self) -> bool {
+        self.gateway.leaderless_ticks() > self.gateway.options().deadline_ticks / 4
+    }
+
     pub(crate) fn settlement_context(&self) -> SettlementContext {
         let id = self.raft.id();
         let is_live = |server: &_| self.contact(*server).is_some_and(|it| it != Contact::Silent);

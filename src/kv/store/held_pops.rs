@@ -65,6 +65,14 @@ impl HeldPop {
     /// Its memory apart from its key and elements.
     pub(crate) const OVERHEAD_BYTES: usize = 256;
 
+    pub(crate) fn key(&self) -> &[u8] {
+        &self.key
+    }
+
+    pub(crate) fn elements(&self) -> impl Iterator<Item = &[u8]> {
+        self.elements.iter().map(|(_, element)| &element[..])
+    }
+
     pub(crate) fn element_count(&self) -> usize {
         self.elements.len()
     }
@@ -102,6 +110,11 @@ impl HeldPops {
     /// In the order of their ids, and of their execution within one request.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PopId, &HeldPop)> {
         self.requests.iter().flat_map(|(id, request)| request.iter().map(|pop| (*id, pop)))
+    }
+
+    /// The pops of one request.
+    pub(crate) fn get(&self, id: PopId) -> impl Iterator<Item = &HeldPop> {
+        self.requests.get(&id).into_iter().flat_map(|request| request.iter())
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -107,6 +107,16 @@ impl Client {
         result
     }
 
+    /// Locks the connection, and says whether a thread is writing its output. `access` may query
+    /// the socket without blocking.
+    pub fn with_connection_and_writer<R>(
+        &self,
+        access: impl FnOnce(&mut Connection, bool) -> R,
+    ) -> R {
+        let State { connection, is_writing, .. } = &mut *self.state.lock();
+        access(connection, *is_writing)
+    }
+
     /// Takes the gateway's answers. The caller then wakes the driver. Returns whether it must also
     /// pass the client to the threads for slow reads.
     pub fn deliver_answers(
@@ -167,9 +177,9 @@ impl Client {
             connection.ext.memory.write_buffer_bytes = buffer.len();
             connection.charge_memory();
         }
-        if self.socket.tls().is_some() {
-            // ext::connection
-            self.socket.omits_close_notify.store(connection.awaits_receipt(), Relaxed);
+        // ext::connection
+        if connection.awaits_receipt() {
+            ext::before_write(self, connection);
         }
         state.is_writing = true;
         drop(state);

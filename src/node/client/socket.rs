@@ -21,8 +21,8 @@ pub struct ClientSocket {
     tls: Option<Box<Encryption>>,
     relay: Option<Relay>,
     /// Set while it matters whether the client receives the last reply. A client that has read it
-    /// and
-    /// has closed its socket would answer `close_notify` with a reset, as if the reply were lost.
+    /// and has closed its socket would answer `close_notify` with a reset, as if the reply were
+    /// lost.
     pub omits_close_notify: AtomicBool,
     /// The client has connected to the Sentinel port.
     pub is_sentinel: bool,

@@ -123,7 +123,7 @@ impl Connection {
     }
 
     pub fn on_socket_error(&mut self, kind: ErrorKind) {
-        self.observe_socket_error(kind);
+        self.ext.redelivery.observe_socket_error(kind);
     }
 
     /// The connection has been closed without its remaining replies.
@@ -161,7 +161,8 @@ impl Connection {
             is_publishing: self.ext.pubsub.is_publishing,
             is_unauthenticated: self.is_unauthenticated(),
             is_blocked_on_keys: self.is_blocked_on_keys(),
-            has_pop_to_check: self.has_pops_in_transit() && self.is_pop_check_due(),
+            has_pop_to_check: self.has_pops_in_transit()
+                && self.ext.redelivery.has_input_to_check(),
         }
     }
 }

@@ -113,6 +113,11 @@ pub fn turn_ended(node: &Node, client: &Client, report: &TurnReport, now: Instan
     node.stats.count_requests(report.requests_parsed);
 }
 
+/// Call it before a write, under the lock, if [`Connection::awaits_receipt`].
+pub fn before_write(client: &Client, connection: &mut Connection) {
+    redelivery::receipts::before_write(client, connection);
+}
+
 /// Call it with every error that is taken from the socket outside a write, before `abort`.
 pub fn socket_failed(client: &Client, kind: ErrorKind) {
     redelivery::receipts::socket_failed(client, kind);

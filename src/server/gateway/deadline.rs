@@ -5,6 +5,11 @@ use super::client::Stage;
 use super::{Answer, ClientId, Gateway, Refusal, Slot};
 
 impl Gateway {
+    /// For how long this server has known no leader; 0 while it knows one.
+    pub(crate) fn leaderless_ticks(&self) -> u64 {
+        if self.leader.is_some() { 0 } else { self.now - self.leaderless_since }
+    }
+
     /// Answers every request whose deadline has passed.
     pub(super) fn expire_requests(&mut self) {
         // No request that arrives from now on times out earlier than this.

@@ -45,8 +45,13 @@ fn wait_for_dataset(client: &mut Connection, expected: &str) {
     wait_for(expected, REPLY_TIMEOUT, || (dataset(client) == expected).then_some(()));
 }
 
+/// Closes the connection as Jedis does.
+fn reset(client: Connection) {
+    SockRef::from(client.socket()).set_linger(Some(Duration::ZERO)).expect("it is open");
+}
+
 #[test]
-fn an_element_that_has_arrived_never_returns_however_its_client_leaves() {
+fn an_element_never_returns_after_another_request_or_an_orderly_close() {
     for driver in [Driver::Blocking, Driver::Polling] {
         let cluster = start(1);
         let _idle = driver.select(&cluster);
@@ -60,9 +65,14 @@ fn an_element_that_has_arrived_never_returns_however_its_client_leaves() {
             assert_eq!(connect().call("LPOP q"), "+job");
 
             let mut jedis = connect();
-            SockRef::from(jedis.socket()).set_linger(Some(Duration::ZERO)).expect("it is open");
             assert_eq!(text(&mut jedis, "BRPOP q 0"), "*2 +q +job");
-            drop(jedis);
+            jedis.send("PING\n");
+            reset(jedis);
+
+            let mut hurried = connect();
+            assert_eq!(hurried.call("LPOP q"), "+job");
+            hurried.send("QUIT\n");
+            drop(hurried);
 
             let mut netcat = connect();
             netcat.send("RPOP q\n");
@@ -79,6 +89,68 @@ fn an_element_that_has_arrived_never_returns_however_its_client_leaves() {
         wait_for_dataset(&mut operator, &empty);
         assert_eq!(cluster.metrics(1).get("pops_returned_total"), 0.0);
     }
+}
+
+#[test]
+fn a_reset_returns_the_element_despite_requests_from_before_the_reply() {
+    for driver in [Driver::Blocking, Driver::Polling] {
+        let cluster = start(1);
+        let _idle = driver.select(&cluster);
+        let mut operator = open(&cluster, 1);
+        // The last pipeline takes several reads, and waits in the socket when the pop is answered.
+        let long = format!("LPOP q\nSET padding {}\n", "x".repeat(30_000));
+        let pipelines = ["LPOP q\n", "BLPOP q 0\nPING\n", "MULTI\nLPOP q\nEXEC\nQUIT\n", &long];
+        for (job, pipeline) in pipelines.into_iter().enumerate() {
+            assert_eq!(operator.integer(&format!("RPUSH q {job}")), 1);
+            let mut client = open(&cluster, 1);
+            assert_eq!(client.call("PING"), "+PONG");
+            cluster.pause(1);
+            client.send(pipeline);
+            cluster.resume(1);
+            assert!((0..4).any(|_| client.line() == format!("+{job}")), "{pipeline:.20}");
+            reset(client);
+            wait_for_reply(&cluster, 1, "LLEN q", ":1");
+            assert_eq!(operator.integer("DEL q"), 1);
+        }
+    }
+}
+
+#[test]
+fn a_client_that_always_resets_gets_a_job_three_times_and_the_log_names_it() {
+    let cluster = start(1);
+    let mut operator = open(&cluster, 1);
+    let empty = dataset(&mut operator);
+    assert_eq!(operator.integer("RPUSH q resize"), 1);
+    for _ in 0..3 {
+        let mut jedis = open(&cluster, 1);
+        assert_eq!(text(&mut jedis, "BRPOP q 0"), "*2 +q +resize");
+        reset(jedis);
+    }
+    cluster.wait_for_log(1, r#"key="q" elements=1 first="resize""#);
+    wait_for_dataset(&mut operator, &empty);
+    assert_eq!(cluster.metrics(1).get("pops_dropped_total"), 1.0);
+}
+
+#[test]
+fn a_close_during_a_transfer_of_leadership_is_a_receipt() {
+    const WORKERS: usize = 30;
+    let cluster = start(3);
+    let mut operator = open(&cluster, 1);
+    let empty = dataset(&mut operator);
+    for _ in 0..5 {
+        let push = format!("RPUSH q{}", " job".repeat(WORKERS));
+        assert_eq!(operator.integer(&push), WORKERS as i64, "a job has returned");
+        let mut workers: Vec<_> = (0..WORKERS).map(|it| open(&cluster, it % 3 + 1)).collect();
+        workers.iter_mut().for_each(|worker| worker.send("LPOP q\n"));
+        workers.iter_mut().for_each(|worker| assert_eq!(worker.line(), "+job"));
+        operator.send("RAFT TRANSFER RELAY\n");
+        for worker in workers {
+            std::thread::sleep(Duration::from_micros(300)); // spreads the closes over the transfer
+            drop(worker);
+        }
+        operator.reply();
+    }
+    wait_for_dataset(&mut operator, &empty);
 }
 
 #[test]

@@ -1,14 +1,5 @@
-//! Follows the reply to each pop of a [`Connection`], until its client has received it or cannot.
-//!
-//! The protocol has no acknowledgement, so a reply counts as *received* once both of these hold:
-//!
-//! 1. The client's host has acknowledged it over TCP. A successful write proves nothing, because
-//!    the server's host may fail with the bytes in its buffer.
-//! 2. The client has sent another request, has closed the connection, or has been silent for a
-//!    while. Until then it may still drop the job: Celery does so if the server fails before the
-//!    worker has recorded the job there.
-//!
-//! [`server::redelivery`](crate::server::redelivery) explains what becomes of the elements.
+//! Follows the reply to each pop of a [`Connection`], and collects the evidence for its
+//! [`verdict`](super::verdict).
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -16,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::SharedLedger;
+use super::verdict::{Evidence, Link, Progress, Verdict, decide};
 use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
@@ -26,29 +18,37 @@ use crate::server::redelivery::HELD_MS_MAX;
 /// Longer than TCP delays an acknowledgement.
 const STALL_MIN: Duration = Duration::from_millis(250);
 
-/// A check of the acknowledgements takes four system calls. So within this time of the last one, a
-/// busy worker's next request causes another only if that covers several pops.
+/// Asking TCP takes four system calls. So within this time of a check that found everything
+/// acknowledged, a busy worker causes another only if that covers several pops.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
-const POPS_PER_EARLY_CHECK: usize = 3;
+const UNCHECKED_POPS_MAX: usize = 3;
+
+/// With more pops in transit, any input counts as a later request. A pipeline that never pauses
+/// would otherwise fill the memory for pops.
+const PIPELINED_POPS_MAX: usize = 2048;
 
 #[derive(Default)]
 pub struct Pops {
     /// `None` unless `redeliver_pops` is set.
-    pub ledger: Option<Arc<SharedLedger>>,
+    pub(super) ledger: Option<Arc<SharedLedger>>,
     /// In the order of their slots, so no pop is at a later stage than the one before it.
-    pub in_transit: VecDeque<Pop>,
+    pub(super) in_transit: VecDeque<Pop>,
     /// The bytes that the socket has taken while a pop was in transit.
     sent_bytes: u64,
-    /// Input has arrived since the reply in this slot was encoded.
-    followed_by_input: Option<Slot>,
-    /// While a pop waits for its acknowledgement: the acknowledged bytes, and when they last grew.
-    progress: Option<(u64, Instant)>,
-    checked_at: Option<Instant>,
-    /// At the last check, the acknowledged bytes had not grown for [`STALL_MIN`].
+    /// How many of those the client may have read before it sent its last request.
+    followed_bytes: u64,
+    /// A request has arrived that `followed_bytes` does not reflect yet.
+    pub(super) has_new_input: bool,
+    /// The input that waits in the socket was sent before the last reply to a pop.
+    pub(super) has_earlier_input: bool,
+    /// The input had ended before that reply.
+    pub(super) has_left_early: bool,
+    /// When TCP last had nothing unacknowledged.
+    all_acknowledged_at: Option<Instant>,
+    /// At the last check, a reply had been unacknowledged for [`STALL_MIN`].
     is_stalled: bool,
-    socket_error: Option<SocketError>,
-    /// When the driver let go of the connection.
-    closed_at: Option<Instant>,
+    socket_error: Option<ErrorKind>,
+    closing: Option<Closing>,
 }
 
 pub struct Pop {
@@ -61,29 +61,26 @@ pub struct Pop {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Pending,
-    /// It ends before this position in the output.
-    Encoded(u64),
-    /// It ends within this many `sent_bytes`.
-    Sent(u64),
-    Acknowledged(Instant),
+    /// It ends before the position `end` in the output.
+    Sending {
+        end: u64,
+        sent_at: Instant,
+    },
+    /// It ends within the first `end` of the `sent_bytes`.
+    Sent {
+        end: u64,
+        sent_at: Instant,
+        acknowledged_at: Option<Instant>,
+    },
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum SocketError {
-    /// The client has closed the connection with a reset. Jedis and some proxies always do, so this
-    /// must count as an orderly close, or they would get the same element again and again.
-    ClosedByReset,
-    /// Any other error, such as the reset with which a closed socket answers a reply.
-    Failed,
-}
-
-/// How much of the output has reached the client's host.
+/// The driver is done with the connection.
 #[derive(Clone, Copy)]
-pub enum Transmission {
-    /// This many of the bytes that [`Connection::sent_bytes_to_check`] counts.
-    Acknowledged(u64),
-    /// The TCP connection no longer exists, and its errors have been reported.
-    Ended,
+struct Closing {
+    at: Instant,
+    is_outage: bool,
+    /// The TCP connection no longer exists, and its errors have been noted.
+    has_ended: bool,
 }
 
 impl Connection {
@@ -132,128 +129,43 @@ impl Connection {
         }
     }
 
+    /// The output is about to be written. Returns whether it includes the reply to a pop.
+    pub(super) fn begin_pop_replies(&mut self, now: Instant) -> bool {
+        let in_transit = &mut self.ext.redelivery.in_transit;
+        let end = self.replies.output.unsent_positions().end;
+        let first_pending = in_transit.partition_point(|pop| pop.stage != Stage::Pending);
+        let encoded = in_transit.partition_point(|pop| self.replies.has_encoded(pop.slot));
+        for pop in in_transit.range_mut(first_pending..encoded.max(first_pending)) {
+            pop.stage = Stage::Sending { end, sent_at: now };
+        }
+        in_transit.partition_point(Pop::is_sent) < encoded
+    }
+
     /// The socket has taken `bytes` of the output.
     pub fn observe_pops_sent(&mut self, bytes: usize) {
         let Pops { in_transit, sent_bytes, .. } = &mut self.ext.redelivery;
         *sent_bytes += bytes as u64;
-        let unsent = self.replies.output.unsent_positions();
-        let first_pending = in_transit.partition_point(|pop| pop.stage != Stage::Pending);
-        let pending = in_transit.range_mut(first_pending..);
-        for pop in pending.take_while(|pop| self.replies.has_encoded(pop.slot)) {
-            pop.stage = Stage::Encoded(unsent.end);
-        }
+        let position = self.replies.output.unsent_positions().start;
         let first_unsent = in_transit.partition_point(Pop::is_sent);
         for pop in in_transit.range_mut(first_unsent..) {
             match pop.stage {
-                Stage::Encoded(end) if end <= unsent.start => pop.stage = Stage::Sent(*sent_bytes),
-                _ => break,
-            }
-        }
-    }
-
-    /// The client has sent more input.
-    pub fn observe_input_after_pops(&mut self) {
-        let Pops { in_transit, followed_by_input, .. } = &mut self.ext.redelivery;
-        let encoded = in_transit.partition_point(|pop| self.replies.has_encoded(pop.slot));
-        *followed_by_input = encoded.checked_sub(1).map(|last| in_transit[last].slot);
-    }
-
-    /// Call it with every error that is taken from the socket, before `abort`.
-    pub fn observe_socket_error(&mut self, kind: ErrorKind) {
-        let is_close = kind == ErrorKind::ConnectionReset && !self.is_closed();
-        let error = if is_close { SocketError::ClosedByReset } else { SocketError::Failed };
-        self.ext.redelivery.socket_error.get_or_insert(error);
-    }
-
-    pub fn has_pops_in_transit(&self) -> bool {
-        !self.ext.redelivery.in_transit.is_empty()
-    }
-
-    /// Whether enough pops lack only their TCP acknowledgement. The settler checks the others.
-    pub fn is_pop_check_due(&self) -> bool {
-        let now = self.replies.meter.now();
-        let is_early = self.ext.redelivery.checked_at.is_some_and(|at| now < at + CHECK_INTERVAL);
-        let needed =
-            self.ext.redelivery.in_transit.get(if is_early { POPS_PER_EARLY_CHECK - 1 } else { 0 });
-        needed.is_some_and(|pop| {
-            pop.is_sent() && Some(pop.slot) <= self.ext.redelivery.followed_by_input
-        })
-    }
-
-    /// The number of bytes sent, if a pop waits for its acknowledgement.
-    pub fn sent_bytes_to_check(&self) -> Option<u64> {
-        let oldest =
-            self.ext.redelivery.in_transit.get(self.ext.redelivery.acknowledged_count())?;
-        oldest.is_sent().then_some(self.ext.redelivery.sent_bytes)
-    }
-
-    pub fn observe_transmission(&mut self, transmission: Transmission, now: Instant) {
-        let pops = &mut self.ext.redelivery;
-        pops.checked_at = Some(now);
-        let acknowledged_bytes = match transmission {
-            Transmission::Acknowledged(bytes) => bytes,
-            Transmission::Ended if pops.has_lost_output() => {
-                return pops.abandon_from(pops.acknowledged_count());
-            }
-            Transmission::Ended => pops.sent_bytes,
-        };
-        let first = pops.acknowledged_count();
-        for pop in pops.in_transit.range_mut(first..) {
-            match pop.stage {
-                Stage::Sent(end) if end <= acknowledged_bytes => {
-                    pop.stage = Stage::Acknowledged(now);
+                Stage::Sending { end, sent_at } if end <= position => {
+                    pop.stage = Stage::Sent { end: *sent_bytes, sent_at, acknowledged_at: None };
                 }
                 _ => break,
             }
         }
-        let unchanged = pops.progress.filter(|(bytes, _)| *bytes >= acknowledged_bytes);
-        pops.is_stalled = unchanged.is_some_and(|(_, since)| now >= since + STALL_MIN);
-        self.ext.redelivery.progress =
-            self.sent_bytes_to_check().map(|_| unchanged.unwrap_or((acknowledged_bytes, now)));
     }
 
-    /// Reports the pops that count as received. Silence counts for those that were acknowledged
-    /// before `silent_since`.
-    pub fn report_received_pops(&mut self, silent_since: Option<Instant>) {
+    /// The client has sent more input. The rest of a pipeline is not a later request.
+    pub fn observe_input_after_pops(&mut self) {
         let pops = &mut self.ext.redelivery;
-        let Some(ledger) = &pops.ledger else { return };
-        let is_received = |pop: &mut Pop| {
-            let Stage::Acknowledged(at) = pop.stage else { return false };
-            Some(pop.slot) <= pops.followed_by_input
-                || pops.closed_at.is_some()
-                || Some(at) <= silent_since
-        };
-        while let Some(pop) = pops.in_transit.pop_front_if(is_received) {
-            ledger.pops.lock().mark_received(pop.number);
-        }
-        pops.in_transit.shrink_to(4 * (pops.in_transit.len() + 1));
+        let is_pipelined = pops.has_earlier_input || self.session.has_partial_request();
+        pops.has_new_input |= !is_pipelined || pops.in_transit.len() > PIPELINED_POPS_MAX;
     }
 
-    /// The driver is done with the connection. Unless the server `is_serving`, the client has
-    /// probably closed it after an error, and may have dropped its last job.
-    pub fn close_pops(&mut self, is_serving: bool, now: Instant) {
-        let pops = &mut self.ext.redelivery;
-        pops.closed_at = Some(now);
-        let may_be_received =
-            |pop: &Pop| pop.is_sent() && (is_serving || Some(pop.slot) <= pops.followed_by_input);
-        let kept = pops.in_transit.partition_point(may_be_received);
-        pops.abandon_from(kept);
-    }
-
-    pub fn are_pops_closed(&self) -> bool {
-        self.ext.redelivery.closed_at.is_some()
-    }
-
-    /// Stops waiting for the acknowledgements on a connection that was closed long ago.
-    pub fn abandon_overdue_pops(&mut self, now: Instant) {
-        if self
-            .ext
-            .redelivery
-            .closed_at
-            .is_some_and(|at| now > at + Duration::from_millis(HELD_MS_MAX))
-        {
-            self.ext.redelivery.abandon_from(0);
-        }
+    pub fn has_pops_in_transit(&self) -> bool {
+        !self.ext.redelivery.in_transit.is_empty()
     }
 }
 
@@ -266,24 +178,134 @@ impl Pops {
         self.ledger.is_some()
     }
 
-    /// Whether a connection that has ended has lost what was not seen to be acknowledged.
-    fn has_lost_output(&self) -> bool {
-        self.socket_error.is_some_and(|error| error == SocketError::Failed || self.is_stalled)
+    /// Whether the socket must be inspected after the driver's turn.
+    pub fn has_input_to_check(&self) -> bool {
+        self.has_new_input || self.has_earlier_input
     }
 
-    fn acknowledged_count(&self) -> usize {
-        self.in_transit.partition_point(|pop| matches!(pop.stage, Stage::Acknowledged(_)))
+    /// Call it with every error that is taken from the socket.
+    pub fn observe_socket_error(&mut self, kind: ErrorKind) {
+        self.socket_error.get_or_insert(kind);
     }
 
-    fn abandon_from(&mut self, first: usize) {
+    /// Returns whether a request has arrived since the last call. No write may have begun since.
+    pub(super) fn take_new_input(&mut self) -> bool {
+        if self.has_new_input {
+            self.followed_bytes = self.sent_bytes;
+        }
+        std::mem::take(&mut self.has_new_input)
+    }
+
+    pub(super) fn is_tcp_check_due(&self, now: Instant) -> bool {
+        let is_early = self.all_acknowledged_at.is_some_and(|at| now < at + CHECK_INTERVAL)
+            && self.in_transit.len() <= UNCHECKED_POPS_MAX;
+        let oldest = self.in_transit.get(self.in_transit.partition_point(Pop::is_acknowledged));
+        self.is_closed() || !is_early && oldest.is_some_and(Pop::is_sent)
+    }
+
+    /// If this check `follows_request`, the client had not read the `unacknowledged_bytes` when it
+    /// sent that request.
+    pub(super) fn observe_acknowledgements(
+        &mut self,
+        unacknowledged_bytes: u64,
+        follows_request: bool,
+        now: Instant,
+    ) {
+        let acknowledged_bytes = self.sent_bytes.saturating_sub(unacknowledged_bytes);
+        if follows_request {
+            self.followed_bytes = acknowledged_bytes;
+        }
+        self.all_acknowledged_at = (unacknowledged_bytes == 0).then_some(now);
+        self.is_stalled = false;
+        let first = self.in_transit.partition_point(Pop::is_acknowledged);
+        for pop in self.in_transit.range_mut(first..) {
+            let Stage::Sent { end, sent_at, acknowledged_at } = &mut pop.stage else { break };
+            if *end > acknowledged_bytes {
+                self.is_stalled = now >= *sent_at + STALL_MIN;
+                break;
+            }
+            *acknowledged_at = Some(now);
+        }
+    }
+
+    /// The driver is done with the connection, so the unsent replies will never be sent.
+    pub(super) fn close(&mut self, is_outage: bool, now: Instant) {
+        self.closing = Some(Closing { at: now, is_outage, has_ended: false });
         let Some(ledger) = &self.ledger else { return };
-        let mut ledger = ledger.pops.lock();
-        self.in_transit.drain(first..).for_each(|pop| ledger.abandon(pop.number));
+        let (mut ledger, sent) =
+            (ledger.pops.lock(), self.in_transit.partition_point(Pop::is_sent));
+        self.in_transit.drain(sent..).for_each(|pop| ledger.abandon(pop.number));
+    }
+
+    /// The closed TCP connection no longer exists. `error` is the last that its socket had.
+    pub(super) fn observe_end(&mut self, error: Option<ErrorKind>) {
+        self.socket_error = self.socket_error.or(error);
+        self.closing = self.closing.map(|closing| Closing { has_ended: true, ..closing });
+    }
+
+    /// Removes the pops that have a verdict, and passes it to the ledger. Returns those that were
+    /// followed by a reset instead, each with its number and the time of its reply.
+    pub(super) fn settle(
+        &mut self,
+        silent_since: Option<Instant>,
+        now: Instant,
+    ) -> Vec<(u64, Instant)> {
+        let mut resets = Vec::new();
+        while let Some(&Pop { number, stage, .. }) = self.in_transit.front()
+            && let Stage::Sent { end, sent_at, acknowledged_at } = stage
+            && let Some(ledger) = &self.ledger
+        {
+            let progress = match acknowledged_at {
+                Some(at) if Some(at) <= silent_since => Progress::AcknowledgedLongAgo,
+                Some(_) => Progress::Acknowledged,
+                None if self.is_stalled => Progress::Stalled,
+                None => Progress::Sent,
+            };
+            match decide(Evidence {
+                progress,
+                has_later_request: end <= self.followed_bytes,
+                link: self.link(now),
+                was_closed_in_outage: self.closing.is_some_and(|closing| closing.is_outage),
+            }) {
+                None => break,
+                Some(Verdict::Received) => ledger.pops.lock().mark_received(number),
+                Some(Verdict::DeliverAgain) => ledger.pops.lock().abandon(number),
+                Some(Verdict::DeliverAgainAfterReset) => resets.push((number, sent_at)),
+            }
+            self.in_transit.pop_front();
+        }
+        self.in_transit.shrink_to(4 * (self.in_transit.len() + 1));
+        resets
+    }
+
+    fn link(&self, now: Instant) -> Link {
+        use ErrorKind::{BrokenPipe, ConnectionReset};
+        let Some(closing) = self.closing else { return Link::Open };
+        match self.socket_error {
+            // A reset that follows the end of the input is reported as a broken pipe.
+            Some(ConnectionReset | BrokenPipe) if !self.has_left_early => Link::Reset,
+            Some(_) => Link::Failed,
+            None if closing.has_ended => Link::Closed,
+            None if now > closing.at + Duration::from_millis(HELD_MS_MAX) => Link::Failed,
+            None => Link::Open,
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.closing.is_some()
+    }
+
+    pub(super) fn has_reply_in_transit(&self) -> bool {
+        self.in_transit.front().is_some_and(|pop| pop.stage != Stage::Pending)
     }
 }
 
 impl Pop {
     fn is_sent(&self) -> bool {
-        matches!(self.stage, Stage::Sent(_) | Stage::Acknowledged(_))
+        matches!(self.stage, Stage::Sent { .. })
+    }
+
+    fn is_acknowledged(&self) -> bool {
+        matches!(self.stage, Stage::Sent { acknowledged_at: Some(_), .. })
     }
 }

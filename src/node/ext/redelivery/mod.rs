@@ -5,13 +5,17 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | [`connection`] | follows the reply to each pop, and decides when it counts as received |
+//! | [`verdict`] | the rule: received, or deliver again |
+//! | [`connection`] | follows the reply to each pop, and collects the evidence |
 //! | [`receipts`] | asks the socket what TCP has acknowledged |
+//! | [`resets`] | limits the deliveries to clients that always close with a reset |
 //! | [`settler`] | the thread that proposes confirmations and returns |
 
 pub(crate) mod connection;
 pub(crate) mod receipts;
+mod resets;
 pub mod settler;
+mod verdict;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -19,6 +23,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
+use self::resets::Reset;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::cluster::since;
@@ -39,12 +44,14 @@ pub fn start(setup: &Setup) -> Redelivery {
     });
     let log_had_version = setup.server.read(|it| it.log_has_version(since::REDELIVERY));
     let bytes_max = setup.plan.size(Pool::Pops);
+    let send_queues = send_queues.ok().flatten().unwrap_or_default();
+    let ledger = SharedLedger { log_had_version, bytes_max, send_queues, pops: Mutex::default() };
     let redelivery = Redelivery {
         is_enabled,
         host: setup.host,
-        ledger: Arc::new(SharedLedger { log_had_version, bytes_max, pops: Mutex::default() }),
+        ledger: Arc::new(ledger),
         settler: setup.threads.lazy("pop-settler", |node| settler::run(node)),
-        send_queues: send_queues.ok().flatten().unwrap_or_default(),
+        resets: Mutex::default(),
         held_elements: AtomicU64::new(0),
         returned_elements: AtomicU64::new(0),
         dropped_elements: AtomicU64::new(0),
@@ -68,12 +75,13 @@ pub struct Redelivery {
     host: Host,
     ledger: Arc<SharedLedger>,
     settler: LazyThread,
-    pub(crate) send_queues: SendQueues,
+    /// The pops that the settler has yet to count.
+    resets: Mutex<Vec<Reset>>,
     /// The elements that the cluster held at the settler's last check.
     pub held_elements: AtomicU64,
     /// The elements that this server has returned.
     pub returned_elements: AtomicU64,
-    /// The elements that could not return, because their key had expired or changed its type.
+    /// The elements whose key had expired or changed its type, or that reached the limit of resets.
     pub dropped_elements: AtomicU64,
 }
 
@@ -83,6 +91,7 @@ pub struct SharedLedger {
     log_had_version: bool,
     /// Further pops are refused while this much is in transit.
     bytes_max: usize,
+    send_queues: SendQueues,
     /// No other lock is taken while this one is held.
     pops: Mutex<PopLedger>,
 }
@@ -107,6 +116,6 @@ pub fn collect_metrics(node: &Node, out: &mut Scrape) {
     out.gauge("pops_held", help, redelivery.held_elements.load(Relaxed));
     let help = "Popped elements that this server has returned to their keys.";
     out.counter("pops_returned", help, redelivery.returned_elements.load(Relaxed));
-    let help = "Popped elements that could not return: their key had expired or changed its type.";
+    let help = "Popped elements that were neither confirmed nor returned. The log says why.";
     out.counter("pops_dropped", help, redelivery.dropped_elements.load(Relaxed));
 }

@@ -1,56 +1,78 @@
-//! Asks a client's socket what has become of the replies to its pops. The connection decides what
-//! counts as received, in `connection.rs`.
+//! Asks a client's socket what has become of the replies to its pops.
+//!
+//! A request carries the TCP acknowledgement of all that its client has read. So TCP is asked
+//! between a request and the next write, which could make a closed socket reset the connection.
+//! None of these calls blocks, and they are made under the connection's lock.
 
 use std::io::ErrorKind;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::connection::Transmission;
-use crate::node::client::Client;
+use super::connection::Pops;
+use super::resets::Reset;
+use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
 use crate::transport::socket;
 
 const WRITER_CHECK_INTERVAL: Duration = Duration::from_micros(50);
 
-/// Reports the pops that a client has received, and removes a closed client once it has none in
-/// transit. Silence counts for the replies that have arrived before `silent_since`.
+/// Settles the pops that have a verdict, and removes a closed client once it has none in transit.
+/// Silence counts for the replies that were acknowledged before `silent_since`.
 pub fn check(node: &Node, client: &Client, silent_since: Option<Instant>, now: Instant) {
-    let (sent_bytes, is_closed) =
-        client.with_connection(|it| (it.sent_bytes_to_check(), it.are_pops_closed()));
-    let transmission = sent_bytes.and_then(|it| transmission(node, client, it, is_closed));
-    let is_finished = client.with_connection(|connection| {
-        if let Some(transmission) = transmission {
-            connection.observe_transmission(transmission, now);
+    let is_finished = client.with_connection_and_writer(|connection, is_writing| {
+        let pops = &mut connection.ext.redelivery;
+        inspect(client, pops, is_writing, now);
+        for (number, sent_at) in pops.settle(silent_since, now) {
+            let reset =
+                Reset { number, sent_at, client: client.address, connected_at: client.opened };
+            node.redelivery.resets.lock().push(reset);
         }
-        connection.report_received_pops(silent_since);
-        connection.abandon_overdue_pops(now);
-        client.socket.omits_close_notify.store(connection.has_pops_in_transit(), Relaxed);
-        connection.are_pops_closed() && !connection.has_pops_in_transit()
+        client.socket.omits_close_notify.store(pops.has_reply_in_transit(), Relaxed);
+        pops.is_closed() && pops.in_transit.is_empty()
     });
     if is_finished {
         node.clients.remove(client.id);
     }
 }
 
-fn transmission(node: &Node, client: &Client, sent: u64, is_closed: bool) -> Option<Transmission> {
-    if client.socket.is_relayed() {
-        return Some(Transmission::Acknowledged(sent));
+/// Output is about to be written to a client that has pops in transit.
+pub fn before_write(client: &Client, connection: &mut Connection) {
+    let now = Instant::now();
+    if connection.ext.redelivery.has_new_input {
+        inspect(client, &mut connection.ext.redelivery, false, now);
     }
-    match node.redelivery.send_queues.unacknowledged_bytes(client.socket.tcp()) {
-        Some(bytes) => Some(Transmission::Acknowledged(sent.saturating_sub(bytes))),
-        // The driver may have taken an error that it has not reported yet.
-        None if !is_closed => None,
+    if connection.begin_pop_replies(now) {
+        let pops = &mut connection.ext.redelivery;
+        pops.has_earlier_input = client.socket.has_input();
+        pops.has_left_early = pops.has_earlier_input && socket::is_read_closed(client.socket.tcp());
+        client.socket.omits_close_notify.store(true, Relaxed);
+    }
+}
+
+/// While another thread `is_writing`, neither its bytes nor its error have been noted yet.
+fn inspect(client: &Client, pops: &mut Pops, is_writing: bool, now: Instant) {
+    pops.has_earlier_input = pops.has_earlier_input && client.socket.has_input();
+    let follows_request = !is_writing && pops.take_new_input();
+    let Some(ledger) = pops.ledger.as_ref().filter(|_| pops.is_tcp_check_due(now)) else { return };
+    let unacknowledged_bytes = match client.socket.is_relayed() {
+        true => (!pops.is_closed()).then_some(0),
+        false => ledger.send_queues.unacknowledged_bytes(client.socket.tcp()),
+    };
+    match unacknowledged_bytes {
+        Some(bytes) => pops.observe_acknowledgements(bytes, follows_request, now),
+        // Until it closes the connection, the driver may have an error that it has yet to report.
+        None if !pops.is_closed() || is_writing => {}
         None => {
-            client.take_socket_error();
-            Some(Transmission::Ended)
+            let error = client.socket.tcp().take_error().unwrap_or_else(Some);
+            pops.observe_end(error.map(|it| it.kind()));
         }
     }
 }
 
 pub fn socket_failed(client: &Client, kind: ErrorKind) {
     let has_pops = client.with_connection(|connection| {
-        connection.observe_socket_error(kind);
+        connection.on_socket_error(kind);
         connection.has_pops_in_transit()
     });
     // A client can read a reply and reset the connection before the writer has noted that the
@@ -61,15 +83,15 @@ pub fn socket_failed(client: &Client, kind: ErrorKind) {
 }
 
 /// Returns whether the client has pops in transit. It then keeps its place and its socket, until
-/// its host has acknowledged the last reply or has rejected it.
+/// each has a verdict.
 pub fn connection_closed(node: &Node, client: &Client) -> bool {
     if !client.with_connection(|connection| connection.has_pops_in_transit()) {
         return false;
     }
-    let is_serving = node.server.read(|it| it.raft().leader().is_some() && it.health().is_ok());
+    let is_outage = node.server.read(|it| it.lacks_leader_for_long() || it.health().is_err());
     socket::close(client.socket.tcp());
     let now = Instant::now();
-    client.with_connection(|connection| connection.close_pops(is_serving, now));
+    client.with_connection(|connection| connection.ext.redelivery.close(is_outage, now));
     check(node, client, None, now);
     true
 }

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::receipts;
+use super::resets::ResetCounts;
 use crate::kv::commands::Settlement;
 use crate::kv::reply::Reply;
 use crate::kv::store::HeldPops;
@@ -28,18 +29,22 @@ const SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
 
 pub fn run(node: &Node) {
     let redelivery = &node.redelivery;
-    let mut leader_since = None;
+    let (mut serving_since, mut reset_counts) = (None, ResetCounts::default());
     loop {
         thread::sleep(if redelivery.is_enabled { INTERVAL } else { DISABLED_INTERVAL });
-        leader_since = node.has_leader().then(|| leader_since.unwrap_or_else(Instant::now));
-        check_clients(node, leader_since);
+        let (has_leader, is_outage) =
+            node.server.read(|it| (it.raft().leader().is_some(), it.lacks_leader_for_long()));
+        serving_since = (!is_outage).then(|| serving_since.unwrap_or_else(Instant::now));
+        check_clients(node, serving_since.filter(|_| has_leader));
 
+        let resets = std::mem::take(&mut *redelivery.resets.lock());
         let held = node.state_machine.lock().held_pops();
+        resets.iter().for_each(|reset| reset_counts.settle(redelivery, &held, reset));
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
         let context = node.server.read(Server::settlement_context);
         let settlements = redelivery.ledger.pops.lock().settle(&held, &context);
-        if leader_since.is_some() {
+        if has_leader {
             settlements.into_iter().for_each(|settlement| propose(node, settlement));
         }
     }
@@ -54,13 +59,13 @@ pub fn has_unsettled_pops(node: &Node) -> bool {
         && node.state_machine.try_lock().is_none_or(|it| it.held_pops().iter().any(is_own))
 }
 
-/// Silence counts only while there is a leader. Otherwise the client may be waiting, on another
+/// Silence counts only while writes are executed. Otherwise the client may be waiting, on another
 /// connection, for a write that is going to fail.
-fn check_clients(node: &Node, leader_since: Option<Instant>) {
+fn check_clients(node: &Node, serving_since: Option<Instant>) {
     let is_stopping = node.health() == Err(Unhealthy::Stopping);
     let (now, silence) =
         (Instant::now(), if is_stopping { SILENCE_WHILE_STOPPING } else { SILENCE });
-    let silent_since = leader_since.filter(|since| now - *since >= silence).map(|_| now - silence);
+    let silent_since = serving_since.filter(|since| now - *since >= silence).map(|_| now - silence);
     let clients = node.redelivery.ledger.pops.lock().clients();
     for client in clients.into_iter().filter_map(|id| node.clients.get(id)) {
         receipts::check(node, &client, silent_since, now);

@@ -1,0 +1,118 @@
+//! Limits how often a job is delivered to clients that then reset their connections.
+//!
+//! A reset is no receipt, so the job returns. But Jedis and some proxies end every connection with
+//! a reset, and would get the same job forever. So each server counts these deliveries, and drops
+//! the job at [`DELIVERIES_MAX`], with a warning that names it. A job has no identity apart from
+//! its key and its bytes, and the counts are not replicated.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use super::Redelivery;
+use crate::kv::store::{HeldPop, HeldPops, PopId};
+
+const DELIVERIES_MAX: u32 = 3;
+
+/// A count expires, because a later job may have the same bytes.
+const COUNT_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// With this many jobs counted, all counts start again.
+const JOBS_MAX: usize = 100_000;
+
+/// How much of a dropped job, and of its key, is logged.
+const LOGGED_BYTES_MAX: usize = 200;
+
+/// A pop whose reply was followed by a reset. It stays in transit until it has been counted.
+pub(super) struct Reset {
+    pub(super) number: u64,
+    pub(super) client: SocketAddr,
+    pub(super) connected_at: Instant,
+    pub(super) sent_at: Instant,
+}
+
+/// By the hash of a job: its counted deliveries, and the time of the last.
+#[derive(Default)]
+pub(super) struct ResetCounts(HashMap<u64, (u32, Instant)>);
+
+impl ResetCounts {
+    /// Lets the pop return, or drops it. `held` must have been read after its reply was sent.
+    pub(super) fn settle(&mut self, redelivery: &Redelivery, held: &[HeldPops], reset: &Reset) {
+        let id = PopId { host: redelivery.host, number: reset.number };
+        let pops: Vec<&HeldPop> = held.iter().flat_map(|table| table.get(id)).collect();
+        let mut job = DefaultHasher::new();
+        for pop in &pops {
+            pop.key().hash(&mut job);
+            pop.elements().for_each(|element| element.hash(&mut job));
+        }
+        if !self.reaches_limit(job.finish(), reset.connected_at, reset.sent_at) {
+            return redelivery.ledger.pops.lock().abandon(reset.number);
+        }
+        for pop in pops {
+            redelivery.dropped_elements.fetch_add(pop.element_count() as u64, Relaxed);
+            log::warn!(
+                "dropped a job that was sent {DELIVERIES_MAX} times to clients that then reset \
+                 their connections; a client must send another command, such as PING, before a \
+                 reset: client={} key=\"{}\" elements={} first=\"{}\"",
+                reset.client,
+                excerpt(pop.key()),
+                pop.element_count(),
+                excerpt(pop.elements().next().unwrap_or_default()),
+            );
+        }
+        redelivery.ledger.pops.lock().mark_received(reset.number);
+    }
+
+    /// Counts a delivery, unless its connection is older than the last one counted. One network
+    /// outage can leave any number of dead connections, and the job may be sent to each in turn.
+    fn reaches_limit(&mut self, job: u64, connected_at: Instant, sent_at: Instant) -> bool {
+        if self.0.len() >= JOBS_MAX {
+            self.0.clear();
+        }
+        let count = match self.0.remove(&job).filter(|(_, at)| sent_at < *at + COUNT_LIFETIME) {
+            None => (1, sent_at),
+            Some((deliveries, at)) if connected_at < at => (deliveries, at),
+            Some((deliveries, _)) => (deliveries + 1, sent_at),
+        };
+        let is_last = count.0 >= DELIVERIES_MAX;
+        if !is_last {
+            self.0.insert(job, count);
+        }
+        is_last
+    }
+}
+
+fn excerpt(bytes: &[u8]) -> String {
+    bytes[..bytes.len().min(LOGGED_BYTES_MAX)].escape_ascii().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Delivers one job to connections that are opened and answered at these seconds.
+    fn limits_reached(deliveries: &[(u64, u64)]) -> Vec<bool> {
+        let (mut counts, start) = (ResetCounts::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        deliveries.iter().map(|it| counts.reaches_limit(7, at(it.0), at(it.1))).collect()
+    }
+
+    #[test]
+    fn the_third_delivery_is_the_last_and_an_equal_job_starts_again() {
+        let reached = limits_reached(&[(0, 1), (2, 3), (4, 5), (6, 7)]);
+        assert_eq!(reached, [false, false, true, false]);
+    }
+
+    #[test]
+    fn the_dead_connections_of_one_outage_count_once() {
+        assert_eq!(limits_reached(&[(0, 5), (1, 6), (2, 7), (3, 8), (9, 10)]), [false; 5]);
+    }
+
+    #[test]
+    fn an_old_count_does_not_apply_to_an_equal_job() {
+        let later = COUNT_LIFETIME.as_secs() + 10;
+        assert_eq!(limits_reached(&[(0, 1), (2, 3), (later, later)]), [false; 3]);
+    }
+}
