@@ -30,7 +30,7 @@ pub(crate) enum Flag {
     AddsLittle,
     /// It writes at an offset in a string, and fills the gap before that.
     WritesAtOffset,
-    /// It stores a payload of DUMP, which may be compressed.
+    /// Its third argument is a payload of DUMP, which may be compressed.
     DecodesPayload,
     /// It may create a stream, which takes far more memory than its arguments.
     CreatesStream,

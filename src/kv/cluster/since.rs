@@ -116,3 +116,5 @@ pub(crate) const STRICT_SET_ID: ClusterVersion = ClusterVersion::V7;
 pub(crate) const STATE_LIMITS: ClusterVersion = ClusterVersion::V8;
 /// A script pays for the cache misses in long chains of colliding strings.
 pub(crate) const STRING_CACHE_MISSES: ClusterVersion = ClusterVersion::V8;
+/// The payload of RESTORE may exceed `value_bytes`, which limits only the strings in it.
+pub(crate) const LARGE_PAYLOADS: ClusterVersion = ClusterVersion::V8;

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::since;
 use crate::kv::request::{Action, Call};
 
 const FILES: &[&[CommandRow]] = &[
@@ -102,7 +103,11 @@ pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> Parsed 
         }
         // A call checks its syntax when it is executed.
         _ => {
-            words.iter().try_for_each(|word| limits.check_value(word))?;
+            for (at, word) in words.iter().enumerate() {
+                if limits.cluster_version < since::LARGE_PAYLOADS || !spec.is_payload(at) {
+                    limits.check_value(word)?;
+                }
+            }
             call(row, limits, words.to_vec())
         }
     }

@@ -1,4 +1,4 @@
-//! Which arguments of a command are keys, for COMMAND and for the limit on the length of a key.
+//! Which arguments of a command are keys, for COMMAND and for the limits on their lengths.
 //!
 //! Positions count the command name, as in Redis.
 
@@ -6,6 +6,7 @@ use super::table::find;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::commands::{Flag, Keys, Positions, Spec};
 use crate::protocol::types::{InvalidRequest, Reply};
+use crate::protocol::wire::ArgumentKind;
 
 /// The first and the last key whose position is fixed, and the step between keys. 0 means that
 /// there is none, -1 the last argument, and -2 the one before it.
@@ -29,9 +30,30 @@ pub(super) fn are_movable(spec: &Spec) -> bool {
     spec.has(Flag::HasKeysInOptions) || spec.keys.listed().iter().any(is_counted)
 }
 
+/// The kind of the argument that follows `earlier` in a request of `count` arguments.
+pub(in crate::protocol) fn argument_kind(earlier: &[Bytes], count: usize) -> ArgumentKind {
+    let is_payload =
+        |name: &[u8], position| find(name).is_some_and(|spec| spec.is_payload(position));
+    match (earlier, unwrapped(earlier)) {
+        ([name, ..], _) if is_key(name, earlier.len(), count) => ArgumentKind::Key,
+        (_, [name, arguments @ ..]) if is_payload(name, arguments.len()) => ArgumentKind::Payload,
+        _ => ArgumentKind::Value,
+    }
+}
+
+/// The command inside ONCE, or else the request itself.
+fn unwrapped(request: &[Bytes]) -> &[Bytes] {
+    match request {
+        [name, _client, _sequence, inner @ ..] if find(name).is_some_and(Spec::wraps_write) => {
+            inner
+        }
+        _ => request,
+    }
+}
+
 /// Whether the argument at `position` of a well-formed request with `count` arguments is a key.
 /// Both numbers include the command name.
-pub(in crate::protocol) fn is_key(name: &[u8], position: usize, count: usize) -> bool {
+fn is_key(name: &[u8], position: usize, count: usize) -> bool {
     let Some(spec) = find(name).filter(|spec| spec.arity.allows(count - 1)) else { return false };
     let (first, last, step) = fixed(spec);
     let [position, count] = [position, count].map(|it| i64::try_from(it).unwrap_or(i64::MAX));
@@ -46,12 +68,7 @@ pub(in crate::protocol) fn is_key(name: &[u8], position: usize, count: usize) ->
 /// COMMAND GETKEYS command [argument …]
 pub(super) fn keys_of(request: &[Bytes]) -> Result<Reply, InvalidRequest> {
     let error = InvalidRequest::other;
-    let request = match request {
-        [name, _client, _sequence, inner @ ..] if find(name).is_some_and(Spec::wraps_write) => {
-            inner
-        }
-        _ => request,
-    };
+    let request = unwrapped(request);
     let spec = request.first().and_then(|name| find(name));
     let spec = spec.ok_or_else(|| error("Invalid command specified"))?;
     let arguments = &request[1..];

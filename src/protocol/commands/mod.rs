@@ -54,7 +54,7 @@ use crate::protocol::types::{ClientRequest, Reply, TrackingOptions};
 pub use crate::compat::protocol::commands::*;
 pub use crate::protocol::types::Arity;
 pub(crate) use connection::{Credentials, Hello};
-pub(super) use key_positions::is_key;
+pub(super) use key_positions::argument_kind;
 pub(super) use parse::parse_found;
 pub(crate) use parse::{Context, parse};
 pub(super) use pubsub::{SubscriptionKind, check_subscription_count};

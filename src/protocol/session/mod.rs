@@ -114,7 +114,7 @@ impl Session {
         scripts: Arc<dyn ScriptCache>,
     ) -> Session {
         Session {
-            parser: Parser::new(limits.clone()).checking_keys(commands::is_key),
+            parser: Parser::new(limits.clone()).classifying(commands::argument_kind),
             limits,
             scripts,
             client_id,

@@ -1,8 +1,10 @@
 //! S88: an oversized request is refused from its headers, before its body has been sent.
 
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::rdb::{Value, encode_dump};
 use crate::protocol::Limits;
 
-use super::server::Server;
+use super::server::{Server, array};
 
 /// Checks that `headers` alone get TOOBIG, and that the connection works again after `rest`.
 fn assert_refused_early(headers: &str, rest: &str, error: &str) {
@@ -80,12 +82,46 @@ fn a_header_just_above_a_default_limit_is_refused_with_the_name_of_the_setting()
     }
 }
 
+/// A script's commands are parsed when its entry is applied, so an old entry must still be refused.
+#[test]
+fn from_version_8_a_payload_is_limited_like_a_request_and_its_strings_like_values() {
+    let limits = Limits { value_bytes: 1000, request_bytes: 5000, ..Limits::default() };
+    let list = |len, bytes| encode_dump(&Value::List(vec![vec![b'x'; bytes]; len]));
+    let call = |server: &mut Server, start: &str, last: &[u8]| {
+        let words = Vec::from_iter(start.split(' ').map(str::as_bytes).chain([last]));
+        server.call(array(&words))
+    };
+    let copy = "return redis.call('RESTORE', 'copy', 0, redis.call('DUMP', 'list'))";
+    let mut server = Server::with_limits(limits);
+    for (version, expected) in [(ClusterVersion::V7, "value_bytes"), (ClusterVersion::V8, "+OK")] {
+        server.upgrade_to(version);
+        for _ in 0..3 {
+            assert!(call(&mut server, "RPUSH list", &[b'x'; 600]).starts_with(':'));
+        }
+        let in_script = server.call(array(&["EVAL", copy, "0"]));
+        let sent = ["RESTORE a 0", "ONCE client 1 restore b 0"];
+        let replies = sent.map(|start| call(&mut server, start, &list(3, 1000)));
+        for reply in replies.iter().chain([&in_script]) {
+            assert!(reply.contains(expected), "{version:?}: {reply}");
+        }
+    }
+    for (start, last, setting) in [
+        ("RESTORE c 0", list(5, 1000), "request_bytes"),
+        ("RESTORE c 0", list(1, 1001), "value_bytes"),
+        ("RESTORE c 0 payload", list(3, 1000), "value_bytes"),
+        ("HSET c field", list(3, 1000), "value_bytes"),
+    ] {
+        let reply = call(&mut server, start, &last);
+        assert!(reply.starts_with("-TOOBIG") && reply.contains(setting), "{start}: {reply}");
+    }
+}
+
 /// Such a server accepts frames and snapshot items of 16 MiB, and no more.
 #[test]
 fn nothing_too_large_for_a_member_of_version_1_is_proposed() {
     let mut server = Server::with_limits(Limits::default());
     let mut call = |words: &[&str]| {
-        server.receive(&super::server::array(words));
+        server.receive(&array(words));
         String::from_utf8_lossy(&std::mem::take(&mut server.output)).into_owned()
     };
     let (half, last_offset) = ("x".repeat(8 << 20), ((15 << 20) - 1).to_string());

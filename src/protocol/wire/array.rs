@@ -23,14 +23,23 @@ const NUMBER_LINE_BYTES_MAX: usize = 32;
 /// Longest command name that is kept from a refused request.
 const NAME_BYTES_MAX: usize = 32;
 
-/// Whether the argument at a position is a key, given the command name and the number of arguments.
-/// Both the position and the number count the name.
-pub type IsKey = fn(name: &[u8], position: usize, count: usize) -> bool;
+/// Decides which limit applies to the length of an argument.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ArgumentKind {
+    Key,
+    Value,
+    /// The result of DUMP. It may hold many values, so only the limit on a request applies.
+    Payload,
+}
+
+/// The kind of the argument that follows `earlier` in a request of `count` arguments. Both include
+/// the command name.
+pub type Classify = fn(earlier: &[Bytes], count: usize) -> ArgumentKind;
 
 /// A partly received array.
 #[derive(Clone, Debug, Default)]
 pub struct Array {
-    is_key: Option<IsKey>,
+    classify: Option<Classify>,
     expected: Expected,
     /// Arguments not yet complete, including the current one.
     remaining: usize,
@@ -80,10 +89,10 @@ pub enum Progress {
 }
 
 impl Array {
-    /// An array of which nothing has been received. With `is_key` it enforces the limit on keys.
+    /// An array of which nothing has been received. Without `classify`, all arguments are values.
     /// `arguments` must be empty.
-    pub fn new(is_key: Option<IsKey>, arguments: Vec<Bytes>) -> Array {
-        Array { is_key, arguments, ..Array::default() }
+    pub fn new(classify: Option<Classify>, arguments: Vec<Bytes>) -> Array {
+        Array { classify, arguments, ..Array::default() }
     }
 
     /// Consumes as much as possible from the front of `bytes`, and returns the number consumed.
@@ -113,7 +122,8 @@ impl Array {
         self.arguments_bytes + self.arguments.capacity() * size_of::<Bytes>()
     }
 
-    /// The most that the array will hold when it is complete, judging by its headers so far.
+    /// The most that the array will hold when it is complete, judging by its headers so far. The
+    /// header of a payload can raise it.
     pub fn held_bytes_max(&self, limits: &Limits) -> usize {
         if self.too_big.is_some() {
             return self.held_bytes();
@@ -235,10 +245,10 @@ impl Array {
         if self.declared_bytes > SKIPPED_BYTES_MAX {
             return Err(Malformed::Length);
         }
-        if length > limits.value_bytes {
+        if length > limits.value_bytes && self.expected_kind() != ArgumentKind::Payload {
             let what = format_args!("bytes of an argument: {length}");
             self.refuse(what, limits.value_bytes, "value_bytes");
-        } else if length > limits.key_bytes && self.expects_key() {
+        } else if length > limits.key_bytes && self.expected_kind() == ArgumentKind::Key {
             self.refuse(format_args!("bytes of the key: {length}"), limits.key_bytes, "key_bytes");
         } else if self.declared_bytes > limits.request_bytes {
             let bytes = self.declared_bytes;
@@ -259,12 +269,9 @@ impl Array {
         self.arguments.iter().any(|word| names.iter().any(|name| word.eq_ignore_ascii_case(name)))
     }
 
-    fn expects_key(&self) -> bool {
-        let (Some(is_key), Some(name)) = (self.is_key, self.arguments.first()) else {
-            return false;
-        };
-        let position = self.arguments.len();
-        is_key(name, position, position + self.remaining)
+    fn expected_kind(&self) -> ArgumentKind {
+        let count = self.arguments.len() + self.remaining;
+        self.classify.map_or(ArgumentKind::Value, |classify| classify(&self.arguments, count))
     }
 
     fn consume_body(&mut self, bytes: &[u8], length: usize) -> Result<Option<usize>, Malformed> {

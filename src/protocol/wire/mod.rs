@@ -12,6 +12,7 @@ pub mod quoting;
 mod text;
 mod value;
 
+pub(crate) use array::ArgumentKind;
 pub use close::{CloseReason, Malformed};
 pub use encode::Protocol;
 pub use line::LineEnd;

@@ -15,7 +15,7 @@ use memchr::memchr;
 use crate::kv::bytes::Bytes;
 use crate::protocol::types::{InvalidRequest, Limits};
 
-use super::array::{Array, IsKey, Progress};
+use super::array::{Array, Classify, Progress};
 use super::close::CloseReason;
 use super::line::LineEnd;
 use super::quoting::{self, QuotingError};
@@ -34,7 +34,7 @@ pub struct Parser {
     limits: Limits,
     /// Why `limits` are lower than usual, if they are.
     restriction: Option<&'static str>,
-    is_key: Option<IsKey>,
+    classify: Option<Classify>,
     buffer: Vec<u8>,
     /// Offset in `buffer` of the next request, or of the next part of an array.
     start: usize,
@@ -104,7 +104,7 @@ impl Parser {
         Parser {
             limits,
             restriction: None,
-            is_key: None,
+            classify: None,
             buffer: Vec::new(),
             start: 0,
             searched: 0,
@@ -116,9 +116,9 @@ impl Parser {
         }
     }
 
-    /// Makes the parser refuse an oversized key in an array from its length.
-    pub(crate) fn checking_keys(self, is_key: IsKey) -> Parser {
-        Parser { is_key: Some(is_key), ..self }
+    /// Makes the parser apply to each argument of an array the limit for its kind.
+    pub(crate) fn classifying(self, classify: Classify) -> Parser {
+        Parser { classify: Some(classify), ..self }
     }
 
     /// Replaces the limits. They apply from the next line, or the next header of an array. A line
@@ -194,7 +194,7 @@ impl Parser {
                     return Some(self.close(reason, form));
                 }
                 if *first == b'*' {
-                    self.array = Some(Array::new(self.is_key, std::mem::take(&mut self.spare)));
+                    self.array = Some(Array::new(self.classify, std::mem::take(&mut self.spare)));
                 }
             }
             let progress = match &mut self.array {

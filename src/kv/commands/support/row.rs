@@ -227,6 +227,11 @@ impl Spec {
         self.writes && matches!(self.keys, Keys::Inner)
     }
 
+    /// Whether the argument at this position after the name is a payload of DUMP.
+    pub(crate) fn is_payload(&self, position: usize) -> bool {
+        position == 2 && self.has(Flag::DecodesPayload)
+    }
+
     /// The subcommand with this name, in any case.
     pub(crate) fn subcommand(&self, name: &[u8]) -> Option<&'static Subcommand> {
         self.subcommands.iter().find(|it| is(name, it.name))
