@@ -416,6 +416,20 @@ class Export(unittest.TestCase):
             self.assertEqual(theirs.call(*restore), ("+", b"OK"))
             self.assertEqual(servers.contents(port), exported)
 
+    def test_a_file_with_an_idle_consumer_loads_into_redis_7_0_and_says_so(self):
+        with servers.Cluster(1) as cluster:
+            ours, file = servers.Client(cluster.ports[0]), cluster.config.parent / "dump.rdb"
+            ours.pipeline([("XADD", "s", "1-1", "a", 1), ("XGROUP", "CREATE", "s", "g", 0)])
+            ours.call("XGROUP", "SETID", "s", "g", 0, "ENTRIESREAD", 0)
+            ours.call("XGROUP", "CREATECONSUMER", "s", "g", "idle")
+            for trimmed, header in ((False, b"REDIS0009"), (True, b"REDIS0010")):
+                ours.call("XTRIM", "s", "MAXLEN", 0 if trimmed else 1)
+                code, _, message = run(cluster, "export", "--to", file, "--force")
+                self.assertEqual((code, file.read_bytes()[:9]), (0, header), message)
+                self.assertEqual("Redis 7.0" in message, trimmed)
+                with servers.redis("--dir", file.parent) as port:
+                    self.assertEqual(servers.contents(port), servers.contents(cluster.ports[0]))
+
     def test_tls_and_a_login(self):
         with servers.Cluster(1) as cluster:
             directory, [tls_port] = cluster.config.parent, servers.free_ports(1)
@@ -446,7 +460,6 @@ class RoundTrip(unittest.TestCase):
 
     @staticmethod
     def redis(*options):
-        """An exported file with consumers may need Redis 7.2."""
         return servers.redis("--enable-debug-command", "yes", *options, program=current.server())
 
     @classmethod

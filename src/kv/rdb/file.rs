@@ -209,6 +209,11 @@ impl<W: Write + Seek> Writer<W> {
         self.put(&bytes)
     }
 
+    /// Whether Redis 5 and 6 can load what has been written so far.
+    pub(crate) fn suits_redis_6(&self) -> bool {
+        self.candidates.iter().any(|(version, _)| *version == VERSION_9)
+    }
+
     /// Ends the file and flushes it, but does not sync it.
     pub(crate) fn finish(mut self) -> io::Result<W> {
         self.put(&[opcode::END])?;

@@ -12,7 +12,7 @@ mod source;
 
 use std::io::{self, BufWriter, Write};
 
-use crate::kv::rdb::{self, Item, Record};
+use crate::kv::rdb::{self, Item, Record, Value};
 use clap::ValueEnum;
 
 use super::contents::Contents;
@@ -88,7 +88,8 @@ fn encode(
     }
     let mut writer = rdb::Writer::new(output).map_err(failed)?;
     for record in records {
-        let record = record?;
+        let mut record = record?;
+        drop_activity(&mut record.value);
         if record.value.suits_only_older_servers() {
             output::note(&format!(
                 "warning: database {}: the stream \"{}\" has a string whose length Redis 8.8 and \
@@ -99,7 +100,22 @@ fn encode(
         }
         writer.write(&record).map_err(failed)?;
     }
+    if !writer.suits_redis_6() {
+        output::warn(
+            "the file needs Redis 7.0 or later, because it holds the counters of a stream; \
+             export to Redis 6.2 directly, with --to redis://HOST:PORT",
+        );
+    }
     writer.finish().map(drop).map_err(failed)
+}
+
+/// No migration copies the time at which a consumer last received an entry. In an RDB file it would
+/// need version 11, and Redis 7.0 does not start from such a file.
+fn drop_activity(value: &mut Value) {
+    let Value::Stream(stream) = value else { return };
+    for consumer in stream.groups.iter_mut().flat_map(|group| &mut group.consumers) {
+        consumer.active_ms = Some(consumer.seen_ms);
+    }
 }
 
 fn difference(written: Record, read: Option<Item>) -> Option<&'static str> {
