@@ -139,6 +139,8 @@ fn nothing_is_deleted_if_the_source_may_be_incomplete() {
     assert_eq!(listed(&cluster, &["import", "aof", "--delete"], "not_checked"), json!([null]));
     put(&cluster, "empty", "");
     fail(&cluster, &["import", "empty", "--delete"], 2, "no keys");
+    succeed(&cluster, &["export", "--to", "none.rdb", "--match", "none"]);
+    fail(&cluster, &["import", "none.rdb", "--delete"], 2, "--delete is refused");
 
     succeed(&cluster, &["export", "--to", &url]);
     send(&redis, &["ACL SETUSER narrow on nopass +@all ~s*"]);
@@ -165,7 +167,6 @@ fn a_damaged_file_writes_nothing_and_what_cannot_be_imported_is_listed() {
         (&flipped, "checksum"),
         (&long.as_bytes()[..long.len() - 3], "line 600"),
         (twice.as_bytes(), "twice"),
-        (b"\x1f\x8b", "compressed"),
     ];
     for (contents, words) in files {
         put(&cluster, "damaged", contents);
@@ -176,7 +177,7 @@ fn a_damaged_file_writes_nothing_and_what_cannot_be_imported_is_listed() {
         "\u{feff}",
         r#"{"key":"profile","type":"ReJSON-RL","value":{}}"#,
         r#"{"database":16,"key":"far","type":"string","value":""}"#,
-        r#"{"key":"old","type":"string","value":"","expires_at_ms":5}"#,
+        r#"{"key":"old","type":"string","value":"","expires_at_ms":1500000000000}"#,
         r#"{"value":"","key":"fine","type":"string"}"#,
     ];
     put(&cluster, "mixed", lines.join("\r\n"));
@@ -198,4 +199,88 @@ fn an_export_replaces_a_file_only_if_it_is_forced_and_succeeds() {
     assert!(get(&cluster, "out.rdb").starts_with(b"REDIS0009"));
     let metadata = cluster.path().join("out.rdb").metadata().expect("the file");
     assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
+}
+
+/// An RDB file without a checksum.
+fn rdb_file(version: &str, items: &[u8]) -> Vec<u8> {
+    [version.as_bytes(), items, b"\xff\0\0\0\0\0\0\0\0"].concat()
+}
+
+#[test]
+fn a_file_that_other_tools_have_reformatted_or_padded_is_imported() {
+    let cluster = filled(Cluster::start(1));
+    let keys: Vec<Value> = KEYS.lines().map(|it| it.parse().expect("JSON")).collect();
+    let indented = String::from_iter(keys.iter().map(|it| format!("{it:#}\r\n")));
+    succeed(&cluster, &["export", "--to", "out.rdb"]);
+    let rdb = |end: &[u8]| [&get(&cluster, "out.rdb"), end].concat();
+    let files = [
+        format!("\u{feff}{indented}").into_bytes(),
+        json!(keys).to_string().into(),
+        format!("{:#}\n", json!(keys)).into(),
+        rdb(&[0; 512]),
+        rdb(b"\r\n"),
+        rdb(&[b'a'; 40]),
+    ];
+    for contents in files {
+        put(&cluster, "file", contents);
+        assert_eq!(succeed(&cluster, &["import", "file", "--dry-run"])["keys"], 5);
+    }
+    // These objects cross the end of the reader's buffer, and the last is longer than the buffer.
+    let long = |bytes: usize| {
+        let (key, value) = (bytes.to_string(), "}".repeat(bytes));
+        json!({"key": key, "type": "string", "value": value})
+    };
+    put(&cluster, "file", json!([40_000, 50_000, 300_000].map(long)).to_string());
+    assert_eq!(succeed(&cluster, &["import", "file", "--merge"])["keys"], 3);
+    assert_eq!(send(&cluster, &["STRLEN 300000"]), ":300000");
+}
+
+#[test]
+fn a_file_that_cannot_be_imported_is_named_and_is_not_called_damaged() {
+    let cluster = Cluster::start(1);
+    let tar = [&[b'x'; 257][..], b"ustar"].concat();
+    let base = rdb_file("REDIS0010", b"\xfa\x08aof-base\xc0\x01\x00\x01k\x01v");
+    let files: [(&[u8], i32, &str); 18] = [
+        (b"", 2, "empty"),
+        (b"\xef\xbb\xbf\r\n", 2, "empty"),
+        (b"[]", 2, "empty"),
+        (br#"[{"key":"k","type":"string","value":""},"#, 5, "array is not closed"),
+        (b"\x1f\x8b", 5, "gzip"),
+        (b"\x28\xb5\x2f\xfd", 5, "zstd"),
+        (b"BZh9", 5, "bzip2"),
+        (b"\x04\x22\x4d\x18", 5, "lz4"),
+        (b"PK\x03\x04", 5, "zip archive"),
+        (&tar, 5, "tar archive"),
+        (b"{\0\"\0", 5, "UTF-16LE"),
+        (b"key,value\nk,v\n", 5, "CSV"),
+        (b"#TS:1700000000\r\n*1\r\n", 5, "append-only"),
+        (&base, 5, "only the base file"),
+        (&rdb_file("REDIS0016", b""), 5, "RDB version 16"),
+        (&rdb_file("VALKEY081", b""), 5, "RDB version 81"),
+        (&rdb_file("REDIS0015", b"\xf2\xf0"), 5, "type 242"),
+        (&rdb_file("REDIS0002", b"\x09\x01k\x07\x01\x01f\x01\x00v\xff"), 5, "before 2.6"),
+    ];
+    for (contents, expected_code, words) in files {
+        put(&cluster, "file", contents);
+        let (code, message) = run(&cluster, &["import", "file"]);
+        let message = message.to_string();
+        let is_named = message.contains(words) && !message.contains("damaged");
+        assert!(code == expected_code && is_named, "{words}: {code}: {message}");
+    }
+    for (contents, words) in [(&b"\x1f\x8b"[..], "gzip"), (&base, "RDB file"), (b"{}", "JSON,")] {
+        put(&cluster, "file", contents);
+        fail(&cluster, &["export", "--from", "file", "--to", "out.rdb"], 5, words);
+    }
+}
+
+#[test]
+fn a_key_with_an_implausible_deadline_is_listed_and_is_not_deleted() {
+    let cluster = filled(Cluster::start(1));
+    for at_ms in [-1, 0, 60_000, 4_102_444_800_i64] {
+        let line = json!({"key": "set", "type": "string", "value": "", "expires_at_ms": at_ms});
+        put(&cluster, "file", line.to_string());
+        let import = ["import", "file", "--replace", "--delete"];
+        assert_eq!(listed(&cluster, &import, "not_copied"), json!(["set"]));
+        assert_eq!(send(&cluster, &["SCARD set"]), ":2");
+    }
 }

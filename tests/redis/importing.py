@@ -2,8 +2,13 @@
 """Tests `raft-server import` and `export` against a real Redis."""
 
 import contextlib
+import gzip
 import itertools
 import json
+import lzma
+import os
+import re
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -381,6 +386,102 @@ class Import(unittest.TestCase):
                 for complete in (command, [f"unix://{directory}/socket", cluster, *login]):
                     code, report, message = run_import(*complete)
                     self.assertEqual((code, report and report["keys"]), (0, 1), (report, message))
+
+
+def advised(message):
+    """The commands that a message recommends."""
+    return re.findall(r"`(.+?)`", message)
+
+
+class Files(unittest.TestCase):
+    """Each refusal recommends commands, and these tests run them."""
+
+    def setUp(self):
+        self.cluster = self.enterContext(servers.Cluster(1))
+        self.directory = self.cluster.config.parent
+        self.ours = servers.Client(self.cluster.ports[0])
+
+    @contextlib.contextmanager
+    def rewritten_redis(self, *options):
+        """Yields a client of a Redis whose base file has a balance of 100."""
+        with servers.redis("--dir", self.directory, "--appendonly", "yes", *options) as port:
+            source = servers.Client(port)
+            source.pipeline([("SET", "balance", 100), ("SAVE",), ("BGREWRITEAOF",)])
+            done = "aof_rewrite_in_progress:0"
+            wait_for("it has rewritten", lambda: done in answers(port, "INFO"))
+            yield source
+
+    def refusal(self, source):
+        code, _, message = run_import(source, self.cluster)
+        self.assertEqual((code, self.ours.call("DBSIZE")), (5, (":", 0)), message)
+        return message
+
+    def assert_advice_gives_40(self, message, data):
+        save, start = (command.split() for command in advised(message))
+        with tempfile.TemporaryDirectory() as copy:
+            subprocess.run(["cp", "-r", data, copy], check=True)
+            options = [copy if word == "DIR" else word for word in start[1:]]
+            with servers.redis(*options) as port:
+                save[1:1] = ["-p", str(port)]
+                subprocess.run(save, check=True, capture_output=True)
+            code, _, message = run_import(Path(copy) / "dump.rdb", self.cluster)
+        self.assertEqual((code, strings(self.ours, "balance")), (0, [b"40"]), message)
+        self.assertNotIn("warning", message)
+        self.ours.call("FLUSHALL")
+
+    def test_an_append_only_directory_is_imported_only_if_its_base_is_complete(self):
+        data = self.directory / "appendonlydir"
+        with self.rewritten_redis() as source:
+            [base], [manifest] = data.glob("*.base.rdb"), data.glob("*.manifest")
+            for name in (data, base, manifest):
+                self.assertEqual(run_import(name, self.cluster)[0], 0)
+                self.assertEqual(self.ours.call("GETDEL", "balance"), ("$", b"100"))
+            source.call("DECRBY", "balance", 60)
+        [increment] = data.glob("*.incr.aof")
+        alone = shutil.copy(base, self.directory / "alone.rdb")
+        unmarked = shutil.copy(self.directory / "dump.rdb", self.directory / base.name)
+        for name in (data, base, manifest, increment, alone, unmarked):
+            message = self.refusal(name)
+            self.assertIn("append-only", message)
+        self.assert_advice_gives_40(message, data)
+        increment.unlink()
+        self.assertIn("is missing", self.refusal(data))
+        os.utime(self.directory / "dump.rdb", (0, 0))
+        self.assertIn("is newer than", run_import(self.directory / "dump.rdb", self.cluster)[2])
+
+    def test_a_single_append_only_file_is_imported_only_without_commands(self):
+        data, single = self.directory / "appendonlydir", self.directory / "old" / "appendonly.aof"
+        with self.rewritten_redis("--aof-use-rdb-preamble", "no") as source:
+            source.call("DECRBY", "balance", 60)
+        [base], [increment] = data.glob("*.base.aof"), data.glob("*.incr.aof")
+        # As Redis 6 writes it, but without a checksum.
+        preamble = b"REDIS0009\xfa\x0caof-preamble\xc0\x01\x00\x07balance\x03100\xff" + bytes(8)
+        single.parent.mkdir()
+        for start in (base.read_bytes(), preamble):
+            single.write_bytes(start + increment.read_bytes())
+            self.assert_advice_gives_40(self.refusal(single), single)
+        single.write_bytes(preamble)
+        self.assertEqual(run_import(single, self.cluster)[0], 0)
+
+    def test_an_rdb_file_in_an_unknown_format_comes_in_through_redis(self):
+        file = self.directory / "dump.rdb"
+        file.write_bytes(b"REDIS0002\xfe\x00\x09\x01k\x07\x01\x01f\x01\x00v\xff\xff")
+        self.assertIn("import from redis://", self.refusal(file))
+        with servers.redis("--dir", self.directory) as port:
+            self.assertEqual(run_import(url_of(port), self.cluster)[0], 0)
+        self.assertEqual(self.ours.call("HGET", "k", "f"), ("$", b"v"))
+
+    def test_a_compressed_or_reencoded_file_is_imported_after_the_advised_command(self):
+        line = '{"key":"k","type":"string","value":"é","expires_at_ms":4102444800000000}\n'
+        packed = [gzip.compress(line.encode()), lzma.compress(line.encode())]
+        for contents in packed + [line.encode(it) for it in ("utf-16", "utf-16-be", "utf-32")]:
+            (self.directory / "FILE").write_bytes(contents)
+            [command] = advised(self.refusal(self.directory / "FILE"))
+            subprocess.run(command, shell=True, cwd=self.directory, check=True)
+            code, _, message = run_import(self.directory / "NEW", self.cluster)
+            self.assertEqual((code, self.ours.call("GETDEL", "k")[1]), (0, "é".encode()))
+            # The deadline is in microseconds.
+            self.assertIn("after the year 9999", message)
 
 
 class Export(unittest.TestCase):

@@ -5,6 +5,7 @@
 
 pub(crate) mod destination;
 mod download;
+pub(crate) mod file_kind;
 pub(crate) mod spool;
 pub(crate) mod verify;
 

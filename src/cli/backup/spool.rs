@@ -18,7 +18,8 @@ use crate::config::is_standard_stream;
 use crate::storage::disk::{DiskReader, read_from};
 use crate::storage::snapshot::{Reader, SnapshotError};
 
-use crate::cli::exit::{FAILED, Failure, failure};
+use super::file_kind::FileKind;
+use crate::cli::exit::{DAMAGED, FAILED, Failure, failure};
 use crate::cli::output;
 
 /// Far more than a snapshot's header.
@@ -53,7 +54,17 @@ impl Spool {
 
     /// Opens a backup, or copies a pipe. `-` is standard input.
     pub fn open(path: &Path) -> Result<Spool, Failure> {
-        Spool::open_as(path, |spool| spool.reader().is_ok())
+        let spool = Spool::open_as(path, |spool| spool.reader().is_ok())?;
+        match FileKind::of(&spool) {
+            FileKind::Wrapped(advice) => Err(spool.unusable(&advice)),
+            FileKind::Rdb => {
+                Err(spool.unusable("it is an RDB file, not a backup: use `raft-server import`"))
+            }
+            FileKind::Json if (&spool).length_bytes().is_ok_and(|bytes| bytes > 0) => {
+                Err(spool.unusable("it is JSON, not a backup: use `raft-server import`"))
+            }
+            _ => Ok(spool),
+        }
     }
 
     /// Like `open`, for any format. Only the start of a pipe is copied if `is_known` rejects it.
@@ -164,6 +175,12 @@ impl Spool {
         };
         let file = "(standard output)".into();
         copy().map_err(|source| failure(SnapshotError::Io { doing: "writing", file, source }))
+    }
+
+    /// The failure for a file whose contents are wrong. `why` may quote them.
+    pub fn unusable(&self, why: &str) -> Failure {
+        let why = why.replace(char::is_control, "?");
+        Failure::new(DAMAGED, format!("{} cannot be used: {why}", self.name.display()))
     }
 
     pub fn failed(&self, doing: &'static str, source: io::Error) -> Failure {

@@ -18,9 +18,10 @@ use crate::cli::exit::Failure;
 #[derive(Args)]
 #[command(after_help = "\
 Exit codes: 0 the cluster holds what the source holds, 1 a server failed or is full: run it again to
-continue, 2 usage error, 3 unusable configuration, certificate or password file, 5 the file is
-damaged, and nothing was written, 7 the file cannot be read, 9 TLS or authentication failed,
-12 everything is copied but what is listed, which differs or could not be checked.")]
+continue, 2 usage error, or the file is empty, 3 unusable configuration, certificate or password
+file, 5 the file is damaged, incomplete or in another format, and nothing was written, 7 the file
+cannot be read, 9 TLS or authentication failed, 12 everything is copied but what is listed, which
+differs or could not be checked.")]
 pub struct ImportArguments {
     /// A Redis: redis://[USER@]HOST[:PORT][/DATABASE], rediss:// for TLS, or unix:///PATH. Or a
     /// file: RDB, JSON lines, or a backup; - is standard input

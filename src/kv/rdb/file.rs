@@ -10,7 +10,7 @@
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use super::decode::{self, Allowance, Input};
-use super::format::{CRC, Checksum, Dialect, VERSION_9, VERSION_10, VERSION_11, opcode};
+use super::format::{CRC, Checksum, Dialect, VERSION_9, VERSION_10, VERSION_11, kind, opcode};
 use super::{Error, Record, encode};
 
 const HEADER_BYTES: usize = 9;
@@ -119,6 +119,8 @@ impl<R: Read> Reader<R> {
                 decode::skip_key_metadata(input)?;
                 next.has_metadata = true;
             }
+            // It may be a new opcode, which no key follows.
+            byte if byte > kind::LAST_KNOWN => return Err(Error::UnknownType(byte)),
             kind => return self.key_and_value(kind, std::mem::take(next)),
         }
         Ok(None)

@@ -40,6 +40,7 @@ pub(super) mod kind {
     pub const HASH: u8 = 4;
     pub const SORTED_SET: u8 = 5;
     pub const MODULE: u8 = 7;
+    pub const HASH_ZIPMAP: u8 = 9;
     pub const LIST_ZIPLIST: u8 = 10;
     pub const SET_INTSET: u8 = 11;
     pub const SORTED_SET_ZIPLIST: u8 = 12;
@@ -62,6 +63,7 @@ pub(super) mod kind {
     /// Adds the entries that `XNACK` has released.
     pub const STREAM_5: u8 = 27;
     pub const ARRAY: u8 = 28;
+    pub const LAST_KNOWN: u8 = ARRAY;
 }
 
 /// The bytes that a file has in place of a type, for items other than keys.

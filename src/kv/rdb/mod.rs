@@ -49,8 +49,10 @@ pub(crate) enum Error {
     Truncated,
     #[error("it is damaged: {0}")]
     Malformed(&'static str),
-    #[error("it has a value of type {0}, which is damaged or unknown to this release")]
+    #[error("it has a value of type {0}, which this release does not know")]
     UnknownType(u8),
+    #[error("it has a hash in the format of Redis before 2.6, which this release cannot read")]
+    Zipmap,
     #[error("a value would take more than {memory_bytes_max} bytes of memory")]
     TooLarge { memory_bytes_max: usize },
     /// The value is well-formed, and all of it has been consumed.

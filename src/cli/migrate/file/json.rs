@@ -117,9 +117,9 @@ pub fn parse(text: &[u8]) -> Result<Item, String> {
 
 fn line<V: DeserializeOwned>(text: &[u8]) -> Result<Line<V>, String> {
     serde_json::from_slice(text).map_err(|error| {
-        let (text, column) = (error.to_string(), error.column());
+        let (text, line, column) = (error.to_string(), error.line(), error.column());
         let what = text.rsplit_once(" at line ").map_or(&text[..], |(what, _)| what);
-        format!("{} (column {column})", excerpt(what))
+        format!("{} (its line {line}, column {column})", excerpt(what))
     })
 }
 

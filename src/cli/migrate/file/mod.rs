@@ -4,9 +4,12 @@
 //! |---|---|
 //! | `source` | a file as the source of a migration |
 //! | `reader` | the keys of a file in either format |
-//! | `json` | the format of one JSON line |
+//! | `objects`, `json` | JSON text, and the format of one key in it |
+//! | `append_only` | when Redis' append-only data can be imported |
 
+mod append_only;
 mod json;
+mod objects;
 mod reader;
 mod source;
 

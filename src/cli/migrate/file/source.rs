@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
+use std::ops::Range;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use crate::config::is_standard_stream;
 use crate::kv::rdb::{Item, Record, Value};
 
-use super::reader::{Reader, unusable};
+use super::append_only::{self, HAS_COMMANDS, LACKS_MANIFEST};
+use super::reader::Reader;
 use super::{Format, records};
+use crate::cli::backup::file_kind::FileKind;
 use crate::cli::backup::spool::Spool;
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Contents, Found, Key};
@@ -20,9 +23,18 @@ use crate::cli::migrate::source::{
     BATCH_KEYS, BATCH_VALUE_BYTES, Batch, Caveats, Source, Visit, batches,
 };
 use crate::cli::migrate::spooled::KeySet;
+use crate::cli::output;
 
 const MORE_FOLLOWS: &str = "what follows the RDB data in the file: if it is an append-only file, \
                             load it into Redis and import from there";
+
+const UNKNOWN_FORMAT: &str = "it is not an RDB file, JSON lines or a backup; convert other data, \
+                              such as CSV, to lines like \
+                              {\"key\":\"k\",\"type\":\"string\",\"value\":\"v\"}";
+
+/// The years 2001 to 9999. Other numbers are in another unit, or are a time to live, or the -1 with
+/// which Redis reports that a key does not expire.
+const PLAUSIBLE_DEADLINES_MS: Range<i64> = 1_000_000_000_000..253_402_300_800_000;
 
 pub struct FileSource {
     stored: Stored,
@@ -37,17 +49,32 @@ enum Stored {
 impl FileSource {
     /// The contents decide the format. `-` is standard input.
     pub fn open(path: &Path) -> Result<FileSource, Failure> {
+        let base = if is_standard_stream(path) { None } else { append_only::complete_base(path)? };
+        let path = base.as_deref().unwrap_or(path);
         check_path(path)?;
-        let file = Spool::open_as(path, |it| Format::of(it).is_some() || it.reader().is_ok())?;
-        let Some(format) = Format::of(&file) else {
-            if file.reader().is_err() {
-                let why = "it does not start like an RDB file, JSON lines or a backup; if it is \
-                           compressed, decompress it into a pipe and import -";
-                return Err(unusable(&file, why));
-            }
-            return FileSource::of_backup(file);
+        let file = Spool::open_as(path, |it| {
+            matches!(FileKind::of(it), FileKind::Backup | FileKind::Rdb | FileKind::Json)
+        })?;
+        let format = match FileKind::of(&file) {
+            FileKind::Backup => return FileSource::of_backup(file),
+            FileKind::Rdb => Format::Rdb,
+            FileKind::Json => Format::Json,
+            FileKind::Commands => return Err(append_only::refusal(file.name(), HAS_COMMANDS)),
+            FileKind::Wrapped(advice) => return Err(file.unusable(&advice)),
+            FileKind::Unknown => return Err(file.unusable(UNKNOWN_FORMAT)),
         };
-        let keys_by_database = check_contents(&file, format)?;
+        let keys_by_database = check_contents(&file, format, base.is_some())?;
+        if keys_by_database.is_empty() {
+            let text = format!("{} has no keys: check what has written it", file.name().display());
+            match format {
+                // Only an RDB file has an end, which shows that it is complete.
+                Format::Rdb => output::warn(&text),
+                Format::Json => return Err(Failure::usage(format!("the empty file {text}"))),
+            }
+        }
+        if format == Format::Rdb {
+            append_only::warn_if_newer_than(path);
+        }
         Ok(FileSource { stored: Stored::File(file, format), keys_by_database })
     }
 
@@ -142,8 +169,18 @@ fn value_bytes(value: &Value) -> usize {
 impl Source for FileSource {
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
         let (mut caveats, mut pending) = (Caveats::default(), Pending::default());
+        let is_json = matches!(self.stored, Stored::File(_, Format::Json));
         let has_more = self.for_each(|item| {
             let (database, key, found) = match item {
+                Item::Record(Record { database, key, expires_at_ms: Some(at_ms), .. })
+                    if is_json && at_ms < PLAUSIBLE_DEADLINES_MS.start =>
+                {
+                    let why = format!(
+                        "expires_at_ms is {at_ms}, which is before 2001: give a Unix time in \
+                         milliseconds, or leave it out if the key does not expire"
+                    );
+                    (database, key, Found::Unreadable(why))
+                }
                 Item::Record(Record { database, key, expires_at_ms, value }) => {
                     (database, key, Found::Key(Contents::new(value, expires_at_ms)))
                 }
@@ -192,20 +229,46 @@ fn check_path(path: &Path) -> Result<(), Failure> {
     Err(Failure::usage(format!("the source{name} {problem}")))
 }
 
-/// Reads the whole file, and returns how many keys each database has.
-fn check_contents(file: &Spool, format: Format) -> Result<BTreeMap<u64, u64>, Failure> {
+/// Reads the whole file, and returns how many keys each database has. `has_manifest` means that a
+/// manifest lists the file as a base that no commands follow.
+fn check_contents(
+    file: &Spool,
+    format: Format,
+    has_manifest: bool,
+) -> Result<BTreeMap<u64, u64>, Failure> {
     let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
-    let mut keys = KeySet::default();
+    let (mut keys, mut is_append_only, mut far_deadlines) = (KeySet::default(), false, 0u64);
     while let Some(item) = reader.next_item()? {
-        if let Item::Record(Record { database, key, .. })
-        | Item::Unsupported { database, key: Some(key), .. } = item
-        {
-            *databases.entry(database).or_default() += 1;
-            if !keys.put(database, &key, [])? {
-                let key = key.escape_ascii();
-                return Err(unusable(file, &format!("database {database} has \"{key}\" twice")));
+        let (database, key) = match item {
+            Item::Record(Record { database, key, expires_at_ms, .. }) => {
+                far_deadlines += u64::from(expires_at_ms >= Some(PLAUSIBLE_DEADLINES_MS.end));
+                (database, key)
             }
+            Item::Unsupported { database, key: Some(key), .. } => (database, key),
+            Item::Aux { name, value } if name.starts_with(b"aof-") && value == b"1" => {
+                // Before Redis 7.0, the name is aof-preamble.
+                if name == b"aof-base" && !has_manifest {
+                    return Err(append_only::refusal(file.name(), LACKS_MANIFEST));
+                }
+                is_append_only = true;
+                continue;
+            }
+            Item::Unsupported { .. } | Item::Aux { .. } => continue,
+        };
+        *databases.entry(database).or_default() += 1;
+        if !keys.put(database, &key, [])? {
+            let key = key.escape_ascii();
+            return Err(file.unusable(&format!("database {database} has \"{key}\" twice")));
         }
+    }
+    if is_append_only && reader.has_more()? {
+        return Err(append_only::refusal(file.name(), HAS_COMMANDS));
+    }
+    // A server accepts such deadlines, so an export can have them.
+    if format == Format::Json && far_deadlines > 0 {
+        output::warn(&format!(
+            "{far_deadlines} keys expire after the year 9999: expires_at_ms must be in milliseconds"
+        ));
     }
     Ok(databases)
 }

@@ -55,6 +55,7 @@ pub(super) fn value<R: Read>(
         kind::SORTED_SET_ZIPLIST => Value::SortedSet(packed(input, Ziplist, scored_member)?),
         kind::SORTED_SET_LISTPACK => Value::SortedSet(packed(input, Listpack, scored_member)?),
         kind::HASH => Value::Hash(input.sequence(|it| Ok((it.string()?, it.string()?)))?),
+        kind::HASH_ZIPMAP => return Err(Error::Zipmap),
         kind::HASH_ZIPLIST => Value::Hash(packed(input, Ziplist, pair)?),
         kind::HASH_LISTPACK => Value::Hash(packed(input, Listpack, pair)?),
         kind::STREAM | kind::STREAM_2 | kind::STREAM_3 => stream::read(input, kind)?,
