@@ -60,6 +60,7 @@ impl Connection {
     pub fn on_settings_changed(&mut self, now: Instant) {
         self.follow_users(now);
         self.ext.monitor.follow_server();
+        self.session.set_accepts_writes(self.ext.sentinel.accepts_writes());
     }
 
     /// The driver begins a turn, in which it may have received input.

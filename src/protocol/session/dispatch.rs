@@ -285,7 +285,6 @@ impl Session {
         }
     }
 
-    /// Every server reports the role `master`, so that replica-aware clients send it writes.
     pub(super) fn hello(&mut self, Hello { version, name }: Hello, framing: Framing) -> Reply {
         self.version = version.unwrap_or(self.version);
         self.name = name.unwrap_or_else(|| self.name.clone());
@@ -297,7 +296,8 @@ impl Session {
             [text("id"), Reply::Integer(self.id())],
             [text("mode"), text(self.mode.name())],
         ];
-        fields.extend((self.mode != Mode::Sentinel).then(|| [text("role"), text("master")]));
+        let role = if self.accepts_writes { "master" } else { "replica" };
+        fields.extend((self.mode != Mode::Sentinel).then(|| [text("role"), text(role)]));
         fields.push([text("modules"), Reply::List(Vec::new())]);
         Reply::Map(fields)
     }

@@ -80,6 +80,8 @@ pub struct Session {
     reply_mode: ReplyMode,
     /// Why the server is not part of the cluster, if it is not.
     exclusion: Option<&'static str>,
+    /// HELLO reports a master, and not a replica.
+    accepts_writes: bool,
     /// The store has reached the limit from CONFIG SET maxmemory.
     is_at_max_memory: bool,
     inspection: Inspection,
@@ -134,6 +136,7 @@ impl Session {
             select_failed: false,
             reply_mode: ReplyMode::On,
             exclusion: None,
+            accepts_writes: true,
             is_at_max_memory: false,
             inspection: Inspection::default(),
             framing: Framing::Array,
@@ -272,6 +275,11 @@ impl Session {
     /// checks do.
     pub(crate) fn set_exclusion(&mut self, explanation: Option<&'static str>) {
         self.exclusion = explanation;
+    }
+
+    /// Sets whether HELLO reports a master.
+    pub(crate) fn set_accepts_writes(&mut self, accepts_writes: bool) {
+        self.accepts_writes = accepts_writes;
     }
 
     /// Sets whether the store has reached the limit from CONFIG SET maxmemory.

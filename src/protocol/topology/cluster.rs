@@ -3,7 +3,7 @@
 //! Every server has every key, so no request is ever redirected, and the keys of one request may be
 //! in different slots.
 
-use super::{Endpoint, Instance, Topology, map, text};
+use super::{Endpoint, Instance, RedisRole, Topology, map, text};
 use crate::kv::reply::integer;
 use crate::protocol::commands::{HASH_SLOTS, help};
 use crate::protocol::types::{ClusterQuery, Reply};
@@ -77,7 +77,8 @@ impl Topology {
         let Instance { id, endpoint: Endpoint { host, port }, peer_port, is_up, .. } = node;
         let myself = if *id == self.myself.id { "myself," } else { "" };
         let (failure, link) = if *is_up { ("", "connected") } else { (",fail", "disconnected") };
-        let (role, master, slots) = match &self.master {
+        let master = self.master.as_ref().filter(|master| self.is_master(master));
+        let (role, master, slots) = match master {
             Some(master) if master.id == *id => ("master", "-", format!(" 0-{LAST_SLOT}")),
             Some(master) => ("slave", &*master.id, String::new()),
             None => ("slave", "-", String::new()),
@@ -104,6 +105,9 @@ impl Topology {
     }
 
     fn is_master(&self, node: &Instance) -> bool {
+        if node.id == self.myself.id {
+            return self.role == RedisRole::Leader;
+        }
         self.master.as_ref().is_some_and(|master| master.id == node.id)
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! The leader is the *master*, the other voters are its *replicas*, and every server is also a
 //! *sentinel*. This only helps clients to find a live server. Every server executes every command,
-//! so a client that has been given an outdated master still gets correct results.
+//! so a client that has been given an outdated master still gets correct results. [`RedisRole`]
+//! says what a server calls itself.
 
 mod cluster;
 mod events;
@@ -37,10 +38,31 @@ pub struct Topology {
     pub quorum: usize,
     /// The server that answers.
     pub myself: Instance,
+    pub role: RedisRole,
     /// The leader. If there is none, the last one, which is then not up.
     pub master: Option<Instance>,
     /// The other voters.
     pub replicas: Vec<Instance>,
+}
+
+/// What a server calls itself.
+///
+/// Clients send ROLE to check what a sentinel has told them, so only the leader is its master. They
+/// read INFO and HELLO to decide whether to send writes, which a follower accepts too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RedisRole {
+    /// The master, in every reply.
+    Leader,
+    /// It forwards writes, or holds them during an election. The master in INFO and HELLO only.
+    Follower,
+    /// It cannot complete a write. The master in no reply, so that clients choose another server.
+    Unavailable,
+}
+
+impl RedisRole {
+    pub fn accepts_writes(self) -> bool {
+        self != RedisRole::Unavailable
+    }
 }
 
 /// A server.
@@ -106,7 +128,7 @@ impl Topology {
     fn role(&self) -> Reply {
         let offset = integer(self.myself.offset);
         Reply::List(match self.live_master() {
-            Some(master) if master.id == self.myself.id => {
+            _ if self.role == RedisRole::Leader => {
                 let replicas = self.live_replicas().map(|Instance { endpoint, offset, .. }| {
                     Reply::List(vec![text(&endpoint.host), text(endpoint.port), text(offset)])
                 });
@@ -117,6 +139,21 @@ impl Topology {
             }
             None => vec![text("slave"), text("?"), Reply::Integer(0), text("connect"), offset],
         })
+    }
+
+    /// The lines of INFO about the role. Clients expect a replica to name its master.
+    pub fn role_info(&self) -> Vec<String> {
+        if self.role.accepts_writes() {
+            return vec!["role:master".to_owned()];
+        }
+        let master = self.live_master().map(|master| &master.endpoint);
+        let (host, port) = master.map_or(("?", 0), |it| (it.host.as_str(), it.port));
+        vec![
+            "role:slave".to_owned(),
+            format!("master_host:{host}"),
+            format!("master_port:{port}"),
+            "master_link_status:down".to_owned(),
+        ]
     }
 
     /// The leader, unless this server has lost contact with it.

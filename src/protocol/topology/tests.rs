@@ -27,6 +27,7 @@ fn view() -> Topology {
         master: Some(instance("a", "[fd00::1]:1", true)),
         replicas: vec![myself.clone(), instance("c", "[fd00::3]:3", false)],
         myself,
+        role: RedisRole::Follower,
     }
 }
 

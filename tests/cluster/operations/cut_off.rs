@@ -11,6 +11,14 @@ fn after_request(cluster: &Cluster, id: usize, request: &str) -> Connection {
     connection
 }
 
+/// What a server calls itself in INFO, HELLO and ROLE.
+fn roles(connection: &mut Connection) -> String {
+    let (info, hello) = (connection.request("INFO replication"), connection.request("HELLO"));
+    let in_info = info.iter().find_map(|line| line.strip_prefix("+role:")).expect("a role");
+    let in_hello = hello.iter().skip_while(|it| *it != "+role").nth(1).expect("a role");
+    format!("{in_info} {in_hello} {}", connection.request("ROLE")[1]).replace('+', "")
+}
+
 fn assert_pipeline_is_refused_and_closed(mut connection: Connection) {
     connection.send(&Protocol::Resp.encode("INCR n").repeat(100));
     let replies = connection.read_to_end();
@@ -43,6 +51,8 @@ fn only_applications_are_sent_away(driver: Driver) {
     assert!(busy.line().starts_with('-'));
     assert_eq!([idle.read_to_end(), busy.read_to_end()], ["", ""]);
 
+    assert_eq!(roles(&mut netcat), "slave replica slave");
+
     assert!(worker.read_to_end().starts_with('-'));
     let mut stale = after_request(cluster, id, "GET n STALE");
     assert_pipeline_is_refused_and_closed(connect(cluster, &address));
@@ -56,6 +66,9 @@ fn only_applications_are_sent_away(driver: Driver) {
     says(cluster, &format!("status --json --config cluster.toml {address}"), 0, "cut-off");
     assert!(!operator.request("FAULT HEAL")[0].starts_with('-'));
     assert_eq!(cluster.client(id).retry("GET n"), "_");
+    wait_for("it calls itself master again", LEADER_TIMEOUT, || {
+        roles(&mut netcat).starts_with("master master").then_some(())
+    });
     for connection in [&mut netcat, &mut silent, &mut stale, &mut elsewhere] {
         assert_eq!(connection.call("PING"), "+PONG");
     }
@@ -72,6 +85,16 @@ fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients_when_polled()
 }
 
 #[test]
+fn a_server_that_still_waits_for_an_election_accepts_writes_as_a_master() {
+    let cluster = &Cluster::prepare(3);
+    cluster.limit("request_deadline_ms = 60000");
+    cluster.init(1);
+    cluster.serve(1);
+    wait_for("it has started", LEADER_TIMEOUT, || cluster.status(1));
+    assert_eq!(roles(&mut Connection::open(&cluster.address(1))), "master master slave");
+}
+
+#[test]
 fn a_removed_server_sends_its_redis_clients_away() {
     let cluster = &Cluster::start(2);
     let mut listener = after_request(cluster, 2, "SUBSCRIBE +switch-master");
@@ -80,6 +103,9 @@ fn a_removed_server_sends_its_redis_clients_away() {
     let mut netcat = Connection::open(&cluster.address(2));
     wait_for("it knows", LEADER_TIMEOUT, || {
         (netcat.request(FIND_MASTER) == ["_"] && netcat.call("PING") != "+PONG").then_some(())
+    });
+    wait_for("it calls itself a replica", LEADER_TIMEOUT, || {
+        (roles(&mut netcat) == "slave replica slave").then_some(())
     });
     let mut client = connect(cluster, &cluster.address(2));
     assert!(client.call("PING").contains("removed"));

@@ -117,6 +117,7 @@ fn a_server_without_a_majority_sends_clients_away(cluster: &Cluster, leader: usi
         ("SENTINEL CKQUORUM blue", "-NOQUORUM"),
         ("SENTINEL REPLICAS blue", "*0"),
         ("ROLE", "+slave +? :0 +connect "),
+        ("CLUSTER NODES", " myself,slave,fail - "),
         ("CLUSTER SLOTS", "-NOLEADER"),
         ("CLUSTER INFO", "+cluster_state:fail"),
     ] {

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use super::role;
 use crate::node::client::Connection;
 use crate::node::context::Node;
 use crate::node::ext::tracking::Invalidator;
@@ -21,6 +22,7 @@ pub fn tick(node: &Node) {
         None => (leaderless_ticks > timeout_ticks(server)).then_some(Unhealthy::CutOff),
     });
     let was_cut_off = node.sentinel.is_cut_off.swap(reason.is_some(), Relaxed);
+    role::publish(node); // first, because a client that is sent away reconnects and asks for it
     if let Some(reason) = reason.filter(|_| !was_cut_off) {
         close_connections(node, reason);
     }

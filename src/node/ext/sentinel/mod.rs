@@ -3,12 +3,14 @@
 //! | file | contents |
 //! |---|---|
 //! | [`topology`] | the commands, and the announcement of a new master |
+//! | [`role`] | whether this server calls itself master |
 //! | [`master_watch`] | which server is named, and the queries that wait for an election |
 //! | [`cut_off`], [`connection`] | sending Redis clients away from a server that has no leader |
 
 pub(crate) mod connection;
 pub(crate) mod cut_off;
 pub mod master_watch;
+pub(crate) mod role;
 pub mod topology;
 
 use std::sync::Arc;
@@ -29,6 +31,14 @@ pub struct Sentinel {
     watch: Mutex<MasterWatch>,
     /// The server is cut off from the majority or has been removed, and sends Redis clients away.
     pub is_cut_off: AtomicBool,
+    /// The server's role at the last tick, for connections, which may not take its mutex.
+    is_unavailable: AtomicBool,
+}
+
+impl Sentinel {
+    pub fn accepts_writes(&self) -> bool {
+        !self.is_unavailable.load(Relaxed)
+    }
 }
 
 pub fn tick(node: &Node) {

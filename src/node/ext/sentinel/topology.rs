@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use super::master_watch::Master;
+use super::role::role;
 use crate::config::{Member, TlsMode};
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, wake_all};
@@ -107,7 +108,7 @@ fn live_master(node: &Node) -> Option<Master> {
 
 /// The leader, unless it may have been replaced. No election starts before the shortest election
 /// timeout has passed without contact, but a leader steps down only after the longest.
-fn live_leader(server: &Server) -> Option<ServerId> {
+pub(super) fn live_leader(server: &Server) -> Option<ServerId> {
     let (raft, status) = (server.raft(), server.raft().status());
     let is_recent = |ticks: u32| ticks < raft.options().election_min_ticks;
     let has_replied = |id: ServerId| {
@@ -132,7 +133,7 @@ struct Sighting {
 
 pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
     let last_master = node.sentinel.watch.lock().master().map(|(id, _)| *id);
-    let (myself, master, voters, epoch) = node.server.read(|server| {
+    let (myself, role, master, voters, epoch) = node.server.read(|server| {
         let (raft, leader) = (server.raft(), live_leader(server));
         let status = raft.status();
         let sighting = |id: ServerId| {
@@ -151,7 +152,7 @@ pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
         let master =
             leader.or(last_master).map(|id| Sighting { is_up: leader.is_some(), ..sighting(id) });
         let voters: Vec<Sighting> = raft.membership().servers().map(sighting).collect();
-        (sighting(status.id), master, voters, status.term.0)
+        (sighting(status.id), role(node, server), master, voters, status.term.0)
     });
     let replicas =
         voters.iter().filter(|it| master.as_ref().is_none_or(|master| master.id != it.id));
@@ -164,6 +165,7 @@ pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
         down_after_ms: node.config.raft.election_ms[1],
         quorum: voters.len() / 2 + 1,
         myself: instance(node, &myself).expect("a server knows its own addresses"),
+        role,
         replicas: replicas.filter_map(|it| instance(node, it)).collect(),
         master: master.and_then(|it| instance(node, &it)),
     }

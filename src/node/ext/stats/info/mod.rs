@@ -123,16 +123,16 @@ fn persistence_section(node: &Node, status: &StatusReport) -> Vec<String> {
     ]
 }
 
-/// Every server accepts writes, which is what clients mean by master.
-fn replication_section(_node: &Node, status: &StatusReport) -> Vec<String> {
-    vec![
-        "role:master".to_owned(),
+fn replication_section(node: &Node, status: &StatusReport) -> Vec<String> {
+    let mut lines = topology(node, false).role_info();
+    lines.extend([
         "connected_slaves:0".to_owned(),
         format!("master_repl_offset:{}", status.applied),
         "repl_backlog_active:0".to_owned(),
         "repl_backlog_size:0".to_owned(),
         "repl_backlog_histlen:0".to_owned(),
-    ]
+    ]);
+    lines
 }
 
 /// One line for database 0, and one for each other that has keys.
