@@ -7,14 +7,14 @@ use crate::node::context::Node;
 use crate::node::ext::membership::commands as membership;
 use crate::node::ext::membership::commands::{members, relay, resolve};
 use crate::node::ext::stats::{info, slow_log};
-use crate::node::ext::{backups, client_list, faults};
+use crate::node::ext::{backups, client_list, faults, sentinel};
 use crate::protocol::{AdminCommand, FaultAction, FaultScope};
 use crate::server::Server;
 
 pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     match *command {
         AdminCommand::Transfer { to } => membership::transfer(node, to),
-        AdminCommand::Failover { ref name } => membership::failover(node, name),
+        AdminCommand::Failover { ref name } => sentinel::failover::execute(node, name), // ext::sentinel
         AdminCommand::StepDown => membership::step_down(node),
         // ext::membership
         AdminCommand::Add { server } => membership::add(node, resolve(node, server)),

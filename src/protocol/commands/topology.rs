@@ -35,7 +35,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
             "SENTINEL SENTINELS name                describes all voters but this server",
             "SENTINEL CKQUORUM name                 fails unless there is a leader",
             "SENTINEL MYID                          this server's id in these descriptions",
-            "SENTINEL FAILOVER name                 like RAFT TRANSFER; send it to the leader",
+            "SENTINEL FAILOVER name                 makes another server the leader",
             "Example: SENTINEL GET-MASTER-ADDR-BY-NAME mymaster",
         ];
     "CLUSTER" "SLOTS|SHARDS|NODES|INFO|MYID|KEYSLOT key|HELP", at_least(1), Server(cluster),

@@ -285,7 +285,9 @@ impl ServerCommand {
             | Self::Admin(Add { .. } | Member(_) | BackupBegin { .. } | BackupRead { .. })
             | Self::Admin(Fault { .. } | FaultAction { .. } | KillClients { .. })
             | Self::Admin(
-                AdminCommand::UnblockClient { .. } | AdminCommand::Save { waits: true },
+                AdminCommand::UnblockClient { .. }
+                | AdminCommand::Save { waits: true }
+                | AdminCommand::Failover { .. },
             )
             | Self::LearnVersion => true,
             Self::Introspect(Replicas { wait_ms, .. }) => *wait_ms > 0,

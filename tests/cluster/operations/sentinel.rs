@@ -116,6 +116,7 @@ fn a_server_without_a_majority_sends_clients_away(cluster: &Cluster, leader: usi
         ("SENTINEL MASTER blue", "-NOQUORUM"),
         ("SENTINEL CKQUORUM blue", "-NOQUORUM"),
         ("SENTINEL REPLICAS blue", "*0"),
+        ("SENTINEL FAILOVER blue", "-NOLEADER"),
         ("ROLE", "+slave +? :0 +connect "),
         ("CLUSTER NODES", " myself,slave,fail - "),
         ("CLUSTER SLOTS", "-NOLEADER"),

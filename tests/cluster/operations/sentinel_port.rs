@@ -91,9 +91,9 @@ fn the_port_is_a_sentinel_and_nothing_else_under_the_rules_of_the_client_port() 
     assert_eq!(sentinel.request("SUBSCRIBE news")[3], ":1");
     assert_eq!(sentinel.request("PSUBSCRIBE *")[3], ":2");
     assert_eq!(cluster.client(1).retry("PUBLISH news secret"), ":0");
-    let old = wait_for("a failover starts", LEADER_TIMEOUT, || {
+    let old = wait_for("a follower starts a failover", LEADER_TIMEOUT, || {
         let leader = cluster.leader();
-        let reply = connect(cluster, [&one, &two][leader - 1]).call("SENTINEL FAILOVER mymaster");
+        let reply = connect(cluster, [&two, &one][leader - 1]).call("SENTINEL FAILOVER mymaster");
         (reply == "+OK").then_some(leader)
     });
     let event = format!("+mymaster {} {}", cluster.address(old), cluster.address(3 - old));

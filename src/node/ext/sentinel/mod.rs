@@ -3,12 +3,14 @@
 //! | file | contents |
 //! |---|---|
 //! | [`topology`] | the commands, and the announcement of a new master |
+//! | [`failover`] | SENTINEL FAILOVER |
 //! | [`role`] | whether this server calls itself master |
 //! | [`master_watch`] | which server is named, and the queries that wait for an election |
 //! | [`cut_off`], [`connection`] | sending Redis clients away from a server that has no leader |
 
 pub(crate) mod connection;
 pub(crate) mod cut_off;
+pub(crate) mod failover;
 pub mod master_watch;
 pub(crate) mod role;
 pub mod topology;

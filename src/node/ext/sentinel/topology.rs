@@ -19,7 +19,7 @@ use crate::server::{Server, Unhealthy};
 
 /// How many of the longest election timeouts a query waits for a leader: one for the election, and
 /// one in case it splits the vote.
-const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
+pub(super) const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
 
 pub fn answer(node: &Node, client: &Client, query: &TopologyQuery) -> Reply {
     topology(node, client.socket.is_sentinel).answer(query)

@@ -9,7 +9,6 @@ use crate::config::Member;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::State;
 use crate::node::context::Node;
-use crate::protocol::topology::unknown_master;
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;
@@ -39,17 +38,6 @@ pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
         server.transfer_leadership(to).map(|_| "leadership is being handed over")
     });
     reply(node, result)
-}
-
-/// Sentinel clients expect the reply OK.
-pub fn failover(node: &Node, name: &[u8]) -> Reply {
-    if name != node.config.redis.sentinel_name.as_bytes() {
-        return unknown_master();
-    }
-    match transfer(node, None) {
-        error @ Reply::Error(_) => error,
-        _ => Reply::Ok,
-    }
 }
 
 pub fn add(node: &Node, id: ServerId) -> Reply {

@@ -21,10 +21,18 @@ use crate::transport::handshake::inquiry::{Request, Topic};
 
 /// Executes a client's request here, or has the leader execute it.
 pub fn execute(node: &Node, request: &MemberRequest) -> Reply {
-    let outcome = match members::execute(node, request.clone()) {
+    to_reply(submit(node, request))
+}
+
+/// Like `execute`, for a caller that makes its own reply. The error is a failure to relay.
+pub(crate) fn submit(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
+    match members::execute(node, request.clone()) {
         Outcome::NotLeader => ask_leader(node, request),
         outcome => Ok(outcome),
-    };
+    }
+}
+
+pub(crate) fn to_reply(outcome: Result<Outcome, Reply>) -> Reply {
     let text = |text: String| Reply::Value(text.into_bytes().into());
     match outcome {
         Ok(Outcome::Done(done)) => text(done),
