@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 
 use parking_lot::Mutex;
 
@@ -27,6 +27,8 @@ pub struct RuntimeSettings {
     max_memory_bytes: AtomicU64,
     /// The memory of the store after the last batch of entries.
     pub store_bytes: AtomicU64,
+    /// The state is no older than it was before the server started.
+    pub allows_stale_reads: AtomicBool,
 }
 
 impl RuntimeSettings {

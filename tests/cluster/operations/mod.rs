@@ -20,3 +20,4 @@ mod scheduled_backups;
 mod sentinel;
 mod sentinel_port;
 mod smallest_voter;
+mod stale_reads;

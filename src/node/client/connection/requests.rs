@@ -4,6 +4,7 @@
 //! Consecutive pipelined SETs are merged into one log entry, and GETs into one query. The reply
 //! queue splits the answer again, so the client sees no difference.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use super::{Connection, DriverAction, Phase, Submission};
@@ -184,6 +185,10 @@ impl Connection {
                 Err(refusal) => return self.accept_answer(slot, Answer::Done(refusal)),
             },
             ClientRequest::Read(it) => Request { kind: RequestKind::Read(it), cost },
+            // ext::readiness
+            ClientRequest::StaleRead(it) if !self.settings.allows_stale_reads.load(Relaxed) => {
+                Request { kind: RequestKind::Read(it), cost }
+            }
             ClientRequest::StaleRead(it) => Request { kind: RequestKind::StaleRead(it), cost },
             _ => unreachable!("only reads and writes are held back"),
         };

@@ -13,6 +13,8 @@
 //! The ticker publishes the result, so a probe never waits for the server mutex. A server whose
 //! ticker cannot get that mutex for many seconds is not *live*.
 
+mod stale_reads;
+
 use std::cmp::Reverse;
 use std::mem;
 use std::time::{Duration, Instant};
@@ -42,7 +44,8 @@ const TICK_WAIT: Duration = Duration::from_millis(500);
 const IDLE_TICKS: u32 = 25;
 
 pub fn start(setup: &Setup) -> Readiness {
-    Readiness::new(&setup.config.raft)
+    let recovered_index = setup.server.read(|server| server.raft().log().last_index());
+    Readiness { recovered_index, ..Readiness::new(&setup.config.raft) }
 }
 
 pub fn tick(node: &Node, has_ticked: bool) {
@@ -52,6 +55,7 @@ pub fn tick(node: &Node, has_ticked: bool) {
     let seen = node.server.read(Observation::of);
     let keeps_pace = node.readiness.tick(&seen, Instant::now());
     node.server.take(|server| server.set_keeps_pace(keeps_pace));
+    stale_reads::tick(node, keeps_pace);
     announce_state_if_idle(node, seen.applied);
 }
 
@@ -203,6 +207,8 @@ pub struct Readiness {
     timeout: Duration,
     /// The last applied entry, and for how many ticks it has been that. Only the ticker locks it.
     idle: Mutex<(Index, u32)>,
+    /// The end of the log at the start. The previous run may have applied all of it.
+    recovered_index: Index,
 }
 
 struct State {
@@ -224,6 +230,7 @@ impl Readiness {
             ticked: Condvar::new(),
             timeout,
             idle: Mutex::default(),
+            recovered_index: Index::ZERO,
         }
     }
 

@@ -1,0 +1,27 @@
+//! Decides when a server that has started may answer STALE reads from its own state.
+//!
+//! A server starts from its last snapshot, or empty after a repair, and applies its log only once a
+//! leader says what is committed. Until then its state is older than what its clients have already
+//! read, and may lack keys that have existed for long. So a STALE read is linearizable meanwhile:
+//! it gets the current value, or an error.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::node::context::Node;
+
+/// Call it at each tick. `is_caught_up` says that the server keeps pace with a leader.
+pub(super) fn tick(node: &Node, is_caught_up: bool) {
+    if node.settings.allows_stale_reads.load(Relaxed) {
+        return;
+    }
+    let identity = node.peers.identity();
+    let (has_replayed, has_applied_admission) = node.server.read(|server| {
+        // If the log has become shorter, a leader has replaced entries that were never committed.
+        let target = node.readiness.recovered_index.min(server.raft().log().last_index());
+        (server.executed_index() >= target, server.roster().of_server(identity.server.0).is_some())
+    });
+    // A replacement is admitted after everything that the former server had applied. A cluster of
+    // an old version has no roster to show that.
+    let covers_former_server = !identity.has_joined || has_applied_admission || is_caught_up;
+    node.settings.allows_stale_reads.store(has_replayed && covers_former_server, Relaxed);
+}
