@@ -250,10 +250,10 @@ impl ReplyQueue {
         self.places_bytes += PLACE_BYTES + message.heap_bytes();
     }
 
-    /// Encodes the messages that have waited for the replies so far.
-    fn release_messages(&mut self) {
+    /// Encodes the messages that have waited for the replies before `end`.
+    pub fn release_messages(&mut self, end: Slot) {
         while let Some((_, protocol, message)) =
-            self.held_messages.pop_front_if(|(after, ..)| after.0 < self.first_slot)
+            self.held_messages.pop_front_if(|(after, ..)| *after < end)
         {
             self.places_bytes -= PLACE_BYTES + message.heap_bytes();
             protocol.encode_push_into(&message, &mut self.output);
@@ -458,7 +458,7 @@ impl ReplyQueue {
             if returns_values {
                 self.window.end_read(self.output.unsent_bytes() - earlier_bytes);
             }
-            self.release_messages(); // ext::pubsub, ext::tracking
+            self.release_messages(Slot(self.first_slot)); // ext::pubsub, ext::tracking
         }
         if self.places.is_empty() {
             self.places.shrink_to(IDLE_PLACES_MAX);

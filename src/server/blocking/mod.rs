@@ -161,6 +161,14 @@ impl Waiters {
         request
     }
 
+    /// Makes the client's answer the outcome of an attempt, even if its wait times out. The applier
+    /// then sees the read that the answer comes from, as client-side caching needs.
+    pub(crate) fn end_with_attempt(&mut self, client: ClientId) {
+        if let Some(waiter) = self.tickets.get(&client).and_then(|it| self.waiters.get_mut(it)) {
+            waiter.needs_last_attempt = true;
+        }
+    }
+
     /// Takes the state after a batch of tasks, with the events of that batch. `is_restored` says
     /// that a snapshot has replaced the state, which changes keys without events.
     pub(crate) fn observe(&mut self, machine: &StateMachine, events: &[Event], is_restored: bool) {

@@ -58,6 +58,8 @@ pub(super) struct Waiter {
     is_blocked: bool,
     /// The local state has shown no reason for the call to fail.
     was_valid: bool,
+    /// A timeout must not end the wait before one more attempt.
+    pub(super) needs_last_attempt: bool,
     interruption: Option<Interruption>,
     /// The answer for the client, once a request has decided it.
     answer: Option<Answer>,
@@ -84,6 +86,7 @@ impl Waiter {
             has_seen_empty: false,
             is_blocked: false,
             was_valid: false,
+            needs_last_attempt: false,
             interruption: None,
             answer: None,
         }
@@ -214,7 +217,9 @@ impl Waiter {
             (Some(_), _) if self.is_blocked || self.was_valid && self.is_up_to_date => {
                 done(Reply::error(GROUP_IS_GONE))
             }
-            (_, Some(Interruption::Timeout)) if self.has_seen_empty => done(Reply::NullList),
+            (_, Some(Interruption::Timeout)) if self.has_seen_empty && !self.needs_last_attempt => {
+                done(Reply::NullList)
+            }
             (_, Some(Interruption::Error)) => done(Reply::error(UNBLOCKED)),
             (_, Some(Interruption::Unhealthy(unhealthy))) => Some(Order::Dismiss(unhealthy)),
             (_, Some(Interruption::Timeout) | None) => None,
@@ -224,9 +229,10 @@ impl Waiter {
     /// A blocked client ignores the keys that have another type, so its attempt leaves them out.
     fn attempt(&mut self, queues: &mut Queues) -> Order {
         self.in_flight = Some(InFlight::Attempt);
+        self.needs_last_attempt &= self.interruption.is_none();
         self.set_in_line(queues, false);
         let is_kept: Vec<bool> = self.supplies(queues).map(|it| it != Supply::WrongType).collect();
-        let call = match self.is_blocked && is_kept.contains(&false) {
+        let call = match self.is_blocked && is_kept.contains(&false) && is_kept.contains(&true) {
             true => self.call.narrowed(&is_kept),
             false => self.call.call().clone(),
         };

@@ -18,6 +18,9 @@ fn a_write_at_another_server_invalidates_a_key_of_any_type_once() {
         ("LRANGE l 0 -1", "BLPOP l 0", "l"),
         ("SUNION s t; ZCARD z", "SADD t x; ZADD z 1 x", "t z"),
         ("XRANGE x - +; XREAD STREAMS y 0", "XADD x * f v; XADD y * f v", "x y"),
+        ("XREAD BLOCK 0 STREAMS x none 0 0", "XADD x * f v; XADD none * f v", "x none"),
+        ("XREAD BLOCK 1 STREAMS x $", "XADD x * f v", "x"),
+        ("BLPOP l 0.001", "RPUSH l x", ""),
         ("MULTI; SET w 1; HLEN h; EXEC", "DEL w h", "h"),
         ("EVAL return(redis.call('GET','u')) 1 declared", "MSET declared 1 u 1", "u"),
         ("GET b", "EVAL redis.call('DEL','b') 0", "b"),
@@ -52,12 +55,13 @@ fn client_caching_applies_to_the_next_command_or_transaction() {
         ("OPTIN", "CLIENT CACHING YES; MULTI; PTTL a; GET b; EXEC; GET c", "a b"),
         ("OPTIN", "MULTI; CLIENT CACHING YES; GET a; EXEC; GET b", "a"),
         ("OPTIN", "CLIENT CACHING YES; PING; GET a", ""),
+        ("OPTIN", "CLIENT CACHING YES; XREAD BLOCK 1 STREAMS s 0; XREAD BLOCK 1 STREAMS t 0", "s"),
         ("OPTOUT", "GET a; CLIENT CACHING NO; GET b; GET c", "a c"),
         ("OPTOUT", "MULTI; GET a; CLIENT CACHING NO; EXEC", "a"),
     ] {
         let mut reader = Client::tracking(&cluster, 1, mode);
         reader.run(reads);
-        writer.run("MSET a 1 b 1 c 1");
+        writer.run("MSET a 1 b 1 c 1 s 1 t 1; DEL s t");
         assert_eq!(reader.pushes(), invalidations(keys), "{reads}");
     }
 }

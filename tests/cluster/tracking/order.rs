@@ -37,6 +37,22 @@ fn a_blocked_client_receives_invalidations() {
     assert_eq!(client.read(), invalidations("a"));
 }
 
+#[test]
+fn a_read_that_has_waited_is_invalidated_after_its_reply() {
+    let (cluster, mut writer) = single_server();
+    let mut client = Client::tracking(&cluster, 1, "");
+    assert_eq!(client.call("GET a; XREAD BLOCK 0 STREAMS s $"), "_");
+    wait_for("a blocked client", REPLY_TIMEOUT, || {
+        writer.call("INFO clients").contains("blocked_clients:1").then_some(())
+    });
+    writer.run("SET a 1");
+    assert_eq!(client.read(), invalidations("a"));
+    writer.run("XADD s 1-1 f v");
+    assert_eq!(client.read(), "[s [[1-1 [f v]]]]");
+    writer.run("XADD s 1-2 f v");
+    assert_eq!(client.pushes(), invalidations("s"));
+}
+
 /// A value that differs from the cached one proves that an invalidation was early, late or lost.
 #[test]
 fn a_value_never_changes_without_an_invalidation_in_between() {

@@ -36,6 +36,8 @@ pub struct WaitRequest {
     pub call: BlockingCall,
     /// The revision of the user's rights under which it was authorized.
     pub revision: u64,
+    /// It is a read whose reply the client may cache.
+    pub is_tracked: bool,
 }
 
 pub struct Wait {
@@ -46,6 +48,8 @@ pub struct Wait {
     is_line_client: bool,
     /// The keys had nothing for the client.
     is_blocked: bool,
+    /// The last request of the wait is an attempt of XREAD.
+    is_reading: bool,
     /// When the last request of the wait began, apart from its first.
     woken_at: Option<Instant>,
     /// The socket has been probed since the input ended.
@@ -120,6 +124,7 @@ impl Connection {
             command: Some(command),
             is_line_client,
             is_blocked: false,
+            is_reading: false,
             woken_at: None,
             is_probed: false,
             queued_for: None,
@@ -154,7 +159,9 @@ impl Connection {
         };
         Some(match authorized {
             Ok(revision) => {
-                DriverAction::Join(Box::new(WaitRequest { slot, database, call, revision }))
+                let is_tracked = self.tracking_options().is_some() && !call.call().writes();
+                let request = WaitRequest { slot, database, call, revision, is_tracked };
+                DriverAction::Join(Box::new(request))
             }
             Err(refusal) => {
                 self.end_wait_with(refusal);
@@ -173,6 +180,7 @@ impl Connection {
         self.meter().set_time(now);
         let wait = self.wait_mut()?;
         wait.woken_at = Some(now);
+        wait.is_reading = matches!(&request.action, request::Action::Call(it) if !it.writes());
         let slot = wait.slot;
         let authorized = self.authorize(&request.action);
         let admitted = authorized.and_then(|it| Ok((slot, it, self.on_attempt(slot, request)?)));
@@ -266,6 +274,11 @@ impl Connection {
     /// The slot of the blocking command, if the connection has one.
     pub fn waiting_slot(&self) -> Option<Slot> {
         self.wait().map(|wait| wait.slot)
+    }
+
+    /// Whether the outcome of the wait's current request may become the reply to an XREAD.
+    pub fn is_wait_reading(&self) -> bool {
+        self.wait().is_some_and(|wait| wait.is_reading)
     }
 
     /// Whether the connection has a blocking command whose keys had nothing for it.

@@ -29,8 +29,14 @@ pub fn start() -> SharedWaiters {
 
 /// Begins a client's wait. Returns its first request, which is a read.
 pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
-    let WaitRequest { slot, database, call, revision } = request;
-    let first = node.blocking.update(|it| it.join(client, database, call, node.blocking.now_ms()));
+    let WaitRequest { slot, database, call, revision, is_tracked } = request;
+    let first = node.blocking.update(|waiters| {
+        let first = waiters.join(client, database, call, node.blocking.now_ms());
+        if is_tracked {
+            waiters.end_with_attempt(client); // ext::tracking
+        }
+        first
+    });
     (client, slot, first.encode(revision, Annotations::default()))
 }
 
@@ -42,8 +48,9 @@ pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
 pub fn intercept_answers(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Client>> {
     let ended = node.blocking.update_if_any(|waiters| {
         let own: Vec<Answered> = answers.extract_if(.., |it| waiters.contains(it.client)).collect();
+        let answered: Vec<ClientId> = own.iter().map(|it| it.client).collect();
         own.into_iter().for_each(|it| waiters.answered(it.client, it.answer));
-        carry_out(node, waiters, &mut answers)
+        carry_out(node, waiters, &answered, &mut answers)
     });
     let mut clients = node.clients.route_answers(answers);
     clients.extend(ended.unwrap_or_default());
@@ -69,9 +76,14 @@ fn proceed(node: &Node) {
     wake_all(intercept_answers(node, Vec::new()).iter().map(Arc::as_ref));
 }
 
-/// Appends the answers of the finished waits to `answers`, and returns the clients whose waits have
-/// ended otherwise. Submits under the lock, so that attempts enter the log in their order.
-fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) -> Vec<Arc<Client>> {
+/// Appends the answers of the finished waits to `answers`, and returns the other clients that must
+/// be woken. Submits under the lock, so that attempts enter the log in their order.
+fn carry_out(
+    node: &Node,
+    waiters: &mut Waiters,
+    answered: &[ClientId],
+    answers: &mut Vec<Answered>,
+) -> Vec<Arc<Client>> {
     let (mut requests, mut ended) = (Vec::new(), Vec::new());
     // A waiter that leaves passes its turn on, which creates more orders.
     while let orders = waiters.take_orders()
@@ -104,6 +116,12 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
                 }
             }
         }
+    }
+    // ext::tracking: before the next attempts, which hold invalidations back again.
+    if !node.tracking.is_idle() {
+        let waiting = answered.iter().filter(|id| waiters.contains(**id));
+        let clients = waiting.filter_map(|id| node.clients.get(*id));
+        ended.extend(clients.filter(|it| it.with_connection(Connection::resume_invalidations)));
     }
     if !requests.is_empty() {
         // Not the fast path, which could execute a batch and so come back here.

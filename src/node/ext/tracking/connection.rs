@@ -71,8 +71,9 @@ impl Connection {
         if self.replies.has_encoded(slot) {
             return Some(RequestTracking::default());
         }
-        // A blocking command may wait forever, so invalidations must not wait for its reply.
-        if self.waiting_slot() == Some(slot) {
+        // A blocking command may wait forever, so invalidations must not wait for its reply. An
+        // attempt of XREAD is an ordinary read, until it turns out that the wait goes on.
+        if self.waiting_slot() == Some(slot) && !self.is_wait_reading() {
             return Some(RequestTracking { remembers_reads: false, skips_own_writes });
         }
         let last = Some(self.replies.last_merged_into(slot));
@@ -85,6 +86,15 @@ impl Connection {
             TrackingMode::Broadcast => false,
         };
         Some(RequestTracking { remembers_reads, skips_own_writes })
+    }
+
+    /// A request of the blocking command has been answered, and the wait goes on. Releases the
+    /// invalidations that were held for its reply, and returns whether there is output to send.
+    pub fn resume_invalidations(&mut self) -> bool {
+        let Some(slot) = self.waiting_slot() else { return false };
+        self.ext.tracking.last_executed.take_if(|last| *last == slot);
+        self.replies.release_messages(Slot(slot.0 + 1));
+        self.has_output()
     }
 
     /// Removes the keys that the user may not read. `None` if nothing is left to send.
