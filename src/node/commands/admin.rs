@@ -14,7 +14,8 @@ use crate::server::Server;
 pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     match *command {
         AdminCommand::Transfer { to } => membership::transfer(node, to),
-        AdminCommand::Failover { ref name } => sentinel::failover::execute(node, name), // ext::sentinel
+        // ext::sentinel
+        AdminCommand::Failover { ref name } => sentinel::failover::execute(node, name),
         AdminCommand::StepDown => membership::step_down(node),
         // ext::membership
         AdminCommand::Add { server } => membership::add(node, resolve(node, server)),
