@@ -30,6 +30,7 @@
 mod catalog;
 pub(crate) mod file;
 mod history;
+pub(crate) mod names;
 mod position;
 #[cfg(test)]
 mod tests;

@@ -10,14 +10,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use super::BackupDirectory;
 use super::space::{self, Volume};
-use super::{BackupDirectory, Entry, Kind};
 use crate::node::context::Node;
 use crate::node::notifier::Wakeups;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::raft::types::Index;
 use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
+use crate::storage::archive::names::{Entry, Kind};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::SnapshotFile;
 

@@ -8,9 +8,9 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use super::LogDirectory;
-use super::names::{Entry, Kind, Names};
 use crate::config::{Backup, naming};
 use crate::raft::types::{Index, SnapshotId};
+use crate::storage::archive::names::{Entry, Kind, Names};
 use crate::storage::disk::{RealDisk, Throttle, Urgency};
 use crate::storage::snapshot::{self, SnapshotFile};
 

@@ -24,7 +24,6 @@ mod directory;
 pub mod log_archiver;
 mod log_directory;
 pub mod metrics;
-mod names;
 pub(crate) mod space;
 
 use std::collections::BTreeMap;
@@ -36,7 +35,6 @@ pub use self::archive_status::ArchiveStatus;
 pub use self::directory::BackupDirectory;
 use self::log_archiver::LogArchiver;
 pub use self::log_directory::LogDirectory;
-pub use self::names::{Entry, Kind};
 use crate::node::context::Setup;
 use crate::node::error::ServeError;
 use crate::node::notifier::notifier;
