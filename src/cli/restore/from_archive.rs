@@ -8,7 +8,7 @@ use std::slice;
 
 use crate::config::naming::configured_cluster;
 use crate::raft::types::{EntryId, Index};
-use crate::storage::archive::{Catalog, History, Point};
+use crate::storage::archive::{AmbiguousTime, Catalog, History, Point};
 use crate::storage::state_file;
 
 use super::source::{self, Check, INDEX_OR_VERSION, Kind, Request, Source};
@@ -30,16 +30,12 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     let mut catalog = files::read_catalog(request.path)?;
     let is_foreign = !keep_own_cluster(&mut catalog, request.cluster);
     let chosen = match is_foreign && request.is_replacing && request.path.is_dir() {
-        true if !catalog.histories.is_empty() => Err(OTHER_CLUSTER),
+        true if !catalog.histories.is_empty() => Err(OTHER_CLUSTER.to_owned()),
         _ => choose(&catalog, request.until),
     };
-    let (at, point) = chosen.map_err(|reason| refusal(&mut catalog, request, reason))?;
+    let (at, index) = chosen.map_err(|reason| refusal(&mut catalog, request, &reason))?;
     let history = &mut catalog.histories[at];
     check(&history.cluster_id)?;
-    let index = match point {
-        Point::Entry(index, _) => index,
-        Point::Time { unix_ms } => history.index_at(unix_ms),
-    };
     let Some(mut source) = load_base(history, index) else {
         return Err(refusal(&mut catalog, request, "no intact backup is that old"));
     };
@@ -83,35 +79,38 @@ fn command(catalog: &Catalog, at: usize, last: EntryId, request: Request) -> Str
     format!("raft-server restore {path} --until {index}@{term}{replace}")
 }
 
-/// The history to restore, and what `until` means in it. It never guesses between two.
-fn choose(catalog: &Catalog, until: Option<Point>) -> Result<(usize, Point), &'static str> {
+/// The history to restore, and the index of `until` in it. It never guesses between two.
+fn choose(catalog: &Catalog, until: Option<Point>) -> Result<(usize, Index), String> {
     let histories = &catalog.histories;
     let clusters: BTreeSet<_> =
         histories.iter().map(|it| configured_cluster(&it.cluster_id)).collect();
-    let Some(newest) = histories.last() else { return Err("there is no intact backup") };
-    if clusters.len() > 1 {
-        return Err(SEVERAL_CLUSTERS);
-    }
-    let Some(until) = until else {
-        return if histories.len() > 1 {
-            Err(SEVERAL_HISTORIES)
-        } else if !catalog.unreadable.is_empty() {
-            Err("a file that cannot be read may have later entries. Choose a point with --until")
-        } else {
-            Ok((0, Point::Entry(newest.end.index(), None)))
-        };
+    let reason = match (&histories[..], until) {
+        ([], _) => "there is no intact backup",
+        _ if clusters.len() > 1 => SEVERAL_CLUSTERS,
+        ([only], None) if catalog.unreadable.is_empty() => return Ok((0, only.end.index())),
+        ([_], None) => {
+            "a file that cannot be read may have later entries. Choose a point with --until"
+        }
+        (_, None) => SEVERAL_HISTORIES,
+        (_, Some(until)) => match find(histories, until).map_err(|it| it.to_string())?[..] {
+            [only] => return Ok(only),
+            [] => "the backups and the archived log do not reach that point",
+            [(one, _), (other, _)] if one == other => INDEX_OR_VERSION,
+            _ => SEVERAL_CLUSTERS,
+        },
     };
+    Err(reason.to_owned())
+}
+
+/// Each history and index that `until` may mean.
+fn find(histories: &[History], until: Point) -> Result<Vec<(usize, Index)>, AmbiguousTime> {
     let mut found = Vec::new();
     for (at, history) in histories.iter().enumerate().filter(|(_, it)| !it.ranges().is_empty()) {
-        let points = until.meanings(&history.end).filter(|point| history.spans(*point));
-        found.extend(points.map(|point| (at, point)));
+        for point in until.meanings(&history.end) {
+            found.extend(history.find(point)?.map(|index| (at, index)));
+        }
     }
-    match found[..] {
-        [only] => Ok(only),
-        [] => Err("the backups and the archived log do not reach that point"),
-        [(one, _), (other, _)] if one == other => Err(INDEX_OR_VERSION),
-        _ => Err(SEVERAL_CLUSTERS),
-    }
+    Ok(found)
 }
 
 /// The state of the last intact backup up to `index`, or the empty state if the log begins there.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::raft::types::{Entry, Index, SnapshotId};
-use crate::storage::archive::{Point, Position, Range};
+use crate::storage::archive::{Point, Position, Range, index_at};
 use crate::storage::directory::{self, DIRECTORY_FORMAT_MAX, Identity};
 use crate::storage::journal::RecoveredState;
 use crate::storage::state_file;
@@ -114,11 +114,18 @@ fn find(
         let line = range.map(|it| format!("{} can be restored {it}", directory.display()));
         unreachable(point, reason, line.as_slice())
     };
-    let index_of = |point: Point| match positions.iter().position(|it| point.is_before(it)) {
-        Some(later) => Some(positions[later.checked_sub(1)?].index()),
-        None => (!point.is_after(&end)).then(|| end.index()),
-    };
-    match point.meanings(&end).filter_map(index_of).collect::<Vec<_>>()[..] {
+    let mut found = Vec::new();
+    for meaning in point.meanings(&end) {
+        found.extend(match meaning {
+            Point::Entry(index, _) => {
+                Some(index).filter(|it| (first.index()..=end.index()).contains(it))
+            }
+            Point::Time { unix_ms } => {
+                index_at(positions, unix_ms).map_err(|reason| refusal(&reason.to_string()))?
+            }
+        });
+    }
+    match found[..] {
         [index] if index <= committed => Ok(index),
         [index] => Err(refusal(&format!(
             "this server did not know whether entry {index} was committed. Use another server's \

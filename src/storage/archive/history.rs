@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::file::{self, Header};
-use super::{Point, Position};
+use super::{AmbiguousTime, Point, Position, index_at};
 use crate::raft::types::{Entry, Index, SnapshotId};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot;
@@ -63,42 +63,46 @@ impl History {
         History { cluster_id: cluster_id.to_owned(), start, end: start, ..History::default() }
     }
 
-    /// Whether the point is between the first and the last entry. It may be in a gap.
-    pub(crate) fn spans(&self, point: Point) -> bool {
-        let is_reached = |file: &LogFile| match point {
-            Point::Time { unix_ms } => unix_ms <= file.header.unix_ms_max,
-            Point::Entry(..) => false,
+    /// The index of a point, if that is between the first and the last entry. It may be in a gap.
+    pub(crate) fn find(&self, point: Point) -> Result<Option<Index>, AmbiguousTime> {
+        match point {
+            Point::Entry(index, _) => {
+                Ok((self.start.index()..=self.end.index()).contains(&index).then_some(index))
+            }
+            Point::Time { unix_ms } => index_at(&self.positions_around(unix_ms), unix_ms),
+        }
+    }
+
+    /// The ends of all files, and the entries on both sides of a time or of a step of the clock.
+    fn positions_around(&self, unix_ms: u64) -> Vec<Position> {
+        let differ = |one: Position, other: Position| {
+            one.time_offset_ms != other.time_offset_ms
+                || (one.unix_ms() > unix_ms) != (other.unix_ms() > unix_ms)
         };
-        !point.is_before(&self.start)
-            && (!point.is_after(&self.end) || self.files.iter().any(is_reached))
+        let mut positions: Vec<Position> = self.bases.iter().map(|base| base.position).collect();
+        for LogFile { path, header } in &self.files {
+            let Header { mut previous, first, last, unix_ms_max, .. } = *header;
+            positions.extend([previous, first, last]);
+            if differ(previous, last) || (previous.unix_ms()..unix_ms_max).contains(&unix_ms) {
+                // A damaged file is a gap, which `read` reports.
+                for entry in file::read(path).map(|(_, entries)| entries).unwrap_or_default() {
+                    let next = previous.then(&entry);
+                    if differ(previous, next) {
+                        positions.extend([previous, next]);
+                    }
+                    previous = next;
+                }
+            }
+        }
+        positions.retain(|it| it.index() >= self.start.index());
+        positions.sort_by_key(Position::index);
+        positions.dedup_by_key(|it| it.index());
+        positions
     }
 
     /// Whether the archive begins with the log's first entry, and so needs no backup.
     pub(crate) fn starts_empty(&self) -> bool {
         self.files.first().is_some_and(|file| file.header.previous.id == SnapshotId::NONE)
-    }
-
-    /// The index before the first entry that is later than a time. If that entry follows a gap, the
-    /// index is in the gap.
-    pub(crate) fn index_at(&mut self, unix_ms: u64) -> Index {
-        let mut bases = self.bases.iter().map(|base| base.position);
-        let later_base = bases.find(|position| position.unix_ms() > unix_ms);
-        let in_files = self.index_in_files_at(unix_ms);
-        later_base.map_or(in_files, |base| in_files.min(base.index().previous()))
-    }
-
-    fn index_in_files_at(&mut self, unix_ms: u64) -> Index {
-        while let Some(at) = self.files.iter().position(|it| it.header.unix_ms_max > unix_ms) {
-            let mut position = self.files[at].header.previous;
-            for entry in self.load(at).unwrap_or_default() {
-                position = position.then(&entry);
-                if position.unix_ms() > unix_ms {
-                    return entry.id.index.previous();
-                }
-            }
-            self.files.remove(at);
-        }
-        self.end.index()
     }
 
     /// Visits the entries after `from`, up to `until` or the first gap. Returns the last position.

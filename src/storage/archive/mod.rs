@@ -20,6 +20,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `position` | a place in the log with its time of day, and how users name one |
+//! | `time_of_day` | finds the entry for a time, although clocks are set |
 //! | `file` | the format of a file of entries, and its name |
 //! | `catalog` | lists a backup directory, and sorts its files into histories |
 //! | `history` | finds a point in one history, and reads its entries in order |
@@ -34,7 +35,9 @@ pub(crate) mod names;
 mod position;
 #[cfg(test)]
 mod tests;
+mod time_of_day;
 
 pub(crate) use self::catalog::Catalog;
 pub(crate) use self::history::{History, Range};
 pub(crate) use self::position::{Point, Position, format_time};
+pub(crate) use self::time_of_day::{AmbiguousTime, index_at};

@@ -21,7 +21,7 @@ pub(crate) struct Position {
     pub(crate) id: SnapshotId,
     /// The time of day minus log time. It is 0 until a leader has set it, because log time begins
     /// as the first leader's Unix time.
-    time_offset_ms: i64,
+    pub(super) time_offset_ms: i64,
     pub(crate) index_offset: u64,
 }
 

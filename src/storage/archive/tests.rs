@@ -77,11 +77,48 @@ fn a_time_in_a_gap_leads_to_an_index_in_the_gap() {
     let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
     write(directory.path(), "c", &log, 1, 10);
     write(directory.path(), "c", &log, 21, 30);
-    let mut history = first_history(directory.path());
-    let indexes = [8999, 9000, 10_500, 30_000].map(|unix_ms| history.index_at(unix_ms).0);
-    assert_eq!(indexes, [8, 9, 20, 30]);
+    let history = first_history(directory.path());
+    let indexes = [999, 8999, 9000, 10_500, 30_000, 30_001].map(|unix_ms| at(&history, unix_ms));
+    assert_eq!(indexes, [None, Some(8), Some(9), Some(20), Some(30), None].map(Ok));
     assert!(history.gaps()[0].to_string().contains("11 to 20"));
-    assert!(!history.spans(Point::Time { unix_ms: 30_001 }));
+}
+
+fn at(history: &History, unix_ms: u64) -> Result<Option<u64>, ()> {
+    history.find(Point::Time { unix_ms }).map(|found| found.map(|index| index.0)).map_err(drop)
+}
+
+#[test]
+fn a_time_is_accepted_only_if_the_clock_ran_through_it_once() {
+    const HOUR: i64 = 3_600_000;
+    const START: i64 = 10 * HOUR;
+    // The entries that set the clock, a time, and its index.
+    type Case = (&'static [(usize, i64)], i64, Result<Option<u64>, ()>);
+    let cases: [Case; 12] = [
+        (&[(5, HOUR), (8, 0)], 25_500, Ok(Some(25))),
+        (&[(5, HOUR), (8, 0)], 3500, Ok(Some(3))),
+        (&[(5, HOUR), (8, 0)], 6500, Err(())),
+        (&[(5, HOUR), (8, 0)], HOUR + 6500, Err(())),
+        (&[(5, -HOUR), (8, 0)], 6500, Err(())),
+        (&[(5, -HOUR), (18, 0)], 25_500, Ok(Some(25))),
+        (&[(1, HOUR), (8, 0)], 25_500, Ok(Some(25))),
+        (&[(15, -5000)], 12_500, Err(())),
+        (&[(15, -5000)], 14_500, Err(())),
+        (&[(15, -5000)], 20_500, Ok(Some(25))),
+        (&[(15, -100)], 14_950, Ok(Some(14))),
+        (&[(15, 100)], 15_050, Ok(Some(14))),
+    ];
+    for (steps, time_ms, expected) in cases {
+        let (directory, mut log) = (tempfile::tempdir().expect("a directory"), log(START as u64));
+        for &(index, offset_ms) in steps {
+            let control = encoding::encode_control(&Control::SetTimeOffset(offset_ms));
+            log[index - 1].payload = Payload::Command(Command(control));
+        }
+        for (first, last) in [(1, 10), (11, 20), (21, 30)] {
+            write(directory.path(), "c", &log, first, last);
+        }
+        let found = at(&first_history(directory.path()), (START + time_ms) as u64);
+        assert_eq!(found, expected, "{steps:?} {time_ms}");
+    }
 }
 
 #[test]
