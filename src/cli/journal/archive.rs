@@ -46,8 +46,7 @@ pub fn run(
     let has_headings = catalog.histories.len() > 1 && !is_json;
     for history in &mut catalog.histories {
         let Some(printer) = &printer else {
-            history.verify_bases();
-            history.verify_files();
+            history.verify();
             continue;
         };
         let (cluster, end) = (history.cluster_id.clone(), history.end);

@@ -8,7 +8,7 @@ use std::slice;
 
 use crate::config::naming::configured_cluster;
 use crate::raft::types::{EntryId, Index};
-use crate::storage::archive::{AmbiguousTime, Catalog, History, Point};
+use crate::storage::archive::{AmbiguousTime, Catalog, History, Point, unusable};
 use crate::storage::state_file;
 
 use super::source::{self, Check, INDEX_OR_VERSION, Kind, Request, Source};
@@ -119,7 +119,7 @@ fn load_base(history: &mut History, index: Index) -> Option<Source> {
         let path = &history.bases[at].path;
         match source::read_backup(path, &|_| Ok(())) {
             Ok(source) => return Some(source),
-            Err(error) => history.damaged.push(format!("cannot use {}: {error}", path.display())),
+            Err(error) => history.damaged.extend(unusable(path, &error)),
         }
         history.bases.remove(at);
     }

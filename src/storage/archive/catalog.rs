@@ -1,19 +1,17 @@
-//! Lists a backup directory, and sorts its files into histories. It reads only their headers.
+//! Sorts the files of a backup directory into histories, by their headers.
 //!
 //! A *history* is the log of one cluster. Clusters with different ids have different histories, but
 //! so has a cluster that lost all its disks and was founded or restored again under its old id.
 //! That shows as a later entry without a higher index.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use super::Position;
-use super::file::{self, DIRECTORY_SUFFIX};
-use super::history::{Base, History, LogFile};
+use super::file::{DIRECTORY_SUFFIX, Header};
+use super::history::History;
+use super::listing::{Base, Listing, LogFile, names_in};
 use crate::storage::directory::{JOURNAL, SNAPSHOTS, read_identity};
-use crate::storage::disk::RealDisk;
-use crate::storage::snapshot;
-use crate::storage::state_file::{self, StateFileError};
 
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
@@ -36,6 +34,13 @@ impl Piece {
             Piece::Log(LogFile { header, .. }) => (&header.cluster_id, header.first, header.last),
         }
     }
+
+    /// Whether its chain began later than `end`, but at a lower index. That shows even after
+    /// retention has removed the chain's first files.
+    fn has_restarted_after(&self, end: Position) -> bool {
+        let Piece::Log(LogFile { header: Header { chain, .. }, .. }) = self else { return false };
+        chain.stamp_min > end.id.stamp && chain.previous.last.index < end.index()
+    }
 }
 
 impl Catalog {
@@ -52,35 +57,20 @@ impl Catalog {
     /// Lists a directory. With `only_base`, which is the name of a backup in it, the result has
     /// only the history of that backup, and no other base.
     pub(crate) fn read(directory: &Path, only_base: Option<&str>) -> io::Result<Catalog> {
-        let (mut pieces, mut catalog) = (Vec::new(), Catalog::default());
-        let disk = RealDisk::open(directory)?;
-        for name in names_in(directory)? {
-            let path = directory.join(&name);
-            if only_base.map_or(name.ends_with(".snap"), |only| only == name) {
-                match read_base(&disk, &name, &path) {
-                    Ok(base) => pieces.push(Piece::Base(base)),
-                    Err(error) => catalog.note_unreadable(&path, &error),
-                }
-            } else if name.ends_with(DIRECTORY_SUFFIX) && path.is_dir() {
-                for path in file::list(&path)?.iter().map(|name| name.path_in(&path)) {
-                    match file::read_header(&path) {
-                        Ok(header) => pieces.push(Piece::Log(LogFile { path, header })),
-                        Err(error) if error.kind() == io::ErrorKind::NotFound => {} // by retention
-                        Err(error) => catalog.note_unreadable(&path, &error),
-                    }
-                }
-            }
-        }
+        let is_wanted = |name: &str| {
+            only_base.map_or(name.ends_with(".snap"), |only| only == name)
+                || name.ends_with(DIRECTORY_SUFFIX) && directory.join(name).is_dir()
+        };
+        let Listing { bases, files, unreadable, .. } = Listing::read(directory, &is_wanted)?;
+        let mut catalog = Catalog { histories: Vec::new(), unreadable };
+        let mut pieces: Vec<Piece> = bases.into_iter().map(Piece::Base).collect();
+        pieces.extend(files.into_iter().map(Piece::Log));
         pieces.sort_by_key(|piece| (piece.span().1.id.stamp, piece.span().1.index()));
         pieces.into_iter().for_each(|piece| catalog.add(piece));
         if only_base.is_some() {
             catalog.histories.retain(|history| !history.bases.is_empty());
         }
         Ok(catalog)
-    }
-
-    fn note_unreadable(&mut self, path: &Path, error: &dyn std::error::Error) {
-        self.unreadable.push(format!("cannot use {}: {error}", path.display()));
     }
 
     /// Pieces must be added in the order of their first entries.
@@ -90,7 +80,9 @@ impl Catalog {
         let is_continued = |at: &usize| {
             let end = self.histories[*at].end;
             first.id.stamp <= end.id.stamp
-                || first.index() > end.index() && first.id.last.term >= end.id.last.term
+                || first.index() > end.index()
+                    && first.id.last.term >= end.id.last.term
+                    && !piece.has_restarted_after(end)
         };
         let at = newest.filter(is_continued).unwrap_or_else(|| {
             self.histories.push(History::new(cluster_id, first));
@@ -110,21 +102,4 @@ impl Catalog {
     pub(crate) fn problems(&self) -> impl Iterator<Item = &String> {
         self.unreadable.iter().chain(self.histories.iter().flat_map(|it| &it.damaged))
     }
-}
-
-/// Leaves out hidden files, and thereby unfinished ones.
-fn names_in(directory: &Path) -> io::Result<Vec<String>> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        names.extend(entry?.file_name().into_string().ok().filter(|it| !it.starts_with('.')));
-    }
-    names.sort_unstable();
-    Ok(names)
-}
-
-fn read_base(disk: &RealDisk, name: &str, path: &Path) -> Result<Base, StateFileError> {
-    let reader = snapshot::open(disk, name)?;
-    let (cluster_id, id) = (reader.header().cluster_id.clone(), reader.header().id);
-    let position = Position::new(id, &state_file::read_cluster(reader)?);
-    Ok(Base { path: path.to_owned(), cluster_id, position })
 }

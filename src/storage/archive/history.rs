@@ -1,28 +1,13 @@
 //! The backups and archived entries of one cluster: what they reach, and the entries in order.
 
-use std::error::Error;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::file::{self, Header};
+use super::listing::{Base, LogFile, unusable};
+use super::place::kept_entries;
 use super::{AmbiguousTime, Point, Position, index_at};
 use crate::raft::types::{Entry, Index, SnapshotId};
-use crate::storage::disk::RealDisk;
-use crate::storage::snapshot;
-
-/// A backup.
-#[derive(Clone, Debug)]
-pub(crate) struct Base {
-    pub(crate) path: PathBuf,
-    pub(super) cluster_id: String,
-    pub(crate) position: Position,
-}
-
-#[derive(Debug)]
-pub(super) struct LogFile {
-    pub(super) path: PathBuf,
-    pub(super) header: Header,
-}
 
 /// All that a backup directory has of one cluster's log. There may be gaps in it.
 #[derive(Debug, Default)]
@@ -145,30 +130,8 @@ impl History {
         Ok(())
     }
 
-    /// Reads every backup, and takes out the damaged ones.
-    pub(crate) fn verify_bases(&mut self) {
-        let verify = |path: &Path| -> Result<_, Box<dyn Error>> {
-            let disk = RealDisk::open(path.parent().unwrap_or(path))?;
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            Ok(snapshot::open(&disk, &name)?.verify()?)
-        };
-        self.bases.retain(|Base { path, .. }| {
-            let note = |error| format!("cannot use {}: {error}", path.display());
-            verify(path).map_err(|error| self.damaged.push(note(error))).is_ok()
-        });
-    }
-
-    /// Reads every file of entries, and takes out the damaged ones.
-    pub(crate) fn verify_files(&mut self) {
-        for at in (0..self.files.len()).rev() {
-            if self.load(at).is_none() {
-                self.files.remove(at);
-            }
-        }
-    }
-
     /// Returns `None`, and notes why, if the file cannot be used.
-    fn load(&mut self, at: usize) -> Option<Vec<Entry>> {
+    pub(super) fn load(&mut self, at: usize) -> Option<Vec<Entry>> {
         let LogFile { path, header } = &self.files[at];
         // A running server may have replaced the file by a longer one since it was listed.
         let reason = match file::read(path) {
@@ -176,7 +139,7 @@ impl History {
             Ok(_) => "it has been replaced by another file".to_owned(),
             Err(error) => error.to_string(),
         };
-        self.damaged.push(format!("cannot use {}: {reason}", path.display()));
+        self.damaged.extend(unusable(path, &reason));
         None
     }
 
@@ -193,10 +156,14 @@ impl History {
         Gap { first: index.next(), last: resumptions.min().unwrap_or(self.end.index()) }
     }
 
-    /// All gaps after the first base, as far as the headers show.
+    /// The gaps in the log that retention keeps, as far as the headers show.
     pub(crate) fn gaps(&self) -> Vec<Gap> {
+        let kept = kept_entries(&self.bases, &self.files);
+        let is_missed =
+            |gap: &Gap| kept.iter().any(|it| gap.first.max(*it.start()) <= gap.last.min(*it.end()));
         let ends = self.ranges().into_iter().map(|range| range.last.index());
-        ends.filter(|end| *end < self.end.index()).map(|end| self.gap_after(end)).collect()
+        let gaps = ends.filter(|end| *end < self.end.index()).map(|end| self.gap_after(end));
+        gaps.filter(is_missed).collect()
     }
 
     /// What can be restored, as far as the headers show.

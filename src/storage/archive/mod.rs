@@ -22,22 +22,29 @@
 //! | `position` | a place in the log with its time of day, and how users name one |
 //! | `time_of_day` | finds the entry for a time, although clocks are set |
 //! | `file` | the format of a file of entries, and its name |
-//! | `catalog` | lists a backup directory, and sorts its files into histories |
+//! | `names` | the names of scheduled backups and of the other files of a server |
+//! | `listing` | reads the headers of the files, which may be coming and going |
+//! | `place` | the listed files of one server, and which of them retention keeps |
+//! | `catalog` | sorts the listed files into histories |
 //! | `history` | finds a point in one history, and reads its entries in order |
+//! | `verify` | finds the files of a history that cannot be used |
 //!
-//! `node/ext/backups/log_archiver.rs` writes the archive, and `cli/restore` and `cli/journal` read
-//! it.
+//! `node/ext/backups` writes and removes the files, and `cli/restore` and `cli/journal` read them.
 
 mod catalog;
 pub(crate) mod file;
 mod history;
+mod listing;
 pub(crate) mod names;
+pub(crate) mod place;
 mod position;
 #[cfg(test)]
 mod tests;
 mod time_of_day;
+mod verify;
 
 pub(crate) use self::catalog::Catalog;
 pub(crate) use self::history::{History, Range};
+pub(crate) use self::listing::unusable;
 pub(crate) use self::position::{Point, Position, format_time};
 pub(crate) use self::time_of_day::{AmbiguousTime, index_at};

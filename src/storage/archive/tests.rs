@@ -4,10 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::file::{self, Header, Name};
+use super::place::{Place, Scope};
 use super::{Catalog, History, Point, Position};
+use crate::kv::StateMachine;
 use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
-use crate::raft::types::{Command, Entry, EntryId, Index, Payload, Term, Timestamp};
+use crate::raft::types::{Command, Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
+use crate::storage::disk::RealDisk;
+use crate::storage::state_file;
 
 /// The entries of a log whose first leader started at `start_ms`, one for each second.
 fn log(start_ms: u64) -> Vec<Entry> {
@@ -70,6 +74,81 @@ fn a_file_of_another_cluster_or_history_does_not_fill_a_gap() {
         assert_eq!(restorable(&mut history), own[..10], "{cluster} {start_ms}");
         assert_eq!(history.ranges()[0].last.index(), Index(10), "{cluster} {start_ms}");
     }
+}
+
+/// Writes a backup of the log up to `index`.
+fn back_up(directory: &Path, name: &str, log: &[Entry], index: usize) -> PathBuf {
+    let (temporary, mut state) =
+        (tempfile::tempdir().expect("a directory"), StateMachine::default());
+    log[..index].iter().for_each(|entry| state_file::replay(&mut state, entry));
+    let id = log[..index].iter().fold(Position::default(), Position::then).id;
+    let disk = RealDisk::open(temporary.path()).expect("it exists");
+    let file = state_file::save_restored(disk, "c", vec![ServerId(1)], id, &state);
+    fs::copy(file.expect("a writable directory").path(), directory.join(name)).expect("a copy");
+    directory.join(name)
+}
+
+fn scheduled(index: usize) -> String {
+    format!("c-1-20260314T092653Z-{index}.snap")
+}
+
+#[test]
+fn only_the_log_that_retention_keeps_is_missed() {
+    // A backup beside the scheduled one at 15, the files of the log, and the gaps.
+    let whole = [(11, 15), (16, 20), (21, 25)];
+    let cases = [
+        (("manual.snap".to_owned(), 3), &whole[..], 0),
+        (("manual.snap".to_owned(), 29), &whole[..], 0),
+        (("c-2-20260314T092653Z-3.snap".to_owned(), 3), &whole[..], 0),
+        ((scheduled(3), 3), &whole[..], 0),
+        ((scheduled(3), 3), &[], 0),
+        ((scheduled(29), 29), &whole[..], 1),
+        ((scheduled(25), 25), &whole[2..], 1),
+        ((scheduled(25), 25), &[(11, 15), (21, 25)], 1),
+    ];
+    for ((name, index), files, gaps) in cases {
+        let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+        back_up(directory.path(), &scheduled(15), &log, 15);
+        back_up(directory.path(), &name, &log, index);
+        for &(first, last) in files {
+            write(directory.path(), "c", &log, first, last);
+        }
+        assert_eq!(first_history(directory.path()).gaps().len(), gaps, "{name} {files:?}");
+    }
+}
+
+#[test]
+fn files_that_retention_removes_during_a_check_are_neither_damaged_nor_missed() {
+    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    let backups = [5, 25].map(|index| back_up(directory.path(), &scheduled(index), &log, index));
+    let spans = [(1, 10), (11, 20), (21, 30)];
+    let files = spans.map(|(first, last)| write(directory.path(), "c", &log, first, last));
+    let mut history = first_history(directory.path());
+    for file in [&backups[0], &files[1]] {
+        fs::remove_file(file).expect("a writable directory");
+    }
+    history.verify();
+    assert_eq!((history.damaged.len(), history.gaps().len(), history.bases.len()), (0, 0, 1));
+}
+
+#[test]
+fn retention_leaves_out_another_backup_that_was_given_a_scheduled_name() {
+    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    back_up(directory.path(), &scheduled(5), &log, 5);
+    back_up(directory.path(), &scheduled(25), &log, 6);
+    let place = Place::read(directory.path(), "c", 1, Scope::Backups, 0).expect("readable");
+    assert_eq!(place.backups.iter().map(|it| it.name.index.0).collect::<Vec<_>>(), [5]);
+}
+
+#[test]
+fn a_cluster_that_was_founded_anew_is_another_history_even_after_its_first_files_are_gone() {
+    let (directory, anew) = (tempfile::tempdir().expect("a directory"), log(3_600_000));
+    write(directory.path(), "c", &log(0), 1, 10);
+    let path = write(directory.path(), "c", &anew, 21, 30);
+    let (header, entries) = file::read(&path).expect("an intact file");
+    let chain = Header::new("c", None, Position::default(), &anew).chain;
+    fs::write(path, file::encode(&Header { chain, ..header }, &entries)).expect("a writable file");
+    assert_eq!(Catalog::read(directory.path(), None).expect("readable").histories.len(), 2);
 }
 
 #[test]

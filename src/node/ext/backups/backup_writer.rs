@@ -10,15 +10,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use super::BackupDirectory;
 use super::space::{self, Volume};
+use super::{BackupDirectory, log_archiver};
 use crate::node::context::Node;
 use crate::node::notifier::Wakeups;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::raft::types::Index;
 use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
-use crate::storage::archive::names::{Entry, Kind};
+use crate::storage::archive::place::{Place, Scope};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::SnapshotFile;
 
@@ -51,8 +51,8 @@ enum Relation {
     Continued,
     /// The archive has a gap after it.
     BeforeGap,
-    /// It is of a lost cluster with the same id.
-    Foreign,
+    /// It is of a lost cluster with the same id, and has this index.
+    Foreign(Index),
 }
 
 /// No failure ends it. `wakeups` reports each gap in the archive.
@@ -85,16 +85,20 @@ fn back_up_if_due(
     directory: &BackupDirectory,
     early_unix_s: &mut u64,
 ) -> io::Result<u64> {
-    let entries = directory.list(unix_time().as_secs())?;
-    if let Some(backup) = entries.iter().rfind(|entry| entry.kind != Kind::Founded) {
-        node.backups.last_success_unix_s.store(backup.unix_s, Relaxed);
+    let listed_unix_s = unix_time().as_secs();
+    let place = directory.read(Scope::Backups, listed_unix_s)?;
+    // A date in the future must not suspend the backups until it has come.
+    let mut dates = place.backups.iter().map(|backup| backup.name.unix_s);
+    let last_unix_s = dates.rfind(|unix_s| *unix_s <= listed_unix_s);
+    if let Some(unix_s) = last_unix_s {
+        node.backups.last_success_unix_s.store(unix_s, Relaxed);
     }
     // Also if no backup is due: a new cluster's log may soon be as long as the lost one's.
     let (now_unix_s, index) = read_index(node)?;
     let interval_s = node.config.backup.interval_s;
-    let relation = entries.last().map(|newest| relation(node, directory, *newest, index));
-    match entries.last().map(|newest| (newest.kind, newest.unix_s)) {
-        Some((Kind::Backup(backed_up), _)) if relation == Some(Relation::Foreign) => {
+    let due_unix_s = last_unix_s.map_or(now_unix_s, |unix_s| unix_s + interval_s);
+    match relation(node, &place, index) {
+        Some(Relation::Foreign(backed_up)) => {
             directory.mark_founding(now_unix_s)?;
             log::warn!(
                 "the last backup, up to index {backed_up}, is not of this cluster's log, which has \
@@ -103,9 +107,8 @@ fn back_up_if_due(
             );
             Ok(now_unix_s + 1)
         }
-        Some((Kind::Backup(_), unix_s)) if relation == Some(Relation::BeforeGap) => {
+        Some(Relation::BeforeGap) => {
             // An early backup would take the space of a scheduled one, and no log could follow it.
-            let due_unix_s = unix_s + interval_s;
             if now_unix_s < due_unix_s
                 && space::check_archive_fits(node, &directory.path, 0).is_err()
             {
@@ -118,12 +121,8 @@ fn back_up_if_due(
             *early_unix_s = now_unix_s;
             Ok(now_unix_s + interval_s)
         }
-        Some((Kind::Backup(_), unix_s)) if now_unix_s < unix_s + interval_s => {
-            Ok(unix_s + interval_s)
-        }
-        // In the same second, a backup would sort before the mark.
-        Some((Kind::Founded, unix_s)) if now_unix_s == unix_s => Ok(unix_s + 1),
-        Some((Kind::Founded, _)) if node.server.read(|server| server.store().keys == 0) => {
+        Some(Relation::Continued) if now_unix_s < due_unix_s => Ok(due_unix_s),
+        None if place.has_founding_mark && node.server.read(|it| it.store().keys == 0) => {
             Err(io::Error::other(
                 "the cluster was founded anew and has no keys; restore a backup or write a key",
             ))
@@ -132,23 +131,19 @@ fn back_up_if_due(
     }
 }
 
-/// `index` is the end of this server's log.
-fn relation(node: &Node, directory: &BackupDirectory, newest: Entry, index: Index) -> Relation {
-    if newest.kind.index() > Some(index.0) {
-        return Relation::Foreign;
-    }
-    let Some(chain) = node.backups.archive.chain() else { return Relation::Continued };
-    match directory.id_of(newest) {
-        Some(id) if id == chain.previous => Relation::Continued,
-        Some(id) if id.last.index > chain.previous.last.index => {
-            if id.stamp < chain.stamp_min {
-                Relation::Foreign
-            } else {
-                Relation::Continued
-            }
+/// `index` is the end of this server's log. Returns `None` if there is no backup.
+fn relation(node: &Node, place: &Place, index: Index) -> Option<Relation> {
+    let newest = place.backups.last()?;
+    let foreign = Relation::Foreign(newest.name.index);
+    Some(match (node.backups.archive.chain(), newest.id) {
+        _ if newest.name.index > index => foreign,
+        (None, _) => Relation::Continued,
+        (Some(chain), Some(id)) if id == chain.previous => Relation::Continued,
+        (Some(chain), Some(id)) if id.last.index > chain.previous.last.index => {
+            if id.stamp < chain.stamp_min { foreign } else { Relation::Continued }
         }
         _ => Relation::BeforeGap,
-    }
+    })
 }
 
 fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) -> io::Result<()> {
@@ -160,6 +155,8 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
         NoSnapshot::Failed => io::Error::other("this server could not write a snapshot"),
         NoSnapshot::TimedOut => io::Error::other("this server's snapshot is taking too long"),
     })?;
+    // To `log verify`, a backup ahead of the archive looks like a gap.
+    log_archiver::wait_for_index(node, snapshot.id().last.index);
     let file = write(node, directory, unix_s, &snapshot)?;
     node.backups.last_success_unix_s.store(unix_s, Relaxed);
     if let Err(error) = directory.prune(unix_s, &node.config.backup) {
@@ -182,7 +179,7 @@ fn write(
     let (path, servers, keep) = (&directory.path, space::servers(node), node.config.backup.keep);
     let bytes = snapshot.length_bytes() + BACKUP_OVERHEAD_BYTES;
     let attempt = |free_bytes| {
-        let files = directory.make_space(free_bytes, bytes, servers, keep)?;
+        let files = directory.make_space(free_bytes, bytes, servers, keep, unix_s)?;
         if files > 0 {
             node.backups.archive.gaps.fetch_add(1, Relaxed);
             log::warn!(

@@ -7,10 +7,9 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use super::LogDirectory;
 use crate::config::{Backup, naming};
-use crate::raft::types::{Index, SnapshotId};
-use crate::storage::archive::names::{Entry, Kind, Names};
+use crate::storage::archive::names::{BackupName, Names};
+use crate::storage::archive::place::{Place, Retention, Scope};
 use crate::storage::disk::{RealDisk, Throttle, Urgency};
 use crate::storage::snapshot::{self, SnapshotFile};
 
@@ -18,50 +17,52 @@ use crate::storage::snapshot::{self, SnapshotFile};
 #[derive(Debug)]
 pub struct BackupDirectory {
     pub path: PathBuf,
-    names: Names,
+    pub(super) names: Names,
+    cluster: String,
     server: u32,
-    log: LogDirectory,
 }
 
 impl BackupDirectory {
     /// Touches no file.
     pub fn new(path: &Path, cluster: &str, server: u32) -> BackupDirectory {
         let names = Names::new(cluster, naming::place(server));
-        let log = LogDirectory::new(path, cluster, server);
-        BackupDirectory { path: path.to_owned(), names, server, log }
+        BackupDirectory { path: path.to_owned(), names, cluster: cluster.to_owned(), server }
     }
 
-    /// This place's files up to a time, oldest first. Creates the directory if it is missing.
-    ///
-    /// Later files were written before the clock was set back. They must not suspend the backups
-    /// until their time has come, nor count as the newest ones.
-    pub fn list(&self, until_unix_s: u64) -> io::Result<Vec<Entry>> {
+    /// This place's files. Creates the directory if it is missing.
+    pub(super) fn read(&self, scope: Scope, now_unix_s: u64) -> io::Result<Place> {
         create_if_missing(&self.path)?;
-        let mut entries: Vec<Entry> =
-            self.file_names()?.iter().filter_map(|name| self.names.parse(name)).collect();
-        entries.retain(|entry| entry.unix_s <= until_unix_s);
-        entries.sort_unstable();
-        Ok(entries)
-    }
-
-    fn file_names(&self) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(&self.path)? {
-            let entry = entry?;
-            if entry.file_type().is_ok_and(|kind| kind.is_file()) {
-                names.extend(entry.file_name().into_string());
-            }
-        }
-        Ok(names)
+        Place::read(&self.path, &self.cluster, naming::place(self.server), scope, now_unix_s)
     }
 
     /// Copies a snapshot, verifies the copy, and only then gives it its name, durably.
     pub fn write(&self, unix_s: u64, source: &SnapshotFile<RealDisk>) -> io::Result<PathBuf> {
-        let name = self.names.partial(self.server);
-        let partial = self.path.join(&name);
-        let path = self.path_of(Entry { unix_s, kind: Kind::Backup(source.id().last.index.0) });
-        copy(source, create_private(&partial)?)
-            .and_then(|()| self.verify(&name))
+        let name = self.names.backup(BackupName { index: source.id().last.index, unix_s });
+        self.create(&name, |file, partial| copy(source, file).and_then(|()| self.verify(partial)))
+    }
+
+    /// Exempts all files so far from retention.
+    pub fn mark_founding(&self, unix_s: u64) -> io::Result<()> {
+        let text = self.read(Scope::BackupsAndLog, unix_s)?.founding_mark();
+        self.remove_partial_files()?;
+        let fill = |mut file: File, _: &str| {
+            file.write_all(text.as_bytes()).and_then(|()| file.sync_data())
+        };
+        // A mark of the same second must not be replaced.
+        let mut names = (unix_s..).map(|unix_s| self.names.founding_mark(unix_s));
+        let name = names.find(|name| !self.path.join(name).exists()).expect("a name is free");
+        self.create(&name, fill).map(drop)
+    }
+
+    /// `fill` gets the file and its temporary name.
+    fn create(
+        &self,
+        name: &str,
+        fill: impl FnOnce(File, &str) -> io::Result<()>,
+    ) -> io::Result<PathBuf> {
+        let temporary = self.names.partial(self.server);
+        let (partial, path) = (self.path.join(&temporary), self.path.join(name));
+        fill(create_private(&partial)?, &temporary)
             .and_then(|()| fs::rename(&partial, &path))
             .inspect_err(|_| drop(fs::remove_file(&partial)))?;
         self.sync()?;
@@ -70,8 +71,11 @@ impl BackupDirectory {
 
     /// Removes what an interrupted backup has left.
     pub fn remove_partial_files(&self) -> io::Result<()> {
-        for name in self.file_names()?.iter().filter(|name| self.names.is_partial(name)) {
-            fs::remove_file(self.path.join(name))?;
+        for entry in fs::read_dir(&self.path)? {
+            let entry = entry?;
+            if entry.file_name().to_str().is_some_and(|name| self.names.is_partial(name)) {
+                remove_if_present(&entry.path())?;
+            }
         }
         Ok(())
     }
@@ -87,27 +91,25 @@ impl BackupDirectory {
         bytes: u64,
         servers: u64,
         keep: usize,
+        now_unix_s: u64,
     ) -> io::Result<usize> {
         if free_bytes >= bytes * servers {
             return Ok(0);
         }
-        let entries = self.list(u64::MAX)?;
-        let founded = entries.iter().rfind(|it| it.kind == Kind::Founded).copied();
-        let log = self.log.files_since(founded.map(|it| it.unix_s));
-        let mut files: Vec<_> = log.into_iter().map(|file| (file, bytes * servers)).collect();
-        let backups: Vec<_> = entries.into_iter().filter(|it| Some(*it) > founded).collect();
-        for entry in &backups[..backups.len().saturating_sub(keep)] {
-            let path = self.path_of(*entry);
-            let size_bytes = fs::metadata(&path)?.len();
-            files.push(((path, size_bytes), bytes));
-        }
-        if free_bytes + files.iter().map(|((_, size_bytes), _)| size_bytes).sum::<u64>() < bytes {
+        let Place { mut backups, log, .. } = self.read(Scope::BackupsAndLog, now_unix_s)?;
+        backups.truncate(backups.len().saturating_sub(keep));
+        let log = log.into_iter().map(|file| (file.path, bytes * servers));
+        let files: Vec<(u64, PathBuf, u64)> = log
+            .chain(backups.into_iter().map(|backup| (backup.path, bytes)))
+            .filter_map(|(path, goal_bytes)| Some((path.metadata().ok()?.len(), path, goal_bytes)))
+            .collect();
+        if free_bytes + files.iter().map(|(size_bytes, ..)| size_bytes).sum::<u64>() < bytes {
             return Ok(0);
         }
         let mut removed = 0;
-        for ((path, size_bytes), goal_bytes) in files {
+        for (size_bytes, path, goal_bytes) in files {
             if free_bytes < goal_bytes {
-                fs::remove_file(path)?;
+                remove_if_present(&path)?;
                 (free_bytes, removed) = (free_bytes + size_bytes, removed + 1);
             }
         }
@@ -121,52 +123,31 @@ impl BackupDirectory {
         reader.and_then(|reader| reader.verify()).map(drop).map_err(io::Error::other)
     }
 
-    /// Exempts all backups so far from retention.
-    pub fn mark_founding(&self, unix_s: u64) -> io::Result<()> {
-        create_private(&self.path_of(Entry { unix_s, kind: Kind::Founded }))?;
-        self.sync()
-    }
-
-    /// The last entry of a backup, if its header can be read.
-    pub fn id_of(&self, backup: Entry) -> Option<SnapshotId> {
-        let disk = RealDisk::open(&self.path).ok()?;
-        Some(snapshot::open(&disk, &self.names.of(backup)).ok()?.header().id)
-    }
-
-    /// Removes all but the last `keep` backups up to a time, and then the log that only those have
-    /// needed. The files of an earlier cluster stay.
-    ///
-    /// Backups after gaps in the log come early, and must not shorten the time that the backups
-    /// cover. So up to `keep` more are kept until they are `keep` intervals old.
+    /// Removes the expired backups, and then the log that only those have needed.
     pub fn prune(&self, now_unix_s: u64, settings: &Backup) -> io::Result<()> {
-        let (keep, entries) = (settings.keep, self.list(now_unix_s)?);
-        let founded = entries.iter().rfind(|it| it.kind == Kind::Founded).copied();
-        let is_current = |entry: &Entry| Some(*entry) > founded;
-        let is_expired = |(newer, entry): &(usize, Entry)| {
-            let is_old = now_unix_s - entry.unix_s >= keep as u64 * settings.interval_s;
-            *newer >= if is_old { keep } else { 2 * keep }
-        };
-        let newest_first = entries.into_iter().rev().take_while(is_current);
-        let expired = newest_first.enumerate().filter(is_expired);
-        // If one file cannot be removed, the others still are.
-        let removals = expired.map(|(_, entry)| fs::remove_file(self.path_of(entry)));
-        let removed = removals.fold(Ok(()), Result::and);
+        let keep = settings.keep;
+        let retention = Retention { keep, window_s: keep as u64 * settings.interval_s };
+        let mut place = self.read(Scope::BackupsAndLog, now_unix_s)?;
+        let removed = remove_all(&place.expired_backups(retention, now_unix_s));
         self.sync()?; // or a crash could bring back a backup without its log
-
-        let kept = self.list(u64::MAX)?.into_iter().filter(is_current);
-        let indexes: Vec<u64> = kept.filter_map(|entry| entry.kind.index()).collect();
-        if let Some(&oldest) = indexes.iter().min().filter(|_| indexes.len() >= keep) {
-            self.log.prune(Index(oldest), founded.map(|it| it.unix_s))?;
-        }
-        removed
-    }
-
-    fn path_of(&self, entry: Entry) -> PathBuf {
-        self.path.join(self.names.of(entry))
+        place.backups.retain(|backup| backup.path.exists());
+        removed.and(remove_all(&place.expired_log(retention)))
     }
 
     fn sync(&self) -> io::Result<()> {
         File::open(&self.path)?.sync_all()
+    }
+}
+
+/// If one file cannot be removed, the others still are.
+fn remove_all(paths: &[PathBuf]) -> io::Result<()> {
+    paths.iter().map(|path| remove_if_present(path)).fold(Ok(()), Result::and)
+}
+
+pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
     }
 }
 
@@ -203,7 +184,10 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
-    use crate::raft::types::{self, EntryId, Payload, ServerId, Term, Timestamp};
+    use crate::node::ext::backups::LogDirectory;
+    use crate::raft::types::{
+        Entry, EntryId, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
+    };
     use crate::storage::archive::Position;
     use crate::storage::archive::file::{self, Name};
     use crate::storage::snapshot::{Header, Options, Snapshots, Writer};
@@ -226,72 +210,120 @@ mod tests {
         let file = File::options().write(true).open(source.path()).expect("it exists");
         file.write_all_at(&[flipped], last).expect("the disk works");
         directory.write(200, &source).expect_err("a checksum fails");
-        assert_eq!(directory.file_names().expect("readable"), ["c-1-19700101T000140Z-1.snap"]);
+        assert_eq!(left(backups.path())[0], [1]);
+        assert_eq!(fs::read_dir(backups.path()).expect("readable").count(), 1);
     }
 
-    /// Archives ten entries in each file, one for each second, and returns the directory.
-    fn with_log(path: &Path, files: u64, backups: &[(u64, Kind)]) -> BackupDirectory {
-        let (directory, mut position) = (BackupDirectory::new(path, "c", 1), Position::default());
-        directory.log.newest().expect("a writable directory");
+    /// Archives ten entries in each file, one for each second, and adds a backup for each date and
+    /// index.
+    fn with_log(path: &Path, files: u64, backups: &[(u64, u64)]) -> BackupDirectory {
+        let (log, mut position) = (LogDirectory::new(path, "c", 1), Position::default());
+        log.newest().expect("a writable directory");
         for first in (1..10 * files).step_by(10) {
             let entry = |index| {
                 let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(1000 * index));
-                types::Entry { id, stamp, payload: Payload::Noop }
+                Entry { id, stamp, payload: Payload::Noop }
             };
             let entries: Vec<_> = (first..first + 10).map(entry).collect();
             let header = file::Header::new("c", None, position, &entries);
             let name = Name { stamp: entries[0].stamp, index: Index(first), nonce: 0 };
-            directory.log.write(name, &header, &entries).expect("a writable directory");
+            log.write(name, &header, &entries).expect("a writable directory");
             position = header.last;
         }
-        for &(unix_s, kind) in backups {
-            create_private(&directory.path_of(Entry { unix_s, kind })).expect("a new name");
-        }
+        let directory = BackupDirectory::new(path, "c", 1);
+        add_backups(&directory, backups);
         directory
     }
 
-    /// The indexes of the backups that remain, and the first index of each file of the log.
-    fn after_pruning(now_unix_s: u64, backups: &[(u64, Kind)]) -> [Vec<u64>; 2] {
-        let path = tempfile::tempdir().expect("a directory");
-        let directory = with_log(path.path(), 6, backups);
+    fn add_backups(directory: &BackupDirectory, backups: &[(u64, u64)]) {
+        for &(unix_s, index) in backups {
+            let name = directory.names.backup(BackupName { index: Index(index), unix_s });
+            fs::write(directory.path.join(name), [0; 10_000]).expect("a writable directory");
+        }
+    }
+
+    /// The indexes of the backups, and the first index of each file of the log.
+    fn left(path: &Path) -> [Vec<u64>; 2] {
+        let index = |entry: fs::DirEntry| {
+            Some(Names::new("c", 1).parse_backup(entry.file_name().to_str()?)?.index.0)
+        };
+        let entries = fs::read_dir(path).expect("readable").flatten();
+        let mut backups: Vec<u64> = entries.filter_map(index).collect();
+        backups.sort_unstable();
+        let log = file::list(&path.join("c-1-log")).unwrap_or_default();
+        [backups, log.iter().map(|it| it.index.0).collect()]
+    }
+
+    fn prune(directory: &BackupDirectory, now_unix_s: u64) -> [Vec<u64>; 2] {
         let settings = Backup { keep: 2, interval_s: 10, ..Backup::default() };
         directory.prune(now_unix_s, &settings).expect("a writable directory");
-        let (kept, log) = (directory.list(u64::MAX), file::list(&directory.log.path));
-        [
-            kept.expect("readable").iter().filter_map(|it| it.kind.index()).collect(),
-            log.expect("readable").iter().map(|it| it.index.0).collect(),
-        ]
+        left(&directory.path)
     }
+
+    fn after_pruning(now_unix_s: u64, backups: &[(u64, u64)]) -> [Vec<u64>; 2] {
+        let path = tempfile::tempdir().expect("a directory");
+        prune(&with_log(path.path(), 6, backups), now_unix_s)
+    }
+
+    fn at(index: u64) -> (u64, u64) {
+        (index, index)
+    }
+
+    const LOG: [u64; 6] = [1, 11, 21, 31, 41, 51];
 
     #[test]
     fn retention_keeps_the_log_after_every_kept_backup() {
-        let at = |index| (index, Kind::Backup(index));
-        let all = vec![1, 11, 21, 31, 41, 51];
-        assert_eq!(after_pruning(45, &[at(45)]), [vec![45], all.clone()]);
-        assert_eq!(after_pruning(45, &[at(25), at(35), at(45)]), [&[35, 45], &all[3..]]);
-        assert_eq!(after_pruning(45, &[at(9), at(39), at(45)]), [&[39, 45], &all[3..]]);
-        assert_eq!(after_pruning(45, &[at(9), at(40), at(45)]), [&[40, 45], &all[4..]]);
-        assert_eq!(after_pruning(99, &[at(70), at(99)]), [&[70, 99], &all[5..]]);
-        // The clock has been set back since the first backup.
-        let future = [(500, Kind::Backup(15)), at(35), at(45)];
-        assert_eq!(after_pruning(45, &future), [&[35, 45, 15], &all[1..]]);
-        let refounded = [at(5), (20, Kind::Founded), at(35), at(45), at(55)];
-        assert_eq!(after_pruning(55, &refounded), [vec![5, 45, 55], vec![1, 11, 41, 51]]);
+        assert_eq!(after_pruning(45, &[at(25), at(35), at(45)]), [&[35, 45], &LOG[3..]]);
+        assert_eq!(after_pruning(45, &[at(9), at(39), at(45)]), [&[39, 45], &LOG[3..]]);
+        assert_eq!(after_pruning(45, &[at(9), at(40), at(45)]), [&[40, 45], &LOG[4..]]);
+        assert_eq!(after_pruning(99, &[at(70), at(99)]), [&[70, 99], &LOG[5..]]);
+    }
+
+    #[test]
+    fn the_log_of_backups_that_were_moved_away_is_kept_only_for_the_window() {
+        assert_eq!(after_pruning(59, &[at(59)]), [&[59][..], &LOG[4..]]);
+    }
+
+    #[test]
+    fn retention_goes_by_indexes_whatever_the_dates() {
+        let future = [(500, 5), at(15), at(25), at(35), at(45)];
+        assert_eq!(after_pruning(45, &future), [&[35, 45], &LOG[3..]]);
+        assert_eq!(after_pruning(45, &[at(25), (1, 35), (2, 45)]), [&[35, 45], &LOG[3..]]);
+        // The clock is still behind.
+        let behind = [(505, 5), (515, 15), (525, 25), (1, 35), (11, 45)];
+        assert_eq!(after_pruning(11, &behind), [&[15, 25, 35, 45][..], &LOG[1..]]);
+    }
+
+    #[test]
+    fn a_founding_mark_exempts_the_files_that_it_lists_whatever_the_dates() {
+        let path = tempfile::tempdir().expect("a directory");
+        let directory = with_log(path.path(), 2, &[(5, 5), (900, 15)]);
+        directory.mark_founding(500).expect("a writable directory");
+        let mark = fs::read_to_string(path.path().join("c-1-19700101T000820Z.founded"));
+        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/mark-2.founded");
+        assert_eq!(mark.expect("a mark"), fs::read_to_string(fixture).expect("the fixture"));
+        with_log(path.path(), 6, &[at(35), at(45), at(55)]);
+        assert_eq!(prune(&directory, 55), [[5, 15, 45, 55], [1, 11, 41, 51]]);
+    }
+
+    #[test]
+    fn the_empty_mark_of_earlier_versions_exempts_the_files_up_to_its_date() {
+        let path = tempfile::tempdir().expect("a directory");
+        let directory = with_log(path.path(), 6, &[at(5), at(35), at(45), at(55)]);
+        for name in ["c-1-19700101T000020Z.founded", "c-1-29990101T000000Z.founded"] {
+            create_private(&path.path().join(name)).expect("a new name");
+        }
+        assert_eq!(prune(&directory, 55), [vec![5, 45, 55], vec![1, 11, 41, 51]]);
     }
 
     #[test]
     fn a_backup_displaces_the_oldest_log_and_then_extra_backups_but_only_if_it_then_fits() {
         let path = tempfile::tempdir().expect("a directory");
-        let backups = [5, 15, 25].map(|index| (index, Kind::Backup(index)));
-        let directory = with_log(path.path(), 3, &backups);
-        for entry in directory.list(u64::MAX).expect("readable") {
-            fs::write(directory.path_of(entry), [0; 10_000]).expect("a writable file");
-        }
+        let directory = with_log(path.path(), 3, &[5, 15, 25].map(at));
         let left_after = |free_bytes, bytes| -> (usize, Vec<u64>) {
-            directory.make_space(free_bytes, bytes, 1, 2).expect("a writable directory");
-            let log = file::list(&directory.log.path).expect("readable");
-            let backups = directory.list(u64::MAX).expect("readable");
-            (backups.len(), log.iter().map(|it| it.index.0).collect())
+            directory.make_space(free_bytes, bytes, 1, 2, 30).expect("a writable directory");
+            let [backups, log] = left(path.path());
+            (backups.len(), log)
         };
         assert_eq!(left_after(100, 100), (3, vec![1, 11, 21]));
         assert_eq!(left_after(0, 20_000), (3, vec![1, 11, 21]));
@@ -302,7 +334,6 @@ mod tests {
 
     #[test]
     fn early_backups_do_not_push_out_the_scheduled_ones() {
-        let backups = [25, 35, 42, 43, 45].map(|index| (index, Kind::Backup(index)));
-        assert_eq!(after_pruning(45, &backups)[0], [35, 42, 43, 45]);
+        assert_eq!(after_pruning(45, &[25, 35, 42, 43, 45].map(at))[0], [35, 42, 43, 45]);
     }
 }

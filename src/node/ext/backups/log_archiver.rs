@@ -18,7 +18,7 @@ use std::{io, thread};
 use super::{LogDirectory, space};
 use crate::node::context::{Node, Setup};
 use crate::node::notifier::Notifier;
-use crate::raft::types::Entry;
+use crate::raft::types::{Entry, Index};
 use crate::server::{Server, Unhealthy};
 use crate::storage::archive::Position;
 use crate::storage::archive::file::{Header, Name, Start};
@@ -42,8 +42,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A lasting failure is logged this often.
 const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How long a graceful shutdown waits for the last entries to be archived.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a backup or a graceful shutdown waits for the last entries to be archived.
+const ARCHIVED_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct LogArchiver {
     directory: LogDirectory,
@@ -231,8 +231,11 @@ fn skip_to_executed(server: &mut Server) -> Option<Position> {
 
 /// Gives the archiver a moment for the last entries, when the server stops.
 pub fn wait_until_archived(node: &Node) {
+    wait_for_index(node, node.server.read(Server::executed_index));
+}
+
+pub(super) fn wait_for_index(node: &Node, index: Index) {
     if node.config.backup.is_archiving() {
-        let index = node.server.read(Server::executed_index);
-        node.wait_until(SHUTDOWN_TIMEOUT, |_| node.backups.archive.last_index() >= index);
+        node.wait_until(ARCHIVED_TIMEOUT, |_| node.backups.archive.last_index() >= index);
     }
 }

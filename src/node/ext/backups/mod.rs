@@ -12,7 +12,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `commands.rs` | BACKUP |
-//! | `backup_writer.rs`, `directory.rs`, `names.rs` | scheduled backups: thread, files, retention |
+//! | `backup_writer.rs`, `directory.rs` | scheduled backups: the thread, and the files |
 //! | `log_archiver.rs`, `log_directory.rs`, `archive_status.rs` | the same for the log archive |
 //! | `space.rs` | how the two share their volume |
 //! | `metrics.rs` | what Prometheus sees of them |
