@@ -1,7 +1,7 @@
 //! `raft-server skip-entry`: the way past a log entry that kills every server.
 //!
 //! The command only records the decision. [`crate::storage::state_file::replace_skipped`]
-//! carries it out.
+//! carries it out, and the server then corrects its archived log.
 
 use std::path::{Path, PathBuf};
 

@@ -39,6 +39,7 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     let Some(mut source) = load_base(history, index) else {
         return Err(refusal(&mut catalog, request, "no intact backup is that old"));
     };
+    history.verify_entries(source.position().index().next()..=index);
     let last = history.read(source.position(), index, &mut |entry, _, file| {
         state_file::check_log_versions(file, slice::from_ref(&entry)).map_err(failure)?;
         source.apply(entry);

@@ -48,3 +48,4 @@ pub(crate) use self::history::{History, Range};
 pub(crate) use self::listing::unusable;
 pub(crate) use self::position::{Point, Position, format_time};
 pub(crate) use self::time_of_day::{AmbiguousTime, index_at};
+pub(crate) use self::verify::contradicts;

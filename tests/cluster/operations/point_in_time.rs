@@ -316,3 +316,45 @@ fn entries_are_found_by_command_key_and_time_and_shown_in_full_without_secrets()
         says(cluster, &users, 0, "ACL SETUSER ana on >(hidden)");
     }
 }
+
+#[test]
+fn a_restore_skips_what_the_cluster_has_skipped_or_refuses_if_the_files_disagree() {
+    let cluster = &Cluster::prepare(1);
+    // A backup after the write would take a snapshot, which nothing can be skipped in.
+    cluster.set("backup", "directory = 'backups'\narchive_interval_ms = 20");
+    cluster.start_all();
+    wait_for_backups(cluster, 1, 1);
+    write(cluster, "SET fatal value");
+    wait_until_archived(cluster, 1);
+    cluster.kill(1);
+    let found = find(cluster, "backups --key fatal").pop().expect("an entry");
+    let entry = format!("{}@T{}", found["index"], found["term"]);
+    let (file, other_place) = (archived_files(cluster).pop(), cluster.path().join("other-log"));
+    let file = file.expect("a file");
+    fs::create_dir(&other_place).expect("a writable directory");
+    fs::copy(&file, other_place.join(file.file_name().expect("a name"))).expect("a copy");
+
+    let serve_after = |skip: &str| {
+        run(cluster, &format!("skip-entry data-1 {entry} {skip}"), 0);
+        cluster.serve(1);
+        write(cluster, "SET later value");
+        wait_until_archived(cluster, 1);
+        cluster.kill(1);
+    };
+    let restore_to = |copy: &str| format!("restore backups --replace --id 1 --data {copy}");
+    serve_after("--force");
+    says(cluster, &restore_to("skipped"), 0, "keys=1");
+
+    let inside = cluster.path().join("backups/other-log");
+    fs::rename(&other_place, &inside).expect("a writable directory");
+    let dispute = format!("entry {entry} is skipped in backups/{}-1-log", cluster.id);
+    says(cluster, &restore_to("disputed"), 5, &dispute);
+    says(cluster, "log verify backups", 5, "but executed in backups/other-log");
+    let before = format!("{} --until {}", restore_to("before"), number(&found, "index") - 1);
+    says(cluster, &before, 0, "keys=0");
+    fs::rename(&inside, &other_place).expect("a writable directory");
+    says(cluster, &restore_to("disputed"), 0, "keys=1");
+
+    serve_after("--undo --force");
+    says(cluster, &restore_to("executed"), 0, "keys=2");
+}

@@ -7,8 +7,8 @@
 //! the backup writer takes a backup as its base. The directory counts as full once only the
 //! [space for the next backups](backup_space) is left.
 //!
-//! An executed entry is committed. It has also not killed the server, so it is never one that an
-//! operator will have to skip.
+//! An executed entry is committed. But it may kill the server when it is replayed, and an operator
+//! may then skip it. So the archiver compares its files with the log before it continues them.
 
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,8 +20,8 @@ use crate::node::context::{Node, Setup};
 use crate::node::notifier::Notifier;
 use crate::raft::types::{Entry, Index};
 use crate::server::{Server, Unhealthy};
-use crate::storage::archive::Position;
 use crate::storage::archive::file::{Header, Name, Start};
+use crate::storage::archive::{Position, contradicts};
 
 /// How often to check whether entries should be archived before the interval has passed.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,6 +31,9 @@ const FILE_BYTES_MAX: usize = 4 << 20;
 
 /// How much is copied while the server's mutex is held.
 const SLICE_BYTES_MAX: usize = 128 << 10;
+
+/// How many entries are compared while the mutex is held.
+const COMPARED_ENTRIES_MAX: usize = 256;
 
 /// A smaller file is written again with the next entries, so that a quiet cluster does not leave a
 /// file for each interval. Both limits bound the bytes that are written more than once.
@@ -135,18 +138,15 @@ impl LogArchiver {
     /// Continues after the directory's newest file, if the log in memory has its last entry.
     fn resume(&mut self, node: &Node) -> io::Result<()> {
         let found = self.directory.newest()?;
-        let is_in_log = |server: &mut Server, last: Position| {
+        let is_in_log = |server: &Server, last: Position| {
             let log = server.raft().log();
-            let is_in_log =
-                log.term_at(last.index()).is_some() && log.snapshot_id_at(last.index()) == last.id;
-            if is_in_log {
-                server.keep_log_after(last.index());
-            }
-            is_in_log
+            log.term_at(last.index()).is_some() && log.snapshot_id_at(last.index()) == last.id
         };
         let had_chain = self.newest.take().is_some() || node.backups.archive.chain().is_none();
         match found {
-            Some((name, header)) if node.server.update(|it| is_in_log(it, header.last)) => {
+            Some((name, header)) if node.server.read(|it| is_in_log(it, header.last)) => {
+                self.correct_files(node, header.last.index())?;
+                node.server.update(|server| server.keep_log_after(header.last.index()));
                 self.position = header.last;
                 self.newest = Some(NewestFile { name, header, entries: Vec::new(), extensions: 0 });
             }
@@ -157,6 +157,25 @@ impl LogArchiver {
         }
         self.publish(node);
         Ok(())
+    }
+
+    /// Makes the archived entries up to `last` agree with the log in memory, which has those that
+    /// this server has replayed.
+    fn correct_files(&self, node: &Node, last: Index) -> io::Result<()> {
+        let correct = |server: &Server, entry: &mut Entry| {
+            let own = server.raft().log().entry_at(entry.id.index);
+            own.filter(|own| contradicts(own, entry)).map(|own| entry.clone_from(own)).is_some()
+        };
+        let first = node.server.read(|server| server.raft().log().base().index.next());
+        self.directory.correct(first..=last, |entries| {
+            let mut is_corrected = false;
+            for slice in entries.chunks_mut(COMPARED_ENTRIES_MAX) {
+                node.server.read(|server| {
+                    slice.iter_mut().for_each(|entry| is_corrected |= correct(server, entry));
+                });
+            }
+            is_corrected
+        })
     }
 
     /// The next executed entries. There are none if they have been compacted.

@@ -2,12 +2,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use super::directory::{create_if_missing, create_private, remove_if_present};
 use crate::config::limits::THROTTLE_CHUNK_BYTES_MAX;
 use crate::config::naming;
-use crate::raft::types::Entry;
+use crate::raft::types::{Entry, Index};
 use crate::storage::archive::file::{self, Header, Name};
 use crate::storage::archive::names::Names;
 
@@ -44,6 +45,26 @@ impl LogDirectory {
     /// Whether a file is still as it was written. It is not if a volume was mounted or unmounted.
     pub fn has(&self, name: Name, header: &Header) -> bool {
         file::read_header(&name.path_in(&self.path)).is_ok_and(|found| found == *header)
+    }
+
+    /// Passes the entries of each file that reaches into `indexes` to `correct`, and writes the
+    /// file again if that returns `true`. A damaged file is left as it is.
+    pub fn correct(
+        &self,
+        indexes: RangeInclusive<Index>,
+        correct: impl Fn(&mut [Entry]) -> bool,
+    ) -> io::Result<()> {
+        for name in file::list(&self.path)?.into_iter().filter(|it| it.index <= *indexes.end()) {
+            let path = name.path_in(&self.path);
+            if file::read_header(&path).is_ok_and(|it| it.last.index() >= *indexes.start())
+                && let Ok((header, mut entries)) = file::read(&path)
+                && correct(&mut entries)
+            {
+                self.write(name, &header, &entries)?;
+                log::info!("corrected the archived file={path:?} after `skip-entry`");
+            }
+        }
+        Ok(())
     }
 
     /// Creates or replaces a file, atomically and durably.
