@@ -31,6 +31,23 @@ pub enum DownloadError {
     Local(Failure),
 }
 
+/// Which snapshot to request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Wanted {
+    /// One that is recent enough, even if the server has had it for long.
+    Recent,
+    /// One that the server writes now, from its memory.
+    New,
+}
+
+impl DownloadError {
+    /// Whether the server's snapshot file is to blame.
+    pub fn is_bad_snapshot(&self) -> bool {
+        matches!(self, DownloadError::Server { code, text }
+            if *code == DAMAGED || text.contains("the snapshot cannot be read"))
+    }
+}
+
 /// The reply to BACKUP BEGIN: the snapshot's last entry and its length.
 struct Announced {
     index: u64,
@@ -43,9 +60,10 @@ pub fn download(
     address: &str,
     connector: &Connector,
     file: &Spool,
+    wanted: Wanted,
 ) -> Result<Header, DownloadError> {
     let mut server = Connection::open(address, connector)?;
-    let announced = begin(&mut server, address)?;
+    let announced = begin(&mut server, address, wanted)?;
     file.clear()?;
     let (index, count) = (announced.index.to_string(), BACKUP_READ_BYTES_MAX.to_string());
     let mut offset = 0;
@@ -65,9 +83,15 @@ pub fn download(
 }
 
 /// Waits until the server has a snapshot that is recent enough.
-fn begin(server: &mut Connection, address: &str) -> Result<Announced, DownloadError> {
+fn begin(
+    server: &mut Connection,
+    address: &str,
+    wanted: Wanted,
+) -> Result<Announced, DownloadError> {
     // LASTINDEX is linearizable: no write acknowledged earlier has a higher index.
     let index = match server.call(&["LASTINDEX"], REPLY_TIMEOUT)? {
+        // No snapshot reaches the next index yet.
+        Received::Integer(index) if wanted == Wanted::New => index.saturating_add(1).to_string(),
         Received::Integer(index) => index.to_string(),
         other => return Err(unexpected(&other)),
     };

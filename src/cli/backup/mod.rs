@@ -9,6 +9,7 @@ pub(crate) mod file_kind;
 pub(crate) mod spool;
 pub(crate) mod verify;
 
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -21,7 +22,7 @@ use self::spool::{Spool, TEMPORARY_NAME};
 use super::connection::{ConnectionArguments, Target};
 use super::exit::{self, FAILED, Failure, REFUSED};
 use super::{output, status, values};
-use download::{DownloadError, download};
+use download::{DownloadError, Wanted, download};
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -94,14 +95,21 @@ fn addresses_to_try(target: &Target) -> Vec<String> {
 
 /// Returns the address of the server that provided the backup, and the backup's header.
 fn download_from_any(target: &Target, spool: &Spool) -> Result<(String, Header), Failure> {
-    let (addresses, mut failures) = (addresses_to_try(target), Vec::new());
-    for (number, address) in addresses.iter().enumerate() {
-        match download(address, &target.connector, spool) {
+    let addresses = addresses_to_try(target);
+    let mut attempts: VecDeque<_> = addresses.iter().map(|it| (it, Wanted::Recent)).collect();
+    let mut failures = Vec::new();
+    while let Some((address, wanted)) = attempts.pop_front() {
+        let result = download(address, &target.connector, spool, wanted);
+        if wanted == Wanted::Recent && result.as_ref().is_err_and(DownloadError::is_bad_snapshot) {
+            attempts.push_back((address, Wanted::New));
+        }
+        match result {
             Ok(header) => return Ok((address.clone(), header)),
             Err(DownloadError::Local(failure)) => return Err(failure),
             Err(DownloadError::Server { code, text }) => {
-                if let Some(next) = addresses.get(number + 1) {
-                    output::note(&format!("raft-server: {address} {text}; trying {next}"));
+                if let Some((next, wanted)) = attempts.front() {
+                    let how = if *wanted == Wanted::New { " with a new snapshot" } else { "" };
+                    output::note(&format!("raft-server: {address} {text}; trying {next}{how}"));
                 }
                 failures.push((code, format!("{address} {text}")));
             }

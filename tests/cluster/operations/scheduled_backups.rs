@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
+use super::member::says;
 use crate::support::{Cluster, LEADER_TIMEOUT, text, wait_for};
 
 fn directory(cluster: &Cluster) -> PathBuf {
@@ -116,4 +117,38 @@ fn a_directory_inside_the_data_directory_is_refused() {
         assert_eq!(output.status.code(), Some(3), "{}", text(&output));
         assert!(text(&output).contains("is inside the data directory"), "{}", text(&output));
     }
+}
+
+/// Takes a snapshot, and lets `damage` change its bytes.
+fn damage_snapshot(cluster: &Cluster, damage: fn(&mut Vec<u8>)) {
+    assert_eq!(cluster.client(1).retry("SAVE"), "+OK");
+    let entries = fs::read_dir(cluster.data(1).join("snapshots")).expect("the snapshots");
+    let paths = entries.map(|it| it.expect("an entry").path());
+    let path = paths.filter(|it| it.extension().is_some_and(|it| it == "snap")).max();
+    let path = path.expect("a snapshot");
+    let mut bytes = fs::read(&path).expect("a readable file");
+    damage(&mut bytes);
+    fs::write(path, bytes).expect("a writable file");
+}
+
+/// The scrub advises a backup when it finds damage on the only server.
+#[test]
+fn an_idle_server_with_a_damaged_snapshot_is_backed_up_from_its_memory() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("backup", "directory = \"backups\"");
+    fs::write(directory(&cluster), "a file is in the way").expect("a writable directory");
+    cluster.start_all();
+    assert_eq!(cluster.client(1).retry("SET key value"), "+OK");
+    let flip: fn(&mut Vec<u8>) = |bytes| *bytes.last_mut().expect("a byte") ^= 1;
+    for damage in [flip, |bytes| bytes.truncate(10)] {
+        damage_snapshot(&cluster, damage);
+        says(&cluster, "backup --to rescue.snap --force", 0, "keys=1");
+    }
+    says(&cluster, "restore rescue.snap --replace --id 1 --data copy", 0, "keys=1");
+
+    damage_snapshot(&cluster, flip);
+    fs::remove_file(directory(&cluster)).expect("a writable directory");
+    wait_for("a backup", 3 * LEADER_TIMEOUT, || {
+        cluster.log_text(1).contains("wrote backup=").then_some(())
+    });
 }

@@ -20,7 +20,7 @@ use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
 use crate::storage::archive::place::{Place, Scope};
 use crate::storage::disk::RealDisk;
-use crate::storage::snapshot::SnapshotFile;
+use crate::storage::snapshot::{Reader, SnapshotFile};
 
 /// How long a scheduled backup waits for a linearizable read before it counts as failed. Elections
 /// and most starts take less.
@@ -148,16 +148,13 @@ fn relation(node: &Node, place: &Place, index: Index) -> Option<Relation> {
 
 fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) -> io::Result<()> {
     let start = Instant::now();
-    let deadline = start + Duration::from_secs(BACKUP_SNAPSHOT_WAIT_S_MAX);
-    let request_snapshot = || node.server.update(Server::request_snapshot);
-    let snapshot = node.snapshot_files.wait_for(index, deadline, request_snapshot);
-    let snapshot = snapshot.map_err(|reason| match reason {
-        NoSnapshot::Failed => io::Error::other("this server could not write a snapshot"),
-        NoSnapshot::TimedOut => io::Error::other("this server's snapshot is taking too long"),
-    })?;
-    // To `log verify`, a backup ahead of the archive looks like a gap.
-    log_archiver::wait_for_index(node, snapshot.id().last.index);
-    let file = write(node, directory, unix_s, &snapshot)?;
+    let mut snapshot = wait_for_snapshot(node, index)?;
+    let mut written = write(node, directory, unix_s, &snapshot);
+    if written.is_err() && snapshot.read().and_then(Reader::verify).is_err() {
+        snapshot = wait_for_snapshot(node, snapshot.id().last.index.next())?;
+        written = write(node, directory, unix_s, &snapshot);
+    }
+    let file = written?;
     node.backups.last_success_unix_s.store(unix_s, Relaxed);
     if let Err(error) = directory.prune(unix_s, &node.config.backup) {
         node.backups.failures.fetch_add(1, Relaxed);
@@ -167,6 +164,15 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
     let (bytes, ms) = (snapshot.length_bytes(), start.elapsed().as_millis());
     log::info!("wrote backup={file:?} index={index} keys={keys} bytes={bytes} ms={ms}");
     Ok(())
+}
+
+fn wait_for_snapshot(node: &Node, index: Index) -> io::Result<SnapshotFile<RealDisk>> {
+    let deadline = Instant::now() + Duration::from_secs(BACKUP_SNAPSHOT_WAIT_S_MAX);
+    let request_snapshot = || node.server.update(|server| server.request_snapshot_at(index));
+    node.snapshot_files.wait_for(index, deadline, request_snapshot).map_err(|reason| match reason {
+        NoSnapshot::Failed => io::Error::other("this server could not write a snapshot"),
+        NoSnapshot::TimedOut => io::Error::other("this server's snapshot is taking too long"),
+    })
 }
 
 /// Writes a backup, at the cost of the oldest archived log if the volume is too small for both.
@@ -189,6 +195,8 @@ fn write(
         }
         directory.write(unix_s, snapshot)
     };
+    // To `log verify`, a backup ahead of the archive looks like a gap.
+    log_archiver::wait_for_index(node, snapshot.id().last.index);
     directory.remove_partial_files()?;
     match attempt(Volume::measure(path, &node.config.data)?.free_bytes) {
         // A user's quota does not show in the free space.

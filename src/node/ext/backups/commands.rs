@@ -17,7 +17,6 @@ use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::raft::types::Index;
-use crate::server::Server;
 use crate::server::gateway::ClientId;
 
 /// BACKUP BEGIN: waits for a snapshot at `index` or later, and replies with its index, term and
@@ -36,7 +35,7 @@ pub fn begin(node: &Node, client: ClientId, index: u64) -> Reply {
         open.insert(client, None);
     }
     let deadline = Instant::now() + Duration::from_millis(BACKUP_WAIT_MS_MAX);
-    let request_snapshot = || node.server.update(Server::request_snapshot);
+    let request_snapshot = || node.server.update(|server| server.request_snapshot_at(Index(index)));
     match node.snapshot_files.wait_for(Index(index), deadline, request_snapshot) {
         Ok(file) => {
             let last = file.id().last;
