@@ -1,15 +1,18 @@
 //! Opens the directories that hold snapshots and backups.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::storage::archive::Catalog;
 use crate::storage::directory::{self, DirectoryError, SNAPSHOTS, io_error};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::{self, Discovered};
 
-use super::exit::{Failure, cannot, failure};
+use super::exit::{DIRECTORY, Failure, cannot, failure};
 use super::output;
+
+/// How many entries of each directory are examined for a hint.
+const SEARCHED_ENTRIES_MAX: usize = 100;
 
 /// The directory that contains `path`, which is `.` for a bare name.
 pub fn parent(path: &Path) -> &Path {
@@ -63,6 +66,29 @@ pub fn read_catalog(path: &Path) -> Result<Catalog, Failure> {
     let directory = if backup.is_some() { parent(path) } else { path };
     let catalog = Catalog::read(directory, backup.as_deref());
     catalog.map_err(io_error("listing", directory)).map_err(failure)
+}
+
+/// Fails if `path`, which is no backup directory, is no data directory either. Whoever looks for
+/// data there must not be advised to create an empty server.
+pub fn check_has_data(path: &Path) -> Result<(), Failure> {
+    let Err(DirectoryError::NotInitialized { found, .. }) = directory::read_identity(path) else {
+        return Ok(());
+    };
+    let children = |path: &Path| -> Vec<PathBuf> {
+        let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+        entries.take(SEARCHED_ENTRIES_MAX).map(|entry| entry.path()).collect()
+    };
+    let mut nearby = children(path);
+    nearby.extend(nearby.iter().flat_map(|child| children(child)).collect::<Vec<_>>());
+    nearby.sort();
+    nearby.extend(Some(parent(path).to_owned()).filter(|it| Catalog::is_backup_directory(it)));
+    nearby.retain(|it| Catalog::is_backup_directory(it) || directory::read_identity(it).is_ok());
+    let hint = nearby.first().map(|it| format!(" Did you mean {}?", output::shell_word(it)));
+    let (path, hint) = (path.display(), hint.unwrap_or_default());
+    let text = format!(
+        "found no backups: {path} {found}. Is the path right, is the volume mounted?{hint}"
+    );
+    Err(Failure::new(DIRECTORY, text))
 }
 
 /// Prints what an operator should know about a new data directory.

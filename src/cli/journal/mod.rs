@@ -19,7 +19,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use self::search::{Printer, SearchArguments};
-use super::exit::{DAMAGED, Failure, OK, failure, serve_exit_code};
+use super::exit::{DAMAGED, DIRECTORY, Failure, OK, failure, serve_exit_code};
 use super::{files, output, values};
 
 pub const EXIT_CODES: &str = "\
@@ -80,6 +80,10 @@ pub fn run(command: LogCommand) -> Result<i32, Failure> {
         let printer = search.map(|search| Printer::new(search, json));
         return archive::run(&directory, printer, json, stdout);
     }
+    files::check_has_data(&directory).map_err(|failure| {
+        let text = format!("{failure} Do not run `init` for a server that has lost its data");
+        Failure::new(DIRECTORY, text)
+    })?;
     let format = if json { Format::Json } else { Format::Text };
     let (summary, code) = match search {
         Some(search) if search.is_empty() => inspect(&directory, format, stdout)?,

@@ -19,6 +19,7 @@ use crate::cli::{files, output, stored_log};
 /// are on some majority, which need not include this server.
 pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     let directory = request.path;
+    files::check_has_data(directory)?;
     let owner = directory::read_identity(directory).map_err(failure)?;
     check(&owner.cluster_id)?;
     files::check_stopped(directory)?;

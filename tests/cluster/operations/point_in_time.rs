@@ -358,3 +358,19 @@ fn a_restore_skips_what_the_cluster_has_skipped_or_refuses_if_the_files_disagree
     serve_after("--undo --force");
     says(cluster, &restore_to("executed"), 0, "keys=2");
 }
+
+#[test]
+fn a_directory_without_backups_is_called_so_and_the_hint_leads_to_them() {
+    let cluster = &start(1, "mnt/raft");
+    write(cluster, "SET key value");
+    stop(cluster, 1);
+    fs::create_dir(cluster.path().join("unmounted")).expect("a writable directory");
+    let restore_from = |source: &str| format!("restore {source} --replace --id 1 --data data-1");
+    let output = run(cluster, &restore_from("unmounted"), 4);
+    assert!(output.contains("found no backups") && !output.contains("--bootstrap"), "{output}");
+    for source in ["mnt".to_owned(), format!("mnt/raft/{}-1-log", cluster.id)] {
+        says(cluster, &restore_from(&source), 4, "Did you mean mnt/raft?");
+        says(cluster, &format!("log verify {source}"), 4, "Did you mean mnt/raft?");
+    }
+    says(cluster, &restore_from("mnt/raft"), 0, "keys=1");
+}
