@@ -10,6 +10,8 @@ const TEXT_CHARS_MAX: usize = 1000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Severity {
+    /// Nothing has gone wrong, but a cluster in production should be set up otherwise.
+    Notice,
     /// The server does its work, but slowly, or with less margin than it should have.
     Warning,
     /// Requests are refused, or data is at risk.
@@ -20,6 +22,7 @@ impl Severity {
     #[expect(dead_code, reason = "the metrics will use it")]
     pub fn name(self) -> &'static str {
         match self {
+            Severity::Notice => "notice",
             Severity::Warning => "warning",
             Severity::Error => "error",
         }
@@ -44,6 +47,10 @@ impl Problem {
     pub fn warning(kind: &'static str, what: impl AsRef<str>, advice: impl AsRef<str>) -> Problem {
         let (what, advice) = (one_line(what.as_ref()), one_line(advice.as_ref()));
         Problem { kind: kind.to_owned(), severity: Severity::Warning, peer: None, what, advice }
+    }
+
+    pub fn notice(kind: &'static str, what: impl AsRef<str>, advice: impl AsRef<str>) -> Problem {
+        Problem { severity: Severity::Notice, ..Problem::warning(kind, what, advice) }
     }
 
     pub fn error(kind: &'static str, what: impl AsRef<str>, advice: impl AsRef<str>) -> Problem {

@@ -34,8 +34,11 @@ impl Changes {
             known.seen_at = now;
             if known.severity < Some(problem.severity) {
                 known.severity = Some(problem.severity);
-                let is_error = problem.severity == Severity::Error;
-                let level = if is_error { Level::Error } else { Level::Warn };
+                let level = match problem.severity {
+                    Severity::Notice => Level::Info,
+                    Severity::Warning => Level::Warn,
+                    Severity::Error => Level::Error,
+                };
                 lines.push((level, format!("problem {problem}")));
             }
         }

@@ -33,7 +33,7 @@ fn run(node: &Node) {
     let mut changes = Changes::default();
     loop {
         let mut problems = super::collect_problems(node);
-        problems.sort_by_key(|problem| problem.severity != Severity::Error);
+        problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         node.problems.0.lock().clone_from(&problems);
         for (level, line) in changes.lines(&problems, Instant::now()) {
             log::log!(level, "{line}");
