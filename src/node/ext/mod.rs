@@ -275,6 +275,7 @@ pub fn collect_metrics(node: &Node, out: &mut stats::metrics::scrape::Scrape) {
 /// What is wrong with the server now.
 fn collect_problems(node: &Node) -> Vec<Problem> {
     let mut out = Vec::new();
+    backups::problems(node, &mut out);
     tls::problems(node, &mut out);
     out
 }

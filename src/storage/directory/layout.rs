@@ -19,6 +19,8 @@ pub const KNOWN_PEERS: &str = "met.json";
 
 pub(crate) const ADDRESSES: &str = "addresses.json";
 pub(crate) const ADDRESSES_NEW: &str = "addresses.json.new";
+pub(crate) const LAST_BACKUPS: &str = "backups.json";
+pub(crate) const LAST_BACKUPS_NEW: &str = "backups.json.new";
 pub(super) const KNOWN_PEERS_NEW: &str = "met.json.new";
 pub(super) const APPLYING: &str = "applying.json";
 pub(super) const SKIPPED: &str = "skipped.json";
@@ -41,7 +43,7 @@ pub(super) const LOCK: &str = "LOCK";
 pub(super) const TMP: &str = "tmp";
 
 /// The server's own entries, apart from the lock. Each file may have a `.new` beside it.
-pub(super) const OWN_NAMES: [&str; 15] = [
+pub(super) const OWN_NAMES: [&str; 16] = [
     IDENTITY,
     JOURNAL,
     SNAPSHOTS,
@@ -49,6 +51,7 @@ pub(super) const OWN_NAMES: [&str; 15] = [
     README,
     KNOWN_PEERS,
     ADDRESSES,
+    LAST_BACKUPS,
     APPLYING,
     SKIPPED,
     CLOCK,

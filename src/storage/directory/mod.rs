@@ -7,6 +7,7 @@
 //! met.json        the latest incarnation seen of each peer
 //! met.json.new    a copy, which reserves space for the next version
 //! addresses.json  the servers' ids and addresses, as the cluster last had them
+//! backups.json    the newest scheduled backups, to notice if their volume goes missing
 //! clock.json      the wall clock minus log time
 //! committed.json  how much of the log is known to be committed
 //! rollback.txt    only after the cluster has lost committed entries: keeps the server stopped
@@ -61,7 +62,7 @@ pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity}
 pub(crate) use known_peers::is_corruption;
 pub use known_peers::{KnownPeers, PeerIncarnation};
 pub(crate) use layout::DIRECTORY_FORMAT_OF_VERSION_6;
-pub(crate) use layout::{ADDRESSES, ADDRESSES_NEW};
+pub(crate) use layout::{ADDRESSES, ADDRESSES_NEW, LAST_BACKUPS, LAST_BACKUPS_NEW};
 pub use layout::{
     DIRECTORY_FORMAT, DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, JOURNAL,
     KNOWN_PEERS, SNAPSHOTS,

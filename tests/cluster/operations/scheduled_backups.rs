@@ -32,6 +32,7 @@ fn backups_are_retried_rotated_and_restorable_and_leave_other_files_alone() {
     fs::write(directory(&cluster), "a file is in the way").expect("a writable directory");
     cluster.start_all();
     wait_for_log(&cluster, "no scheduled backup in", 1);
+    wait_for_log(&cluster, "problem archive-failing", 1);
     assert_eq!(cluster.client(1).retry("SET key value"), "+OK", "the server carries on");
 
     let name = |rest: &str| format!("{}-{rest}", cluster.id);
@@ -51,6 +52,7 @@ fn backups_are_retried_rotated_and_restorable_and_leave_other_files_alone() {
     symlink(&prepared, cluster.path().join("link")).expect("a writable directory");
     fs::rename(cluster.path().join("link"), directory(&cluster)).expect("a writable directory");
     wait_for_log(&cluster, "wrote backup=", 1);
+    wait_for_log(&cluster, "problem backup-failing has ended", 1);
     let (old, new): (Vec<_>, Vec<_>) =
         files(&cluster).into_iter().partition(|it| kept.contains(it));
     assert_eq!((old.len(), new.len()), (kept.len(), 1), "{old:?} {new:?}");
@@ -151,4 +153,50 @@ fn an_idle_server_with_a_damaged_snapshot_is_backed_up_from_its_memory() {
     wait_for("a backup", 3 * LEADER_TIMEOUT, || {
         cluster.log_text(1).contains("wrote backup=").then_some(())
     });
+}
+
+#[test]
+fn a_server_without_backups_says_so_without_a_warning_until_they_are_set_up() {
+    let cluster = Cluster::start(1);
+    wait_for_log(&cluster, "problem backups-off", 1);
+    let log = cluster.log_text(1);
+    assert!(log.lines().any(|it| it.contains("backups-off") && it.contains("INFO")), "{log}");
+    cluster.set("backup", "directory = \"backups\"");
+    cluster.restart(1);
+    wait_for_log(&cluster, "wrote backup=", 1);
+    assert_eq!(cluster.log_text(1).matches("problem backups-off").count(), 1);
+}
+
+#[test]
+fn a_volume_that_has_gone_is_a_problem_until_it_returns_or_its_record_is_deleted() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("backup", "directory = \"backups\"\ninterval_s = 1\nkeep = 1");
+    cluster.start_all();
+    wait_for_log(&cluster, "wrote backup=", 2);
+    let (missing, ended) = ("problem backups-missing:", "problem backups-missing has ended");
+    assert!(!cluster.log_text(1).contains(missing), "retention is no problem");
+    let volume = cluster.path().join("volume");
+    let unmount = || {
+        cluster.kill(1);
+        fs::rename(directory(&cluster), &volume).expect("a writable directory");
+        cluster.serve(1);
+    };
+    unmount();
+    wait_for_log(&cluster, missing, 1);
+    // The backups below the mount point do not hide the problem from the next start.
+    let written = cluster.log_text(1).matches("wrote backup=").count();
+    wait_for_log(&cluster, "wrote backup=", written + 1);
+    cluster.restart(1);
+    wait_for_log(&cluster, missing, 2);
+
+    cluster.pause(1);
+    fs::remove_dir_all(directory(&cluster)).expect("a writable directory");
+    fs::rename(&volume, directory(&cluster)).expect("a writable directory");
+    cluster.resume(1);
+    wait_for_log(&cluster, ended, 1);
+
+    unmount();
+    wait_for_log(&cluster, missing, 3);
+    fs::remove_file(cluster.data(1).join("backups.json")).expect("the record");
+    wait_for_log(&cluster, ended, 2);
 }

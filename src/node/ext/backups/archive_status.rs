@@ -14,6 +14,8 @@ pub struct ArchiveStatus {
     progress: Mutex<Progress>,
     /// The attempts that have failed since the start.
     pub failures: AtomicU64,
+    /// Why the last attempt failed, if it did.
+    pub error: Mutex<Option<String>>,
     /// How often entries have been left out since the start.
     pub gaps: AtomicU64,
 }

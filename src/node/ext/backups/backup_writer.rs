@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::space::{self, Volume};
-use super::{BackupDirectory, log_archiver};
+use super::{BackupDirectory, last_backups, log_archiver};
 use crate::node::context::Node;
 use crate::node::notifier::Wakeups;
 use crate::node::snapshots::files::NoSnapshot;
@@ -37,6 +37,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The longest sleep without a look at the wall clock, which may be set.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
+
+/// How often to look for backups that have vanished.
+const RECHECK_S: u64 = 5;
 
 /// The shortest time between two backups that are taken early, because of gaps in the archive.
 const EARLY_BACKUP_INTERVAL_S: u64 = 10;
@@ -64,12 +67,15 @@ pub fn run(node: &Node, path: &Path, wakeups: &Wakeups) {
         match back_up_if_due(node, &directory, &mut early_backup_unix_s) {
             Ok(due_unix_s) => {
                 retry_s = *BACKUP_RETRY_S.start();
-                sleep_until(due_unix_s, wakeups);
+                *node.backups.error.lock() = None;
+                let has_vanished = node.backups.have_vanished.load(Relaxed);
+                let recheck_unix_s = has_vanished.then(|| unix_time().as_secs() + RECHECK_S);
+                sleep_until(due_unix_s.min(recheck_unix_s.unwrap_or(u64::MAX)), wakeups);
             }
             Err(_) if node.server.read(Server::health) == Err(Unhealthy::Stopping) => return,
             Err(error) => {
                 node.backups.failures.fetch_add(1, Relaxed);
-                log::error!("no scheduled backup in {path:?}; retrying in {retry_s} s: {error}");
+                *node.backups.error.lock() = Some(error.to_string());
                 thread::sleep(Duration::from_secs(retry_s));
                 retry_s =
                     (2 * retry_s).min(*BACKUP_RETRY_S.end()).min(node.config.backup.interval_s);
@@ -86,7 +92,7 @@ fn back_up_if_due(
     early_unix_s: &mut u64,
 ) -> io::Result<u64> {
     let listed_unix_s = unix_time().as_secs();
-    let place = directory.read(Scope::Backups, listed_unix_s)?;
+    let place = read_backups(node, directory, listed_unix_s)?;
     // A date in the future must not suspend the backups until it has come.
     let mut dates = place.backups.iter().map(|backup| backup.name.unix_s);
     let last_unix_s = dates.rfind(|unix_s| *unix_s <= listed_unix_s);
@@ -131,6 +137,14 @@ fn back_up_if_due(
     }
 }
 
+/// Lists this server's backups, and compares them with the record in the data directory.
+fn read_backups(node: &Node, directory: &BackupDirectory, now_unix_s: u64) -> io::Result<Place> {
+    let place = directory.read(Scope::Backups, now_unix_s)?;
+    let have_vanished = last_backups::check(&node.config.data, directory, &place);
+    node.backups.have_vanished.store(have_vanished, Relaxed);
+    Ok(place)
+}
+
 /// `index` is the end of this server's log. Returns `None` if there is no backup.
 fn relation(node: &Node, place: &Place, index: Index) -> Option<Relation> {
     let newest = place.backups.last()?;
@@ -156,10 +170,11 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
     }
     let file = written?;
     node.backups.last_success_unix_s.store(unix_s, Relaxed);
-    if let Err(error) = directory.prune(unix_s, &node.config.backup) {
-        node.backups.failures.fetch_add(1, Relaxed);
-        log::error!("cannot remove the backups and the log before {file:?}: {error}");
-    }
+    // The new backup must be on record before the recorded ones are removed.
+    let pruned = read_backups(node, directory, unix_s)
+        .and_then(|_| directory.prune(unix_s, &node.config.backup));
+    node.backups.failures.fetch_add(u64::from(pruned.is_err()), Relaxed);
+    *node.backups.retention_error.lock() = pruned.err().map(|error| error.to_string());
     let (index, keys) = (snapshot.id().last.index, snapshot.header().keys);
     let (bytes, ms) = (snapshot.length_bytes(), start.elapsed().as_millis());
     log::info!("wrote backup={file:?} index={index} keys={keys} bytes={bytes} ms={ms}");
@@ -196,7 +211,9 @@ fn write(
         directory.write(unix_s, snapshot)
     };
     // To `log verify`, a backup ahead of the archive looks like a gap.
-    log_archiver::wait_for_index(node, snapshot.id().last.index);
+    if node.backups.archive.error.lock().is_none() {
+        log_archiver::wait_for_index(node, snapshot.id().last.index);
+    }
     directory.remove_partial_files()?;
     match attempt(Volume::measure(path, &node.config.data)?.free_bytes) {
         // A user's quota does not show in the free space.
@@ -232,6 +249,6 @@ fn sleep_until(unix_s: u64, wakeups: &Wakeups) {
     {}
 }
 
-fn unix_time() -> Duration {
+pub(super) fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -42,9 +42,6 @@ const EXTENSIONS_MAX: u32 = 60;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// A lasting failure is logged this often.
-const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(60);
-
 /// How long a backup or a graceful shutdown waits for the last entries to be archived.
 const ARCHIVED_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -76,23 +73,14 @@ impl LogArchiver {
     /// No failure ends it.
     pub fn run(mut self, node: &Node) {
         let interval = Duration::from_millis(node.config.backup.archive_interval_ms);
-        let mut logged_at: Option<Instant> = None;
         loop {
             let start = Instant::now();
-            if let Err(error) = self.archive(node) {
+            let result = self.archive(node);
+            *node.backups.archive.error.lock() = result.as_ref().err().map(io::Error::to_string);
+            if result.is_err() {
                 node.backups.archive.failures.fetch_add(1, Relaxed);
-                if logged_at.is_none_or(|time| time.elapsed() >= ERROR_LOG_INTERVAL) {
-                    let (directory, index) = (&self.directory.path, self.position.index());
-                    log::error!(
-                        "cannot archive the log after index={index} in {directory:?}: {error}"
-                    );
-                    logged_at = Some(Instant::now());
-                }
                 thread::sleep(RETRY_DELAY);
                 continue;
-            }
-            if logged_at.take().is_some() {
-                log::info!("the log is archived again, up to index={}", self.position.index());
             }
             while let Some(left) = interval.checked_sub(start.elapsed()) {
                 thread::sleep(left.min(POLL_INTERVAL));

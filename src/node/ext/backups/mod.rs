@@ -15,19 +15,22 @@
 //! | `backup_writer.rs`, `directory.rs` | scheduled backups: the thread, and the files |
 //! | `log_archiver.rs`, `log_directory.rs`, `archive_status.rs` | the same for the log archive |
 //! | `space.rs` | how the two share their volume |
-//! | `metrics.rs` | what Prometheus sees of them |
+//! | `last_backups.rs` | notices that the volume has gone |
+//! | `metrics.rs`, `problems.rs` | what an operator sees of them |
 
 mod archive_status;
 pub mod backup_writer;
 pub mod commands;
 mod directory;
+mod last_backups;
 pub mod log_archiver;
 mod log_directory;
 pub mod metrics;
+mod problems;
 pub(crate) mod space;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::Mutex;
 
@@ -35,6 +38,7 @@ pub use self::archive_status::ArchiveStatus;
 pub use self::directory::BackupDirectory;
 use self::log_archiver::LogArchiver;
 pub use self::log_directory::LogDirectory;
+pub use self::problems::problems;
 use crate::node::context::Setup;
 use crate::node::error::ServeError;
 use crate::node::notifier::notifier;
@@ -66,5 +70,10 @@ pub struct Backups {
     /// none.
     last_success_unix_s: AtomicU64,
     failures: AtomicU64,
+    /// Why the last attempt at a scheduled backup failed, if it did.
+    error: Mutex<Option<String>>,
+    /// Why the expired files could not be removed after the last backup.
+    retention_error: Mutex<Option<String>>,
+    have_vanished: AtomicBool,
     archive: ArchiveStatus,
 }
