@@ -10,6 +10,7 @@ use std::env;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
+use raft_server::protocol::introspect::PeerState;
 
 use super::client::{Background, Outcome};
 use super::dataset::Dataset;
@@ -66,7 +67,7 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
         servers.kill(away)
     }
     load.run_for(duration / 3);
-    load.compact_the_log();
+    load.compact_the_log_beyond(away);
 
     step(&format!("server {away} returns"));
     let installed = || servers.cluster.log_text(away).matches("installed snapshot=").count();
@@ -173,14 +174,21 @@ impl<'a> Load<'a> {
         self.invalid_rounds += usize::from(2 * invalid > outcomes.len());
     }
 
-    /// Writes until the leader has compacted every entry that is in its log now.
-    fn compact_the_log(&mut self) {
+    /// Writes until the leader has compacted an entry that it has never sent to the server `away`.
+    /// The socket of a paused server goes on accepting entries, until the leader's window is full.
+    fn compact_the_log_beyond(&mut self, away: usize) {
         let servers = self.servers;
         let status = || servers.wait_for("a status", || servers.cluster.status(servers.leader()));
-        let commit = status().commit;
+        let mut first_unsent = status().commit + 1;
         servers.wait_for("the log is compacted", || {
             self.dataset.overwrite_filler();
-            (status().first_index > commit + 1).then_some(())
+            let status = status();
+            let peer = status.peers.iter().find(|peer| peer.id as usize == away)?;
+            if peer.state == PeerState::Stream {
+                first_unsent = first_unsent.max(peer.next_index?);
+            }
+            println!("  the log starts at {}, and {first_unsent} is unsent", status.first_index);
+            (status.first_index > first_unsent).then_some(())
         });
     }
 }

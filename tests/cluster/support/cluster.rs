@@ -7,7 +7,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use raft_server::protocol::introspect::{PeerState, StatusDetails, StatusReport};
+use raft_server::protocol::introspect::{PeerReport, PeerState, StatusDetails, StatusReport};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
@@ -36,6 +36,7 @@ pub struct Status {
     pub voters: usize,
     /// It is connected to all its peers, and has applied the newest cluster version.
     pub is_settled: bool,
+    pub peers: Vec<PeerReport>,
 }
 
 /// One server process, which may be down.
@@ -368,6 +369,7 @@ impl Cluster {
             committed_in_term: report.committed_in_term,
             is_settled: details.cluster_version == details.cluster_version_max
                 && report.peers.iter().all(|peer| peer.state != PeerState::Down),
+            peers: report.peers,
         })
     }
 
