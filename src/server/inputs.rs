@@ -48,6 +48,7 @@ impl Server {
     pub fn tick(&mut self, now_ms: u64) {
         self.advance_clock(now_ms);
         let last_timestamp = self.raft.last_timestamp();
+        self.versions.observe_commit(self.raft.log(), self.raft.commit_index()); // ext::upgrade
         self.raft.tick();
         if self.raft.last_timestamp() < last_timestamp {
             self.clock.observe_discard(self.raft.last_timestamp()); // the disk is full

@@ -35,6 +35,9 @@ pub(in crate::server) struct Versions {
     /// The entries seen that raise the version, each with its version. Several leaders may each
     /// have appended one, and any of them may be in this server's log.
     raised_by: BTreeMap<EntryId, ClusterVersion>,
+    /// The highest version that a committed entry of this server's log has raised. The entry may be
+    /// compacted before the state machine reports that version.
+    committed: ClusterVersion,
     /// The highest version that each peer supported in its last handshake.
     peers: BTreeMap<ServerId, ClusterVersion>,
 }
@@ -55,10 +58,19 @@ impl Versions {
         self.required = self.required.max(version);
         self.raised_by.insert(entry, version);
     }
+
+    /// Call it before the log may be compacted.
+    pub(in crate::server) fn observe_commit(&mut self, log: &Log, commit_index: Index) {
+        for (&entry, &version) in &self.raised_by {
+            if entry.index <= commit_index && is_stored(log, entry) {
+                self.committed = self.committed.max(version);
+            }
+        }
+    }
 }
 
 /// Unlike [`Log::contains`], this is false for a compacted index, where another leader's entry may
-/// have been committed instead. The applied version tells what the compacted entries did.
+/// have been committed instead.
 fn is_stored(log: &Log, entry: EntryId) -> bool {
     log.term_at(entry.index) == Some(entry.term)
 }
@@ -147,7 +159,7 @@ impl Server {
     /// Whether an entry that is appended now will execute at `version` or a higher one.
     pub fn log_has_version(&self, version: ClusterVersion) -> bool {
         let mut raises = self.versions.raised_by.iter();
-        self.cluster.version() >= version
+        self.cluster.version().max(self.versions.committed) >= version
             || raises.any(|(entry, to)| *to >= version && is_stored(self.raft.log(), *entry))
     }
 

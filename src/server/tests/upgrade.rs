@@ -4,6 +4,7 @@ use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::kv::{StateMachine, snapshot};
 use crate::raft::message::{AppendEntries, AppendEntriesReply, HeartbeatSeq, Message};
+use crate::raft::quorum::Membership;
 use crate::raft::types::{
     Command, Entry, EntryId, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
@@ -12,7 +13,8 @@ use crate::server::Server;
 use crate::server::gateway::message::MessageBatch;
 
 use super::support::{
-    LEADER, NEXT_LEADER, US, drain, follower_of_three, leader_of_three, server_with, single_leader,
+    LEADER, NEXT_LEADER, US, drain, follower_of_three, leader_of_three, options, raft_options,
+    server_with, single_leader,
 };
 
 const V1: ClusterVersion = ClusterVersion::V1;
@@ -141,6 +143,25 @@ fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
         drain(&mut restarted, &mut machine);
     }
     assert_eq!(raises(&restarted), 1, "the entry is not appended again");
+}
+
+#[test]
+fn a_raise_that_is_compacted_before_the_applier_reports_it_still_counts() {
+    let (members, mut raft) = (Membership::new([US]), raft_options());
+    raft.snapshots.settled_tail_bytes = 0;
+    let mut leader = Server::new(US, members, raft, options(), Recovered::default(), 1, 1);
+    leader.support_version(V6);
+    for _ in 0..100 {
+        leader.tick(0);
+        if let Some(write) = leader.take_write(usize::MAX) {
+            leader.persisted(write.ticket);
+        }
+        // The applier takes the entries, and reports nothing.
+        drop(leader.take_apply_tasks(usize::MAX));
+    }
+    assert_eq!(leader.cluster().version(), V1);
+    assert_eq!(leader.raft().log().base().index, Index(2), "the no-op and one raise are compacted");
+    assert!(leader.log_has_version(V6));
 }
 
 /// The second entry arrives in a request that fails the consistency check.
