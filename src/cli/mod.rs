@@ -19,6 +19,7 @@ mod journal;
 mod lab;
 mod log_format;
 mod member;
+mod memory_watch;
 mod migrate;
 mod output;
 mod replay;
@@ -117,6 +118,9 @@ enum Command {
     /// lists what differs, what cannot be copied, and what could not be checked. Redis is only
     /// read. Each key is copied as it is at that moment, so stop the writers for an exact copy.
     /// Running the command again writes only what is missing.
+    ///
+    /// To undo a FLUSHALL and keep the later writes, find its entry with `log dump`, and import the
+    /// backup directory with --until and the index before that entry.
     Import(import::ImportArguments),
     /// Copy the keys of a cluster or of a backup to a Redis, an RDB file or JSON lines
     ///

@@ -8,7 +8,7 @@ mod from_archive;
 mod from_server;
 mod members;
 mod replace;
-mod source;
+pub(super) mod source;
 
 use std::path::{Path, PathBuf};
 
@@ -19,6 +19,7 @@ use clap::Args;
 
 use self::source::{Kind, Request};
 use super::exit::{CONFIG, Failure, OK};
+use super::memory_watch::MemoryWatch;
 use super::serve::{self, ServerArguments};
 use super::{files, values};
 
@@ -76,10 +77,12 @@ pub fn run(arguments: &RestoreArguments) -> Result<i32, Failure> {
         cluster: &config.cluster,
         is_replacing: replace,
     };
+    let watch = MemoryWatch::alone()?;
     match replace {
         true => replace::run(request, &config, arguments)?,
         false => into_empty_directory(request, &config)?,
     }
+    drop(watch);
     files::print_warnings(&config.data);
     if arguments.serve { serve::serve(&config, node::WhenEmpty::Refuse) } else { Ok(OK) }
 }

@@ -40,6 +40,15 @@ pub fn hard_limit_bytes() -> u64 {
     memory_bytes(1)
 }
 
+/// The part of that memory which no other process of the host or the container uses now.
+pub fn unused_bytes() -> u64 {
+    let mut system = sysinfo::System::new();
+    system.refresh_memory();
+    let machine = Some(system.available_memory()).filter(|bytes| *bytes > 0);
+    let container = system.cgroup_limits().map(|it| it.total_memory.saturating_sub(it.rss));
+    machine.into_iter().chain(container).fold(hard_limit_bytes(), u64::min)
+}
+
 /// A share of the machine's memory, or of its cgroup's limit; `u64::MAX` if both are unknown. A
 /// resource limit, such as `ulimit -d`, is not shared.
 fn memory_bytes(servers: u64) -> u64 {

@@ -46,15 +46,9 @@ impl Gauge {
         }
     }
 
-    /// The resident memory, without the mapped files, which the system can take back. It takes one
-    /// system call.
+    /// See [`resident_bytes`].
     pub fn used_bytes(&self) -> u64 {
-        let mut text = [0; 160];
-        let length = self.statm.as_ref().and_then(|file| file.read_at(&mut text, 0).ok());
-        let fields = str::from_utf8(&text[..length.unwrap_or(0)]).unwrap_or_default().split(' ');
-        let pages = |field| fields.clone().nth(field).and_then(|it| it.parse::<u64>().ok());
-        let (resident, of_files) = (pages(1).unwrap_or(0), pages(2).unwrap_or(0));
-        resident.saturating_sub(of_files) * rustix::param::page_size() as u64
+        resident_bytes(self.statm.as_ref())
     }
 
     /// What the process may still allocate. Its own share is left as a margin.
@@ -77,6 +71,17 @@ impl Gauge {
     pub fn admits_large(&self, bytes: u64) -> bool {
         self.free_bytes() >= if self.snapshots.is_running() { 2 * bytes } else { bytes }
     }
+}
+
+/// The resident memory, without the mapped files, which the system can take back. It takes one
+/// system call.
+pub fn resident_bytes(statm: Option<&File>) -> u64 {
+    let mut text = [0; 160];
+    let length = statm.and_then(|file| file.read_at(&mut text, 0).ok());
+    let fields = str::from_utf8(&text[..length.unwrap_or(0)]).unwrap_or_default().split(' ');
+    let pages = |field| fields.clone().nth(field).and_then(|it| it.parse::<u64>().ok());
+    let (resident, of_files) = (pages(1).unwrap_or(0), pages(2).unwrap_or(0));
+    resident.saturating_sub(of_files) * rustix::param::page_size() as u64
 }
 
 impl Activity {
