@@ -11,6 +11,7 @@ use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterState, Control};
 use crate::kv::request::encoding;
 use crate::kv::snapshot::{self, Restore, RestoreError};
+use crate::kv::users::Users;
 use crate::raft::types::{Entry, EntryId, Payload, ServerId, SnapshotId};
 use crate::storage::directory::{DirectoryError, read_skipped, unreleased_version};
 use crate::storage::disk::{Disk, DiskReader};
@@ -138,14 +139,23 @@ pub fn read_backup<R: DiskReader>(
 
 /// Reads the facts about the cluster at the beginning of a snapshot, without loading its keys.
 pub(crate) fn read_cluster<R: DiskReader>(
-    mut reader: Reader<R>,
+    reader: Reader<R>,
 ) -> Result<ClusterState, StateFileError> {
+    read_beginning(reader).map(Restore::into_cluster)
+}
+
+/// Reads the users of a snapshot, without loading its keys.
+pub(crate) fn read_users<R: DiskReader>(reader: Reader<R>) -> Result<Users, StateFileError> {
+    read_beginning(reader).map(Restore::into_users)
+}
+
+fn read_beginning<R: DiskReader>(mut reader: Reader<R>) -> Result<Restore, StateFileError> {
     let (id, mut restore, mut is_last) = (reader.header().id, Restore::default(), false);
     while !is_last && let Some(item) = reader.next_item()? {
         is_last = restore.has_reached_keys();
         restore.item(item).map_err(|source| StateFileError::State { id, source })?;
     }
-    Ok(restore.into_cluster())
+    Ok(restore)
 }
 
 /// Writes the initial snapshot of a server that is restored from a backup, into a directory without

@@ -147,8 +147,8 @@ fn dumps_show_the_users_without_their_hashes() {
     let journal = run(&["log", "dump"]);
     for end in [
         " ACL SETUSER ana on >(hidden) ~ana:* %R~shared &news +@read +set -keys",
-        " ACL DELUSER gone (user revision 8)",
-        " SET ana:1 log (user revision 6)",
+        " ACL DELUSER gone (user revision 8) user=default",
+        " SET ana:1 log (user revision 6) user=ana",
     ] {
         assert!(journal.lines().any(|line| line.ends_with(end)), "{end}: {journal}");
     }

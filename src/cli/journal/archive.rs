@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use super::authors::Authors;
 use super::search::{Log, Printer};
 use crate::cli::exit::{DAMAGED, Failure, OK};
 use crate::cli::{files, output};
@@ -53,7 +54,8 @@ pub fn run(
         if has_headings {
             writeln!(output, "the log of cluster {cluster} that ends at {end}:")?;
         }
-        let log = Log { cluster: &cluster, end, committed: end.index() };
+        let authors = Authors::in_backups(history.bases.iter().map(|base| &base.path));
+        let log = Log { cluster: &cluster, end, committed: end.index(), authors };
         history
             .read_all(&mut |entry, position, _| printer.print(&log, &entry, position, output))?;
     }

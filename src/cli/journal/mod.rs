@@ -2,6 +2,7 @@
 //! It reads the archived log of a backup directory too, and searches both.
 
 mod archive;
+mod authors;
 mod search;
 
 use std::io::{self, Write};
@@ -18,6 +19,7 @@ use crate::storage::journal::dump::{self, Format, Verdict};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
+use self::authors::Authors;
 use self::search::{Printer, SearchArguments};
 use super::exit::{DAMAGED, DIRECTORY, Failure, OK, failure, serve_exit_code};
 use super::{files, output, values};
@@ -86,13 +88,18 @@ pub fn run(command: LogCommand) -> Result<i32, Failure> {
     })?;
     let format = if json { Format::Json } else { Format::Text };
     let (summary, code) = match search {
-        Some(search) if search.is_empty() => inspect(&directory, format, stdout)?,
+        Some(search) if search.is_empty() && json => inspect(&directory, format, &render, stdout)?,
+        Some(search) if search.is_empty() => {
+            // `inspect` reports whatever is wrong with the directory.
+            let authors = Authors::in_data_directory(&directory).unwrap_or_default();
+            inspect(&directory, format, &|it| render(it) + &authors.suffix(it), stdout)?
+        }
         Some(search) => {
-            let inspected = inspect(&directory, format, &mut io::sink())?;
+            let inspected = inspect(&directory, format, &render, &mut io::sink())?;
             Printer::new(search, json).print_journal(&directory, stdout)?;
             inspected
         }
-        None => inspect(&directory, format, &mut io::sink())?,
+        None => inspect(&directory, format, &render, &mut io::sink())?,
     };
     if json {
         output::write_json(&summary, stdout)?;
@@ -107,6 +114,7 @@ pub fn run(command: LogCommand) -> Result<i32, Failure> {
 fn inspect(
     directory: &Path,
     format: Format,
+    render: &dyn Fn(&Command) -> String,
     records: &mut dyn Write,
 ) -> Result<(Summary, i32), Failure> {
     let owner = directory::read_identity(directory).map_err(failure)?;
@@ -130,7 +138,7 @@ fn inspect(
     let snapshots = files::newest_snapshot(directory, &owner.cluster_id)?;
     let damaged_snapshots = snapshots.damaged.iter().map(ToString::to_string).collect();
     let options = owner.journal_options(0);
-    let mut verdict = dump::dump(&disk, &options, snapshots.id(), &render, format, records)?;
+    let mut verdict = dump::dump(&disk, &options, snapshots.id(), render, format, records)?;
     let mut code = if matches!(verdict, Verdict::Starts { .. }) { OK } else { DAMAGED };
     let short_log = match &verdict {
         Verdict::Starts { last, .. } if in_use_by.is_none() => {

@@ -10,6 +10,7 @@ use std::path::Path;
 use clap::Args;
 use serde::Serialize;
 
+use super::authors::Authors;
 use super::render_with;
 use crate::cli::exit::{Failure, failure};
 use crate::cli::{files, output, stored_log};
@@ -64,6 +65,7 @@ pub struct Log<'a> {
     pub cluster: &'a str,
     pub end: Position,
     pub committed: Index,
+    pub authors: Authors,
 }
 
 /// One entry in JSON.
@@ -79,6 +81,8 @@ struct Line<'a> {
     committed: bool,
     /// A no-op has no command.
     command: Option<String>,
+    /// Who has sent the command, if that is known.
+    user: Option<String>,
 }
 
 impl Printer {
@@ -101,6 +105,7 @@ impl Printer {
             cluster: &owner.cluster_id,
             end: journal.entries.iter().fold(position, Position::then),
             committed: stored_log::committed_index(directory, &owner, &journal, snapshot.id),
+            authors: Authors::in_snapshot(directory, &owner.cluster_id),
         };
         for entry in &journal.entries {
             position = position.then(entry);
@@ -109,7 +114,7 @@ impl Printer {
         Ok(())
     }
 
-    /// Prints the entry if it is selected.
+    /// Prints the entry if it is selected. It must be called for every entry, in order.
     pub fn print(
         &self,
         log: &Log,
@@ -117,26 +122,30 @@ impl Printer {
         position: Position,
         output: &mut impl Write,
     ) -> io::Result<()> {
+        log.authors.add_entry(entry);
         if !self.selects(log, entry, position) {
             return Ok(());
         }
         let describe = if self.is_full { encoding::describe_in_full } else { encoding::describe };
-        let command = match &entry.payload {
-            Payload::Noop => None,
-            Payload::Membership(members) => Some(format!("members {members}")),
-            Payload::Command(command) => Some(render_with(command, describe)),
+        let (command, request) = match &entry.payload {
+            Payload::Noop => (None, None),
+            Payload::Membership(members) => (Some(format!("members {members}")), None),
+            Payload::Command(command) => (Some(render_with(command, describe)), Some(command)),
         };
         let (index, term, version) = (entry.id.index.0, entry.id.term.0, position.version());
         let (time, committed) = (format_time(position.unix_ms()), entry.id.index <= log.committed);
         if self.is_json {
             let (record, cluster) = ("entry", log.cluster);
-            let line = Line { record, cluster, index, term, version, time, committed, command };
+            let user = request.and_then(|it| log.authors.name(it));
+            let line =
+                Line { record, cluster, index, term, version, time, committed, command, user };
             return output::write_json(&line, output);
         }
         let version = if version == index { String::new() } else { format!(" version={version}") };
         let doubt = if committed { "" } else { " committed=unknown" };
         let command = command.as_deref().unwrap_or("noop");
-        writeln!(output, "{time}{version}{doubt} entry {} {command}", entry.id)
+        let user = request.map_or(String::new(), |it| log.authors.suffix(it));
+        writeln!(output, "{time}{version}{doubt} entry {} {command}{user}", entry.id)
     }
 
     fn selects(&self, log: &Log, entry: &Entry, position: Position) -> bool {

@@ -130,6 +130,11 @@ impl Restore {
         self.cluster
     }
 
+    /// The users in the items so far. They are complete once those have reached the keys.
+    pub(crate) fn into_users(self) -> Users {
+        self.users.unwrap_or_default()
+    }
+
     /// Verifies and returns the state, once every item has been consumed.
     pub fn finish(mut self) -> Result<StateMachine, RestoreError> {
         let item = self.items;
