@@ -8,6 +8,7 @@ use clap::Args;
 
 use super::file::FileSource;
 use super::passes::{self, Policy};
+use super::past::{PastArguments, PastSource};
 use super::report::Report;
 use super::scope::ScopeArguments;
 use super::server::{ServerSource, SourceArguments, Target, Url};
@@ -21,7 +22,7 @@ Exit codes: 0 the cluster holds what the source holds, 1 a server failed or is f
 continue, 2 usage error, or the file is empty, 3 unusable configuration, certificate or password
 file, 5 the file is damaged, incomplete or in another format, and nothing was written, 7 the file
 cannot be read, 9 TLS or authentication failed, 12 everything is copied but what is listed, which
-differs or could not be checked.")]
+differs or could not be checked; or the source has no keys at --until, or does not reach it.")]
 pub struct ImportArguments {
     /// A Redis: redis://[USER@]HOST[:PORT][/DATABASE], rediss:// for TLS, or unix:///PATH. Or a
     /// file: RDB, JSON lines, or a backup; - is standard input
@@ -39,14 +40,19 @@ pub struct ImportArguments {
     #[command(flatten)]
     policy: Policy,
     #[command(flatten)]
+    past: PastArguments,
+    #[command(flatten)]
     redis: SourceArguments,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
 
 pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
-    let ImportArguments { source, addresses, json, scope, policy, redis, connection } = arguments;
+    let ImportArguments { source, addresses, json, scope, policy, past, redis, connection } =
+        arguments;
     let url = Url::in_argument(source)?;
+    let path = || expand_home(Path::new(source)).map_err(Failure::usage);
+    past.check(Path::new(source), url.is_some())?;
     let mut scope = scope.scope(url.as_ref().and_then(|url| url.database))?;
     if url.is_none() {
         redis.check_unused()?;
@@ -58,12 +64,19 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
     let mut report = Report::default();
     let mut source: Box<dyn Source> = match url {
         Some(url) => Box::new(ServerSource::open(&redis.endpoint(url)?, &mut scope, &mut report)?),
+        None if past.until.is_some() => {
+            let file = cluster.file.map(Ok).or_else(|| connection.named_file()).transpose()?;
+            Box::new(PastSource::open(&path()?, past, file.as_ref())?)
+        }
         None => {
-            let file = FileSource::open(&expand_home(Path::new(source)).map_err(Failure::usage)?)?;
+            let file = FileSource::open(&path()?)?;
             file.check_deletion(*policy, "the file")?;
             Box::new(file)
         }
     };
     let mut target = Target::cluster(cluster.addresses, cluster.connector)?;
-    passes::run(&mut *source, &mut target, &scope, *policy, report)?.print(*json)
+    if past.until.is_some() && !policy.replace {
+        target.never_overwrite();
+    }
+    passes::run(&mut *source, &mut target, &scope, past.adjust(*policy), report)?.print(*json)
 }

@@ -18,6 +18,7 @@
 //! | `source` | what the passes need from a source |
 //! | `server` | a running Redis or the cluster |
 //! | `file` | RDB files, JSON lines and backups |
+//! | `past` | the keys at a point in the log, from the backup directory |
 //! | `spooled` | a table and a list on disk, so that memory does not grow with the number of keys |
 //! | `report` | progress and the result |
 
@@ -28,6 +29,7 @@ mod extra;
 mod file;
 pub mod import;
 mod passes;
+mod past;
 mod report;
 mod scope;
 mod server;

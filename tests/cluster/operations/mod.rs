@@ -21,3 +21,4 @@ mod sentinel;
 mod sentinel_port;
 mod smallest_voter;
 mod stale_reads;
+mod undo;

@@ -52,10 +52,11 @@ fn recover_deleted_keys(site: &Site) -> String {
     let index = wait_for("the archive has the mistake", TIMEOUT, || {
         index_before_mistake(&String::from_utf8_lossy(&site.try_run(1, &search).stdout))
     });
-    site.run(1, &runbook.next("generate config"));
-    site.run(1, &runbook.next("--until 20516").replace("20516", &index));
-    assert_eq!(site.try_run(1, &runbook.next("import")).status.code(), Some(12));
+    let import = runbook.next("import").replace("20516", &index);
+    assert_eq!(site.try_run(1, &import).status.code(), Some(12));
     assert_eq!(site.ask(1, "GET changed"), "after");
+    site.run(1, &format!("{import} {}", runbook.inline("--replace")));
+    assert_eq!(site.ask(1, "GET changed"), "before");
     assert_eq!(site.ask(1, "GET later"), "write");
     site.assert_serves(&ALL);
     index

@@ -68,6 +68,11 @@ impl Target {
         Ok(Target { connection: Connection::Redis(link), writer })
     }
 
+    /// From now on, a key that exists at the moment of its write is refused.
+    pub fn never_overwrite(&mut self) {
+        self.writer.never_overwrites = true;
+    }
+
     fn is_cluster(&self) -> bool {
         matches!(self.connection, Connection::Cluster { .. })
     }

@@ -21,6 +21,8 @@ const TEMPORARY_MS: &[u8] = b"600000";
 /// Errors with which a server would refuse every key, so that they end the migration.
 const FATAL: [&str; 5] = ["NOSPACE", "OOM", "READONLY", "MISCONF", "NOREPLICAS"];
 
+const WRITTEN_MEANWHILE: &str = "another client has written this key during this run";
+
 /// A key, and what it is to hold, if anything.
 pub type Change<'a> = (&'a [u8], Option<&'a Contents>);
 
@@ -31,6 +33,7 @@ struct Plan<'a> {
     expires_at_ms: Option<i64>,
     /// SET needs no DEL before it, and cannot be split.
     is_string: bool,
+    must_be_absent: bool,
 }
 
 impl Plan<'_> {
@@ -48,13 +51,15 @@ impl Plan<'_> {
 pub struct Writer {
     /// The keys of a transaction must be in one hash slot.
     is_shard: bool,
+    /// A client may create a key after a pass has found it missing. Noticing that takes WATCH.
+    pub never_overwrites: bool,
     /// The temporary keys that may still exist, with their databases.
     abandoned: Vec<(u64, Key)>,
 }
 
 impl Writer {
     pub fn new(is_shard: bool) -> Writer {
-        Writer { is_shard, abandoned: Vec::new() }
+        Writer { is_shard, never_overwrites: false, abandoned: Vec::new() }
     }
 
     /// Whether this run or another has made the key. It is no part of the target's data.
@@ -76,6 +81,7 @@ impl Writer {
             commands: contents.map_or(vec![], |it| commands::of_value(&it.value, link.features)),
             expires_at_ms: contents.and_then(|it| it.expires_at_ms),
             is_string: contents.is_some_and(|it| matches!(it.value, Value::String(_))),
+            must_be_absent: self.never_overwrites && contents.is_some(),
         };
         let (plans, mut refused) = (changes.iter().map(plan).collect::<Vec<_>>(), Vec::new());
         for group in parts(&plans, Plan::bytes) {
@@ -111,7 +117,7 @@ impl Writer {
         let temporary = self.temporary_name(plan.key);
         self.abandoned.push((database, temporary.clone()));
         for part in parts(&plan.commands, Command::bytes) {
-            let result = transaction(link, |pipeline| {
+            let result = transaction(link, &[], |pipeline| {
                 part.iter().for_each(|command| pipeline.push(&command.words(&temporary)));
                 pipeline.push(&[b"PEXPIRE", &temporary, TEMPORARY_MS]);
             });
@@ -121,7 +127,7 @@ impl Writer {
                 return result;
             }
         }
-        let error = transaction(link, |pipeline| {
+        let error = transaction(link, std::slice::from_ref(plan), |pipeline| {
             pipeline.push(&[b"PERSIST", &temporary]);
             pipeline.push(&[b"RENAME", &temporary, plan.key]);
             plan.push_deadline(pipeline);
@@ -155,7 +161,7 @@ fn parts<T>(mut items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item =
 }
 
 fn at_once(link: &mut Link, plans: &[Plan<'_>]) -> Result<Option<String>, Interruption> {
-    transaction(link, |pipeline| {
+    transaction(link, plans, |pipeline| {
         for plan in plans {
             if !plan.is_string {
                 pipeline.push(&[b"DEL", plan.key]);
@@ -166,17 +172,36 @@ fn at_once(link: &mut Link, plans: &[Plan<'_>]) -> Result<Option<String>, Interr
     })
 }
 
-/// Runs the commands that `fill` adds, and returns the first error.
+/// Runs the commands that `fill` adds for these plans, and returns the first error.
 fn transaction(
     link: &mut Link,
+    plans: &[Plan<'_>],
     fill: impl FnOnce(&mut Pipeline),
 ) -> Result<Option<String>, Interruption> {
+    let keys = Vec::from_iter(plans.iter().filter(|it| it.must_be_absent).map(|it| it.key));
+    if !keys.is_empty() && !watch_absent(link, &keys)? {
+        return Ok(Some(WRITTEN_MEANWHILE.to_owned()));
+    }
     let mut pipeline = Pipeline::default();
     pipeline.push(&[b"MULTI"]);
     fill(&mut pipeline);
     pipeline.push(&[b"EXEC"]);
-    match link.exchange(&pipeline)?.iter().find_map(Received::error) {
+    let replies = link.exchange(&pipeline)?;
+    match replies.iter().find_map(Received::error) {
+        None if replies.last() == Some(&Received::Nothing) => {
+            Ok(Some(WRITTEN_MEANWHILE.to_owned()))
+        }
         Some(error) if FATAL.contains(&code(error)) => Err(link.refusal("a write", error)),
         error => Ok(error.map(str::to_owned)),
     }
+}
+
+/// Returns whether none of the keys exists. If so, the next EXEC fails once a client writes one.
+fn watch_absent(link: &mut Link, keys: &[&[u8]]) -> Result<bool, Interruption> {
+    link.require(&[&[&b"WATCH"[..]], keys].concat())?;
+    let are_absent = link.require(&[&[&b"EXISTS"[..]], keys].concat())? == Received::Integer(0);
+    if !are_absent {
+        link.require(&[b"UNWATCH"])?;
+    }
+    Ok(are_absent)
 }
