@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
+use super::start_command::start_command;
 use super::view::names;
 use super::{Context, Wait, reachability};
 use crate::cli::exit::{FAILED, FALSE, Failure};
@@ -72,7 +73,7 @@ fn progress(context: &Context, report: &MembersReport, member: &MemberReport) ->
     let id = member.id;
     match (member.snapshot_percent, member.match_index) {
         _ if !member.connected => {
-            let command = context.start_command(member.place);
+            let command = start_command(context.file.as_ref(), member);
             let problem = reachability::problem(member).map(|it| format!(" ({it})"));
             format!("n{id} is admitted; waiting for `{command}`{}", problem.unwrap_or_default())
         }
@@ -90,7 +91,7 @@ fn how_to_start(context: &Context, member: &MemberReport) -> String {
         return format!("{admitted} has caught up");
     }
     let directory = if member.claimed { "its data directory" } else { "an empty data directory" };
-    let command = context.start_command(member.place);
+    let command = start_command(context.file.as_ref(), member);
     if let Some(problem) = reachability::problem(member) {
         output::note(&format!("raft-server: so far, {problem}"));
     }

@@ -12,15 +12,15 @@ mod name;
 mod promote;
 mod reachability;
 mod remove;
+mod start_command;
 mod transfer;
 mod update;
 mod view;
 
-use std::path::Path;
 use std::time::Duration;
 
 use crate::config::naming::configured_cluster;
-use crate::config::{ClusterConfig, is_standard_stream, parse_duration};
+use crate::config::{ClusterConfig, parse_duration};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::roster::Addresses;
 use crate::server::AdmissionError;
@@ -269,14 +269,5 @@ impl Context {
             }
             self.cluster.wait("waiting for the cluster version to rise")?;
         }
-    }
-
-    /// The command that starts a new server, quoted for a shell.
-    fn start_command(&self, place: u32) -> String {
-        let path = self.file.as_ref().map(|file| file.path.as_path());
-        let path = path.filter(|it| *it != Path::new("cluster.toml") && !is_standard_stream(it));
-        let config =
-            path.map_or(String::new(), |it| format!(" --config {}", output::shell_word(it)));
-        format!("raft-server serve --join --id {place}{config}")
     }
 }

@@ -1,6 +1,7 @@
 //! Operating a cluster: monitoring, membership, bootstrap, backups, and how clients find a server.
 
 mod addresses;
+mod advice;
 mod bootstrap;
 mod check_config;
 mod cut_off;

@@ -49,9 +49,10 @@ pub fn add(node: &Node, id: ServerId) -> Reply {
     if node.server.read(|server| server.raft().is_leader() && server.is_retired(id)) {
         return Reply::err(format!(
             "server id {0} is retired: it has been used in this cluster before. Add a new server \
-             with `raft-server member add`, which gives it an id that was never used. The old \
+             with `raft-server member add {1}`, which gives it an id that was never used. The old \
              server {0} can be added again once it runs with its original data directory",
-            id.0
+            id.0,
+            crate::config::naming::place(id.0)
         ));
     }
     if let Some(required) = node.server.read(|it| it.is_too_old(id).then(|| it.required_version()))
