@@ -162,6 +162,17 @@ fn the_advice_to_renew_works_and_the_group_can_still_read_the_key() {
 }
 
 #[test]
+fn the_advice_for_a_server_without_a_block_creates_its_certificate() {
+    let site = Site::new(2, "[tls]");
+    site.run("certs", 0);
+    let check = "serve --join --check-config --id 4";
+    let missing = site.run(check, 3);
+    let advice = missing.rsplit('`').nth(1).and_then(|it| it.strip_prefix("raft-server "));
+    site.run(advice.expect("a command"), 0);
+    assert!(site.run(check, 0).contains("valid until"));
+}
+
+#[test]
 fn certs_refuses_names_and_paths_that_cannot_work() {
     let site = Site::new(2, "[tls]\nkey_file = \"server.key\"");
     assert!(site.run("certs", 3).contains("two files would be server.key"));

@@ -53,7 +53,7 @@ fn label(der: &[u8], fields: &[u8]) -> Option<&'static str> {
     Some(match PrivateKeyDer::try_from(der) {
         _ if parse_x509_certificate(der).is_ok() => "CERTIFICATE",
         _ if fields.starts_with(&[INTEGER, 1, 3]) => "PKCS12",
-        _ if standard(fields) == Some(7) => "PKCS7",
+        _ if standard(fields) == Some(7) => "BINARY PKCS7",
         // It begins with the scheme of its encryption.
         _ if matches!(standard(first), Some(5 | 12)) => "ENCRYPTED PRIVATE KEY",
         Ok(PrivateKeyDer::Pkcs1(_)) => "RSA PRIVATE KEY",

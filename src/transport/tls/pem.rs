@@ -21,9 +21,10 @@ const DAMAGED: &str = "a PEM section in it is damaged or cut off";
 
 /// A text by which a file's contents can be recognized, and their description. The first match
 /// counts.
-const CONTENTS: [(&str, &str); 11] = [
+const CONTENTS: [(&str, &str); 12] = [
     ("BEGIN PKCS12", "a PKCS#12 bundle (.p12, .pfx); convert that with `openssl pkcs12 -nodes`"),
     ("BEGIN PKCS7", "a PKCS#7 bundle (.p7b); convert that with `openssl pkcs7 -print_certs`"),
+    ("BINARY PKCS7", "a PKCS#7 bundle; convert that with `openssl pkcs7 -print_certs -inform der`"),
     ("BEGIN TRUSTED CERTIFICATE", "OpenSSL's trust settings; remove them with `openssl x509`"),
     ("CERTIFICATE REQUEST-----", "a certificate request, which a CA has yet to sign"),
     ("BEGIN OPENSSH", "an SSH key"),

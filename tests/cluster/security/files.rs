@@ -51,6 +51,13 @@ fn what_openssl_writes_is_read_or_refused_with_its_cause() {
         shell(&cluster, &format!("openssl {line} > server-1.{file}"));
         let output = text(&check(&cluster).output().expect("start the binary"));
         assert!(output.contains(words), "{line}: {output}");
+        if let Some(advice) = output.split('`').nth(1) {
+            let answer = if line.contains(pass) { "-passin pass:secret" } else { "" };
+            shell(&cluster, &format!("{advice} {answer} < server-1.{file} > converted"));
+            shell(&cluster, &format!("mv converted server-1.{file}"));
+            let output = text(&check(&cluster).output().expect("start the binary"));
+            assert!(output.contains(usable), "{line}, then {advice}: {output}");
+        }
     }
 }
 

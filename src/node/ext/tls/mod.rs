@@ -41,12 +41,15 @@ pub fn credentials(config: &ServerConfig) -> Result<Option<TlsCredentials>, TlsE
     let mut settings = Settings::new(name, &tls.ca_file, &tls.cert_file, &tls.key_file);
     settings.is_for_peers = tls.peers != TlsMode::Off;
     settings.client_certificates = tls.client_certificates;
-    TlsCredentials::load(settings).map(Some).map_err(advise_if_missing)
+    TlsCredentials::load(settings).map(Some).map_err(|it| advise_if_missing(it, place(config.id)))
 }
 
-fn advise_if_missing(mut error: TlsError) -> TlsError {
+fn advise_if_missing(mut error: TlsError, place: u32) -> TlsError {
     if error.file.try_exists().is_ok_and(|exists| !exists) {
-        error.problem += "; create it with `raft-server certs`, or copy it to this host";
+        error.problem += &format!(
+            "; create it with `raft-server certs`, or copy it to this host. A server without a \
+             [[server]] block needs `raft-server certs --id {place} --host HOST`"
+        );
     }
     error
 }
