@@ -57,7 +57,7 @@ fn every_configuration_has_a_new_cluster_id_and_the_default_settings() {
 #[test]
 fn a_configuration_names_the_given_hosts() {
     let hosts = "db1.example,10.0.0.2,fd00::3,db1.example";
-    let options = ["--cluster", "blue", "--secure", "--data", "/my \"disk\""];
+    let options = ["--cluster", "blue", "--secure", "--data", "/my \"disk\"", "--backups", "/b"];
     let file = parse(&generate(&[&["config", "--hosts", hosts], &options[..]].concat()));
     let clients: Vec<_> = file.members().into_iter().map(|member| member.client).collect();
     assert_eq!(
@@ -66,6 +66,7 @@ fn a_configuration_names_the_given_hosts() {
     );
     assert_eq!(file.servers[0].peer_listen.as_deref(), Some("[::]:7101"));
     assert_eq!(file.servers[1].peer_listen, None);
+    assert_eq!(file.backup.directory.as_deref(), Some(Path::new("/b")));
     assert_eq!(file.servers[1].data.as_deref(), Some(Path::new("/my \"disk\"/server-2")));
     assert!(file.cluster.id == "blue" && file.tls.is_some() && file.auth.password_file.is_some());
 }

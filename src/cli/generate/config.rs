@@ -46,6 +46,10 @@ pub struct ConfigArguments {
     /// --hosts, otherwise data beside the file]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
+    /// Take scheduled backups and archive the log in this directory, which should be on another
+    /// disk or on a shared volume
+    #[arg(long, value_name = "DIR")]
+    backups: Option<PathBuf>,
     /// Turn on TLS and a password. Create the files with `raft-server certs`, and put a password
     /// into the file `password`. Without this, a cluster on other hosts gets no dashboard
     #[arg(long)]
@@ -53,7 +57,7 @@ pub struct ConfigArguments {
 }
 
 pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
-    let ConfigArguments { hosts, cluster, data, secure } = arguments;
+    let ConfigArguments { hosts, cluster, data, backups, secure } = arguments;
     let cluster = match cluster {
         Some(cluster) => cluster.clone(),
         None => format!("raft-{:016x}", random_id().map_err(failure)?),
@@ -75,6 +79,11 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
         quoted(PLACEHOLDER_CLUSTER)
     );
     text = text.replace(&placeholder, &format!("id = {}", quoted(&cluster)));
+
+    if let Some(directory) = backups {
+        let setting = format!("\ndirectory = {}", quoted(&directory.to_string_lossy()));
+        text = text.replace("\n#directory = \"backups\"", &setting);
+    }
 
     let (default_data, hosts) = match hosts.is_empty() {
         true => ("data", vec!["127.0.0.1".to_owned(); 3]),

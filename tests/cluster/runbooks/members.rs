@@ -1,13 +1,13 @@
 //! Deploying a cluster, and changing its members.
 
-use super::hosts::Hosts;
+use super::hosts::{Hosts, TIMEOUT};
 use super::page::Runbook;
 use super::site::{ALL, Site};
 use super::{
     ADD_OR_REMOVE, ADD_REPLICA, CHANGE_ADDRESS, CHECK, DEPLOY_BRIEFLY, MOVE_LEADER, PROMOTE,
     REPLACE_DISK,
 };
-use crate::support::text;
+use crate::support::{text, wait_for};
 
 #[test]
 #[ignore = "needs root"]
@@ -23,6 +23,11 @@ fn the_readme_deploys_a_cluster_that_is_closed_to_the_network() {
 
     let insecure = "redis-cli --tls --insecure -h db1 -p 7001";
     assert_eq!(site.run(1, &format!("REDISCLI_AUTH=$(cat password) {insecure} SET k v")), "OK\n");
+    wait_for("the write is in the archive, beside a backup", TIMEOUT, || {
+        let line = "raft-server log dump /mnt/backups --key k; ls /mnt/backups/*.snap";
+        let output = site.try_run(4, line);
+        (output.status.success() && text(&output).contains("SET k v")).then_some(())
+    });
     assert!(site.run(4, &format!("{insecure} GET k")).starts_with("NOAUTH"));
     assert!(!text(&site.try_run(4, "redis-cli -h db1 -p 7001 GET k")).starts_with('v'));
     let request = r"GET /api/cluster HTTP/1.1\r\nHost: db1:7201\r\nConnection: close\r\n\r\n";
