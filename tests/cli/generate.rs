@@ -84,6 +84,18 @@ fn a_stateful_set_has_one_server_for_each_pod_and_can_be_generated_again() {
     assert!(generate(&["kubernetes", "--replicas=2", "--secure"]).contains("maxUnavailable: 0"));
 }
 
+/// Up to release 0.1.2, the pods mounted a ConfigMap with the name of the StatefulSet.
+#[test]
+fn the_pods_of_another_release_keep_their_own_config_map() {
+    let text = generate(&["kubernetes", "--name=db", "--secure"]);
+    let name_after = |start: &str| {
+        let (_, rest) = text.split_once(start).expect(start);
+        rest.lines().find_map(|line| line.trim().strip_prefix("name: ")).expect("a name")
+    };
+    let own = concat!("db-", env!("CARGO_PKG_VERSION"));
+    assert_eq!([name_after("kind: ConfigMap"), name_after("- configMap:")], [own; 2]);
+}
+
 #[test]
 fn a_unit_quotes_its_paths() {
     let unit = generate(&["systemd", "--binary", "/my bin/raft", "--config=/100%.toml", "--id=n2"]);

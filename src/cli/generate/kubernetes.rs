@@ -41,7 +41,7 @@ const SECURITY_NOTES: &str = "\
 # The pods wait for a Secret with their certificates and the first password. After applying this
 # file, create it in a directory that you keep, because it also gets the CA's key:
 #
-#   kubectl -n ${namespace} get configmap ${name} \\
+#   kubectl -n ${namespace} get configmap ${config_map} \\
 #       -o jsonpath='{.data.cluster\\.toml}' > cluster.toml
 #   raft-server certs --host ${name}-client.${namespace}.svc
 #   (umask 077; openssl rand -hex 24 > password)
@@ -82,7 +82,8 @@ pub struct KubernetesArguments {
 
 pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
     let KubernetesArguments { name, namespace, replicas, secure, .. } = arguments;
-    let names = [("name", name.as_str()), ("namespace", namespace)];
+    let config_map = format!("{name}-{}", env!("CARGO_PKG_VERSION"));
+    let names = [("name", name.as_str()), ("namespace", namespace), ("config_map", &config_map)];
     let (security_notes, secret) = match secure {
         true => (
             fill(SECURITY_NOTES, &names),

@@ -8,7 +8,9 @@
 ${security_notes}apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: ${name}
+  # Each release has its own, because the pods that an upgrade has not reached yet would refuse a
+  # new setting when they restart. Delete the previous one when the upgrade is complete.
+  name: ${config_map}
   namespace: ${namespace}
 data:
   cluster.toml: |
@@ -170,7 +172,7 @@ spec:
             defaultMode: 288 # 0440
             sources:
               - configMap:
-                  name: ${name}
+                  name: ${config_map}
 ${secret}        # For `backup`, `export` and `import`. It is on the node's disk, because files
         # in memory would count toward the server's limit.
         - name: tmp

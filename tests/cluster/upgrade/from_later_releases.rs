@@ -1,10 +1,11 @@
 //! Rolling upgrades from the releases with cluster versions 6 and 7.
 
+use std::process::Command;
 use std::thread;
 
 use super::mixed::Build::{New, Old};
 use super::mixed::{MEMBERS, MixedCluster, TIMEOUT};
-use crate::support::{Load, StopOnDrop, output_within, text};
+use crate::support::{BINARY, Load, StopOnDrop, output_within, text};
 
 /// Its result is stored, so the servers' states differ if they run it by different rules.
 const SCRIPT: &str =
@@ -67,4 +68,19 @@ fn upgrade_under_load_from(old: u64) {
     let output = output_within(mixed.command("serve", 2, Old), TIMEOUT);
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
     assert!(text(&output).contains("has directory format 9"), "{}", text(&output));
+}
+
+#[test]
+#[ignore = "needs the released binary in RAFT_TEST_VERSION_7_BINARY; .ci/soak upgrade builds it"]
+fn the_previous_release_accepts_a_generated_configuration() {
+    let old_binary = std::env::var_os("RAFT_TEST_VERSION_7_BINARY").expect("the variable is set");
+    let script = r#"for options in '' '--secure --hosts a,b,c --backups /mnt/backups'; do
+            "$0" generate config $options | "$1" serve --check-config --config -
+        done
+        "$0" generate kubernetes --secure | sed -n '/cluster.toml: |$/,/^---/s/^    //p' |
+            "$1" serve --check-config --config -"#;
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script, BINARY]).arg(old_binary);
+    let output = output_within(shell, TIMEOUT);
+    assert!(output.status.success(), "{}", text(&output));
 }
