@@ -31,6 +31,7 @@ pub enum GenerateCommand {
     /// Completions for a shell
     #[command(after_help = "\
 Examples:
+  mkdir -p ~/.local/share/bash-completion/completions ~/.config/fish/completions
   raft-server generate completions bash > ~/.local/share/bash-completion/completions/raft-server
   raft-server generate completions fish > ~/.config/fish/completions/raft-server.fish
   source <(raft-server generate completions zsh)")]

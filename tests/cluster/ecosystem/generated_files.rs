@@ -96,3 +96,45 @@ fn the_kubernetes_objects_refer_to_each_other() {
     let cluster_file = config["data"]["cluster.toml"].as_str().expect("a file");
     assert!(cluster_file.contains(&format!("http_listen = \"[::]:{port}\"")), "{cluster_file}");
 }
+
+/// Runs a script in `directory`, which is also the home directory.
+fn run_script(directory: &Path, script: &str) -> String {
+    let program = "raft-server() { \"$0\" \"$@\"; }";
+    let mut shell = Command::new("bash");
+    shell.args(["-ec", &format!("{program}\n{script}"), env!("CARGO_BIN_EXE_raft-server")]);
+    output_of(shell.current_dir(directory).env("HOME", directory))
+}
+
+#[test]
+#[ignore = "needs bash"]
+fn the_examples_install_the_completions_in_an_empty_home_directory() {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let help = run_script(home.path(), "raft-server generate completions --help");
+    let (_, examples) = help.split_once("Examples:").expect("examples");
+    let (examples, _for_zsh) = examples.split_once("source <(").expect("an example for zsh");
+    run_script(home.path(), examples);
+    assert!(home.path().join(".config/fish/completions/raft-server.fish").exists());
+}
+
+#[test]
+#[ignore = "needs bash and openssl"]
+fn the_comments_of_the_kubernetes_objects_create_a_secret_that_suits_the_pods() {
+    // It returns the ConfigMap if its name is right, and mounts the Secret beside its file.
+    const KUBECTL: &str = r#"kubectl() {
+        mkdir -p pod
+        if [ "$3" = get ]; then
+            sed '/^---/q' raft.yml | grep -qx "  name: $5"
+            sed -n '/cluster.toml: |$/,/^---/s/^    //p' raft.yml | tee pod/cluster.toml
+        else
+            shift 6; cp "${@#--from-file=}" pod
+        fi
+    }"#;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let file = generate(directory.path(), "raft.yml", &["kubernetes", "--secure"]);
+    let text = fs::read_to_string(file).expect("a file");
+    let steps = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("#   ")));
+    let check = "raft-server serve --check-config --id 3 --config pod/cluster.toml";
+    let script = format!("exec 2>&1\n{KUBECTL}\n{}\n{check}", steps.join("\n"));
+    assert!(run_script(directory.path(), &script).contains("its certificate is valid until"));
+    assert!(!directory.path().join("pod/ca.key").exists());
+}

@@ -16,7 +16,15 @@ fn the_servers_run_as_their_own_user_and_cannot_change_their_files() {
     for host in ALL {
         site.provide(host, "systemctl", SYSTEMCTL);
         site.run(host, "mkdir -p /etc/systemd/system");
-        site.run_all(host, Runbook::open(SYSTEMD).rest());
+        let mut steps = Runbook::open(SYSTEMD).rest();
+        if host == 3 {
+            // This host follows the comments in the unit instead.
+            steps.truncate(steps.iter().position(|it| it.contains("useradd")).expect("a step"));
+            steps.push("mkdir /etc/raft-server; cp -r ./* /etc/raft-server".to_owned());
+            let comments = "sed -n 's/^#   //p' /etc/systemd/system/raft-server.service";
+            steps.push(format!("{comments} | bash -e"));
+        }
+        site.run_all(host, steps);
         let unit = site.run(host, "cat /etc/systemd/system/raft-server.service");
         let value = |key| unit.lines().find_map(|line| line.strip_prefix(key)).expect(key);
         let user = value("User=");
