@@ -1,4 +1,4 @@
-//! Ends a tool with a message before the system kills it, or a server beside it, for lack of memory.
+//! Ends a tool with a message before the system runs out of memory and kills it, or a server.
 //!
 //! Only a replay shows how much memory a state needs, because a short entry can create much data.
 //! So a thread measures the process. The tool must be safe to interrupt at any moment.

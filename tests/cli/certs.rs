@@ -173,6 +173,23 @@ fn the_advice_for_a_server_without_a_block_creates_its_certificate() {
 }
 
 #[test]
+fn the_examples_for_a_configuration_and_its_certificates_work() {
+    let site = Site::new(0, "");
+    for (command, count) in [("generate config", 2), ("certs", 6)] {
+        let help = site.run(&format!("{command} --help"), 0);
+        let examples = help.lines().filter_map(|line| line.strip_prefix("  raft-server "));
+        let examples = Vec::from_iter(examples.filter_map(|line| line.split("  ").next()));
+        assert_eq!(examples.len(), count, "{help}");
+        for example in examples {
+            match example.split_once(" > ") {
+                Some((line, file)) => site.write(file, &site.run(line, 0)),
+                None => _ = site.run(example, 0),
+            }
+        }
+    }
+}
+
+#[test]
 fn certs_refuses_names_and_paths_that_cannot_work() {
     let site = Site::new(2, "[tls]\nkey_file = \"server.key\"");
     assert!(site.run("certs", 3).contains("two files would be server.key"));

@@ -1,6 +1,7 @@
 //! Rules about the repository that a test can check: structure, purity and documentation.
 
 mod adapters;
+mod advice;
 mod assets;
 mod cycles;
 mod features;

@@ -1,7 +1,7 @@
 //! The command that starts a new server.
 //!
 //! A server without a `[[server]]` block would keep its data beside the file, and listen only on
-//! the address to which its own host resolves its name. So it gets flags in the style of the others.
+//! the address to which its own host resolves its name. So it gets flags that imitate a block.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
