@@ -221,7 +221,7 @@ fn members(connection: &mut Connection, address: &str) -> io::Result<MembersRepo
 /// For a server that does not know RAFT MEMBERS.
 fn members_by_status(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
     let mut status = status(connection)?;
-    let ServerStatus { report, details } = &mut status;
+    let ServerStatus { report, details, .. } = &mut status;
     let addresses = &mut details.client_addresses;
     addresses.insert(report.server, address.to_owned());
     // Release 0.1.0 names the leader's address only in a redirection. This transfer would do

@@ -178,7 +178,7 @@ fn are_of_one_cluster(one: &ServerStatus, other: &ServerStatus) -> bool {
 
 /// The client address that the first server has for its leader, unless that leader was given.
 fn address_of_missing_leader(given: &[Probe]) -> Option<&String> {
-    let ServerStatus { report, details } = given[0].status.as_ref()?;
+    let ServerStatus { report, details, .. } = given[0].status.as_ref()?;
     let id = report.leader.filter(|id| statuses(given).all(|it| it.report.server != *id))?;
     details.client_addresses.get(&id)
 }

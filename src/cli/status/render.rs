@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::introspect::{PeerReport, ServerStatus, StatusDetails, StatusReport};
+use crate::protocol::introspect::{PeerReport, Problem, ServerStatus, StatusDetails, StatusReport};
 
 use super::probe::{Probe, statuses};
 
@@ -45,7 +45,7 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
     if are_all_links_encrypted(probes) {
         lines.push("links between servers: all TLS".to_owned());
     }
-    lines.extend(store_lines(probes));
+    lines.extend(store_line(probes));
     lines.extend(budget_line(probes));
     lines.extend(version_line(probes));
     lines
@@ -53,7 +53,7 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
 
 /// What is unusual about a server. Each remark gets a line below the server's row.
 fn remarks(status: &ServerStatus) -> Vec<String> {
-    let ServerStatus { report, details } = status;
+    let ServerStatus { report, details, problems } = status;
     let mut remarks = Vec::new();
     if status.is_read_replica() {
         remarks.push("read replica (a learner: no vote)".to_owned());
@@ -63,8 +63,11 @@ fn remarks(status: &ServerStatus) -> Vec<String> {
     remarks.extend(status.health_problem().map(|health| format!("UNHEALTHY: {health}")));
     let plain_links = details.peer_links.iter().filter(|(_, link)| *link == "plain");
     remarks.extend(plain_links.map(|(peer, _)| format!("PLAIN TEXT to n{peer}")));
-    remarks.extend(report.disk_full.then(|| "DISK FULL: writes are refused".to_owned()));
-    remarks.extend(report.memory_full.then(|| "MEMORY FULL: writes are refused".to_owned()));
+    for Problem { kind, severity, what, advice, .. } in problems {
+        let title = kind.replace('-', " ").to_uppercase();
+        remarks
+            .extend([format!("{title} ({}): {what}", severity.name()), format!("  -> {advice}")]);
+    }
     remarks
 }
 
@@ -116,18 +119,15 @@ fn budget_line(probes: &[Probe]) -> Option<String> {
 }
 
 /// The limit on the store, according to the server that has applied most.
-fn store_lines(probes: &[Probe]) -> Vec<String> {
-    let details = statuses(probes).max_by_key(|it| it.report.applied).map(|it| &it.details);
-    let Some(details @ StatusDetails { store_limit_bytes: Some(bytes), .. }) = details else {
-        return Vec::new();
-    };
-    let mut line = format!("the store may take {:.1} MiB", *bytes as f64 / f64::from(1 << 20));
+fn store_line(probes: &[Probe]) -> Option<String> {
+    let details = &statuses(probes).max_by_key(|status| status.report.applied)?.details;
+    let bytes = details.store_limit_bytes?;
+    let mut line = format!("the store may take {:.1} MiB", bytes as f64 / f64::from(1 << 20));
     if !details.store_limited_by.is_empty() {
         line += "; it is limited by";
         line.extend(details.store_limited_by.iter().map(|id| format!(" n{id}")));
     }
-    let warning = |id| format!("read replica n{id} is TOO SMALL for a store of that size");
-    [line].into_iter().chain(details.small_read_replicas.iter().map(warning)).collect()
+    Some(line)
 }
 
 /// For example `n2 stream match 120 12 ms ago`.

@@ -11,7 +11,7 @@ fn probe_of(address: &String) -> Probe {
 }
 
 pub(super) fn answered(report: StatusReport, details: StatusDetails) -> Probe {
-    let status = Some(ServerStatus { report, details });
+    let status = Some(ServerStatus { report, details, problems: Vec::new() });
     Probe { address: "a:1".to_owned(), status, is_listening: true, ..Probe::default() }
 }
 
@@ -45,11 +45,12 @@ fn a_leader_is_recognized_and_shown() {
 }
 
 #[test]
-fn the_table_shows_a_full_disk_and_full_memory() {
+fn the_table_shows_a_full_disk_and_full_memory_of_a_server_without_a_list_of_problems() {
     let healthy = probe_of(&mock_server(LEADER)).status.expect("the mock replies").report;
     let table = |disk_full, memory_full| {
         let report = StatusReport { disk_full, memory_full, ..healthy.clone() };
-        to_table(&[answered(report, StatusDetails::default())]).concat()
+        let status = ServerStatus::parse_lines(&report.to_lines()).ok();
+        to_table(&[Probe { status, ..Probe::default() }]).concat()
     };
     assert!(table(true, false).contains("DISK FULL"));
     assert!(table(false, true).contains("MEMORY FULL"));

@@ -23,7 +23,9 @@ pub fn status_lines(node: &Node) -> Vec<String> {
     let (report, details) = with_details(node);
     let mut lines = report.to_lines();
     let before_peers = lines.len() - report.peers.len();
-    lines.splice(before_peers..before_peers, details.to_lines());
+    let problems = node.problems.current(); // ext::problems
+    let problems = problems.iter().flat_map(|problem| problem.to_lines());
+    lines.splice(before_peers..before_peers, details.to_lines().into_iter().chain(problems));
     lines
 }
 

@@ -21,11 +21,16 @@ impl Facts {
     pub fn explain(mut self, node: &Node) -> Vec<String> {
         self.status.cluster.clone_from(&node.config.cluster);
         self.status.connections = node.clients.count() as u64;
+        // The list of problems says more about these.
+        (self.status.disk_full, self.status.memory_full) = (false, false);
         let mut lines = why(&self.status, node.config.raft.election_ms[1]);
         if let Some(ServerId(id)) = self.full_server {
             lines
                 .push(format!("writes that need space are refused (NOSPACE): server {id} is full"));
         }
+        // ext::problems
+        lines.extend(node.problems.current().iter().map(|problem| format!("problem {problem}")));
+
         // ext::faults
         lines.extend(node.faults.describe().map(|it| format!("on purpose (FAULT), it {it}")));
         lines

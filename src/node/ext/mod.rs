@@ -266,6 +266,7 @@ pub fn serve_due(node: &Node, answers: Vec<Answered>, due: Due) -> Vec<Arc<Clien
 // ---- Scrapes, peers and signals. ----
 
 pub fn collect_metrics(node: &Node, out: &mut stats::metrics::scrape::Scrape) {
+    problems::collect_metrics(node, out);
     tls::collect_metrics(node, out);
     disk::collect_metrics(node, out);
     backups::metrics::collect(node, out);

@@ -12,7 +12,7 @@ mod why;
 
 pub use explain::explain;
 pub use members::{MemberReport, MemberState, MembersReport};
-pub(crate) use problem::{Problem, Severity};
+pub(crate) use problem::{DAMAGE_KINDS, Problem, Severity};
 pub(crate) use status::ServerStatus;
 pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusError, StatusReport};
 pub use why::{voters_and_quorum, why};

@@ -1,4 +1,4 @@
-//! A lasting condition of a server that an operator should know of, and its line in STATUS.
+//! A lasting condition of a server that an operator should know of, and its lines in STATUS.
 
 use std::fmt;
 
@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 
 /// Longer text is cut, so that a list of problems stays small.
 const TEXT_CHARS_MAX: usize = 1000;
+
+/// The kinds for damage to the metadata, the journal and the snapshot.
+pub(crate) const DAMAGE_KINDS: [&str; 3] =
+    ["damaged-metadata", "damaged-journal", "damaged-snapshot"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -19,7 +23,6 @@ pub(crate) enum Severity {
 }
 
 impl Severity {
-    #[expect(dead_code, reason = "the metrics will use it")]
     pub fn name(self) -> &'static str {
         match self {
             Severity::Notice => "notice",
@@ -56,6 +59,42 @@ impl Problem {
     pub fn error(kind: &'static str, what: impl AsRef<str>, advice: impl AsRef<str>) -> Problem {
         Problem { severity: Severity::Error, ..Problem::warning(kind, what, advice) }
     }
+
+    pub fn about(self, peer: u32) -> Problem {
+        Problem { peer: Some(peer), ..self }
+    }
+
+    /// Whether the server's own files are damaged, so that it may be unable to start again.
+    pub fn is_damage(&self) -> bool {
+        DAMAGE_KINDS.contains(&self.kind.as_str())
+    }
+
+    /// The lines in STATUS: `problem: SEVERITY KIND [PEER]: WHAT`, and `advice: ADVICE`.
+    pub fn to_lines(&self) -> [String; 2] {
+        let Problem { kind, severity, peer, what, advice } = self;
+        let peer = peer.map(|id| format!(" {id}")).unwrap_or_default();
+        [format!("problem: {} {kind}{peer}: {what}", severity.name()), format!("advice: {advice}")]
+    }
+
+    /// The problems in a reply to STATUS. A severity from a later version counts as a warning.
+    pub fn parse_lines(lines: &[String]) -> Vec<Problem> {
+        let parse = |pair: &[String]| {
+            let (head, what) = pair[0].strip_prefix("problem: ")?.split_once(": ")?;
+            let mut words = head.split(' ');
+            Some(Problem {
+                severity: if words.next()? == "error" {
+                    Severity::Error
+                } else {
+                    Severity::Warning
+                },
+                kind: one_line(words.next()?),
+                peer: words.next().and_then(|id| id.parse().ok()),
+                what: one_line(what),
+                advice: one_line(pair[1].strip_prefix("advice: ")?),
+            })
+        };
+        lines.windows(2).filter_map(parse).collect()
+    }
 }
 
 impl fmt::Display for Problem {
@@ -67,4 +106,20 @@ impl fmt::Display for Problem {
 /// The text may quote a file name or what a peer has sent.
 fn one_line(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).map(|it| if it.is_control() { ' ' } else { it }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn problems_round_trip_whatever_their_text() {
+        let problems = [
+            Problem::error("a-b", "x: y\r\nproblem: error c: \x1b[2J", "advice: z"),
+            Problem::warning("c", "é".repeat(5000), "").about(1002),
+        ];
+        let lines: Vec<String> = problems.iter().flat_map(Problem::to_lines).collect();
+        assert!(!lines.concat().contains(char::is_control) && lines.concat().len() < 2200);
+        assert_eq!(Problem::parse_lines(&lines), problems);
+    }
 }

@@ -42,7 +42,8 @@
 //! }
 //! ```
 //!
-//! The object also has the fields of [`StatusDetails`].
+//! The object also has the fields of [`StatusDetails`], and `problems`: a list of objects with
+//! `kind`, `severity`, `what`, `advice` and sometimes `peer`.
 
 mod details;
 mod whole;

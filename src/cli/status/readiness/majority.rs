@@ -63,7 +63,7 @@ pub(super) struct Voters<'a> {
 
 impl<'a> Voters<'a> {
     pub(super) fn of(probe: &'a Probe) -> Voters<'a> {
-        let status @ ServerStatus { report, details } = probe.status().expect("it is ready");
+        let status @ ServerStatus { report, details, .. } = probe.status().expect("it is ready");
         Voters { report, details, ids: status.members().voters().map(|it| it.id).collect() }
     }
 

@@ -171,7 +171,7 @@ fn the_whole_cluster_is_not_ready_at_any_step_of_a_replacement() {
     ];
     for (size, step) in [2, 4].into_iter().flat_map(|size| steps.map(|step| (size, step))) {
         let mut all = probes(size);
-        let ServerStatus { report, details } = all[0].status.as_mut().expect("it has answered");
+        let ServerStatus { report, details, .. } = all[0].status.as_mut().expect("it has answered");
         step(report, details);
         assert!(gate(&all, size as usize).is_err());
     }

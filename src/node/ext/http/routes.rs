@@ -12,7 +12,7 @@ use crate::node::ext::dashboard::api::{Call, Dashboard};
 use crate::node::ext::readiness::Unready;
 use crate::node::ext::stats::metrics::{self, Format};
 use crate::node::lifecycle::progress::Progress;
-use crate::protocol::introspect::{StatusDetails, StatusReport};
+use crate::protocol::introspect::ServerStatus;
 
 /// Answers requests from the moment the port is bound.
 pub struct Routes {
@@ -98,16 +98,12 @@ fn status(node: &Arc<Node>, _: &Request) -> Response {
     struct Status<'a> {
         address: &'a str,
         #[serde(flatten)]
-        report: StatusReport,
-        #[serde(flatten)]
-        details: StatusDetails,
+        status: ServerStatus,
     }
-    let (lines, address) = (status_lines(node), &node.config.member().client);
-    let parsed = StatusReport::parse_lines(&lines)
-        .and_then(|report| Ok((report, StatusDetails::parse_lines(&lines)?)));
-    match parsed {
-        Ok((report, details)) => {
-            let json = serde_json::to_string_pretty(&Status { address, report, details });
+    let address = &node.config.member().client;
+    match ServerStatus::parse_lines(&status_lines(node)) {
+        Ok(status) => {
+            let json = serde_json::to_string_pretty(&Status { address, status });
             Response::ok("application/json", json.expect("a report serializes to JSON") + "\n")
         }
         Err(error) => Response::text(500, error),

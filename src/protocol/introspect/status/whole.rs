@@ -3,21 +3,36 @@
 use serde::Serialize;
 
 use super::{RoleName, StatusDetails, StatusError, StatusReport};
-use crate::protocol::introspect::MembersReport;
+use crate::protocol::introspect::{MembersReport, Problem};
 
-/// In JSON, the fields of both parts are in one object.
+/// In JSON, the fields of all parts are in one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct ServerStatus {
     #[serde(flatten)]
     pub report: StatusReport,
     #[serde(flatten)]
     pub details: StatusDetails,
+    pub problems: Vec<Problem>,
 }
 
 impl ServerStatus {
     pub fn parse_lines(lines: &[String]) -> Result<ServerStatus, StatusError> {
         let report = StatusReport::parse_lines(lines)?;
-        Ok(ServerStatus { report, details: StatusDetails::parse_lines(lines)? })
+        let mut problems = Problem::parse_lines(lines);
+        // An older server has no list, and a newer one updates it only once a second.
+        for (is_full, kind) in
+            [(report.disk_full, "disk-full"), (report.memory_full, "memory-full")]
+        {
+            if is_full && problems.iter().all(|problem| problem.kind != kind) {
+                problems
+                    .insert(0, Problem::error(kind, "writes are refused", "read the server's log"));
+            }
+        }
+        Ok(ServerStatus { report, details: StatusDetails::parse_lines(lines)?, problems })
+    }
+
+    pub fn is_damaged(&self) -> bool {
+        self.problems.iter().any(Problem::is_damage)
     }
 
     pub fn members(&self) -> MembersReport {
