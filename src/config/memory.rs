@@ -277,21 +277,22 @@ impl MemoryPlan {
         usize::try_from(self.memory_bytes / 5).unwrap_or(usize::MAX).max(USUAL_REQUEST_BYTES_MAX)
     }
 
-    /// What to tell the operator if the pools do not fit in the memory.
-    pub(crate) fn warning(&self) -> Option<String> {
+    /// What is wrong and what to do, if the pools do not fit in the memory.
+    pub(crate) fn warning(&self) -> Option<(String, String)> {
         let default = MemoryPlan::by_default(self.memory_bytes);
         let is_raised = |pool: &Pool| self.bytes(*pool) > default.bytes(*pool) + MIB / 2;
         let raised = Pool::all().filter(|it| *it != Pool::Snapshots).filter(is_raised);
         let advice = match Vec::from_iter(raised.map(Pool::name)).join(", ") {
-            names if names.is_empty() => "Give it more memory".to_owned(),
-            names => format!("Give it more memory, or lower the settings for these pools: {names}"),
+            names if names.is_empty() => "give it more memory".to_owned(),
+            names => format!("give it more memory, or lower the settings for these pools: {names}"),
         };
         (self.total_bytes() > self.memory_bytes).then(|| {
             let (total, memory) = (self.total_bytes().div_ceil(MIB), self.memory_bytes / MIB);
-            format!(
+            let what = format!(
                 "the limits on memory add up to {total} MiB, but this server has {memory} MiB, so \
-                 a heavy load may kill it. {advice}"
-            )
+                 a heavy load may kill it"
+            );
+            (what, advice)
         })
     }
 }
@@ -365,8 +366,8 @@ mod tests {
         let settings = "limits.feed_history_bytes = '192MiB'\nlimits.store_bytes = '10MiB'";
         let small = plan(256, settings);
         assert_eq!([Pool::Changes, Pool::Store].map(|it| small.bytes(it) / MIB), [192, 10]);
-        let warning = small.warning().expect("the sum is too large");
-        assert!(warning.contains("has 256 MiB") && warning.ends_with(": changes"), "{warning}");
+        let (what, advice) = small.warning().expect("the sum is too large");
+        assert!(what.contains("has 256 MiB") && advice.ends_with(": changes"), "{what}; {advice}");
         assert_eq!(plan(1024, settings).warning(), None);
     }
 }

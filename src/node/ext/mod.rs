@@ -277,6 +277,8 @@ pub fn collect_metrics(node: &Node, out: &mut stats::metrics::scrape::Scrape) {
 fn collect_problems(node: &Node) -> Vec<Problem> {
     let mut out = Vec::new();
     backups::problems(node, &mut out);
+    disk::problems(node, &mut out);
+    memory::problems(node, &mut out);
     tls::problems(node, &mut out);
     out
 }

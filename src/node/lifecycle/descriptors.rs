@@ -68,16 +68,7 @@ impl Budget {
         let for_sentinel = if config.sentinel_listen.is_some() { FOR_SENTINEL } else { 0 };
         let rest = rest.map(|rest| rest.saturating_sub(for_sentinel));
         let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, rest);
-        let budget = Budget { http_connections, ..budget };
-        if budget.clients < clients_wanted {
-            log::warn!(
-                "connections={} instead of {clients_wanted} (limits.connections): the system \
-                 allows {} open files; raise `ulimit -n`",
-                budget.clients,
-                limit.unwrap_or(u64::MAX)
-            );
-        }
-        budget
+        Budget { http_connections, ..budget }
     }
 
     fn divide(

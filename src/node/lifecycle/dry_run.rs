@@ -13,7 +13,7 @@ use crate::config::{ConfigError, Origin, ServerConfig, small_file};
 use crate::kv::StateMachine;
 use crate::node::error::ServeError;
 use crate::node::ext::membership::bootstrap::WhenEmpty;
-use crate::node::ext::{rollback, tls};
+use crate::node::ext::{memory, rollback, tls};
 use crate::raft::types::Payload;
 use crate::storage::directory::{self, JOURNAL, Occupancy, SNAPSHOTS};
 use crate::storage::disk::RealDisk;
@@ -36,6 +36,8 @@ pub(crate) struct Findings {
 pub(crate) fn check(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Findings, ServeError> {
     let Inputs { tls, password, mut warnings } = Inputs::load(config, when_empty)?;
     warnings.extend(tls.as_deref().and_then(tls::expiry_problem).map(|it| it.to_string())); // ext::tls
+    let excess = memory::available::plan(config).warning(); // ext::memory
+    warnings.extend(excess.map(|(what, advice)| format!("{what}; {advice}")));
     let is_for_this_host = is_for_this_host(config, when_empty);
     if is_for_this_host {
         warnings.extend(check_host(config, when_empty)?);

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use crate::config::{self, ConfigError, Password, ServerConfig};
 use crate::node::error::ServeError;
 use crate::node::ext::membership::bootstrap::WhenEmpty;
-use crate::node::ext::memory::available;
 use crate::node::ext::tls;
 use crate::storage::directory::{DirectoryError, read_identity};
 use crate::transport::tls::TlsCredentials;
@@ -45,7 +44,6 @@ impl Inputs {
         let warnings = oddity.map(|oddity| {
             format!("the password in [auth] password_file {oddity}, which clients must send too")
         });
-        let warnings = warnings.chain(available::plan(config).warning()); // ext::memory
         Ok(Inputs { tls: tls.map(Arc::new), warnings: warnings.collect(), password })
     }
 }

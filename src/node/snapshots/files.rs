@@ -27,6 +27,8 @@ struct Open {
     /// How many snapshots could not be written.
     failures: u64,
     last_save: LastSave,
+    /// Why the last attempt to save or receive a snapshot has failed.
+    failure: Option<String>,
 }
 
 /// What LASTSAVE and INFO report.
@@ -60,13 +62,24 @@ impl SnapshotFiles {
 
     pub fn add(&self, file: SnapshotFile<RealDisk>) {
         self.record_up_to_date();
-        self.open.lock().files.push(file);
+        let mut open = self.open.lock();
+        open.files.push(file);
+        open.failure = None;
         self.changed.notify_all();
     }
 
     /// Records that the state has just been saved, or needed no saving.
     pub fn record_up_to_date(&self) {
         self.open.lock().last_save = LastSave { at: Some(SystemTime::now()), has_failed: false };
+    }
+
+    /// Records why a snapshot was not saved or received, until the next one is added.
+    pub fn set_failure(&self, reason: String) {
+        self.open.lock().failure = Some(reason);
+    }
+
+    pub fn failure(&self) -> Option<String> {
+        self.open.lock().failure.clone()
     }
 
     pub fn last_save(&self) -> LastSave {

@@ -177,7 +177,7 @@ impl LogWriter<'_> {
     /// The core hands out only writes that fit into reserved space. But if even the reserve for
     /// terms and votes is used up, they wait here.
     fn retry_until_it_fits(&mut self, write: &Write, bytes: u64) -> Result<(), JournalError> {
-        log::error!("disk full: a write of bytes={bytes} is waiting for space");
+        log::info!("disk full: a write of bytes={bytes} is waiting for space");
         loop {
             thread::sleep(CHECK_INTERVAL);
             self.disk_monitor.check(&self.node.server, &mut self.journal)?;

@@ -71,7 +71,7 @@ impl Snapshotter<'_> {
                 self.compact(&in_use);
             }
             Err(error) => {
-                log::error!("no snapshot={id}; the log is kept until one succeeds: {error}");
+                self.fail(format!("no snapshot={id}; the log is kept until one succeeds: {error}"));
                 node.server.update(|server| server.snapshot_failed(id));
                 node.snapshot_files.record_failure();
                 node.server.measurements.snapshot_failures.fetch_add(1, Ordering::Relaxed);
@@ -97,7 +97,8 @@ impl Snapshotter<'_> {
     fn begin(&self, snapshot: SnapshotId, total_bytes: u64) -> Option<Receiver<RealDisk>> {
         log::info!("receiving snapshot={snapshot} bytes={total_bytes}");
         let file = self.snapshots.receive(snapshot, total_bytes);
-        file.inspect_err(|error| log::error!("cannot receive snapshot={snapshot}: {error}")).ok()
+        file.inspect_err(|error| self.fail(format!("cannot receive snapshot={snapshot}: {error}")))
+            .ok()
     }
 
     fn store(
@@ -113,7 +114,7 @@ impl Snapshotter<'_> {
         match append(file, offset_bytes, chunks) {
             Ok(bytes) => self.node.server.update(|server| server.snapshot_stored(transfer, bytes)),
             Err(error) => {
-                log::error!("cannot store a chunk of snapshot={}: {error}", file.id());
+                self.fail(format!("cannot store a chunk of snapshot={}: {error}", file.id()));
                 *incoming = None;
                 self.refuse(transfer);
             }
@@ -132,7 +133,7 @@ impl Snapshotter<'_> {
         let (file, state) = match loaded {
             Ok(installed) => installed,
             Err(error) => {
-                log::error!("cannot install the leader's snapshot={id}: {error}");
+                self.fail(format!("cannot install the leader's snapshot={id}: {error}"));
                 return self.refuse(transfer);
             }
         };
@@ -149,6 +150,12 @@ impl Snapshotter<'_> {
             node.snapshot_handoff.discard_restored(id);
         }
         self.compact(&in_use);
+    }
+
+    /// The failure becomes a problem, unless the next attempt succeeds at once.
+    fn fail(&self, reason: String) {
+        log::info!("{reason}");
+        self.node.snapshot_files.set_failure(reason);
     }
 
     fn refuse(&self, transfer: SnapshotTransferId) {

@@ -70,6 +70,7 @@ pub use layout::{
 pub use lock::lock_holder;
 pub use open::{DataDirectory, check_layout};
 pub use replace::Replacement;
+pub(crate) use replace::is_set_aside;
 pub(crate) use small_files::replace_for_owner;
 pub(crate) use volume::is_volume_entry;
 pub use volume::warnings;

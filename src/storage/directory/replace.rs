@@ -14,6 +14,7 @@
 //!
 //! A damaged server uses the names `healing` and `.damaged-N` instead (`damaged.rs`).
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -35,6 +36,12 @@ pub(super) struct Names {
 
 const RESTORING: Names = Names { staging: "restoring", aside_prefix: ".replaced-" };
 pub(super) const HEALING: Names = Names { staging: "healing", aside_prefix: ".damaged-" };
+
+/// Whether an entry of a data directory holds the files from before a replacement.
+pub(crate) fn is_set_aside(name: &OsStr) -> bool {
+    let name = name.as_encoded_bytes();
+    [RESTORING, HEALING].iter().any(|names| name.starts_with(names.aside_prefix.as_bytes()))
+}
 
 /// A locked data directory whose contents are to be replaced.
 #[derive(Debug)]

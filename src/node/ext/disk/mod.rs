@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
+use crate::node::ext::problems::Problem;
 use crate::node::ext::stats::metrics::scrape::Scrape;
 use crate::storage::journal::scrub::Extent;
 
@@ -25,18 +26,27 @@ pub fn start(setup: &Setup) -> Result<Scrub, ServeError> {
 pub struct Scrub {
     /// The log writer sets it before it hands out a segment task.
     pub extent: Mutex<Option<Extent>>,
-    /// How many of the metadata, the snapshot and the journal were damaged when last read.
-    pub damaged_parts: AtomicU64,
+    /// What was wrong with the metadata, the journal and the snapshot when they were last read.
+    damage: Mutex<[Option<Problem>; 3]>,
     /// How often new damage was found.
     pub findings: AtomicU64,
     pub passes: AtomicU64,
     pub read_bytes: AtomicU64,
 }
 
+pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    out.extend(node.disk.damage.lock().iter().flatten().cloned());
+    out.extend(node.server.measurements.disk_space.lock().problems());
+    if let Some(failure) = node.snapshot_files.failure() {
+        let advice = "correct the cause; the server tries again by itself";
+        out.push(Problem::error("snapshot-failed", failure, advice));
+    }
+}
+
 pub fn collect_metrics(node: &Node, out: &mut Scrape) {
     let scrub = &node.disk;
     let help = "How many of the journal, the snapshot and the metadata are damaged.";
-    out.gauge("scrub_damaged", help, scrub.damaged_parts.load(Relaxed));
+    out.gauge("scrub_damaged", help, scrub.damage.lock().iter().flatten().count() as u64);
     for (name, help, counter) in [
         ("scrub_errors", "How often the scrub has found new damage.", &scrub.findings),
         ("scrub_passes", "Passes over the data directory.", &scrub.passes),

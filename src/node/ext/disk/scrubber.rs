@@ -22,6 +22,8 @@ use crate::config::limits::{
     SCRUB_BYTES_PER_SECOND, SCRUB_REST_FACTOR, SCRUB_REST_SECONDS_MAX, SCRUB_REST_SECONDS_MIN,
 };
 use crate::node::context::Node;
+use crate::node::ext::problems::Problem;
+use crate::protocol::introspect::DAMAGE_KINDS;
 use crate::storage::directory::{self, DirectoryError, JOURNAL, is_corruption};
 use crate::storage::disk::DiskReader;
 use crate::storage::journal::{scrub, segment_name};
@@ -38,51 +40,46 @@ enum Verdict {
     Unknown,
 }
 
+/// In the order of `DAMAGE_KINDS`.
 const PARTS: [fn(&Node) -> Verdict; 3] = [check_metadata, check_journal, check_snapshot];
 
 pub fn run(node: &Node) {
     let (stats, mut pass_bytes) = (&node.disk, 0);
-    let mut damage: [Option<String>; 3] = Default::default();
     loop {
         let rest_s = pass_bytes * SCRUB_REST_FACTOR / SCRUB_BYTES_PER_SECOND;
         let rest_s = rest_s.clamp(SCRUB_REST_SECONDS_MIN, SCRUB_REST_SECONDS_MAX);
         thread::sleep(Duration::from_secs(rest_s));
         let before_bytes = stats.read_bytes.load(Relaxed);
         for (part, check) in PARTS.iter().enumerate() {
-            let verdict = check(node);
-            let is_unreadable = matches!(verdict, Verdict::Unreadable(_));
-            match verdict {
-                Verdict::Damaged(found) | Verdict::Unreadable(found)
-                    if damage[part].as_ref() != Some(&found) =>
-                {
-                    report(&found, if is_unreadable { IF_UNREADABLE } else { IF_DAMAGED });
-                    stats.findings.fetch_add(1, Relaxed);
-                    damage[part] = Some(found);
-                }
-                Verdict::Intact => damage[part].take().into_iter().for_each(|found| {
-                    log::info!("the damage that the scrub had found is gone: {found}");
-                }),
-                Verdict::Damaged(_) | Verdict::Unreadable(_) | Verdict::Unknown => {}
-            }
-            stats.damaged_parts.store(damage.iter().flatten().count() as u64, Relaxed);
+            let problem = match check(node) {
+                Verdict::Intact => None,
+                Verdict::Damaged(found) => Some(damage(part, &found, IF_DAMAGED)),
+                Verdict::Unreadable(found) => Some(damage(part, &found, IF_UNREADABLE)),
+                Verdict::Unknown => continue,
+            };
+            let known = &mut stats.damage.lock()[part];
+            stats.findings.fetch_add((problem.is_some() && problem != *known).into(), Relaxed);
+            *known = problem;
         }
         stats.passes.fetch_add(1, Relaxed);
         pass_bytes = stats.read_bytes.load(Relaxed) - before_bytes;
     }
 }
 
-const IF_DAMAGED: &str = "Check the disk. While the others are healthy, restart it with `serve \
+const IF_DAMAGED: &str = "check the disk. While the others are healthy, restart it with `serve \
     --bootstrap`: it sets its files aside and rejoins";
 
-const IF_UNREADABLE: &str = "Do not just restart it: a start exits on a read error, even with \
+const IF_UNREADABLE: &str = "do not just restart it: a start exits on a read error, even with \
     `--bootstrap`. Correct the file's permissions if they are the cause. Otherwise, while the \
     others are healthy, replace the disk and run `serve --bootstrap` on the empty one";
 
-fn report(found: &str, advice: &str) {
-    log::error!(
+fn damage(part: usize, found: &str, advice: &str) -> Problem {
+    let what = format!(
         "the scrub has found damage: {found}. This server still works from memory, but may be \
-         unable to start again. {advice}. If it is the only server, take a backup now"
+         unable to start again"
     );
+    let advice = format!("{advice}. If it is the only server, take a backup now");
+    Problem::error(DAMAGE_KINDS[part], what, advice)
 }
 
 fn check_metadata(node: &Node) -> Verdict {

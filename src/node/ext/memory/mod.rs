@@ -15,6 +15,7 @@
 //! | [`slow_reads`] | the threads that run slow reads |
 //! | [`reclaimer`] | the thread that frees large values |
 //! | [`loading`] | a snapshot that does not fit |
+//! | `problems` | what is full, or too small |
 
 pub(crate) mod available;
 pub(crate) mod budget;
@@ -24,6 +25,7 @@ pub mod enforcer;
 pub(crate) mod gauge;
 pub(crate) mod loading;
 pub(crate) mod pressure;
+mod problems;
 pub(crate) mod read_ahead;
 pub mod reclaimer;
 pub(crate) mod slow_reads;
@@ -36,6 +38,7 @@ use serde::{Deserialize, Serialize};
 
 use self::budget::MemoryBudget;
 use self::gauge::Gauge;
+pub use self::problems::problems;
 use self::reclaimer::Reclaimer;
 use self::slow_reads::SlowReads;
 use crate::config::memory::Pool;

@@ -9,6 +9,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::node::ext::disk::space::report::SpaceReport;
 use crate::node::logging::histogram::Histogram;
 use crate::raft::Raft;
 use crate::raft::event::Event;
@@ -37,6 +38,7 @@ pub struct Measurements {
     pub snapshot_failures: AtomicU64,
     pub disk_used_bytes: AtomicU64,
     pub disk_limit_bytes: AtomicU64,
+    pub disk_space: Mutex<SpaceReport>,
 }
 
 impl Measurements {

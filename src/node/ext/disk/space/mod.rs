@@ -7,6 +7,7 @@
 //! so service resumes by itself.
 
 mod policy;
+pub mod report;
 #[cfg(test)]
 mod tests;
 mod usage;
@@ -17,9 +18,9 @@ use std::time::{Duration, Instant};
 
 pub use self::policy::CHECK_INTERVAL;
 use self::policy::{Free, Needs};
+use self::report::{Limit, SpaceReport};
 use self::usage::Usage;
 use crate::config::{ServerConfig, limits};
-use crate::node::logging::sampler::LogSampler;
 use crate::node::shared_server::SharedServer;
 use crate::server::Server;
 use crate::server::gateway::{Level, Space};
@@ -52,8 +53,6 @@ pub struct DiskMonitor {
     snapshot_urgency: Urgency,
     /// What was last reported to the server.
     space: Space,
-    store_was_full: bool,
-    events: LogSampler,
     last_partial_snapshot: Option<PartialSnapshot>,
     /// The initial reservation has been made.
     has_started: bool,
@@ -113,8 +112,6 @@ impl DiskMonitor {
             space_urgency: Urgency::default(),
             snapshot_urgency,
             space: Space::default(),
-            store_was_full: false,
-            events: LogSampler::default(),
             last_partial_snapshot: None,
             has_started: false,
             checked_at: Instant::now(),
@@ -225,14 +222,13 @@ impl DiskMonitor {
     ) -> Result<(), JournalError> {
         self.checked_at = Instant::now();
         self.schedule_check(CHECK_INTERVAL, journal.written_bytes() + self.reservation.step_bytes);
-        let Some(usage) = self.measure() else { return Ok(()) };
+        let Some(usage) = self.measure(server) else { return Ok(()) };
         let free = self.free_space(&usage, journal.written_bytes());
-        let (needs, is_saving, is_late, store_is_full) = server.read(|server| {
-            let (raft, store_is_full) = (server.raft(), server.gateway().store_is_full());
+        let (needs, is_saving, is_late) = server.read(|server| {
+            let raft = server.raft();
             let is_saving = raft.snapshots().is_being_written();
-            (self.needs(server), is_saving, raft.snapshot_is_late(), store_is_full)
+            (self.needs(server), is_saving, raft.snapshot_is_late())
         });
-        self.log_full_store(store_is_full);
         let reserved =
             if self.has_started { journal.available_bytes() } else { limits::DELETION_BYTES };
         let decision = policy::decide(free, needs, reserved, self.space.level);
@@ -251,7 +247,9 @@ impl DiskMonitor {
         let obtainable_bytes = if self.is_refused { 0 } else { decision.budget_bytes };
         let headroom_bytes = reserved.saturating_add(obtainable_bytes);
         server.take(|server| server.set_disk_headroom(space, headroom_bytes));
-        self.report(server, space, needs);
+        // A snapshot in progress has already taken its part of the reserve.
+        let snapshot_bytes = needs.snapshot_bytes.saturating_sub(usage.partial_snapshot_bytes);
+        self.report(server, space, snapshot_bytes + needs.reserve_bytes);
         if decision.wants_snapshot && !is_saving {
             self.request_snapshot(server, free.bytes >= needs.snapshot_bytes);
         }
@@ -262,14 +260,12 @@ impl DiskMonitor {
         (self.check_at, self.check_at_bytes) = (self.checked_at + after, at_bytes);
     }
 
-    fn measure(&self) -> Option<Usage> {
-        let log = |error: &std::io::Error| {
+    fn measure(&self, server: &SharedServer) -> Option<Usage> {
+        let record = |error: &std::io::Error| {
             let text = format!("cannot measure the size of {}: {error}", self.data.display());
-            if let Some(times) = self.events.count(&text, self.checked_at) {
-                log::warn!("{text} times={times}");
-            }
+            server.measurements.disk_space.lock().error = Some(text);
         };
-        usage::measure(&self.data, self.quota_bytes).inspect_err(log).ok()
+        usage::measure(&self.data, self.quota_bytes).inspect_err(record).ok()
     }
 
     /// A snapshot in progress uses the space that was kept for it, so it is not counted again. Nor
@@ -317,31 +313,22 @@ impl DiskMonitor {
         }
     }
 
-    fn report(&mut self, server: &SharedServer, space: Space, needs: Needs) {
-        let Space { level, used_bytes: used, limit_bytes: limit } = space;
-        server.measurements.set_disk_usage(used, limit);
-        let has_changed = mem::replace(&mut self.space, space).level != level;
-        let cause = match self.quota_bytes == limit {
-            true => "the limit is storage.quota_bytes",
-            false if self.is_refused => "the file system refuses to allocate more",
-            false => "the limit is the space on the file system",
+    fn report(&mut self, server: &SharedServer, space: Space, reserve_bytes: u64) {
+        server.measurements.set_disk_usage(space.used_bytes, space.limit_bytes);
+        let limit = match self.quota_bytes == space.limit_bytes {
+            true => Limit::Quota,
+            false if self.is_refused => Limit::Refusal,
+            false => Limit::FileSystem,
         };
-        let reserve = needs.snapshot_bytes + needs.reserve_bytes;
-        match level {
-            Level::Ample if !has_changed => return,
-            _ if !has_changed => {}
-            Level::Ample => log::info!("disk space is available again used={used} limit={limit}"),
-            Level::Low => log::error!(
-                "disk full used={used} limit={limit} reserve={reserve}: {cause}, and the reserve \
-                 is kept for a snapshot and for deletions; writes that need space are refused; \
-                 deletions and reads continue"
-            ),
-            Level::None => log::error!(
-                "disk full used={used} limit={limit} reserve={reserve}: {cause}; only terms and \
-                 votes are stored, and no entry is acknowledged; reads continue"
-            ),
+        let mut report = SpaceReport { space, reserve_bytes, limit, ..SpaceReport::default() };
+        if report.is_short() && limit != Limit::Quota {
+            report.set_aside = usage::measure_set_aside(&self.data);
         }
-        server.update(|server| server.set_space(space));
+        *server.measurements.disk_space.lock() = report;
+        let was_ample = mem::replace(&mut self.space, space).level == Level::Ample;
+        if !was_ample || space.level != Level::Ample {
+            server.update(|server| server.set_space(space));
+        }
     }
 
     /// If the snapshot fits, the core does not wait out the backoff after an earlier failure.
@@ -349,20 +336,6 @@ impl DiskMonitor {
         if self.snapshot_requested_at.is_none_or(|at| at.elapsed() >= SNAPSHOT_INTERVAL) {
             self.snapshot_requested_at = Some(Instant::now());
             server.update(if fits { Server::retry_snapshot } else { Server::request_snapshot });
-        }
-    }
-
-    /// The gateway enforces the memory limit, but cannot log.
-    fn log_full_store(&mut self, is_full: bool) {
-        let was_full = mem::replace(&mut self.store_was_full, is_full);
-        if is_full
-            && !was_full
-            && let Some(times) = self.events.count("memory", Instant::now())
-        {
-            log::error!(
-                "memory full times={times}: keys and values have reached limits.store_bytes, and \
-                 writes that need space are refused; deletions and reads continue"
-            );
         }
     }
 }

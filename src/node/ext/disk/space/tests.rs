@@ -151,3 +151,24 @@ fn a_snapshot_is_not_throttled_once_the_log_is_long() {
         assert!(!fixture.monitor.space_urgency().is_on(), "space is not short");
     }
 }
+
+#[test]
+fn set_aside_files_are_named_only_while_the_file_system_is_short_of_space() {
+    let mut fixture = Fixture::new();
+    for name in [".damaged-1/journal", ".snapshot"] {
+        let directory = fixture.data.path().join(name);
+        fs::create_dir_all(&directory).expect("it is writable");
+        fs::write(directory.join("file"), [1; 77]).expect("it is writable");
+    }
+    let mut problems = |level, used_bytes, quota_bytes| {
+        fixture.monitor.quota_bytes = quota_bytes;
+        let space = Space { level, used_bytes, limit_bytes: 1000 };
+        fixture.monitor.report(&fixture.harness.server, space, 100);
+        fixture.harness.server.measurements.disk_space.lock().problems()
+    };
+    assert_eq!(problems(Level::Ample, 700, 0), []);
+    assert!(matches!(&problems(Level::Low, 950, 1000)[..], [it] if it.kind == "disk-full"));
+    let found = problems(Level::Ample, 701, 0);
+    assert_eq!([&found[0].kind, &found[1].kind], ["disk-low", "set-aside-files"]);
+    assert!(found[1].what.ends_with(".damaged-1 (77 bytes)") && !found[1].what.contains(".snap"));
+}

@@ -1,9 +1,9 @@
 //! Measures how much space the data directory uses, and how much is left.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::storage::directory::is_volume_entry;
+use crate::storage::directory::{is_set_aside, is_volume_entry};
 use crate::storage::snapshot::{entry_of_name, is_being_written};
 
 /// The server creates no deeper directories.
@@ -32,6 +32,17 @@ pub fn measure(data: &Path, quota_bytes: u64) -> io::Result<Usage> {
     let capacity = usage.used_bytes.saturating_add(usage.free_bytes);
     usage.limit_bytes = if quota_bytes == 0 { capacity } else { quota_bytes.min(capacity) };
     Ok(usage)
+}
+
+/// The directories in `data` that hold set-aside files, and their sizes. No quota counts them.
+pub fn measure_set_aside(data: &Path) -> Vec<(PathBuf, u64)> {
+    let measure = |entry: fs::DirEntry| {
+        let mut usage = Usage::default();
+        add_files(&entry.path(), DEPTH_MAX, &mut usage).ok()?;
+        Some((entry.path(), usage.used_bytes))
+    };
+    let entries = fs::read_dir(data).into_iter().flatten().flatten();
+    entries.filter(|entry| is_set_aside(&entry.file_name())).filter_map(measure).collect()
 }
 
 /// Skips files and subdirectories that disappear in the meantime.
