@@ -73,6 +73,7 @@ use super::client::reply_queue::ReplyQueue;
 use super::client::{Client, Connection};
 use super::context::Node;
 use super::error::ServeError;
+use super::links;
 use crate::config::memory::Pool;
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
@@ -278,6 +279,7 @@ fn collect_problems(node: &Node) -> Vec<Problem> {
     let mut out = Vec::new();
     backups::problems(node, &mut out);
     disk::problems(node, &mut out);
+    links::problems::problems(node, &mut out);
     memory::problems(node, &mut out);
     tls::problems(node, &mut out);
     out

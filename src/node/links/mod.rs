@@ -4,7 +4,9 @@
 //! they are written. Messages therefore reach the socket in the order in which they were taken.
 
 pub mod encryption;
+pub mod outage;
 pub mod presence;
+pub mod problems;
 pub mod round_trip;
 
 use std::collections::BTreeMap;
@@ -15,6 +17,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 
 use self::encryption::LinkEncryption;
+use self::outage::Outage;
 use self::presence::Presence;
 use self::round_trip::RoundTrip;
 use super::notifier::{Notifier, poll_until};
@@ -40,8 +43,8 @@ pub struct Link {
     pub presence: Mutex<Presence>,
     /// How far away the peer is.
     pub round_trip: Mutex<RoundTrip>,
-    /// Why the last attempt to connect has failed, unless it has succeeded.
-    pub dial_error: Mutex<Option<String>>,
+    /// `None` unless the last attempt to connect has failed.
+    pub outage: Mutex<Option<Outage>>,
     /// The sender has told the peer that this server stops, or cannot reach it.
     pub has_said_goodbye: AtomicBool,
     is_removed: AtomicBool,
@@ -95,6 +98,12 @@ impl Links {
         self.is_stopping.load(Ordering::Relaxed)
     }
 
+    /// Whether servers are being started or stopped, so that there may be no leader for a while.
+    pub fn is_in_transition(&self) -> bool {
+        let (now, all) = (Instant::now(), self.presences());
+        all.iter().any(|it| it.is_in_transition(now, &all))
+    }
+
     /// Whether this server or a peer is being stopped on purpose, so that the loss of a majority is
     /// no surprise.
     pub fn is_anyone_stopping(&self) -> bool {
@@ -113,7 +122,7 @@ impl Link {
             encryption,
             presence,
             round_trip: Mutex::new(RoundTrip::new(Instant::now())),
-            dial_error: Mutex::default(),
+            outage: Mutex::default(),
             has_said_goodbye,
             is_removed,
             send,

@@ -49,6 +49,14 @@ impl Presence {
         matches!(self, Presence::Left(at) if now < at + ABSENCE)
     }
 
+    /// Whether the peer has arrived recently, or its absence is still expected.
+    pub fn is_in_transition(self, now: Instant, all: &[Presence]) -> bool {
+        match self {
+            Presence::Arrived(at) => now < at + ABSENCE,
+            Presence::Awaited(_) | Presence::Left(_) => now < self.warning_due(now, all),
+        }
+    }
+
     fn time(self) -> Instant {
         let (Presence::Awaited(at) | Presence::Arrived(at) | Presence::Left(at)) = self;
         at

@@ -106,7 +106,8 @@ impl Receiver<'_> {
                 None
             }
             Some(Notice::Pong { sent_at_us }) if !is_lost => {
-                self.measure_round_trip(sent_at_us);
+                // A notice is not held back, so an injected delay is added here.
+                self.link.round_trip.lock().on_pong(sent_at_us, Instant::now() + delay);
                 None
             }
             Some(Notice::Sentinel { ref address }) => {
@@ -122,17 +123,6 @@ impl Receiver<'_> {
             Err(error) => Some(Input::End(error.to_string())),
         };
         [removal, input]
-    }
-
-    fn measure_round_trip(&self, sent_at_us: u64) {
-        let election_min = Duration::from_millis(self.node.config.raft.election_ms[0]);
-        let mut round_trip = self.link.round_trip.lock();
-        round_trip.on_pong(sent_at_us, Instant::now());
-        let warning = round_trip.take_warning(election_min);
-        drop(round_trip);
-        if let Some(warning) = warning {
-            log::warn!("peer={} {warning}", self.inbound.peer.server);
-        }
     }
 
     fn accept_frame(

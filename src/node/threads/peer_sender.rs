@@ -4,19 +4,18 @@
 //! they are up to date, and everything that has accumulated goes out in one frame. While a large
 //! command is being sent, such frames alternate with its fragments.
 
-mod outage;
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use self::outage::{Outage, is_refusal};
 use crate::config::limits::REMOVAL_NOTICE_EVERY_MS;
 use crate::kv::cluster::since;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
+use crate::node::links::outage::{Outage, is_refusal};
+use crate::node::links::problems::is_member;
 use crate::node::links::{Link, Links};
 use crate::node::notifier::{Wakeups, notifier};
 use crate::node::peers::Peers;
@@ -204,7 +203,6 @@ impl PeerSender<'_> {
     /// Dials with exponential backoff until the peer accepts; `None` once the link is removed.
     fn connect(&self, history: &mut DialHistory) -> Option<(Dialled, Option<TlsSession>)> {
         let mut attempt = if history.is_slow { LONG_TIMEOUT_EVERY } else { 1 };
-        let mut outage = Outage::new();
         while !self.link.is_removed() {
             let start = Instant::now();
             let Some(address) = self.peers.member(self.peer).map(|member| member.peer) else {
@@ -223,18 +221,27 @@ impl PeerSender<'_> {
                         (None, None) => "",
                     };
                     log::info!("connected to peer={peer} incarnation={run} version={version}{tls}");
-                    *self.link.dial_error.lock() = None;
+                    self.link.round_trip.lock().on_connect();
+                    *self.link.outage.lock() = None;
                     return Some((connection, session));
                 }
                 Err(error) => {
-                    *self.link.dial_error.lock() = Some(error.to_string());
-                    outage.report(self, &error);
+                    self.record_failure(&error);
                     self.back_off(&mut history.backoff, &error);
                 }
             }
             attempt += 1;
         }
         None
+    }
+
+    fn record_failure(&self, error: &DialError) {
+        let (peer, earlier) = (self.peer, self.link.outage.lock().clone());
+        if earlier.is_none() && self.server.read(|server| is_member(server.raft(), peer)) {
+            log::info!("waiting for peer={peer}: {error}");
+        }
+        let outage = Outage::after(earlier.as_ref(), error, self.peers.identity().has_joined);
+        *self.link.outage.lock() = Some(outage);
     }
 
     /// Tries the last working address and `address`. If that is a name that does not resolve, tries

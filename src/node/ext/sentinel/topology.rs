@@ -11,6 +11,7 @@ use crate::config::{Member, TlsMode};
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, wake_all};
 use crate::node::context::Node;
+use crate::node::links;
 use crate::protocol::topology::{Endpoint, Instance, Topology, node_id};
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Introspection, SentinelQuery, TopologyQuery};
@@ -133,6 +134,9 @@ struct Sighting {
 
 pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
     let last_master = node.sentinel.watch.lock().master().map(|(id, _)| *id);
+    // Followers exchange no Raft messages, so they notice a frozen peer only by their pings.
+    let mut silent = node.links.ids();
+    silent.retain(|peer| links::problems::silence(node, *peer).is_some());
     let (myself, role, master, voters, epoch) = node.server.read(|server| {
         let (raft, leader) = (server.raft(), live_leader(server));
         let status = raft.status();
@@ -141,7 +145,7 @@ pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
             let (is_up, offset) = match id == status.id {
                 true => (leader.is_some() && server.health().is_ok(), status.last_applied.0),
                 false => (
-                    raft.is_connected(id) && !raft.is_silent(id),
+                    raft.is_connected(id) && !raft.is_silent(id) && !silent.contains(&id),
                     progress.map_or(0, |peer| peer.match_index.0),
                 ),
             };

@@ -35,7 +35,8 @@ pub fn report(node: &Node) -> String {
             !cluster.roster().is_non_voter(member.id) || cluster.id_use(member.id) != IdUse::Unused;
         let snapshot = progress.iter().find(|peer| peer.id == id).and_then(|peer| peer.snapshot);
         member.snapshot_percent = snapshot.map(|(stored, total)| stored * 100 / total.max(1));
-        member.dial_error = node.links.get(id).and_then(|link| link.dial_error.lock().clone());
+        member.dial_error =
+            node.links.get(id).and_then(|link| Some(link.outage.lock().clone()?.error));
     }
     let vacant = cluster.roster().iter().filter(|it| report.occupant(it.place()).is_none());
     report.removed = vacant.map(|record| record.server).collect();

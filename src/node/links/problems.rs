@@ -1,0 +1,77 @@
+//! The problems with peers: one that cannot be reached, is silent, or is too far away.
+
+use std::time::Duration;
+
+use super::Link;
+use super::presence::Presence;
+use crate::config::limits::TICK_MS;
+use crate::node::context::Node;
+use crate::protocol::introspect::Problem;
+use crate::raft::Raft;
+use crate::raft::types::ServerId;
+
+/// A connected peer counts as silent after this long, or after an election timeout if that is more.
+const SILENCE_MIN: Duration = Duration::from_secs(3);
+
+pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    for peer in node.links.ids() {
+        let problem = node.links.get(peer).and_then(|link| problem(node, peer, &link));
+        out.extend(problem.map(|problem| problem.about(peer.0)));
+    }
+}
+
+/// Nothing is missing while a server that is only listed, or only admitted, is down.
+pub fn is_member(raft: &Raft, peer: ServerId) -> bool {
+    raft.membership().is_unknown()
+        || raft.membership().contains(peer)
+        || raft.learner() == Some(peer)
+        || raft.read_replicas().any(|replica| replica == peer)
+}
+
+/// For how long a peer has not responded, if that is too long. It may still be connected.
+pub fn silence(node: &Node, peer: ServerId) -> Option<Duration> {
+    // Heartbeats are the better evidence where there are any, because pings wait behind entries.
+    let heard_ago_ticks = node.server.read(|server| {
+        let status = server.raft().status();
+        let follower = status.peers.iter().find(|it| it.id == peer).map(|it| it.heard_ago_ticks);
+        follower.or(status.leader_heard_ago_ticks.filter(|_| status.leader == Some(peer)))
+    });
+    let silence = match heard_ago_ticks {
+        Some(ticks) => Duration::from_millis(u64::from(ticks) * TICK_MS),
+        None => node.links.get(peer)?.round_trip.lock().silence(),
+    };
+    let election_max = Duration::from_millis(node.config.raft.election_ms[1]);
+    (silence >= SILENCE_MIN.max(election_max)).then_some(silence)
+}
+
+fn problem(node: &Node, peer: ServerId, link: &Link) -> Option<Problem> {
+    let (is_member, are_voters) = node.server.read(|server| {
+        let (raft, voters) = (server.raft(), server.raft().membership());
+        (is_member(raft, peer), voters.contains(peer) && voters.contains(raft.id()))
+    });
+    let (outage, presence) = (link.outage.lock().clone(), *link.presence.lock());
+    if let Some(outage) = outage {
+        let what =
+            format!("cannot reach peer={peer} failures={}: {}", outage.failures, outage.error);
+        if outage.is_refused() {
+            let advice = "correct the certificate, the configuration or the data directory of the \
+                          server that is refused; the other server's log may say more";
+            return Some(Problem::warning("peer-refused", what, advice));
+        }
+        let due = presence.warning_due(outage.since, &node.links.presences());
+        let advice = "start it or repair the network, or replace it if its disk is lost";
+        return (is_member && outage.failed_at >= due)
+            .then(|| Problem::warning("peer-unreachable", what, advice));
+    }
+    // A peer that has just connected has had no time to respond, however long it was away.
+    if !is_member || !matches!(presence, Presence::Arrived(at) if at.elapsed() >= SILENCE_MIN) {
+        return None;
+    }
+    if let Some(silence) = silence(node, peer) {
+        let what = format!("peer={peer} has not responded for {} s", silence.as_secs());
+        let advice = "check whether its process is stopped or swapping, and check the network";
+        return Some(Problem::warning("peer-silent", what, advice));
+    }
+    let election_min = Duration::from_millis(node.config.raft.election_ms[0]);
+    link.round_trip.lock().problem(peer, are_voters.then_some(election_min))
+}
