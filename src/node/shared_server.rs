@@ -278,15 +278,9 @@ impl SharedServer {
         difference: Option<Difference>,
     ) {
         let moment = self.timeline.moment_of(events, state.server.raft());
-        let exclusion = state.server.exclusion();
-        let was_excluded = self.is_excluded.swap(exclusion.is_some(), Relaxed);
+        self.is_excluded.store(state.server.exclusion().is_some(), Relaxed);
         drop(state);
 
-        match exclusion {
-            Some(exclusion) if !was_excluded => log::error!("{}", exclusion.explanation()),
-            None if was_excluded => log::info!("this server serves clients again"),
-            _ => {}
-        }
         let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
         events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
         events.iter().for_each(|event| self.measurements.count(event));

@@ -278,9 +278,13 @@ pub fn collect_metrics(node: &Node, out: &mut stats::metrics::scrape::Scrape) {
 fn collect_problems(node: &Node) -> Vec<Problem> {
     let mut out = Vec::new();
     backups::problems(node, &mut out);
+    readiness::problems(node, &mut out);
     disk::problems(node, &mut out);
     links::problems::problems(node, &mut out);
     memory::problems(node, &mut out);
+    stats::slowness::problems(node, &mut out);
+    membership::problems(node, &mut out);
+    auth::passwords::default_password::problems(node, &mut out);
     tls::problems(node, &mut out);
     out
 }

@@ -24,7 +24,7 @@ use crate::storage::directory::{ClockFile, DIRECTORY_FORMAT_MAX, FormatMarker};
 use crate::storage::disk::{RealDisk, Throttle};
 use crate::storage::journal::{Journal, JournalError};
 
-/// A sync that takes longer than this is logged as a warning.
+/// A sync that takes longer than this is logged.
 const SLOW_SYNC: Duration = Duration::from_millis(500);
 
 /// The journal is sealed after this long without a write. Recovery can then tell corruption of the
@@ -127,7 +127,7 @@ impl LogWriter<'_> {
         let mut end = Instant::now();
         if end - start > SLOW_SYNC {
             let (ms, entries) = ((end - start).as_millis(), write.entries.len());
-            log::warn!("slow disk: a write and its sync took ms={ms} entries={entries}");
+            log::info!("slow disk: a write and its sync took ms={ms} entries={entries}");
         }
         // ext::faults
         if self.node.faults.is_active.load(Relaxed) {

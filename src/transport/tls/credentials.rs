@@ -58,6 +58,7 @@ impl Settings {
 pub struct TlsCredentials {
     settings: Settings,
     loaded: Mutex<Arc<Loaded>>,
+    pub(super) reload_error: Mutex<Option<String>>,
 }
 
 #[derive(Debug)]
@@ -77,14 +78,20 @@ impl TlsCredentials {
     /// Reads the files. Refuses a certificate that has expired, or that the peers would refuse.
     pub fn load(settings: Settings) -> Result<TlsCredentials, TlsError> {
         let loaded = Mutex::new(Arc::new(Loaded::read(&settings)?));
-        Ok(TlsCredentials { settings, loaded })
+        Ok(TlsCredentials { settings, loaded, reload_error: Mutex::default() })
     }
 
     /// Reads the files again. After an error the old credentials stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let loaded = Arc::new(Loaded::read(&self.settings)?);
-        *self.loaded.lock() = loaded;
+        let loaded = Loaded::read(&self.settings);
+        *self.reload_error.lock() = loaded.as_ref().err().map(TlsError::to_string);
+        *self.loaded.lock() = Arc::new(loaded?);
         Ok(())
+    }
+
+    /// Why the files, as they were last seen, cannot be used.
+    pub(crate) fn reload_error(&self) -> Option<String> {
+        self.reload_error.lock().clone()
     }
 
     pub(super) fn settings(&self) -> &Settings {

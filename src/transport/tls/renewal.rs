@@ -69,6 +69,7 @@ impl RenewalWatch {
         let versions = Versions::of(self.credentials.settings());
         if versions != self.seen {
             (self.seen, self.is_reported) = (versions, false);
+            *self.credentials.reload_error.lock() = None;
             return None;
         }
         if versions == self.credentials.loaded_versions() || versions.0.contains(&Version::Special)

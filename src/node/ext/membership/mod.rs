@@ -18,6 +18,7 @@ use std::time::Duration;
 pub use self::discovery::Discovery;
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
+use crate::node::ext::problems::Problem;
 use crate::node::notifier::{Wakeups, notifier};
 use crate::node::peers::Peers;
 
@@ -47,5 +48,13 @@ fn run_discovery(node: &Node, wakeups: &Wakeups) {
         }
         has_failed = result.is_err();
         node.membership.store();
+    }
+}
+
+pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    if let Some(new) = node.membership.pending_addresses() {
+        let what =
+            format!("this server has new addresses, client={} peer={}", new.client, new.peer);
+        out.push(Problem::warning("new-addresses", what, "restart it to listen there"));
     }
 }

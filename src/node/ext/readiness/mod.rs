@@ -25,10 +25,11 @@ use thiserror::Error;
 use crate::config::RaftSection;
 use crate::config::limits::TICK_MS;
 use crate::node::context::{Node, Setup};
+use crate::node::ext::problems::Problem;
 use crate::raft::types::Index;
 use crate::raft::{Raft, RoleName};
 use crate::server::divergence::StateHash;
-use crate::server::{Exclusion, Server};
+use crate::server::{Exclusion, Server, Unhealthy};
 
 /// The least time for which a ready server may be without a leader, or behind it.
 const READINESS_TIMEOUT_MS_MIN: u64 = 1000;
@@ -72,6 +73,28 @@ fn announce_state_if_idle(node: &Node, applied: Index) {
     let (index, hash) = (Index(machine.applied_index()), machine.state_hash());
     drop(machine);
     node.server.update(|server| server.announce_state(StateHash { index, hash }));
+}
+
+/// The server's health, unless it is normal while servers start, stop or join.
+pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    out.extend(match node.health() {
+        Err(health @ Unhealthy::Excluded(exclusion)) => {
+            let text = exclusion.explanation();
+            let (what, advice) = text.split_once(": ").unwrap_or((text, ""));
+            Some(Problem::error(health.name(), what, advice))
+        }
+        Err(health @ Unhealthy::CutOff)
+            if !node.links.is_in_transition() && node.server.read(Server::has_joined) =>
+        {
+            let advice = "start the servers that are down, or repair the network between them";
+            Some(Problem::error(health.name(), health.to_string(), advice))
+        }
+        Err(health @ Unhealthy::Behind) if node.readiness.has_replayed() => {
+            let advice = "check its processors, its disk and the network";
+            Some(Problem::warning(health.name(), health.to_string(), advice))
+        }
+        _ => None,
+    });
 }
 
 /// Why a server is not ready.
@@ -260,6 +283,11 @@ impl Readiness {
     /// A graceful shutdown has begun.
     pub fn stop(&self) {
         self.state.lock().is_stopping = true;
+    }
+
+    /// Whether the server has caught up at least once since it got in touch with a leader.
+    pub fn has_replayed(&self) -> bool {
+        self.state.lock().tracker.has_replayed
     }
 
     /// Whether clients should be sent to this server.

@@ -56,6 +56,7 @@ impl Replay {
 impl BatchTimer {
     /// Requests a snapshot if the slow entries since the last one have taken too long.
     pub fn finish(self, node: &Node) {
+        node.server.measurements.complex_batch.record(self.since.elapsed(), 1);
         let store_bytes = || node.server.read(Server::store_memory_bytes);
         if self.has_slow_entry && node.replay.time.add(self.since.elapsed(), store_bytes()) {
             node.server.update(Server::request_snapshot);

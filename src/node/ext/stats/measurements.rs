@@ -26,6 +26,8 @@ pub struct Measurements {
     /// On a leader, from appending a batch of entries to committing it.
     pub commit: Histogram,
     pub snapshot: Histogram,
+    /// The execution of a batch that has more than short commands.
+    pub complex_batch: Histogram,
     /// The latest fsync, replication and commit.
     pub latest: LatestTimes,
     pub elections: AtomicU64,

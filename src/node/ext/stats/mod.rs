@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`meter`], [`requests`], `rates`, [`slow_log`] | the clients' requests |
 //! | [`measurements`], [`process`] | the server's own work, and its process |
+//! | [`slowness`] | what makes the server slow |
 //! | [`info`], [`metrics`] | INFO, and the page for Prometheus |
 
 pub(crate) mod info;
@@ -17,6 +18,7 @@ pub mod process;
 mod rates;
 pub(crate) mod requests;
 pub mod slow_log;
+pub mod slowness;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -59,6 +61,7 @@ pub struct Stats {
     pub errors: Mutex<BTreeMap<String, u64>>,
     pub rates: Mutex<Rates>,
     pub slow_log: SlowLog,
+    slowness: Mutex<slowness::Slowness>,
     /// The counters of INFO at the last CONFIG RESETSTAT, by name.
     pub baseline: Mutex<HashMap<String, u64>>,
     /// The keys that have expired in the entries applied since the start.

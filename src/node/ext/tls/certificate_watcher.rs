@@ -18,7 +18,8 @@ pub fn run(credentials: &Arc<TlsCredentials>) {
         match watch.poll() {
             None => {}
             Some(Ok(())) => tls::describe("certificates reloaded", credentials),
-            Some(Err(error)) => log::warn!(
+            // There is no list of problems yet while the server waits for the others.
+            Some(Err(error)) => log::info!(
                 "certificates not reloaded, the old ones stay until the files are usable: {error}"
             ),
         }

@@ -26,6 +26,9 @@ use crate::transport::tls::{PeerName, Settings, TlsCredentials, TlsError};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
+/// Replacing a CA involves every client, so the warning comes early.
+const CA_WARNING: Duration = DAY.saturating_mul(90);
+
 /// Watches the files of the certificates, if the server has any.
 pub fn start(credentials: Option<&Arc<TlsCredentials>>) -> Result<(), ServeError> {
     let Some(credentials) = credentials.cloned() else { return Ok(()) };
@@ -70,13 +73,24 @@ pub fn describe(event: &str, credentials: &TlsCredentials) {
 }
 
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
-    out.extend(node.tls.as_deref().and_then(expiry_problem));
+    let Some(credentials) = &node.tls else { return };
+    out.extend(expiry_problem(credentials));
+    if let Some(at) = credentials.issuer_expiry().filter(|at| *at < SystemTime::now() + CA_WARNING)
+    {
+        let what = format!("the CA expires at {}", humantime::format_rfc3339_seconds(at));
+        let advice = "replace it as the manual's security page describes";
+        out.push(Problem::warning("ca-expiry", what, advice));
+    }
+    if let Some(error) = credentials.reload_error() {
+        let what = format!("the new certificates are unusable, and a start would fail: {error}");
+        out.push(Problem::warning("certificate-files", what, "correct the files"));
+    }
 }
 
 /// The server's certificate expires soon, or has expired.
 pub fn expiry_problem(credentials: &TlsCredentials) -> Option<Problem> {
     let command = format!("raft-server certs --renew --id {}", credentials.name().server);
-    let advice = format!("renew it with `{command}`");
+    let advice = format!("renew it with `{command}`, and copy the files to this host");
     let Ok(left) = credentials.certificate().not_after.duration_since(SystemTime::now()) else {
         let what = "this server's certificate has expired";
         return Some(Problem::error("certificate-expiry", what, advice));

@@ -11,6 +11,7 @@ use crate::kv::reply::Reply;
 use crate::kv::users::UserChange;
 use crate::node::context::Node;
 use crate::node::ext::auth::users;
+use crate::node::ext::problems::Problem;
 use crate::node::notifier::Wakeups;
 use crate::server::gateway::answer::Answer;
 
@@ -46,14 +47,22 @@ pub fn reload(node: &Node) {
     node.auth.default_password.start_if(|| reset::is_requested(&node.config.data));
 }
 
+pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    let has_file = matches!(node.auth.password_file, PasswordFile::Read { .. });
+    if has_file && node.readiness.has_replayed() && !node.auth.directory.requires_authentication() {
+        out.push(Problem::warning(
+            "authentication-off",
+            "authentication is off although [auth] password_file is set, because the user default \
+             has nopass",
+            "turn it on with `ACL SETUSER default >PASSWORD`",
+        ));
+    }
+}
+
 /// Tells an operator who has edited the file that it has no effect.
 fn warn_if_ignored(node: &Node) {
-    let accounts = node.auth.directory.current();
-    if !accounts.users.requires_authentication() {
-        return log::warn!(
-            "authentication is off although [auth] password_file is set: the user default has been \
-             given nopass since; turn it on with ACL SETUSER default"
-        );
+    if !node.auth.directory.requires_authentication() {
+        return; // this is in the list of problems
     }
     let auth = Arc::clone(&node.auth);
     if node.auth.hashers().and_then(|it| it.run(move || auth.compare_password_file()))

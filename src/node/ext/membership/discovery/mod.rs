@@ -218,8 +218,9 @@ impl Discovery {
         for (&id, addresses) in &state.addresses {
             let is_news = before.get(&id) != Some(addresses);
             if id.0 == self.config.id {
-                self.check_own_addresses(addresses, is_news);
-            } else if let Some(link) = self.links.get(id) {
+                continue;
+            }
+            if let Some(link) = self.links.get(id) {
                 if is_news {
                     log::info!("new addresses for server={id} peer={}", addresses.peer);
                     link.check();
@@ -234,16 +235,11 @@ impl Discovery {
         Ok(())
     }
 
-    /// The listeners are bound only once.
-    fn check_own_addresses(&self, addresses: &Addresses, is_news: bool) {
+    /// This server's new addresses, if it has any. The listeners are bound only once.
+    pub fn pending_addresses(&self) -> Option<Addresses> {
+        let addresses = self.state.lock().addresses.get(&ServerId(self.config.id))?.clone();
         let is_pinned = self.peers.book.read().pinned_at(self.config.id).is_some();
-        if is_news && is_pinned && *addresses != self.config.addresses() {
-            let Addresses { client, peer, .. } = addresses;
-            log::warn!(
-                "this server has new addresses, client={client} peer={peer}: restart it to listen \
-                 there"
-            );
-        }
+        (is_pinned && addresses != self.config.addresses()).then_some(addresses)
     }
 }
 
