@@ -48,8 +48,8 @@ pub struct StatusArguments {
     wait_leader: Option<u64>,
     /// Wait up to this long until each of them serves reads, has disk space, and has caught up;
     /// otherwise exit 12. Give one address for a readiness probe. Give none, or all, to learn that
-    /// the next server may be stopped: a majority would remain, and no member is being added or
-    /// replaced
+    /// the next server may be stopped: a majority without damaged files would remain,
+    /// and no member is being added or replaced
     #[arg(long, value_name = "SECONDS", value_parser = seconds, conflicts_with = "wait_leader")]
     wait_ready: Option<u64>,
     #[command(flatten)]

@@ -61,6 +61,10 @@ impl Probe {
         self.status.as_ref().ok_or_else(|| format!("{} {error}", self.address))
     }
 
+    pub fn is_damaged(&self) -> bool {
+        self.status.as_ref().is_some_and(ServerStatus::is_damaged)
+    }
+
     pub fn report(&self) -> Option<&StatusReport> {
         self.status.as_ref().map(|status| &status.report)
     }

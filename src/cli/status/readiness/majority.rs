@@ -4,6 +4,8 @@
 //! configuration file cannot tell, because it may list fewer or more servers than vote. And no
 //! change may be under way, because a replacement passes through a smaller membership.
 //!
+//! A damaged voter does not count, because it might not start again after a power failure.
+//!
 //! A cluster of one or two voters has none to spare. It is ready when all of its voters are, unless
 //! the file lists a server that has yet to join, as after `restore --alone`.
 
@@ -73,12 +75,12 @@ impl<'a> Voters<'a> {
 
     /// The client addresses of the other voters, unless the given ones are enough.
     pub(super) fn addresses_to_ask(&self, given: &[Probe]) -> Vec<String> {
-        let given = ids_of(given);
-        if self.ids.intersection(&given).count() >= self.needed() {
+        let intact = ids_of(given.iter().filter(|probe| !probe.is_damaged()));
+        if self.ids.intersection(&intact).count() >= self.needed() {
             return Vec::new();
         }
         let address = |id| self.details.client_addresses.get(id).cloned();
-        self.ids.difference(&given).filter_map(address).collect()
+        self.ids.difference(&ids_of(given)).filter_map(address).collect()
     }
 
     /// A majority and one more, or else all.
@@ -94,12 +96,17 @@ impl<'a> Voters<'a> {
         others: &[Probe],
     ) -> Result<Option<String>, String> {
         self.check_no_change()?;
-        let (ready, count) = (ids_of(ready), self.ids.len());
+        let (damaged, ready): (Vec<_>, Vec<_>) = ready.into_iter().partition(|it| it.is_damaged());
+        let (damaged, ready, count) = (ids_of(damaged), ids_of(ready), self.ids.len());
         let missing: Vec<_> = self.ids.difference(&ready).map(|id| format!("n{id}")).collect();
         if count - missing.len() < self.needed() {
+            let advice = match self.ids.intersection(&damaged).next() {
+                Some(id) => format!("n{id} has damaged files: repair it before any other restart"),
+                None => "Start them, or use `member replace` or `member remove`".to_owned(),
+            };
             return Err(format!(
                 "no majority of the {count} voters would remain without one more server; not \
-                 ready: {}. Start them, or use `member replace` or `member remove`",
+                 ready: {}. {advice}",
                 missing.join(" ")
             ));
         }

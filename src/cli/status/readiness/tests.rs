@@ -1,5 +1,5 @@
 use crate::cli::status::tests::answered;
-use crate::protocol::introspect::{PeerReport, RoleName, StatusDetails};
+use crate::protocol::introspect::{PeerReport, Problem, RoleName, StatusDetails};
 
 use super::*;
 
@@ -156,6 +156,20 @@ fn the_whole_cluster_needs_a_voter_to_spare_unless_it_is_too_small_to_have_one()
         assert_eq!(gate(&all, needed).map(|warning| warning.is_some()), Ok(size < 3), "{size}");
         let why = gate(&all, needed - 1).expect_err("too few are ready");
         assert!(why.contains(&format!("n{size}")), "{why}");
+    }
+}
+
+#[test]
+fn a_damaged_voter_does_not_count_toward_the_majority() {
+    for (size, damaged, is_ready) in [(1, 1, false), (3, 1, false), (5, 1, true), (5, 2, false)] {
+        let mut all = probes(size);
+        for status in all.iter_mut().flat_map(|probe| &mut probe.status).take(damaged) {
+            status.problems.push(Problem::error("damaged-journal", "", ""));
+        }
+        match gate(&all, size as usize) {
+            Ok(_) => assert!(is_ready, "{damaged} of {size}"),
+            Err(why) => assert!(!is_ready && why.contains("n1 has damaged files"), "{why}"),
+        }
     }
 }
 
