@@ -133,8 +133,11 @@ impl ConnectionArguments {
             ([], Some(file)) => file.members().into_iter().map(|it| it.client).collect(),
             _ => given.to_vec(),
         };
+        let section = file.as_ref().map(local_tls).transpose()?.flatten();
+        let is_optional = section.as_ref().is_some_and(|tls| tls.clients == TlsMode::Optional);
         let connector = Connector {
-            tls: self.tls_config(file.as_ref())?,
+            tls: self.tls_config(section)?,
+            is_tls_optional: is_optional && !self.demands_tls(),
             server_name: self.sni.clone(),
             login: self.login(file.as_ref())?.map(Arc::new),
             on_exposed_password: Some(warn_of_exposed_password),
@@ -143,14 +146,12 @@ impl ConnectionArguments {
         Ok(Target { addresses, connector, file: file.filter(|_| given.is_empty()) })
     }
 
-    fn tls_config(
-        &self,
-        file: Option<&ClusterConfig>,
-    ) -> Result<Option<Arc<ClientConfig>>, Failure> {
-        let section = file.map(local_tls).transpose()?.flatten();
-        let by_flag =
-            self.tls || self.cacert.is_some() || self.cert.is_some() || self.sni.is_some();
-        if !by_flag && section.as_ref().is_none_or(|tls| tls.clients == TlsMode::Off) {
+    fn demands_tls(&self) -> bool {
+        self.tls || self.cacert.is_some() || self.cert.is_some() || self.sni.is_some()
+    }
+
+    fn tls_config(&self, section: Option<Tls>) -> Result<Option<Arc<ClientConfig>>, Failure> {
+        if !self.demands_tls() && section.as_ref().is_none_or(|tls| tls.clients == TlsMode::Off) {
             return Ok(None);
         }
         let ca_file = self.cacert.clone().or(section.as_ref().map(|tls| tls.ca_file.clone()));

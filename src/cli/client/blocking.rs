@@ -4,8 +4,9 @@ use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use super::rejection::not_a_server;
+use super::rejection::{NO_TLS, not_a_server};
 use super::resp::{self, NotAReply, Received};
+use super::stream::DURING_HANDSHAKE;
 use super::{Connector, Rejection, Stream};
 use crate::config::limits::BACKUP_READ_BYTES_MAX;
 
@@ -25,6 +26,15 @@ pub struct Connection {
 impl Connection {
     /// Connects to `host:port`.
     pub fn open(address: &str, connector: &Connector) -> io::Result<Connection> {
+        match Connection::open_once(address, connector) {
+            Err(error) if connector.is_tls_optional && lacks_tls(&error) => {
+                Connection::open_once(address, &Connector { tls: None, ..connector.clone() })
+            }
+            result => result,
+        }
+    }
+
+    fn open_once(address: &str, connector: &Connector) -> io::Result<Connection> {
         let socket = address.to_socket_addrs().and_then(|it| connect_any(it.as_slice()));
         let socket = socket
             .map_err(|error| io::Error::new(error.kind(), format!("cannot be reached: {error}")))?;
@@ -65,6 +75,13 @@ impl Connection {
         let Received::Error(error) = &reply else { return Ok(reply) };
         Rejection::in_reply(error.as_bytes()).map_or(Ok(reply), |denial| Err(denial.into()))
     }
+}
+
+/// Whether a handshake has failed as it does on a port without TLS. A bad certificate is not that.
+fn lacks_tls(error: &io::Error) -> bool {
+    let text = error.to_string();
+    error.kind() == ErrorKind::UnexpectedEof && text.ends_with(DURING_HANDSHAKE)
+        || Rejection::is_denial(error) && text.starts_with(NO_TLS)
 }
 
 /// Tries every address of a host, because `localhost` may resolve to ::1 first while the server

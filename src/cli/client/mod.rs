@@ -86,6 +86,8 @@ pub struct Connector {
     /// Called with the address before the password goes to another host without TLS.
     pub on_exposed_password: Option<fn(&str)>,
     pub(crate) remote: Remote,
+    /// The cluster may be turning TLS on, so a server that does not use it yet is accepted.
+    pub(crate) is_tls_optional: bool,
 }
 
 impl Connector {

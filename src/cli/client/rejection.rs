@@ -9,6 +9,8 @@ use super::Login;
 /// How much of a server's reply a message shows.
 const EXCERPT_CHARS_MAX: usize = 200;
 
+pub(super) const NO_TLS: &str = "does not use TLS";
+
 /// The start of a TLS alert record.
 const ALERT: [u8; 2] = [21, 3];
 
@@ -117,7 +119,7 @@ impl Rejection {
                     Remote::Cluster => "leave out --tls and --cacert",
                     Remote::Source | Remote::Target => "use redis:// instead of rediss://",
                 };
-                return Rejection::Denied(format!("does not use TLS: {advice}, or check the port"));
+                return Rejection::Denied(format!("{NO_TLS}: {advice}, or check the port"));
             }
             InvalidCertificate(error) => remote.certificate_advice(error),
             // This is how OpenSSL refuses a client without a certificate in TLS 1.2.

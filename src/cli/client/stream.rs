@@ -13,6 +13,8 @@ use crate::transport::tls::Encryption;
 /// A reply to AUTH is one short line.
 const AUTH_REPLY_BYTES_MAX: usize = 4096;
 
+pub(super) const DURING_HANDSHAKE: &str = "during the TLS handshake; does that port use TLS?";
+
 const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
 
 /// Reads and writes like the socket inside it, once [`Stream::establish`] has succeeded.
@@ -92,7 +94,7 @@ impl<S: Read + Write> Stream<S> {
             match step {
                 // A port without TLS closes the connection, but so does a stopping or busy server.
                 Err(error) if self.is_handshaking() && is_closed(&error) => {
-                    return Err(closed("during the TLS handshake; does that port use TLS?"));
+                    return Err(closed(DURING_HANDSHAKE));
                 }
                 Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
                 _ => {}
