@@ -35,6 +35,7 @@ pub const FILES: &[(&str, &str)] = files! {
     "live/views/cluster.js"
     "live/views/controls.js"
     "live/views/gate.js"
+    "live/views/problems.js"
     "live/views/server-faults.js"
     "live/views/server-panel.js"
     "live/views/shell.js"

@@ -108,6 +108,7 @@ function draw() {
   const frame = model.frame(now);
   const verdict = judge(frame);
   shell.showVerdict(model.name, verdict);
+  shell.problems.render(frame, model);
   shell.showConnection(live.connection, now - model.updatedAt);
   if (tab === 'cluster') live.view.render(frame, verdict.leader);
 }

@@ -37,6 +37,14 @@
  */
 
 /**
+ * @typedef {object} Problem
+ * @property {string} kind
+ * @property {'warning' | 'error'} severity
+ * @property {string} what
+ * @property {string} advice
+ */
+
+/**
  * What one server says about itself. All times are Unix times by that server's clock. The lists
  * are in order, and hold only what is new since the cursor.
  * @typedef {object} Report
@@ -50,6 +58,7 @@
  * @property {boolean} is_teaching It accepts FAULT.
  * @property {FaultState} faults
  * @property {string[]} why The lines of WHY.
+ * @property {Problem[]} [problems] An older server has none.
  * @property {Pool[]} [pools] Its memory. An older server has none.
  * @property {ReportedEvent[]} events
  * @property {ReportedMessage[]} messages Those that it has received.

@@ -56,6 +56,7 @@ pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Repor
             true => vec![format!("server {} is paused on purpose (FAULT)", node.config.id)],
             false => captured.why.clone(),
         },
+        problems: node.problems.current(),
         faults,
         events,
         messages,

@@ -3,6 +3,7 @@
 import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatDuration } from '../../shared/format.js';
 import { createThemeButton } from '../../shared/theme.js';
+import { createProblems } from './problems.js';
 
 /** @import {Verdict} from '../model/verdict.js' */
 /** @import {Connection} from '../net/connection.js' */
@@ -15,6 +16,7 @@ const SIGNS = { ok: '✓', warn: '!', danger: '✕' };
 export class Shell {
   /** @type {Record<Tab, HTMLElement>} */
   views = { cluster: view('cluster'), metrics: view('metrics'), lessons: view('lessons') };
+  problems = createProblems();
   #links = Object.entries(TABS).map(([tab, label]) => html('a', { href: `#${tab}` }, label));
   #name = html('span', { class: 'cluster-name muted' });
   #sign = html('span', { class: 'verdict-sign', 'aria-hidden': 'true' });
@@ -38,7 +40,7 @@ export class Shell {
       html('header', { class: 'top-bar' },
         html('h1', {}, 'Raft'), this.#name,
         html('nav', { class: 'tabs', 'aria-label': 'Views' }, ...this.#links),
-        this.#status,
+        this.#status, this.problems.element,
         html('div', { class: 'top-bar-end' }, this.#relay, this.#logout, createThemeButton())),
       this.#banner,
       html('main', {}, gate, ...Object.values(this.views)));
@@ -59,7 +61,7 @@ export class Shell {
       element.hidden = name !== tab || !this.#gate.hidden;
     }
     this.#status.hidden = this.#relay.hidden = !isLive;
-    if (!isLive) this.#banner.hidden = true;
+    if (!isLive) this.#banner.hidden = this.problems.element.hidden = true;
   }
 
   /**

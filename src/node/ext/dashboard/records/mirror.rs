@@ -100,6 +100,7 @@ impl MirrorState {
             store: all.store.clone(),
             faults: all.faults.clone(),
             why: all.why.clone(),
+            problems: all.problems.clone(),
             events: newer(&all.events, start.event, |it| it.sequence),
             messages: newer(&all.messages, start.message, |it| it.sequence),
             samples: samples.map(|samples| newer(samples, start.sample, |it| it.sequence)),

@@ -13,6 +13,7 @@ use super::store::StoreView;
 use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::ext::faults::FaultState;
 use crate::node::ext::memory::PoolReport;
+use crate::node::ext::problems::Problem;
 use crate::node::ext::stats::measurements::Timing;
 
 const REPORT_EVENTS_MAX: usize = 512;
@@ -40,6 +41,8 @@ pub struct Report {
     pub is_teaching: bool,
     pub faults: FaultState,
     pub why: Vec<String>,
+    #[serde(default)]
+    pub problems: Vec<Problem>,
     pub events: VecDeque<ReportedEvent>,
     pub messages: VecDeque<ReportedMessage>,
     pub messages_skipped: u64,
