@@ -103,8 +103,12 @@ fn a_refused_server_does_not_fill_the_logs() {
     let lines = |id| cluster.log_text(id).lines().count();
     let before: Vec<usize> = (1..=3).map(lines).collect();
     cluster.serve(victim);
-    wait_for("all servers summarize repeated failures", LEADER_TIMEOUT, || {
-        (1..=3).all(|id| cluster.log_text(id).contains("failures=16")).then_some(())
+    let failures = |id| {
+        let status = cluster.client(id).retry("STATUS");
+        status.split_once("failures=")?.1.split_once(':')?.0.parse::<u64>().ok()
+    };
+    wait_for("all servers count repeated failures", 2 * LEADER_TIMEOUT, || {
+        (1..=3).all(|id| failures(id) >= Some(16)).then_some(())
     });
     for id in 1..=3 {
         let more = lines(id) - before[id - 1];

@@ -88,7 +88,7 @@ fn start_with_file(cluster: &Cluster, place: usize, text: &str, flag: &str) {
 }
 
 fn assert_no_warning(log: &str) {
-    assert!(!log.contains(" WARN ") && !log.contains(" ERROR "), "{log}");
+    assert!(super::quiet::warnings_in(log).is_empty(), "{log}");
 }
 
 #[test]

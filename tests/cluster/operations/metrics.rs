@@ -145,7 +145,8 @@ fn assert_documented(metrics: &Metrics) {
         let histogram = ["_bucket", "_sum", "_count"].iter().find_map(|it| name.strip_suffix(it));
         histogram.unwrap_or(name).to_owned()
     };
-    let exported: BTreeSet<String> = metrics.0.keys().map(|series| family(series)).collect();
+    let mut exported: BTreeSet<String> = metrics.0.keys().map(|series| family(series)).collect();
+    exported.insert("problems".to_owned()); // it has a series only while there is a problem
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let page = fs::read_to_string(source.join("docs/operate/monitoring.md")).expect("the page");
     let table = page.lines().skip_while(|line| *line != "| Name | Meaning |");

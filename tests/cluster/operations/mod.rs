@@ -14,6 +14,7 @@ mod metrics;
 #[cfg(target_os = "linux")]
 mod namespaces;
 mod point_in_time;
+pub mod problems;
 mod quiet;
 mod read_replicas;
 mod restore;

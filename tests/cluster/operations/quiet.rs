@@ -9,9 +9,13 @@ use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
 
 /// A server's warnings and errors, except those that are the machine's fault.
 pub fn warnings(cluster: &Cluster, id: usize) -> Vec<String> {
+    warnings_in(&cluster.log_text(id))
+}
+
+pub fn warnings_in(log: &str) -> Vec<String> {
     let is_warning = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
-    let is_ours = |line: &&str| !line.contains("slow disk") && !line.contains("ulimit -n");
-    cluster.log_text(id).lines().filter(is_warning).filter(is_ours).map(String::from).collect()
+    let is_ours = |line: &&str| !line.contains("problem slow-") && !line.contains("ulimit -n");
+    log.lines().filter(is_warning).filter(is_ours).map(String::from).collect()
 }
 
 fn stop(cluster: &Cluster, ids: &[usize]) {

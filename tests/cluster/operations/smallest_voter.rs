@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::member::{json, run, says, start};
+use super::problems::wait_for_problem;
 use super::read_replicas::add_replica;
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 
@@ -91,7 +92,10 @@ fn a_small_read_replica_is_named_and_lowers_the_limit_only_when_it_is_promoted()
         cluster.client(1).retry("STATUS").contains("small_read_replicas: 2").then_some(())
     });
     assert_eq!(fill(cluster, 1), None);
-    says(cluster, "status", 0, "may take 64.0 MiB\nread replica n2 is TOO SMALL");
+    says(cluster, "status", 0, "may take 64.0 MiB\n");
+    for id in 1..=2 {
+        assert_eq!(wait_for_problem(cluster, id, "small-read-replica")["peer"], 2);
+    }
 
     run(cluster, "member promote 2", 0);
     wait_for_limit(cluster, &[1, 2], 2);

@@ -6,6 +6,8 @@ use std::os::unix::fs::{FileExt, symlink};
 use std::path::{Path, PathBuf};
 
 use super::{TIMEOUT, bootstrap, server_id, wait_for_voters, write_and_check};
+use crate::operations::member::{run, says};
+use crate::operations::problems::{advised_command, wait_for_problem};
 use crate::support::{Cluster, copy_dir, text, wait_for};
 
 const SEGMENT: &str = "journal/00000001.seg";
@@ -148,6 +150,20 @@ fn a_damaged_majority_keeps_its_files_in_place_until_one_is_repaired() {
     wait_for_voters(&cluster, &servers);
     write_and_check(&cluster, 3, &mut keys);
     assert_eq!(server_id(&cluster, one), Some(one as u32));
+}
+
+#[test]
+fn a_server_with_a_vanished_journal_fails_wait_ready_until_the_advice_is_followed() {
+    let (cluster, _) = &cluster_with_keys();
+    fs::remove_file(cluster.data(3).join(SEGMENT)).expect("a writable directory");
+    let problem = wait_for_problem(cluster, 3, "damaged-journal");
+    says(cluster, "status --wait-ready 2", 12, "DAMAGED JOURNAL (error)");
+    let others = format!("{} {}", cluster.address(1), cluster.address(2));
+    run(cluster, &format!("status --config cluster.toml --wait-ready 30 {others}"), 0);
+    assert_eq!(advised_command(&problem), "serve --bootstrap");
+    cluster.kill(3);
+    bootstrap(cluster, 3);
+    assert!(!run(cluster, "status --wait-ready 60", 0).contains("DAMAGED"));
 }
 
 #[test]
