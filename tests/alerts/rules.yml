@@ -137,6 +137,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="RaftServerDiskNearlyFull", instance="bad"}', value: 1}
 
+  - name: RaftServerError and RaftServerWarning
+    interval: 1m
+    input_series:
+      - {series: 'raft_server_problems{instance="bad", kind="memory-full", severity="error"}', values: 1+0x20}
+      - {series: 'raft_server_problems{instance="bad", kind="peer-silent", severity="warning"}', values: 1+0x20}
+      - {series: 'raft_server_problems{instance="good1", kind="slow-link", severity="warning"}', values: 1 1 stale}
+      - {series: 'raft_server_problems{instance="good2", kind="disk-low", severity="warning"}', values: 1+0x20}
+      - {series: 'raft_server_problems{instance="good2", kind="disk-full", severity="error"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="RaftServerError", instance="bad"}', value: 1}
+          - {labels: '{alertname="RaftServerWarning", instance="bad"}', value: 1}
+
   - name: RaftServerDiskFull
     interval: 1m
     input_series:

@@ -16,6 +16,30 @@ groups:
             {{ $labels.instance }} cannot be scraped. Read its /readyz and its log, and start it.
             If its disk is lost, use `raft-server member replace`.
 
+      # These two cover the problems that have no alert of their own. The alerts below use metrics
+      # that older servers have too.
+      - alert: RaftServerError
+        expr: raft_server_problems{severity="error", kind!~"cut-off|damaged-.*|disk-full"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has the problem {{ $labels.kind }}. `raft-server status` says
+            what to do.
+
+      - alert: RaftServerWarning
+        expr: >-
+          raft_server_problems{severity="warning",
+            kind!~"behind|(ca|certificate)-expiry|(disk|memory)-low|many-connections|slow-disk"} > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has the problem {{ $labels.kind }}. `raft-server status` says
+            what to do.
+
       - alert: RaftServerNoLeader
         expr: raft_server_has_leader == 0 and raft_server_is_voter == 1
         for: 30s
