@@ -19,7 +19,9 @@ groups:
       # These two cover the problems that have no alert of their own. The alerts below use metrics
       # that older servers have too.
       - alert: RaftServerError
-        expr: raft_server_problems{severity="error", kind!~"cut-off|damaged-.*|disk-full"} > 0
+        expr: >-
+          raft_server_problems{severity="error",
+            kind!~"backup-old|cut-off|damaged-.*|disk-full"} > 0
         for: 1m
         labels:
           severity: critical
@@ -31,7 +33,8 @@ groups:
       - alert: RaftServerWarning
         expr: >-
           raft_server_problems{severity="warning",
-            kind!~"behind|(ca|certificate)-expiry|(disk|memory)-low|many-connections|slow-disk"} > 0
+            kind!~"archive-behind|backup-failing|behind|(ca|certificate)-expiry",
+            kind!~"(disk|memory)-low|many-connections|slow-disk"} > 0
         for: 10m
         labels:
           severity: warning

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::introspect::{PeerReport, Problem, ServerStatus, StatusDetails, StatusReport};
+use crate::protocol::introspect::{
+    PeerReport, Problem, ServerStatus, Severity, StatusDetails, StatusReport,
+};
 
 use super::probe::{Probe, statuses};
 
@@ -42,6 +44,7 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
         lines.extend(remarks(status).iter().map(|it| format!("{:width$}  {server:6}  {it}", "")));
     }
     lines.extend(change_lines(probes));
+    lines.extend(notice_lines(probes));
     if are_all_links_encrypted(probes) {
         lines.push("links between servers: all TLS".to_owned());
     }
@@ -63,12 +66,25 @@ fn remarks(status: &ServerStatus) -> Vec<String> {
     remarks.extend(status.health_problem().map(|health| format!("UNHEALTHY: {health}")));
     let plain_links = details.peer_links.iter().filter(|(_, link)| *link == "plain");
     remarks.extend(plain_links.map(|(peer, _)| format!("PLAIN TEXT to n{peer}")));
-    for Problem { kind, severity, what, advice, .. } in problems {
-        let title = kind.replace('-', " ").to_uppercase();
-        remarks
-            .extend([format!("{title} ({}): {what}", severity.name()), format!("  -> {advice}")]);
-    }
+    let problems = problems.iter().filter(|problem| problem.severity > Severity::Notice);
+    remarks.extend(problems.flat_map(problem_lines));
     remarks
+}
+
+fn problem_lines(Problem { kind, severity, what, advice, .. }: &Problem) -> [String; 2] {
+    let title = kind.replace('-', " ").to_uppercase();
+    [format!("{title} ({}): {what}", severity.name()), format!("  -> {advice}")]
+}
+
+/// A notice is about the setup, which the servers usually share, so it is printed once.
+fn notice_lines(probes: &[Probe]) -> BTreeSet<String> {
+    let problems = statuses(probes).flat_map(|status| &status.problems);
+    let line = |problem: &Problem| {
+        let with_it = statuses(probes).filter(|status| status.problems.contains(problem));
+        let servers: Vec<String> = with_it.map(|it| format!("n{}", it.report.server)).collect();
+        format!("notice for {}: {problem}", servers.join(" "))
+    };
+    problems.filter(|problem| problem.severity == Severity::Notice).map(line).collect()
 }
 
 /// The additions and replacements that are under way.

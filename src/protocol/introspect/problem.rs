@@ -82,10 +82,10 @@ impl Problem {
             let (head, what) = pair[0].strip_prefix("problem: ")?.split_once(": ")?;
             let mut words = head.split(' ');
             Some(Problem {
-                severity: if words.next()? == "error" {
-                    Severity::Error
-                } else {
-                    Severity::Warning
+                severity: match words.next()? {
+                    "notice" => Severity::Notice,
+                    "error" => Severity::Error,
+                    _ => Severity::Warning,
                 },
                 kind: one_line(words.next()?),
                 peer: words.next().and_then(|id| id.parse().ok()),
@@ -117,6 +117,7 @@ mod tests {
         let problems = [
             Problem::error("a-b", "x: y\r\nproblem: error c: \x1b[2J", "advice: z"),
             Problem::warning("c", "é".repeat(5000), "").about(1002),
+            Problem::notice("d", "", ""),
         ];
         let lines: Vec<String> = problems.iter().flat_map(Problem::to_lines).collect();
         assert!(!lines.concat().contains(char::is_control) && lines.concat().len() < 2200);

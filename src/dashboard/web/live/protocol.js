@@ -39,7 +39,7 @@
 /**
  * @typedef {object} Problem
  * @property {string} kind
- * @property {'warning' | 'error'} severity
+ * @property {'notice' | 'warning' | 'error'} severity
  * @property {string} what
  * @property {string} advice
  */

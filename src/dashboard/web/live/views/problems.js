@@ -14,9 +14,10 @@ export function createProblems() {
   function render(frame, model) {
     const problems = frame.servers.filter(({ condition }) => condition === 'up').flatMap(({ id }) =>
       (model.server(id)?.report?.problems ?? []).map((problem) => ({ ...problem, id })));
-    const hasError = problems.some(({ severity }) => severity === 'error');
-    setAttributes(element, { hidden: problems.length === 0, 'data-has-error': hasError });
-    setText(summary, problems.length === 1 ? '1 problem' : `${problems.length} problems`);
+    const count = problems.filter(({ severity }) => severity !== 'notice').length;
+    const worst = ['error', 'warning'].find((it) => problems.some((p) => p.severity === it));
+    setAttributes(element, { hidden: problems.length === 0, 'data-severity': worst });
+    setText(summary, count === 0 ? 'Notices' : `${count} ${count === 1 ? 'problem' : 'problems'}`);
     while (list.children.length > problems.length) list.lastElementChild?.remove();
     while (list.children.length < problems.length) {
       list.append(html('li', {}, html('strong'), html('p'), html('p', { class: 'muted' })));
