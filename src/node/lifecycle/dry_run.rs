@@ -35,7 +35,8 @@ pub(crate) struct Findings {
 /// Checks what a start with these settings would read and bind.
 pub(crate) fn check(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Findings, ServeError> {
     let Inputs { tls, password, mut warnings } = Inputs::load(config, when_empty)?;
-    warnings.extend(tls.as_deref().and_then(tls::expiry_problem).map(|it| it.to_string())); // ext::tls
+    let expiry = tls.as_deref().and_then(tls::expiry_problem); // ext::tls
+    warnings.extend(expiry.map(|problem| problem.to_string()));
     let excess = memory::available::plan(config).warning(); // ext::memory
     warnings.extend(excess.map(|(what, advice)| format!("{what}; {advice}")));
     let is_for_this_host = is_for_this_host(config, when_empty);

@@ -100,7 +100,8 @@ impl RoundTrip {
                  {ROUND_TRIPS_PER_ELECTION_TIMEOUT} of those, which risks needless elections"
             );
             advice += &format!(
-                ". If the distance is normal, set [raft] election_ms = [{low_ms}, {}] on every server",
+                ". If the distance is normal, set [raft] election_ms = [{low_ms}, {}] on every \
+                 server",
                 2 * low_ms
             );
         } else if estimate >= SLOW_MIN.max(self.best * SLOW_FACTOR) {

@@ -56,7 +56,7 @@ fn small_read_replicas(server: &Server) -> Vec<Problem> {
         let needed = raft.membership().servers().filter_map(|it| limits.store_bytes(it.0)).min()?;
         let limit = limits.store_bytes(id.0).filter(|it| *it < needed && needed < u64::MAX)?;
         let what = format!(
-            "read replica {id} has memory for a store of {limit} bytes, but the voters allow {needed}"
+            "read replica {id} can hold a store of {limit} bytes, but the voters allow {needed}"
         );
         let advice = "give it more memory, or lower [limits] store_bytes on the voters";
         Some(Problem::warning("small-read-replica", what, advice).about(id.0))

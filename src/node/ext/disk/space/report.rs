@@ -47,7 +47,7 @@ impl SpaceReport {
             problems.push(Problem::warning(
                 "set-aside-files",
                 format!("files that were set aside take space that the server needs: {list}"),
-                "move them to another volume, or delete them if the other servers have all the data",
+                "move them to another volume, or delete them if the other servers are intact",
             ));
         }
         let advice = "check that the volume is mounted, and that the server may read it";
