@@ -66,6 +66,6 @@ fn the_commands_in_refusals_change_a_members_role_and_bring_it_back() {
         let log = cluster.log_text(1);
         log[logged..].lines().find(|it| it.contains("but no vote")).map(str::to_owned)
     });
-    serve_with(cluster, 2, advice(&line, "serve").trim_start_matches("serve "));
+    serve_with(cluster, 2, advice(&line, "serve --").trim_start_matches("serve "));
     says(cluster, &format!("{} --wait", advice(&line, "member add")), 0, "n1002 is a voter");
 }
