@@ -521,13 +521,13 @@ class Export(unittest.TestCase):
         with servers.Cluster(1) as cluster:
             ours, file = servers.Client(cluster.ports[0]), cluster.config.parent / "dump.rdb"
             ours.pipeline([("XADD", "s", "1-1", "a", 1), ("XGROUP", "CREATE", "s", "g", 0)])
-            ours.call("XGROUP", "SETID", "s", "g", 0, "ENTRIESREAD", 0)
             ours.call("XGROUP", "CREATECONSUMER", "s", "g", "idle")
-            for trimmed, header in ((False, b"REDIS0009"), (True, b"REDIS0010")):
-                ours.call("XTRIM", "s", "MAXLEN", 0 if trimmed else 1)
+            for added, header in ((1, b"REDIS0009"), (2, b"REDIS0010")):
+                ours.call("XSETID", "s", "1-1", "ENTRIESADDED", added)
+                ours.call("XGROUP", "SETID", "s", "g", "$", "ENTRIESREAD", added)
                 code, _, message = run(cluster, "export", "--to", file, "--force")
                 self.assertEqual((code, file.read_bytes()[:9]), (0, header), message)
-                self.assertEqual("Redis 7.0" in message, trimmed)
+                self.assertEqual("Redis 7.0" in message, added == 2)
                 with servers.redis("--dir", file.parent) as port:
                     self.assertEqual(servers.contents(port), servers.contents(cluster.ports[0]))
 
