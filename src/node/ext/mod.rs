@@ -73,7 +73,6 @@ use super::client::reply_queue::ReplyQueue;
 use super::client::{Client, Connection};
 use super::context::Node;
 use super::error::ServeError;
-use super::links;
 use crate::config::memory::Pool;
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
@@ -280,7 +279,7 @@ fn collect_problems(node: &Node) -> Vec<Problem> {
     backups::problems(node, &mut out);
     readiness::problems(node, &mut out);
     disk::problems(node, &mut out);
-    links::problems::problems(node, &mut out);
+    problems::peers::problems(node, &mut out);
     memory::problems(node, &mut out);
     stats::slowness::problems(node, &mut out);
     membership::problems(node, &mut out);

@@ -6,7 +6,6 @@
 pub mod encryption;
 pub mod outage;
 pub mod presence;
-pub mod problems;
 pub mod round_trip;
 
 use std::collections::BTreeMap;

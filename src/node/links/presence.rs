@@ -6,6 +6,9 @@
 
 use std::time::{Duration, Instant};
 
+use crate::raft::Raft;
+use crate::raft::types::ServerId;
+
 /// How long a peer that has vanished without a goodbye may be unreachable before a warning.
 const VANISHED_MS: u64 = 1000;
 
@@ -61,6 +64,14 @@ impl Presence {
         let (Presence::Awaited(at) | Presence::Arrived(at) | Presence::Left(at)) = self;
         at
     }
+}
+
+/// Nothing is missing while a server that is only listed, or only admitted, is down.
+pub fn is_member(raft: &Raft, peer: ServerId) -> bool {
+    raft.membership().is_unknown()
+        || raft.membership().contains(peer)
+        || raft.learner() == Some(peer)
+        || raft.read_replicas().any(|replica| replica == peer)
 }
 
 #[cfg(test)]

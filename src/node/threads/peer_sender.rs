@@ -15,7 +15,7 @@ use crate::kv::cluster::since;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::links::outage::{Outage, is_refusal};
-use crate::node::links::problems::is_member;
+use crate::node::links::presence::is_member;
 use crate::node::links::{Link, Links};
 use crate::node::notifier::{Wakeups, notifier};
 use crate::node::peers::Peers;

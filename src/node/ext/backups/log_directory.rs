@@ -1,4 +1,4 @@
-//! One place's subdirectory of the [log archive](crate::storage::archive), as its archiver writes it.
+//! Writes one place's subdirectory of the [log archive](crate::storage::archive).
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};

@@ -8,6 +8,7 @@
 //! matters most when a disk hangs.
 
 mod changes;
+pub mod peers;
 
 use std::collections::BTreeMap;
 use std::thread;

@@ -11,7 +11,7 @@ use crate::config::{Member, TlsMode};
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, wake_all};
 use crate::node::context::Node;
-use crate::node::links;
+use crate::node::ext::problems;
 use crate::protocol::topology::{Endpoint, Instance, Topology, node_id};
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Introspection, SentinelQuery, TopologyQuery};
@@ -136,7 +136,7 @@ pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
     let last_master = node.sentinel.watch.lock().master().map(|(id, _)| *id);
     // Followers exchange no Raft messages, so they notice a frozen peer only by their pings.
     let mut silent = node.links.ids();
-    silent.retain(|peer| links::problems::silence(node, *peer).is_some());
+    silent.retain(|peer| problems::peers::silence(node, *peer).is_some());
     let (myself, role, master, voters, epoch) = node.server.read(|server| {
         let (raft, leader) = (server.raft(), live_leader(server));
         let status = raft.status();

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use super::Link;
-use super::presence::Presence;
+use super::Problem;
 use crate::config::limits::TICK_MS;
 use crate::node::context::Node;
-use crate::protocol::introspect::Problem;
-use crate::raft::Raft;
+use crate::node::links::Link;
+use crate::node::links::presence::{Presence, is_member};
 use crate::raft::types::ServerId;
 
 /// A connected peer counts as silent after this long, or after an election timeout if that is more.
@@ -18,14 +17,6 @@ pub fn problems(node: &Node, out: &mut Vec<Problem>) {
         let problem = node.links.get(peer).and_then(|link| problem(node, peer, &link));
         out.extend(problem.map(|problem| problem.about(peer.0)));
     }
-}
-
-/// Nothing is missing while a server that is only listed, or only admitted, is down.
-pub fn is_member(raft: &Raft, peer: ServerId) -> bool {
-    raft.membership().is_unknown()
-        || raft.membership().contains(peer)
-        || raft.learner() == Some(peer)
-        || raft.read_replicas().any(|replica| replica == peer)
 }
 
 /// For how long a peer has not responded, if that is too long. It may still be connected.
