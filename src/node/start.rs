@@ -24,7 +24,7 @@ use super::shared_server::{Channels, SharedServer};
 use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
 use super::spawner::Spawner;
-use super::threads::{applier, client_poller, log_writer, snapshotter, ticker};
+use super::threads::{applier, client_poller, log_writer, sampler, snapshotter, ticker};
 use crate::config::ServerConfig;
 use crate::kv::store::Host;
 
@@ -67,6 +67,7 @@ pub fn start_threads(
         applier::run(node, &batches)
     })?;
     threads.spawn("snapshotter", move |node| snapshotter::run(node, snapshots, &snapshot_work))?;
+    threads.spawn("sampler", |node| sampler::run(node))?;
     let poller = config.tuning.fast_paths.then(|| client_poller::prepare(threads)).transpose()?;
 
     // What they share.
@@ -89,14 +90,14 @@ pub fn start_threads(
         backups: backups::start(setup)?,
         blocking: blocking::start(),
         client_list: client_list::start(),
-        dashboard: dashboard::start(setup)?,
+        dashboard: dashboard::start(setup),
         disk: disk::start(setup)?,
         faults,
         feed: feed::start(setup),
         http,
         membership: membership::start(setup, &peers)?,
         monitor: monitor::start(setup),
-        problems: problems::start(setup)?,
+        problems: problems::start(),
         pubsub: pubsub::start(setup),
         readiness: readiness::start(setup),
         redelivery: redelivery::start(setup),

@@ -13,6 +13,7 @@ pub mod log_writer;
 pub mod peer_acceptor;
 mod peer_receiver;
 pub mod peer_sender;
+pub mod sampler;
 pub mod segment_worker;
 pub mod snapshotter;
 pub mod ticker;

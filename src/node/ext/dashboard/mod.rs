@@ -31,36 +31,23 @@ pub mod records;
 mod samples;
 
 use std::sync::Arc;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 pub use self::cluster::cluster_json;
 pub use self::diagram::diagram;
 pub use self::own::answer_peer;
 pub use self::records::Records;
-use self::records::report::unix_time_ms;
-use self::samples::Sampler;
+pub use self::samples::Sampler;
 use crate::node::context::{Node, Setup};
-use crate::node::error::ServeError;
 
-pub fn start(setup: &Setup) -> Result<Records, ServeError> {
-    if setup.config.dashboard.enabled {
-        setup.threads.spawn("sampler", |node| run_sampler(node))?;
-    }
-    Ok(Records::new(Arc::clone(&setup.server.timeline)))
+pub fn start(setup: &Setup) -> Records {
+    Records::new(Arc::clone(&setup.server.timeline))
 }
 
-/// Measures for the charts, and notices that the viewers have gone. The ticker cannot do that,
-/// because a pause stops it and slow motion slows it down.
-fn run_sampler(node: &Node) {
-    let mut sampler = Sampler::new(node);
-    loop {
-        // Until the nearest whole second a second from now, so that all servers sample together.
-        let past_ms = (unix_time_ms() as u64 + 500) % 1000;
-        thread::sleep(Duration::from_millis(1500 - past_ms));
-        sampler.sample(node);
-        if node.dashboard.timeline.expire_viewers(Instant::now()) {
-            node.dashboard.mirrors.lock().clear();
-        }
+/// Measures for the charts, and notices that the viewers have gone.
+pub fn sample(node: &Node, sampler: &mut Sampler) {
+    sampler.sample(node);
+    if node.dashboard.timeline.expire_viewers(Instant::now()) {
+        node.dashboard.mirrors.lock().clear();
     }
 }

@@ -2,8 +2,8 @@
 //! dashboard show.
 //!
 //! A feature has one function `problems`, which derives its problems from its own state, and which
-//! `ext::collect_problems` calls. Nothing is raised or cleared, so a problem disappears
-//! when its cause does. A thread collects the list once a second and logs what has changed, so a
+//! `ext::collect_problems` calls. Nothing is raised or cleared, so a problem disappears when its
+//! cause does. The sampler thread collects the list once a second and logs what has changed, so a
 //! feature logs nothing itself. The function must not do I/O or wait for a busy thread: the list
 //! matters most when a disk hangs.
 
@@ -11,48 +11,47 @@ mod changes;
 pub mod peers;
 
 use std::collections::BTreeMap;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use self::changes::Changes;
-use crate::node::context::{Node, Setup};
-use crate::node::error::ServeError;
+use crate::config::limits::REPORT_LOCK_MS_MAX;
+use crate::node::context::Node;
 use crate::node::ext::stats::metrics::scrape::{Scrape, Value};
 pub(crate) use crate::protocol::introspect::{Problem, Severity};
 
-const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The list as last collected, errors first.
 #[derive(Default)]
-pub struct Problems(Mutex<Vec<Problem>>);
+pub struct Problems {
+    /// The list as last collected, errors first.
+    current: Mutex<Vec<Problem>>,
+    logged: Mutex<Changes>,
+}
 
 impl Problems {
     pub fn current(&self) -> Vec<Problem> {
-        self.0.lock().clone()
+        self.current.lock().clone()
     }
 }
 
-pub fn start(setup: &Setup) -> Result<Problems, ServeError> {
-    setup.threads.spawn("problems", |node| run(node)).map(|()| Problems::default())
+pub fn start() -> Problems {
+    Problems::default()
 }
 
-/// It ends with a graceful shutdown, whose effects are no problems.
-fn run(node: &Node) {
-    let mut changes = Changes::default();
-    loop {
-        let mut problems = super::collect_problems(node);
-        if node.links.is_stopping() {
-            return;
-        }
-        problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
-        node.problems.0.lock().clone_from(&problems);
-        for (level, line) in changes.lines(&problems, Instant::now()) {
-            log::log!(level, "{line}");
-        }
-        thread::sleep(COLLECT_INTERVAL);
+/// Collects the list anew, and logs what has changed. The list stays as it is while `FAULT PAUSE`
+/// holds the server mutex, and during a graceful shutdown, whose effects are no problems.
+pub fn refresh(node: &Node) {
+    if node.server.try_read(Duration::from_millis(REPORT_LOCK_MS_MAX), |_| ()).is_none() {
+        return;
     }
+    let mut problems = super::collect_problems(node);
+    if node.links.is_stopping() {
+        return;
+    }
+    problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    node.problems.current.lock().clone_from(&problems);
+    let lines = node.problems.logged.lock().lines(&problems, Instant::now());
+    lines.into_iter().for_each(|(level, line)| log::log!(level, "{line}"));
 }
 
 pub fn collect_metrics(node: &Node, out: &mut Scrape) {
