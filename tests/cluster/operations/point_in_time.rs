@@ -320,6 +320,7 @@ fn entries_are_found_by_command_key_and_time_and_shown_in_full_without_secrets()
 #[test]
 fn a_restore_skips_what_the_cluster_has_skipped_or_refuses_if_the_files_disagree() {
     let cluster = &Cluster::prepare(1);
+    cluster.enable_http();
     // A backup after the write would take a snapshot, which nothing can be skipped in.
     cluster.set("backup", "directory = 'backups'\narchive_interval_ms = 20");
     cluster.start_all();

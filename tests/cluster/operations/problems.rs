@@ -55,7 +55,7 @@ fn every_view_shows_a_full_store_until_keys_are_deleted() {
     for text in ["what", "advice"].map(|field| problem[field].as_str().expect("text")) {
         views.iter().for_each(|view| assert!(view.contains(text), "no {text:?} in {view}"));
     }
-    let dashboard: Value = serde_json::from_str(&http("/api/cluster")).expect("JSON");
+    let dashboard = cluster.api(1).get("/api/cluster");
     assert_eq!(dashboard["servers"][0]["report"]["problems"][0], problem);
     let series = "problems{kind=\"memory-full\",severity=\"error\"}";
     assert_eq!(cluster.metrics(1).get(series), 1.0);
