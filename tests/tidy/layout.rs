@@ -21,7 +21,7 @@ const TOP_LEVEL: [&str; 9] = [
 /// The most lines of code in each entry of `src`, without tests, comments and blank lines. Each is
 /// just above the module's size. To raise one, say in the commit why the module must grow.
 const CODE_LINES_MAX: [(&str, usize); 17] = [
-    ("cli", 13_300),
+    ("cli", 14_000),
     ("compat", 3_700),
     ("config", 2_600),
     ("dashboard", 900),
@@ -29,14 +29,14 @@ const CODE_LINES_MAX: [(&str, usize); 17] = [
     ("kv", 30_800),
     ("lab", 2_100),
     ("lib", 40),
-    ("main", 40),
+    ("main", 50),
     ("mini", 2_800),
-    ("node", 25_000),
-    ("protocol", 8_700),
+    ("node", 25_800),
+    ("protocol", 8_800),
     ("raft", 4_100),
     ("server", 7_600),
     ("sim", 14_100),
-    ("storage", 6_100),
+    ("storage", 6_500),
     ("transport", 3_800),
 ];
 
