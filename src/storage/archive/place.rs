@@ -98,12 +98,16 @@ impl Place {
     /// cover. So up to `keep` more are kept until they have left the window.
     pub(crate) fn expired_backups(&self, retention: Retention, now_unix_s: u64) -> Vec<PathBuf> {
         let Retention { keep, window_s } = retention;
-        let is_expired = |(newer, backup): &(usize, &ScheduledBackup)| {
-            let is_old = now_unix_s.saturating_sub(backup.name.unix_s) >= window_s;
-            *newer >= if is_old { keep } else { 2 * keep }
-        };
-        let expired = self.backups.iter().rev().enumerate().filter(is_expired);
-        expired.map(|(_, backup)| backup.path.clone()).collect()
+        let (mut is_old, mut expired) = (false, Vec::new());
+        for (newer, backup) in self.backups.iter().rev().enumerate() {
+            // A backup that precedes an old backup in the log is old too, whatever its date.
+            is_old |= now_unix_s.saturating_sub(backup.name.unix_s) >= window_s;
+            let kept_max = if is_old { keep } else { 2 * keep };
+            if newer >= kept_max {
+                expired.push(backup.path.clone());
+            }
+        }
+        expired
     }
 
     /// The files that end at or before the oldest backup, except the newest file, at which the

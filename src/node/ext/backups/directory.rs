@@ -288,6 +288,9 @@ mod tests {
     fn retention_goes_by_indexes_whatever_the_dates() {
         let future = [(500, 5), at(15), at(25), at(35), at(45)];
         assert_eq!(after_pruning(45, &future), [&[35, 45], &LOG[3..]]);
+        // On the schedule, there are never more backups than these.
+        let on_schedule = [(500, 5), at(25), at(35), at(45)];
+        assert_eq!(after_pruning(45, &on_schedule), [&[35, 45], &LOG[3..]]);
         assert_eq!(after_pruning(45, &[at(25), (1, 35), (2, 45)]), [&[35, 45], &LOG[3..]]);
         // The clock is still behind.
         let behind = [(505, 5), (515, 15), (525, 25), (1, 35), (11, 45)];
