@@ -78,6 +78,8 @@ pub struct Target {
     pub connector: Connector,
     /// The file that the addresses are from, unless they were given.
     pub file: Option<ClusterConfig>,
+    /// Some servers may not use TLS yet. Only `status`, which carries no data, accepts them.
+    pub is_tls_optional: bool,
 }
 
 impl ConnectionArguments {
@@ -137,13 +139,14 @@ impl ConnectionArguments {
         let is_optional = section.as_ref().is_some_and(|tls| tls.clients == TlsMode::Optional);
         let connector = Connector {
             tls: self.tls_config(section)?,
-            is_tls_optional: is_optional && !self.demands_tls(),
             server_name: self.sni.clone(),
             login: self.login(file.as_ref())?.map(Arc::new),
             on_exposed_password: Some(warn_of_exposed_password),
             ..Connector::default()
         };
-        Ok(Target { addresses, connector, file: file.filter(|_| given.is_empty()) })
+        let is_tls_optional = is_optional && !self.demands_tls();
+        let file = file.filter(|_| given.is_empty());
+        Ok(Target { addresses, connector, file, is_tls_optional })
     }
 
     fn demands_tls(&self) -> bool {

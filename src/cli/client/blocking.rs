@@ -28,7 +28,10 @@ impl Connection {
     pub fn open(address: &str, connector: &Connector) -> io::Result<Connection> {
         match Connection::open_once(address, connector) {
             Err(error) if connector.is_tls_optional && lacks_tls(&error) => {
-                Connection::open_once(address, &Connector { tls: None, ..connector.clone() })
+                let mut plain = Connection::open_once(address, &connector.without_tls(address))?;
+                // A server that demands the withheld password has not denied a login.
+                plain.call(&["PING"], HANDSHAKE_TIMEOUT).map_err(|_| error)?;
+                Ok(plain)
             }
             result => result,
         }

@@ -96,6 +96,13 @@ impl Connector {
         self.tls.is_none() && self.login.is_none()
     }
 
+    /// The fallback for a server that seems to lack TLS. Anyone on the network can make a handshake
+    /// fail, so the password does not leave this host.
+    fn without_tls(&self, address: &str) -> Connector {
+        let login = self.login.clone().filter(|_| is_loopback(host(address)));
+        Connector { tls: None, login, ..self.clone() }
+    }
+
     /// Wraps a socket that is connected to `address`. [`Stream::establish`] must follow.
     pub fn start<S>(&self, socket: S, address: &str) -> io::Result<Stream<S>> {
         let handshake = self.tls.clone().map(|config| {

@@ -63,3 +63,10 @@ fn a_password_in_plain_text_causes_a_warning_unless_it_stays_on_this_host() {
         assert_eq!(establish(login(), address, &["+OK\r\n"]), (true, warnings), "{address}");
     }
 }
+
+#[test]
+fn the_fallback_from_tls_keeps_the_password_on_this_host() {
+    let connector = Connector { login: Some(Arc::new(login())), ..Connector::default() };
+    assert!(connector.without_tls("db.example:7001").login.is_none());
+    assert!(connector.without_tls("localhost:7001").login.is_some());
+}

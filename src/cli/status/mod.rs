@@ -63,7 +63,9 @@ fn seconds(text: &str) -> Result<u64, String> {
 
 pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
     let StatusArguments { addresses, json, wait_leader, wait_ready, connection } = arguments;
-    let Target { addresses, connector, file } = connection.target(addresses, "an ADDRESS")?;
+    let Target { addresses, mut connector, file, is_tls_optional } =
+        connection.target(addresses, "an ADDRESS")?;
+    connector.is_tls_optional = is_tls_optional;
     let start = Instant::now();
     let limit = wait_leader.or(*wait_ready).map(Duration::from_secs);
     let mut readiness = Readiness::new(match (&file, addresses.len()) {

@@ -160,6 +160,9 @@ fn wait_ready_passes_after_each_restart_that_turns_tls_on() {
     let optional = "peers = \"optional\"\nclients = \"optional\"";
     for settings in [optional, ""] {
         cluster.enable_tls(settings);
+        if settings == optional {
+            says(cluster, "backup --to plain.snap", 1, "does that port use TLS?");
+        }
         for id in 1..=2 {
             if settings == optional {
                 let insisting =
