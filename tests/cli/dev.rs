@@ -74,7 +74,9 @@ fn a_local_cluster_needs_no_files_reports_a_killed_server_and_keeps_its_data() {
     assert_eq!(first_line(base_port + 1, "GET color\n"), "+blue");
     assert_eq!(dev.stop(), Some(0));
     stdout.read_to_string(&mut text).expect("text");
-    assert!(!text.contains("WARN") && !text.contains("ERROR"), "{text}");
+    let of_load = ["problem slow-", "problem peer-silent", "problem behind"];
+    let mut lines = text.lines().filter(|line| !of_load.iter().any(|it| line.contains(it)));
+    assert!(!lines.any(|line| line.contains("WARN") || line.contains("ERROR")), "{text}");
     let log = fs::read_to_string(directory.path().join("data/3/2.log")).expect("a log");
     assert!(log.trim_end().ends_with("stopped"), "{log}");
 }

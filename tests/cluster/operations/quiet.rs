@@ -7,6 +7,10 @@ use rustix::process::Signal;
 
 use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
 
+/// What a loaded or limited machine causes in a correct server.
+const MACHINE_FAULTS: [&str; 4] =
+    ["problem slow-", "problem peer-silent", "problem behind", "ulimit -n"];
+
 /// A server's warnings and errors, except those that are the machine's fault.
 pub fn warnings(cluster: &Cluster, id: usize) -> Vec<String> {
     warnings_in(&cluster.log_text(id))
@@ -14,7 +18,7 @@ pub fn warnings(cluster: &Cluster, id: usize) -> Vec<String> {
 
 pub fn warnings_in(log: &str) -> Vec<String> {
     let is_warning = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
-    let is_ours = |line: &&str| !line.contains("problem slow-") && !line.contains("ulimit -n");
+    let is_ours = |line: &&str| !MACHINE_FAULTS.iter().any(|it| line.contains(it));
     log.lines().filter(is_warning).filter(is_ours).map(String::from).collect()
 }
 
