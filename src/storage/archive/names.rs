@@ -22,7 +22,7 @@ pub(crate) struct BackupName {
 }
 
 /// Each parser accepts only the exact name. Any other file is somebody else's.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Names {
     /// For example `blue-2`.
     prefix: String,
@@ -37,6 +37,12 @@ impl Names {
     pub(super) fn of_log_directory(directory: &Path) -> Option<Names> {
         let prefix = directory.file_name()?.to_str()?.strip_suffix(DIRECTORY_SUFFIX)?;
         Some(Names { prefix: prefix.to_owned() })
+    }
+
+    /// The names of the place that has written the scheduled backup `text`, if it is one.
+    pub(super) fn of_backup(text: &str) -> Option<Names> {
+        let names = Names { prefix: text.rsplitn(3, '-').nth(2)?.to_owned() };
+        names.parse_backup(text).is_some().then_some(names)
     }
 
     pub(crate) fn log_directory(&self) -> String {

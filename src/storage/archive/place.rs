@@ -9,7 +9,7 @@
 //! the place had, one on a line. Those files are no longer the place's own. Earlier versions wrote
 //! an empty mark, which stands for all files up to its date.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -130,24 +130,26 @@ impl Place {
     }
 }
 
-/// For each place that archives its log, the entries that retention would have kept. `files` are in
-/// log order.
+/// For each place, the entries that retention would have kept: those after its oldest scheduled
+/// backup. `bases` and `files` are in log order.
 ///
-/// They begin after the scheduled backup at which the place's log begins. A still older backup has
-/// been put back by somebody.
+/// An old scheduled backup that somebody has put back counts too, and so do the backups of a server
+/// that archives no log. Neither can be distinguished from a log that has been deleted.
 pub(super) fn kept_entries(bases: &[Base], files: &[LogFile]) -> Vec<RangeInclusive<Index>> {
-    let directories: BTreeSet<&Path> = files.iter().filter_map(|it| it.path.parent()).collect();
-    let of_place = |directory: &Path| {
-        let names = Names::of_log_directory(directory)?;
-        let scheduled = bases.iter().filter(|it| names.parse_backup(name_of(&it.path)).is_some());
-        let backups = scheduled.map(|base| base.position.index());
-        let log = files.iter().filter(|it| it.path.parent() == Some(directory));
-        let first = &log.clone().next()?.header;
-        let at_start = backups.clone().filter(|index| *index <= first.last.index()).max();
-        let start = at_start.or(backups.clone().min()).unwrap_or(first.previous.index());
-        Some(start.next()..=log.map(|it| it.header.last.index()).chain(backups).max()?)
-    };
-    directories.into_iter().filter_map(of_place).collect()
+    let backups = bases.iter().filter_map(|base| {
+        let index = base.position.index();
+        Some((Names::of_backup(name_of(&base.path))?, index, index))
+    });
+    let log = files.iter().filter_map(|LogFile { path, header }| {
+        let names = Names::of_log_directory(path.parent()?)?;
+        Some((names, header.previous.index(), header.last.index()))
+    });
+    let mut places = BTreeMap::<Names, (Index, Index)>::new();
+    for (names, previous, last) in backups.chain(log) {
+        let (_, end) = places.entry(names).or_insert((previous, last));
+        *end = last.max(*end);
+    }
+    places.into_values().map(|(previous, last)| previous.next()..=last).collect()
 }
 
 #[derive(Default)]

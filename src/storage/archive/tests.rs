@@ -100,12 +100,12 @@ fn only_the_log_that_retention_keeps_is_missed() {
         (("manual.snap".to_owned(), 3), &whole[..], 0),
         (("manual.snap".to_owned(), 29), &whole[..], 0),
         (("c-2-20260314T092653Z-3.snap".to_owned(), 3), &whole[..], 0),
-        ((scheduled(3), 3), &whole[..], 0),
-        ((scheduled(3), 3), &[], 0),
+        // The first files of the log have been deleted, or all of them.
+        ((scheduled(3), 3), &whole[..], 1),
+        ((scheduled(3), 3), &[], 1),
+        ((scheduled(25), 25), &whole[2..], 1),
         ((scheduled(29), 29), &whole[..], 1),
-        ((scheduled(3), 3), &whole[2..], 1),
-        // Retention would have left this log, and the backup at 15 may have been put back.
-        ((scheduled(25), 25), &whole[2..], 0),
+        ((scheduled(3), 3), &whole[2..], 2),
         ((scheduled(25), 25), &[(11, 15), (21, 25)], 1),
     ];
     for ((name, index), files, gaps) in cases {
