@@ -293,6 +293,11 @@ impl StateMachine {
         tables.filter(|table| !table.is_empty()).cloned().collect()
     }
 
+    /// Whether any database has this key.
+    pub(crate) fn has_key(&self, key: &[u8]) -> bool {
+        self.databases().any(|(_, store)| store.find(key).is_some())
+    }
+
     /// The users and their rights.
     pub fn users(&self) -> &Users {
         &self.users

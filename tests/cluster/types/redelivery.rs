@@ -132,6 +132,25 @@ fn a_client_that_always_resets_gets_a_job_three_times_and_the_log_names_it() {
 }
 
 #[test]
+fn the_resets_of_a_finished_job_do_not_count_against_an_equal_job() {
+    let cluster = start(1);
+    let mut worker = open(&cluster, 1);
+    let empty = dataset(&mut worker);
+    for _ in 0..3 {
+        assert_eq!(worker.integer("RPUSH q tick"), 1);
+        let mut failing = open(&cluster, 1);
+        assert_eq!(failing.call("LPOP q"), "+tick");
+        reset(failing);
+        wait_for_reply(&cluster, 1, "LLEN q", ":1");
+        assert_eq!(worker.call("LPOP q"), "+tick");
+        wait_for_dataset(&mut worker, &empty);
+        // The settler sets this gauge after it has seen that the key is gone.
+        let is_checked = || cluster.metrics(1).get("pops_held") == 0.0;
+        wait_for("the settler's next check", REPLY_TIMEOUT, || is_checked().then_some(()));
+    }
+}
+
+#[test]
 fn a_close_during_a_transfer_of_leadership_is_a_receipt() {
     const WORKERS: usize = 30;
     let cluster = start(3);

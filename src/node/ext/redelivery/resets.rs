@@ -3,15 +3,17 @@
 //! A reset is no receipt, so the job returns. But Jedis and some proxies end every connection with
 //! a reset, and would get the same job forever. So each server counts these deliveries, and drops
 //! the job at [`DELIVERIES_MAX`], with a warning that names it. A job has no identity apart from
-//! its key and its bytes, and the counts are not replicated.
+//! its key and its bytes, and the counts are not replicated. A count ends when its key has no
+//! elements left, so that the resets of one job are not held against a later, equal job.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::Redelivery;
+use crate::kv::StateMachine;
 use crate::kv::store::{HeldPop, HeldPops, PopId};
 
 const DELIVERIES_MAX: u32 = 3;
@@ -21,6 +23,9 @@ const COUNT_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// With this many jobs counted, all counts start again.
 const JOBS_MAX: usize = 100_000;
+
+/// How many keys are looked up at a time, under the state machine's lock.
+const CHECKED_KEYS_MAX: usize = 32;
 
 /// How much of a dropped job, and of its key, is logged.
 const LOGGED_BYTES_MAX: usize = 200;
@@ -33,21 +38,48 @@ pub(super) struct Reset {
     pub(super) sent_at: Instant,
 }
 
-/// By the hash of a job: its counted deliveries, and the time of the last.
 #[derive(Default)]
-pub(super) struct ResetCounts(HashMap<u64, (u32, Instant)>);
+pub(super) struct ResetCounts {
+    /// By the hash of a job: its counted deliveries, and the time of the last.
+    counts: HashMap<u64, (u32, Instant)>,
+    /// The hash and the key of each counted job, in the order in which they will be checked.
+    keys: VecDeque<(u64, Vec<u8>)>,
+}
 
 impl ResetCounts {
+    /// Ends the counts of jobs that are neither in their key nor `held`, which is from `machine`.
+    pub(super) fn remove_finished(&mut self, machine: &StateMachine, held: &[HeldPops]) {
+        for _ in 0..self.keys.len().min(CHECKED_KEYS_MAX) {
+            let Some((job, key)) = self.keys.pop_front() else { break };
+            let is_held = |table: &HeldPops| table.iter().any(|(_, pop)| pop.key() == &key[..]);
+            if !machine.has_key(&key) && !held.iter().any(is_held) {
+                self.counts.remove(&job);
+            } else if self.counts.contains_key(&job) {
+                self.keys.push_back((job, key));
+            }
+        }
+    }
+
     /// Lets the pop return, or drops it. `held` must have been read after its reply was sent.
     pub(super) fn settle(&mut self, redelivery: &Redelivery, held: &[HeldPops], reset: &Reset) {
         let id = PopId { host: redelivery.host, number: reset.number };
         let pops: Vec<&HeldPop> = held.iter().flat_map(|table| table.get(id)).collect();
+        let Some(key) = pops.first().map(|pop| pop.key().to_vec()) else {
+            return redelivery.ledger.pops.lock().abandon(reset.number);
+        };
         let mut job = DefaultHasher::new();
         for pop in &pops {
             pop.key().hash(&mut job);
             pop.elements().for_each(|element| element.hash(&mut job));
         }
-        if !self.reaches_limit(job.finish(), reset.connected_at, reset.sent_at) {
+        let job = job.finish();
+        if self.keys.len() >= JOBS_MAX {
+            *self = ResetCounts::default();
+        }
+        if !self.counts.contains_key(&job) {
+            self.keys.push_back((job, key));
+        }
+        if !self.reaches_limit(job, reset.connected_at, reset.sent_at) {
             return redelivery.ledger.pops.lock().abandon(reset.number);
         }
         for pop in pops {
@@ -68,17 +100,15 @@ impl ResetCounts {
     /// Counts a delivery, unless its connection is older than the last one counted. One network
     /// outage can leave any number of dead connections, and the job may be sent to each in turn.
     fn reaches_limit(&mut self, job: u64, connected_at: Instant, sent_at: Instant) -> bool {
-        if self.0.len() >= JOBS_MAX {
-            self.0.clear();
-        }
-        let count = match self.0.remove(&job).filter(|(_, at)| sent_at < *at + COUNT_LIFETIME) {
+        let earlier = self.counts.remove(&job).filter(|(_, at)| sent_at < *at + COUNT_LIFETIME);
+        let count = match earlier {
             None => (1, sent_at),
             Some((deliveries, at)) if connected_at < at => (deliveries, at),
             Some((deliveries, _)) => (deliveries + 1, sent_at),
         };
         let is_last = count.0 >= DELIVERIES_MAX;
         if !is_last {
-            self.0.insert(job, count);
+            self.counts.insert(job, count);
         }
         is_last
     }

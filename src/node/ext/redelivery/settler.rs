@@ -38,7 +38,10 @@ pub fn run(node: &Node) {
         check_clients(node, serving_since.filter(|_| has_leader));
 
         let resets = std::mem::take(&mut *redelivery.resets.lock());
-        let held = node.state_machine.lock().held_pops();
+        let machine = node.state_machine.lock();
+        let held = machine.held_pops();
+        reset_counts.remove_finished(&machine, &held);
+        drop(machine);
         resets.iter().for_each(|reset| reset_counts.settle(redelivery, &held, reset));
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
