@@ -31,17 +31,23 @@ pub mod records;
 mod samples;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 pub use self::cluster::cluster_json;
 pub use self::diagram::diagram;
 pub use self::own::answer_peer;
 pub use self::records::Records;
+use self::records::report::unix_time_ms;
 pub use self::samples::Sampler;
 use crate::node::context::{Node, Setup};
 
 pub fn start(setup: &Setup) -> Records {
     Records::new(Arc::clone(&setup.server.timeline))
+}
+
+/// Until the nearest whole second a second from now, so that all servers sample together.
+pub fn time_to_next_sample() -> Duration {
+    Duration::from_millis(1500 - (unix_time_ms() as u64 + 500) % 1000)
 }
 
 /// Measures for the charts, and notices that the viewers have gone.
