@@ -40,6 +40,9 @@ fn the_manual_names_only_options_that_exist() {
     const OTHERS: &[&str] = &[
         "against",
         "always",
+        "appendfilename",
+        "appendonly",
+        "dir",
         "dirty",
         "durable",
         "example",
