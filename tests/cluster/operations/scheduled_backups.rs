@@ -36,11 +36,15 @@ fn backups_are_retried_rotated_and_restorable_and_leave_other_files_alone() {
     assert_eq!(cluster.client(1).retry("SET key value"), "+OK", "the server carries on");
 
     let name = |rest: &str| format!("{}-{rest}", cluster.id);
-    let removed = [name("1-20200101T000000Z-1.snap"), format!(".{}", name("1-1001.partial"))];
+    let removed = [
+        name("1-20200101T000000Z-1.snap"),
+        // Its index makes it older than the kept backups, whatever its date.
+        name("1-29990101T000000Z-1.snap"),
+        format!(".{}", name("1-1001.partial")),
+    ];
     let kept = [
         "1-20200102T000000Z-2.snap",
         "1-20190101T000000Z-1.snap.copy",
-        "1-29990101T000000Z-1.snap",
         "2-20190101T000000Z-1.snap",
     ];
     let (kept, prepared) = (kept.map(name), cluster.path().join("prepared"));
