@@ -19,13 +19,6 @@ pub(crate) fn own_budget(seed: u64, server: ServerId, incarnation: u64) -> Entry
     EntryBudget::new(EntryBudget::default().time_ms, size_bytes(seed, server) / divisor)
 }
 
-/// Whether the servers of this run declare limits on the state. The limits make the records in the
-/// log longer, which changes the whole run. So only an eighth of the runs have them, and the seeds
-/// that are known to catch the rarest mutants stay valid.
-pub(crate) fn has_limits(seed: u64) -> bool {
-    seed % 8 == 3
-}
-
 /// The limits that a server declares in one incarnation. No run reaches them, because the
 /// reference model has no full store, and forgets no deletion.
 pub(crate) fn own_limits(seed: u64, server: ServerId, incarnation: u64) -> StateLimits {
@@ -37,7 +30,7 @@ pub(crate) fn own_limits(seed: u64, server: ServerId, incarnation: u64) -> State
 /// incarnation that its applied record names, whether it is running or not.
 pub(crate) fn check_store_limit(seed: u64, server: &Server) -> CheckResult {
     let (id, records) = (server.raft().id(), server.cluster().member_budgets());
-    if !has_limits(seed) || server.supported_version(id) < Some(since::STATE_LIMITS) {
+    if server.supported_version(id) < Some(since::STATE_LIMITS) {
         return Ok(());
     }
     let recorded = |voter: ServerId| {

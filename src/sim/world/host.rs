@@ -14,7 +14,7 @@ use crate::server::apply::Task;
 use crate::server::blocking::Waiters;
 use crate::server::{LocalHandoff, RemovalNotice, Server};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, ensure, id_of};
-use crate::sim::check::budget::{has_limits, own_budget, own_limits};
+use crate::sim::check::budget::{own_budget, own_limits};
 use crate::sim::check::identity::directory_of;
 use crate::sim::check::{ServerChecker, check_recovered_users};
 use crate::sim::nemesis::{Act, CrashKind, Moment};
@@ -126,7 +126,7 @@ impl World {
             server.enable_lease_reads();
         }
         server.set_own_budget(own_budget(self.plan.seed, self.id(host), incarnation));
-        if version >= since::STATE_LIMITS && has_limits(self.plan.seed) {
+        if version >= since::STATE_LIMITS {
             server.set_own_limits(own_limits(self.plan.seed, self.id(host), incarnation));
         }
         server.observe_cluster(state.cluster());

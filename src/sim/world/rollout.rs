@@ -22,7 +22,6 @@ use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
 };
-use crate::sim::check::budget::has_limits;
 use crate::sim::check::version_of_proposal;
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
@@ -65,11 +64,7 @@ impl Rollout {
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let hosts = Default::default();
-        // Version 1 differs most from the latest, so it gets half of the upgrades.
-        let is_later = is_under_way && random.position(2) == 1;
-        // Version 7 differs only in the limits.
-        let later = if has_limits(plan.seed) { 2 } else { 1 };
-        let old = RELEASED[if is_later { later } else { 0 }];
+        let old = if is_under_way { random.pick(&RELEASED) } else { ClusterVersion::V1 };
         Rollout { random, old, is_under_way, last_to_upgrade, is_raised: false, hosts }
     }
 
