@@ -76,6 +76,7 @@ const LAYERS: [(&str, &[&str]); 32] = [
             "lab",
             "dashboard",
             "server::coverage",
+            "transport::frame",
         ],
     ),
     (

@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 
 use crate::raft::message::Message;
 use crate::server::gateway::message::MessageBatch;
-use crate::sim::base::{HOSTS_MAX, HostId, HostSet, Micros, Random, stream};
+use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, HostSet, Micros, Random, ensure, stream};
 use crate::sim::nemesis::{DelayedDuplicates, Duplicate};
 use crate::sim::plan::NetworkProfile;
+use crate::transport::frame::{FrameError, FrameReader};
 
 /// The connections of a cluster, and the messages in flight on them.
 #[derive(Debug)]
@@ -32,6 +33,9 @@ pub struct Network {
     delayed: BTreeMap<u32, Micros>,
     /// When the last stall of any link ends.
     stalled_until: Micros,
+    /// All links share these buffers, because each batch is decoded as soon as it is encoded.
+    frames: Vec<u8>,
+    reader: FrameReader,
 }
 
 /// One direction between two servers. A server sends on the connection that it dialled.
@@ -74,6 +78,8 @@ impl Network {
             duplicates: DelayedDuplicates::default(),
             delayed: BTreeMap::new(),
             stalled_until: 0,
+            frames: Vec::new(),
+            reader: FrameReader::default(),
         }
     }
 
@@ -122,6 +128,29 @@ impl Network {
     /// Whether no partition blocks messages from `from` to `to`.
     pub fn reaches(&self, from: HostId, to: HostId) -> bool {
         self.partitions.iter().all(|(_, blocked)| blocked[from as usize] & (1 << to) == 0)
+    }
+
+    /// Checks that the transport's frames carry a batch unchanged, so that the batch can stand for
+    /// its bytes while it is in flight.
+    pub(super) fn check_encoding(&mut self, batch: &MessageBatch) -> CheckResult {
+        let decoded = self.encode_and_decode(batch);
+        ensure(decoded.as_ref() == Ok(batch), "Servers send well-formed messages", || {
+            format!("{batch:?} is decoded as {decoded:?}")
+        })
+    }
+
+    fn encode_and_decode(&mut self, batch: &MessageBatch) -> Result<MessageBatch, FrameError> {
+        self.frames.clear();
+        batch.encode(&mut self.frames);
+        let (mut unread, mut decoded) = (&self.frames[..], MessageBatch::default());
+        while !unread.is_empty() {
+            self.reader.read_from(&mut unread).expect("reading from memory cannot fail");
+            while let Some(frame) = self.reader.next_batch()? {
+                decoded.raft.extend(frame.raft);
+                decoded.gateway.extend(frame.gateway);
+            }
+        }
+        Ok(decoded)
     }
 
     /// Sends a batch. Calls `deliver` with the arrival time and number of each packet that is not
