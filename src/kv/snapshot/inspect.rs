@@ -11,6 +11,14 @@ use crate::kv::database::Database;
 use crate::kv::roster;
 use crate::kv::store::StoredDeadline;
 
+/// The bytes of each record in an item that [`write()`](super::write()) has produced.
+pub(crate) fn split_records(mut item: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (_, rest) = postcard::take_from_bytes::<Record<'_>>(item).ok()?;
+        item.split_off(..item.len() - rest.len())
+    })
+}
+
 /// A key-value pair, borrowed from its item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pair<'a> {

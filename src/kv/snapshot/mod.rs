@@ -52,6 +52,7 @@ mod writer;
 pub use super::collections::{
     Delivery, Element, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart,
 };
+pub(crate) use inspect::split_records;
 pub use inspect::{CollectionKey, Content, Pair, UserCount, contents, pairs, roster_in};
 pub use restore::{Restore, RestoreError};
 pub(crate) use verifier::{Verified, Verifier};

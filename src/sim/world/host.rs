@@ -125,7 +125,9 @@ impl World {
         if self.plan.takes_leases(host.into()) {
             server.enable_lease_reads();
         }
-        server.set_own_budget(own_budget(self.plan.seed, self.id(host), incarnation));
+        if version >= since::ENTRY_BUDGETS {
+            server.set_own_budget(own_budget(self.plan.seed, self.id(host), incarnation));
+        }
         if version >= since::STATE_LIMITS {
             server.set_own_limits(own_limits(self.plan.seed, self.id(host), incarnation));
         }

@@ -51,8 +51,9 @@ impl World {
         let packet = self.network.take(number);
         let (from, to, batch) = (packet.from, packet.to, packet.content);
         let is_stale = self.network.connection(from, to) != Some(packet.connection);
-        let is_lost =
-            !self.is_up(to) || batch.is_empty() || (self.plan.network.ordered && is_stale);
+        let is_dropped =
+            is_stale && (self.plan.network.ordered || !self.rollout.can_decode(to, &batch));
+        let is_lost = !self.is_up(to) || batch.is_empty() || is_dropped;
         self.record_delivery(number, is_lost);
         if is_lost {
             return Ok(());
@@ -61,7 +62,6 @@ impl World {
         self.trace(|| format!("{} → {}  {}", id_of(from), id_of(to), describe::messages(&batch)));
         let sender = self.id(from);
         check_well_formed(sender, &batch)?;
-        self.check_supported(to, &batch)?;
         self.advance_clock(to);
         let forwarded = forwarded_requests(&batch.gateway);
         let process = self.hosts[usize::from(to)].running();

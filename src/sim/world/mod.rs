@@ -33,6 +33,7 @@ mod progress;
 mod queue;
 mod recovery;
 mod redelivery;
+mod release;
 mod replay;
 mod rollout;
 mod snapshotter;

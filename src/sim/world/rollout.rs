@@ -8,29 +8,32 @@
 //! only when it is removed, and it is too old when it is added again. No handshake keeps an old
 //! server out here, which leaves the server's own rules as the only protection.
 //!
+//! An old binary is today's code with a lower supported version. Whatever it is sent, sends or
+//! stores must be something that its [`Release`] can decode.
+//!
 //! Runs that start from empty disks need the roster, and so have no old binary.
 
-use super::World;
 use super::host::Process;
 use super::queue::Event;
-use crate::kv::cluster::{ClusterVersion, Control, since};
+use super::release::Release;
+use super::{World, describe};
+use crate::kv::StateMachine;
+use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, Index, Payload};
 use crate::server::coverage::{self, Branch};
-use crate::server::gateway::message::MessageBatch;
+use crate::server::gateway::message::{MessageBatch, PeerMessage};
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
 };
-use crate::sim::check::version_of_proposal;
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
 
 /// How long the operator takes to upgrade a member that the cluster has left behind.
 const UPGRADE_AFTER_TICKS: u32 = 20;
 
-/// The versions that the released binaries support, and the version of the new binary.
-const RELEASED: [ClusterVersion; 3] = [ClusterVersion::V1, ClusterVersion::V6, ClusterVersion::V7];
+/// The version that the new binary supports.
 const NEW: ClusterVersion = ClusterVersion::LATEST;
 
 /// The binaries of a run.
@@ -64,7 +67,8 @@ impl Rollout {
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let hosts = Default::default();
-        let old = if is_under_way { random.pick(&RELEASED) } else { ClusterVersion::V1 };
+        let old =
+            if is_under_way { random.pick(&Release::ALL).version() } else { ClusterVersion::V1 };
         Rollout { random, old, is_under_way, last_to_upgrade, is_raised: false, hosts }
     }
 
@@ -94,6 +98,27 @@ impl Rollout {
 
     fn binary(&self, host: HostId) -> Binary {
         self.hosts[usize::from(host)]
+    }
+
+    /// `None` if the host has the new binary.
+    fn release(&self, host: HostId) -> Option<Release> {
+        Release::of(self.binary(host).version)
+    }
+
+    /// The older binary of the two, unless both are new.
+    fn older_release(&self, one: HostId, other: HostId) -> Option<Release> {
+        Release::of(self.binary(one).version.min(self.binary(other).version))
+    }
+
+    /// Whether both binaries have removal notices. A real server learns that in the handshake.
+    pub(super) fn has_notices(&self, one: HostId, other: HostId) -> bool {
+        self.older_release(one, other).is_none_or(Release::has_removal_notices)
+    }
+
+    /// Whether `host` can decode a batch that was sent on an earlier connection. It may have been
+    /// rolled back since, which the sender could not know.
+    pub(super) fn can_decode(&self, host: HostId, batch: &MessageBatch) -> bool {
+        self.release(host).is_none_or(|it| it.knows_messages(batch))
     }
 }
 
@@ -164,30 +189,54 @@ impl World {
     }
 
     /// Checks that no log gets an entry that needs the new version before the version has risen,
-    /// for which all members must have been upgraded.
+    /// for which all members must have been upgraded. An old server's log never gets one.
     pub(super) fn check_appended(&self, host: HostId, entries: &[Entry]) -> CheckResult {
-        if self.rollout.is_raised {
-            return Ok(());
-        }
-        let needed = entries.iter().map(version_needed).max().unwrap_or_default();
-        ensure(needed <= self.rollout.old, "No entry precedes its cluster version", || {
-            format!("{} appends an entry of version {needed} before the upgrade", id_of(host))
+        let Rollout { is_raised, old, .. } = self.rollout;
+        let release = if is_raised { self.rollout.release(host) } else { Release::of(old) };
+        let Some(release) = release else { return Ok(()) };
+        entries.iter().try_for_each(|entry| {
+            ensure(release.knows_entry(entry), "No entry precedes its cluster version", || {
+                format!("{} appends {}, which is too new for version {old}", id_of(host), entry.id)
+            })
         })
     }
 
-    /// Checks that an old server gets no entry that it cannot execute.
-    pub(super) fn check_supported(&self, to: HostId, batch: &MessageBatch) -> CheckResult {
-        let supported = self.rollout.binary(to).version;
-        if supported == NEW {
-            return Ok(());
-        }
-        let entries = batch.raft.iter().flat_map(|message| match message {
+    /// Checks that both ends of a connection can decode a batch that is being sent on it. A restart
+    /// closes the connection, so the sender has had a handshake with the receiver's binary.
+    pub(super) fn check_supported(
+        &self,
+        (from, to): (HostId, HostId),
+        batch: &MessageBatch,
+    ) -> CheckResult {
+        let Some(release) = self.rollout.older_release(from, to) else { return Ok(()) };
+        let detail = || {
+            let (version, messages) = (release.version(), describe::messages(batch));
+            let (from, to) = (id_of(from), id_of(to));
+            format!("{from} sends to {to} what version {version} cannot decode: {messages}")
+        };
+        let mut entries = batch.raft.iter().flat_map(|message| match message {
             Message::AppendEntries(append) => &append.entries[..],
             _ => &[],
         });
-        let needed = entries.map(version_needed).max().unwrap_or_default();
-        ensure(needed <= supported, "No server is sent too new an entry", || {
-            format!("{} supports version {supported}, and is sent an entry of {needed}", id_of(to))
+        let forwarded = batch.gateway.iter().flat_map(|message| match message {
+            PeerMessage::Forward { commands, .. } => &commands[..],
+            _ => &[],
+        });
+        // To test the leader, some simulated clients submit writes that a session would refuse.
+        let applied = self.host(from).process.as_ref().map(|it| it.server.cluster().version());
+        let mut allowed = forwarded.filter(|it| Some(encoding::version_needed(&it.0)) <= applied);
+        let are_known = entries.all(|it| release.knows_entry(it))
+            && allowed.all(|it| release.knows_command(&it.0));
+        ensure(are_known, "No server is sent too new an entry", detail)?;
+        ensure(release.knows_messages(batch), "No server is sent too new a message", detail)
+    }
+
+    /// Checks the state in a snapshot that a server has received, or is about to save.
+    pub(super) fn check_snapshot_format(&self, host: HostId, state: &StateMachine) -> CheckResult {
+        let Some(release) = self.rollout.release(host) else { return Ok(()) };
+        ensure(release.knows_snapshot(state), "No server gets too new a snapshot", || {
+            let (version, index) = (release.version(), state.applied_index());
+            format!("{} has version {version}, which cannot read snapshot {index}", id_of(host))
         })
     }
 
@@ -212,20 +261,5 @@ impl World {
             self.queue.push(self.now + 1, Event::Restart(host));
         }
         is_due
-    }
-}
-
-/// The lowest cluster version whose binary can execute the entry.
-fn version_needed(entry: &Entry) -> ClusterVersion {
-    let Payload::Command(command) = &entry.payload else { return ClusterVersion::V1 };
-    match encoding::decode_control(&command.0) {
-        Some(Control::RaiseVersion(version)) => version,
-        Some(Control::RecordBudgets(_)) => since::ENTRY_BUDGETS,
-        Some(Control::RecordLimits(_)) => since::STATE_LIMITS,
-        Some(Control::Roster(changes)) => {
-            changes.iter().map(|it| it.version_needed()).fold(since::ROSTER, Ord::max)
-        }
-        Some(_) => since::CONTROL_ENTRIES,
-        None => version_of_proposal(&command.0).max(encoding::version_needed(&command.0)),
     }
 }

@@ -118,6 +118,7 @@ impl World {
 
     fn save_snapshot(&mut self, host: HostId, id: SnapshotId, state: &StateMachine) -> CheckResult {
         self.safety.check_state(host, state)?;
+        self.check_snapshot_format(host, state)?;
         let Process { server, snapshotter, .. } = self.process(host);
         let members = server.raft().snapshots().membership_being_written();
         match save(&snapshotter.snapshots, members, id, state) {
@@ -181,6 +182,7 @@ impl World {
             }
         };
         self.safety.check_state(host, &state)?;
+        self.check_snapshot_format(host, &state)?;
         self.trace(|| format!("{} installs snapshot {id}", id_of(host)));
         self.stats.installs += 1;
         self.memberships.check_snapshot(id_of(host), id.last, &file.header().membership)?;

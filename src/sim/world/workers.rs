@@ -187,6 +187,7 @@ impl World {
         process.snapshotter.read_chunks(&mut batch);
         self.check_outgoing(host, to, &batch)?;
         self.network.check_encoding(&batch)?;
+        self.check_supported((host, to), &batch)?;
         self.notice_outgoing(host, to, &batch);
         let summaries = self.summarize(&batch);
         let mut arrival = self.now;
