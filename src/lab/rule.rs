@@ -76,4 +76,5 @@ rules! {
     OnlyReceivedPopsAreConfirmed PopNumbersBelongToAnIncarnation PopInTransitStaysHeld
     ConfirmationIsRepeated RestartReturnsPops LeaderReturnsPopsOfSilentServer HeldPopsTimeOut
     PopsAreUndoneInReverse StoreLimitCountsAbsentVoters
+    BudgetWaitsForPeer LimitsWaitForPeer
 }
