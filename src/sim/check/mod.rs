@@ -56,7 +56,7 @@ pub(super) use true_time::TrueTimeChecker;
 pub(super) use users::{UsersChecker, check_recovered_users};
 #[cfg(test)]
 pub(super) use version::is_plain;
-use version::version_of_proposal;
+pub(super) use version::version_of_proposal;
 pub(super) use view::{ClusterView, ServerView};
 #[cfg(test)]
 pub(super) use waits::Ending;
