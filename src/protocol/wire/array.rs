@@ -119,7 +119,9 @@ impl Array {
 
     /// Memory that the array holds, in bytes.
     pub fn held_bytes(&self) -> usize {
-        self.arguments_bytes + self.arguments.capacity() * size_of::<Bytes>()
+        // Until it is used, the vector is the parser's spare one, a fixed cost of every connection.
+        let places = if self.arguments.is_empty() { 0 } else { self.arguments.capacity() };
+        self.arguments_bytes + places * size_of::<Bytes>()
     }
 
     /// The most that the array will hold when it is complete, judging by its headers so far. The
