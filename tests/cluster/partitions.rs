@@ -371,6 +371,7 @@ fn the_members_are_changed_on_the_host_of_any_member_and_listed_on_any_host() {
             assert_eq!(output.status.code(), Some(code), "{line}: {}", text(&output));
             text(&output)
         };
+    cluster.wait_until_settled();
     run(Some(2), "leader transfer 1", 0);
     assert!(run(None, "member list", 0).contains("n1      leader"));
     let outside = run(None, "leader transfer 2", if secure() { 0 } else { 9 });
