@@ -61,7 +61,7 @@ pub(crate) struct SettlementContext {
     own: Host,
     now_ms: u64,
     /// On the leader, the members that have not fallen silent.
-    live_servers: Option<BTreeSet<u32>>,
+    pub(super) live_servers: Option<BTreeSet<u32>>,
 }
 
 impl PopLedger {

@@ -250,3 +250,14 @@ fn a_place_is_replaced_repeatedly_and_its_latest_server_can_lead() {
     assert_eq!(cluster.voters(), [1, 2, 3003]);
     assert_eq!(cluster.machine(3003).state_hash(), cluster.machine(1).state_hash());
 }
+
+/// It would otherwise return the pops of that server, whose clients may have received them.
+#[test]
+fn a_new_leader_takes_a_server_without_a_vote_for_running_before_it_is_a_peer() {
+    let mut cluster = without(3, &[3]);
+    assert_eq!(cluster.admit(&replace(3)), Ok(1003));
+    cluster.transfer(2);
+    let leader = cluster.leader();
+    assert!(leader.raft().peers().all(|peer| peer != ServerId(1003)));
+    assert_eq!(leader.settlement_context().live_servers, Some([1, 2, 1003].into()));
+}
