@@ -186,6 +186,14 @@ fn known_ids(config: &ClusterConfig) -> String {
 }
 
 impl ServerConfig {
+    /// The default settings, for a server that has no file.
+    pub(crate) fn by_default() -> ServerConfig {
+        let text = "cluster.id = 'default'\n[[server]]\nid = 1\nclient = 'a:1'\npeer = 'a:2'";
+        let (file, none) = (ClusterConfig::parse(text, Path::new("")), ConfigOverrides::default());
+        let config = file.and_then(|file| ServerConfig::assemble(&file, 1, &none, &none));
+        config.expect("the defaults are valid")
+    }
+
     fn assemble(
         config: &ClusterConfig,
         id: u32,

@@ -32,6 +32,9 @@ pub struct StateMachine {
     /// The index of the last entry applied; 0 before the first.
     pub(super) applied_index: u64,
     pub(super) script_log: ScriptLog,
+    /// Replaces the work beyond which a read is deferred. It is not replicated: the simulator
+    /// lowers it, because its stores are small.
+    pub(crate) query_work_max: Option<usize>,
 }
 
 /// The result of applying a request.

@@ -53,7 +53,7 @@ impl StateMachine {
         let context = QueryContext {
             applied_index: self.visible_index(),
             now_ms,
-            work_left: QUERY_WORK_MAX,
+            work_left: self.query_work_max.unwrap_or(QUERY_WORK_MAX),
             reply_bytes_max,
             version: ClusterVersion::LATEST,
         };

@@ -9,10 +9,15 @@ use super::client::Client;
 use super::client::settings::RuntimeSettings;
 use super::context::Node;
 use super::ext::memory::pressure;
+use super::ext::replay::BatchTimer;
 use super::ext::{self, Applied, feed};
+use super::probe::Observation;
 use super::shared_server::ApplyBatch;
+use crate::kv::ReadClock;
 use crate::kv::StateMachine;
+use crate::raft::types::Index;
 use crate::server::ApplyLimits;
+use crate::server::apply::Task;
 use crate::server::apply::split_after_hash;
 use crate::server::executed::Executed;
 
@@ -23,24 +28,50 @@ use crate::server::executed::Executed;
 /// clients continue while the rest is executed. Only a caller that `may_wait` is held up between
 /// the parts while memory is short.
 pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[Arc<Client>])) {
-    let ApplyBatch { tasks, answers, mut clock, compacted_index } = batch;
-    if !answers.is_empty() {
-        wake(&ext::answers_ready(node, answers));
-    }
-    let reply_bytes_max = node.config.limits.reply_bytes;
-    let limits = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
-    let is_simple = tasks.iter().all(|task| task.reader().is_some() || task.is_short());
-    let timer = (!is_simple).then(|| node.replay.time_batch(&tasks)); // ext::replay
-    let mut tasks = VecDeque::from(tasks);
+    let mut execution = Execution::begin(node, batch, wake);
     loop {
         if may_wait {
-            pressure::wait_while(node, || ext::must_wait(node, is_simple)); // ext::memory
+            pressure::wait_while(node, || ext::must_wait(node, execution.is_simple)); // ext::memory
         }
+        if execution.run_part(node, wake) {
+            break;
+        }
+    }
+}
+
+/// What is left of a batch.
+pub struct Execution {
+    tasks: VecDeque<Task>,
+    clock: ReadClock,
+    compacted_index: Index,
+    /// The batch has only reads and short commands.
+    is_simple: bool,
+    timer: Option<BatchTimer>,
+}
+
+impl Execution {
+    /// Passes on the answers that need no execution.
+    pub fn begin(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) -> Execution {
+        let ApplyBatch { tasks, answers, clock, compacted_index } = batch;
+        if !answers.is_empty() {
+            wake(&ext::answers_ready(node, answers));
+        }
+        let is_simple = tasks.iter().all(|task| task.reader().is_some() || task.is_short());
+        let timer = (!is_simple).then(|| node.replay.time_batch(&tasks)); // ext::replay
+        Execution { tasks: tasks.into(), clock, compacted_index, is_simple, timer }
+    }
+
+    /// Executes the next tasks, and passes on their answers. Returns whether they were the last.
+    pub fn run_part(&mut self, node: &Node, wake: &dyn Fn(&[Arc<Client>])) -> bool {
+        let Execution { ref mut tasks, clock, compacted_index, is_simple, timer } = *self;
+        let reply_bytes_max = node.config.limits.reply_bytes;
+        let limits = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
+
         let mut machine = node.state_machine.lock();
-        let later =
-            if is_simple { VecDeque::new() } else { split_after_hash(&machine, &mut tasks) };
+        let later = if is_simple { VecDeque::new() } else { split_after_hash(&machine, tasks) };
         let (executed, events) =
-            ext::run_tasks(node, &mut machine, &mut tasks, (clock, limits), timer, wake);
+            ext::run_tasks(node, &mut machine, tasks, (clock, limits), timer, wake);
+        node.server.probe.note(|| Observation::Executed(executed.clone().into(), events.clone()));
         let memory_bytes = executed.applied.map(|_| machine.memory_bytes());
         let skipped_indexes = update_settings(&node.settings, &machine, &executed);
         let applied = Applied { executed: &executed, is_simple, compacted_index, skipped_indexes };
@@ -48,18 +79,19 @@ pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[A
         drop(machine);
 
         tasks.extend(later);
-        let answers;
-        (answers, clock) = node.server.report_executed(executed, memory_bytes, tasks.is_empty());
+        let is_last = tasks.is_empty();
+        let (answers, clock) = node.server.report_executed(executed, memory_bytes, is_last);
+        self.clock = clock;
         let mut clients = ext::answers_ready(node, answers);
         if !feeds.is_empty() {
             clients.extend(feed::announce(node, feeds)); // ext::feed
         }
         wake(&clients);
-        if tasks.is_empty() {
-            break;
+        if is_last && let Some(timer) = timer {
+            timer.finish(node); // ext::replay
         }
+        is_last
     }
-    timer.into_iter().for_each(|timer| timer.finish(node)); // ext::replay
 }
 
 /// Copies the numbers that connections read. Returns by how much the index offset has grown.

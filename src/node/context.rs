@@ -1,5 +1,6 @@
 //! What the threads of a running server share.
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -42,7 +43,7 @@ pub struct Node {
     pub client_warnings: LogSampler,
     /// The channel to the polling thread; `None` without fast paths.
     pub poller: Option<Arc<PollQueue>>,
-    pub peers: Arc<Peers>,
+    pub peers: RealOnly<Arc<Peers>>,
     pub links: Arc<Links>,
     pub snapshot_files: SnapshotFiles,
     pub snapshot_handoff: SharedHandoff,
@@ -57,7 +58,7 @@ pub struct Node {
     pub faults: Arc<faults::Faults>,
     pub feed: Arc<feed::ChangeBuffer>,
     pub http: http::HttpPort,
-    pub membership: membership::Discovery,
+    pub membership: RealOnly<membership::Discovery>,
     pub memory: memory::Memory,
     pub monitor: Arc<monitor::Monitors>,
     pub problems: problems::Problems,
@@ -65,7 +66,7 @@ pub struct Node {
     pub readiness: readiness::Readiness,
     pub redelivery: redelivery::Redelivery,
     pub replay: replay::Replay,
-    pub rollback: rollback::CommitRecord,
+    pub rollback: RealOnly<rollback::CommitRecord>,
     pub scripts: Arc<scripts::AppliedScripts>,
     pub sentinel: Arc<sentinel::Sentinel>,
     pub stats: Arc<stats::Stats>,
@@ -79,14 +80,33 @@ impl Node {
     }
 }
 
+/// A part that needs files or peer sockets, and that a [simulated](super::simulated) node lacks.
+pub struct RealOnly<T>(pub Option<T>);
+
+impl<T> Deref for RealOnly<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.0.as_ref().expect("the simulator does not reach this part")
+    }
+}
+
 /// What the `start` of a feature can use. No thread runs yet.
 pub struct Setup<'a> {
     pub config: &'a ServerConfig,
     pub plan: &'a MemoryPlan,
     /// This server and its incarnation.
     pub host: Host,
+    /// It has joined a running cluster.
+    pub has_joined: bool,
     pub server: &'a Arc<SharedServer>,
     /// The store as of the newest snapshot.
     pub machine: &'a StateMachine,
     pub threads: &'a Arc<Spawner<Node>>,
+}
+
+impl Setup<'_> {
+    pub fn is_simulated(&self) -> bool {
+        self.server.probe.is_on()
+    }
 }

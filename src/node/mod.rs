@@ -24,6 +24,7 @@
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `logging/` | the log for operators |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
+//! | `simulated.rs`, `probe.rs`, `clock.rs` | a node without threads, for the simulator |
 //! | `ext/` | the features, one folder each: backups, passwords, pub/sub, TLS and more |
 //!
 //! A line outside `ext/` that reaches a feature is marked `// ext::name`, and a reader can skip it.
@@ -34,6 +35,7 @@
 
 mod apply;
 mod client;
+mod clock;
 mod commands;
 mod context;
 pub(crate) mod error;
@@ -45,8 +47,10 @@ pub(crate) mod logging;
 mod notifier;
 mod own_requests;
 pub(crate) mod peers;
+mod probe;
 mod run;
 mod shared_server;
+pub(crate) mod simulated;
 mod snapshots;
 mod spawner;
 mod start;

@@ -89,6 +89,11 @@ impl<T> Wakeups<T> {
         }
     }
 
+    /// The message, if there is one now.
+    pub fn try_receive(&self) -> Option<T> {
+        self.messages.try_recv().ok()
+    }
+
     /// Whether the next wait would return at once.
     pub fn is_pending(&self) -> bool {
         !self.messages.is_empty()

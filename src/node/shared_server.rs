@@ -22,8 +22,10 @@ use super::ext::stats::measurements::{CommitTimer, Measurements};
 use super::links::Links;
 use super::logging::events::log_event_with;
 use super::notifier::Notifier;
+use super::probe::{Observation, Probe};
 use crate::config::limits::APPLY_BYTES_MAX;
 use crate::kv::ReadClock;
+use crate::node::clock;
 use crate::raft::event::Event;
 use crate::raft::types::{Index, ServerId};
 use crate::server::apply::Task;
@@ -44,6 +46,7 @@ pub struct SharedServer {
     pub measurements: Measurements,
     /// The recent events, for the dashboard.
     pub timeline: Arc<Timeline>,
+    pub probe: Probe,
 }
 
 /// How the worker threads are reached.
@@ -83,7 +86,7 @@ pub struct ApplyBatch {
 }
 
 struct State {
-    server: Server,
+    server: Box<Server>,
     /// An [`ApplyBatch`] is in flight. Further entries wait in the log, so they are applied in
     /// order, and a slow state machine shows up as apply lag in the core.
     is_applying: bool,
@@ -101,11 +104,11 @@ struct State {
 impl SharedServer {
     /// Puts `server` behind the mutex.
     pub fn new(server: Server, channels: Channels) -> SharedServer {
-        let (id, started) = (server.raft().id(), Instant::now());
+        let (id, started) = (server.raft().id(), clock::now());
         let timeline = Arc::new(Timeline::new(id)); // ext::dashboard
         timeline.record_start(server.raft());
         let state = State {
-            server,
+            server: Box::new(server),
             is_applying: false,
             has_diverged: false,
             locked_at: started,
@@ -116,8 +119,8 @@ impl SharedServer {
         };
         let state = Mutex::new(state);
         let is_excluded = AtomicBool::new(false);
-        let measurements = Measurements::default();
-        SharedServer { id, state, is_excluded, started, channels, measurements, timeline }
+        let (measurements, probe) = Default::default();
+        SharedServer { id, state, is_excluded, started, channels, measurements, timeline, probe }
     }
 
     /// Gives the server an input and passes the resulting work to the other threads.
@@ -170,15 +173,25 @@ impl SharedServer {
         output(&mut self.state.lock().server)
     }
 
+    /// Exchanges the server for the one that the simulator lends.
+    pub fn swap(&self, lent: &mut Box<Server>) {
+        std::mem::swap(&mut self.state.lock().server, lent);
+    }
+
     /// Advances the server's timers by one tick. Returns the refusals and timeouts that would
     /// otherwise have to wait for a busy applier.
     pub fn tick(&self) -> Vec<Answered> {
         let mut state = self.lock();
         self.report_wall_clock(&mut state);
-        state.server.tick(self.elapsed_ms(Instant::now()));
-        let answers = if state.is_applying { state.take_answers() } else { Vec::new() };
+        state.server.tick(self.elapsed_ms(clock::now()));
+        let answers = state.take_answers_behind_batch();
         self.dispatch(self.unlock(state));
         answers
+    }
+
+    /// The result of [`tick`](Self::tick), for a caller that has ticked the server itself.
+    pub fn take_answers_behind_batch(&self) -> Vec<Answered> {
+        self.state.lock().take_answers_behind_batch()
     }
 
     /// Reports executed tasks of the current [`ApplyBatch`], and the memory of the store if they
@@ -208,7 +221,7 @@ impl SharedServer {
     fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         // The clock is read after locking: the process may be paused while it waits for the lock.
-        state.locked_at = Instant::now();
+        state.locked_at = clock::now();
         if state.locked_at >= state.next_millisecond {
             let now_ms = self.elapsed_ms(state.locked_at);
             state.next_millisecond = self.started + Duration::from_millis(now_ms + 1);
@@ -249,6 +262,7 @@ impl SharedServer {
     fn is_of_interest(&self, event: &Event) -> bool {
         !matches!(event, Event::Committed { .. })
             || self.timeline.is_watched.load(Relaxed)
+            || self.probe.is_on()
             || log::max_level() == log::LevelFilter::Trace
     }
 
@@ -260,9 +274,9 @@ impl SharedServer {
     /// A pause between reading the two clocks would look like a step of the wall clock, so such a
     /// reading is dropped.
     fn report_wall_clock(&self, state: &mut State) {
-        let (before_ms, unix_ms) = (self.elapsed_ms(Instant::now()), unix_ms());
+        let (before_ms, unix_ms) = (self.elapsed_ms(clock::now()), unix_ms());
         state.wall_minus_monotonic_ms = None;
-        if self.elapsed_ms(Instant::now()).saturating_sub(before_ms) <= 1 {
+        if self.elapsed_ms(clock::now()).saturating_sub(before_ms) <= 1 {
             state.server.set_time(before_ms);
             state.server.set_time_of_day(unix_ms);
             state.wall_minus_monotonic_ms = unix_ms.checked_signed_diff(before_ms);
@@ -280,15 +294,18 @@ impl SharedServer {
         let moment = self.timeline.moment_of(events, state.server.raft());
         self.is_excluded.store(state.server.exclusion().is_some(), Relaxed);
         drop(state);
-
+        difference.into_iter().for_each(|difference| self.report_difference(difference));
+        if self.probe.is_on() {
+            return self.probe.note(|| Observation::Events(events.to_vec()));
+        }
         let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
         events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
         events.iter().for_each(|event| self.measurements.count(event));
         moment.into_iter().for_each(|moment| self.timeline.record(events, moment));
-        difference.into_iter().for_each(|difference| self.report_difference(difference));
     }
 
     fn report_difference(&self, difference: Difference) {
+        self.probe.note(|| Observation::Difference);
         match difference {
             Difference::Ours { at: StateHash { index, hash: ours }, theirs } => {
                 let diverged = Diverged { index, ours, theirs };
@@ -304,6 +321,9 @@ impl SharedServer {
 }
 
 pub fn unix_ms() -> u64 {
+    if let Some(reading) = clock::SIMULATED.get() {
+        return reading.unix_ms;
+    }
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_millis()).unwrap_or(0)
 }
@@ -324,6 +344,10 @@ impl State {
             clock: self.server.read_clock(),
             compacted_index: self.server.raft().log().base().index,
         })
+    }
+
+    fn take_answers_behind_batch(&mut self) -> Vec<Answered> {
+        if self.is_applying { self.take_answers() } else { Vec::new() }
     }
 
     /// A server whose state is wrong answers no client.

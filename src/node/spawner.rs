@@ -26,11 +26,20 @@ fn spawn_with(
 
 /// Starts threads that share a `T` which is still being built. They wait until it is
 /// [released](Self::release). So each part of the `T` can create its own channels and threads.
-pub struct Spawner<T>(Arc<OnceLock<Arc<T>>>);
+pub struct Spawner<T> {
+    shared: Arc<OnceLock<Arc<T>>>,
+    /// No thread is started, and every lazy one counts as running.
+    is_simulated: bool,
+}
 
 impl<T: Send + Sync + 'static> Spawner<T> {
     pub fn new() -> Spawner<T> {
-        Spawner(Arc::default())
+        Spawner { shared: Arc::default(), is_simulated: false }
+    }
+
+    /// For the simulator, which does the work of the threads itself.
+    pub fn simulated() -> Spawner<T> {
+        Spawner { is_simulated: true, ..Spawner::new() }
     }
 
     pub fn spawn(
@@ -38,8 +47,8 @@ impl<T: Send + Sync + 'static> Spawner<T> {
         name: &str,
         body: impl FnOnce(&Arc<T>) + Send + 'static,
     ) -> Result<(), ServeError> {
-        let shared = Arc::clone(&self.0);
-        spawn(name, move || body(shared.wait()))
+        let shared = Arc::clone(&self.shared);
+        if self.is_simulated { Ok(()) } else { spawn(name, move || body(shared.wait())) }
     }
 
     /// Like [`spawn`](Self::spawn), with a stack that does not depend on the environment.
@@ -49,15 +58,15 @@ impl<T: Send + Sync + 'static> Spawner<T> {
         stack_bytes: usize,
         body: impl FnOnce(&Arc<T>) + Send + 'static,
     ) -> Result<(), ServeError> {
-        let (shared, thread) = (Arc::clone(&self.0), thread::Builder::new());
+        let (shared, thread) = (Arc::clone(&self.shared), thread::Builder::new());
         spawn_with(thread.stack_size(stack_bytes), name, move || body(shared.wait()))
     }
 
     /// Prepares a thread without starting it.
     pub fn lazy(&self, name: &str, body: impl FnOnce(&Arc<T>) + Send + 'static) -> LazyThread {
-        let shared = Arc::clone(&self.0);
+        let shared = Arc::clone(&self.shared);
         let body: Body = Box::new(move || body(shared.wait()));
-        let (is_started, failures) = Default::default();
+        let (is_started, failures) = (self.is_simulated.into(), LogSampler::default());
         LazyThread {
             name: name.to_owned(),
             body: Arc::new(Mutex::new(Some(body))),
@@ -68,7 +77,7 @@ impl<T: Send + Sync + 'static> Spawner<T> {
 
     /// Lets the threads run.
     pub fn release(&self, shared: T) -> Arc<T> {
-        Arc::clone(self.0.get_or_init(|| Arc::new(shared)))
+        Arc::clone(self.shared.get_or_init(|| Arc::new(shared)))
     }
 }
 

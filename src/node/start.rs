@@ -7,7 +7,7 @@ use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 
 use super::client::{ClientIds, Clients, RuntimeSettings};
-use super::context::{Node, Setup};
+use super::context::{Node, RealOnly, Setup};
 use super::error::{ServeError, ShutdownReason};
 use super::ext::{
     auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
@@ -25,8 +25,9 @@ use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
 use super::spawner::Spawner;
 use super::threads::{applier, client_poller, log_writer, sampler, snapshotter, ticker};
-use crate::config::ServerConfig;
+use crate::config::{ConfigError, Password, ServerConfig};
 use crate::kv::store::Host;
+use crate::storage::disk::Urgency;
 
 /// What exists before recovery.
 pub struct Started {
@@ -54,10 +55,19 @@ pub fn start_threads(
     let (applier, batches) = notifier();
     let (snapshotter, snapshot_work) = notifier();
     let links = Arc::new(Links::default());
-    let channels = Channels { log_writer, applier, snapshotter, links: links.clone(), shutdown };
+    let channels = Channels { log_writer, applier, snapshotter, links, shutdown };
     let host = Host { server: config.id, incarnation: identity.incarnation };
     let server = Arc::new(SharedServer::new(server, channels));
-    let setup = &Setup { config, plan: &plan, host, server: &server, machine: &machine, threads };
+    let has_joined = identity.has_joined;
+    let setup = &Setup {
+        config,
+        plan: &plan,
+        host,
+        has_joined,
+        server: &server,
+        machine: &machine,
+        threads,
+    };
 
     // The threads.
     let snapshot_urgency = log_files.snapshot_urgency.clone();
@@ -72,47 +82,70 @@ pub fn start_threads(
 
     // What they share.
     let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.tls.as_ref());
-    let memory = memory::start(setup, snapshot_urgency)?; // ext::memory
-    let ids = ClientIds::new(host.server, host.incarnation);
-    Ok(threads.release(Node {
-        config: config.clone(),
-        started: Instant::now(),
-        health: Mutex::new(Ok(())),
-        settings: RuntimeSettings::new(&machine),
-        clients: Clients::new(budget.clients, ids, memory.slow_reads.clone()),
-        client_warnings: Default::default(),
+    let node = assemble(setup, budget.clients, snapshot_urgency, inputs.password)?;
+    let node = Node {
         poller,
         snapshot_files: SnapshotFiles::new(snapshot),
-        snapshot_handoff: SharedHandoff::new(server.channels.snapshotter.clone(), &memory),
-
         // ext::*
-        auth: auth::start(setup, inputs.password)?,
+        faults,
+        http,
+        tls: inputs.tls,
+        membership: RealOnly(Some(membership::start(setup, &peers)?)),
+        rollback: RealOnly(Some(rollback::start(setup)?)),
+        peers: RealOnly(Some(peers)),
+        ..node
+    };
+    drop(machine); // or the first writes would copy what they change
+    Ok(threads.release(node))
+}
+
+/// A node without the parts that need ports, peers or the files of the journal.
+pub fn assemble(
+    setup: &Setup,
+    connections_max: usize,
+    snapshot_urgency: Urgency,
+    password: Option<Result<Password, ConfigError>>,
+) -> Result<Node, ServeError> {
+    let Setup { config, host, server, machine, .. } = *setup;
+    let memory = memory::start(setup, snapshot_urgency)?; // ext::memory
+    let ids = ClientIds::new(host.server, host.incarnation);
+    Ok(Node {
+        config: config.clone(),
+        started: Instant::now(),
+        server: Arc::clone(server),
+        state_machine: Mutex::new(machine.clone()),
+        health: Mutex::new(Ok(())),
+        settings: RuntimeSettings::new(machine),
+        clients: Clients::new(connections_max, ids, memory.slow_reads.clone()),
+        client_warnings: Default::default(),
+        poller: None,
+        peers: RealOnly(None),
+        links: Arc::clone(&server.channels.links),
+        snapshot_files: SnapshotFiles::default(),
+        snapshot_handoff: SharedHandoff::new(server.channels.snapshotter.clone(), &memory),
+        // ext::*
+        auth: auth::start(setup, password)?,
         backups: backups::start(setup)?,
         blocking: blocking::start(),
         client_list: client_list::start(),
         dashboard: dashboard::start(setup),
         disk: disk::start(setup)?,
-        faults,
+        faults: Arc::new(faults::Faults::new(&config.raft)),
         feed: feed::start(setup),
-        http,
-        membership: membership::start(setup, &peers)?,
+        http: http::HttpPort::default(),
+        membership: RealOnly(None),
+        memory,
         monitor: monitor::start(setup),
         problems: problems::start(),
         pubsub: pubsub::start(setup),
         readiness: readiness::start(setup),
         redelivery: redelivery::start(setup),
         replay: replay::start(setup),
-        rollback: rollback::start(setup)?,
+        rollback: RealOnly(None),
         scripts: scripts::start(setup),
         sentinel: sentinel::start(),
         stats: stats::start(setup),
-        tls: inputs.tls,
+        tls: None,
         tracking: tracking::start(setup),
-        memory,
-
-        server,
-        state_machine: Mutex::new(machine),
-        peers,
-        links,
-    }))
+    })
 }

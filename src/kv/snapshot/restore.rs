@@ -160,9 +160,17 @@ impl Restore {
         databases.reserve = self.reserve;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let applied_index = applied_index - cluster.index_offset;
-        let script_log = Default::default();
-        let mut machine =
-            StateMachine { databases, sessions, once, cluster, users, applied_index, script_log };
+        let (script_log, query_work_max) = Default::default();
+        let mut machine = StateMachine {
+            databases,
+            sessions,
+            once,
+            cluster,
+            users,
+            applied_index,
+            script_log,
+            query_work_max,
+        };
         machine.adopt_limits();
         let found = machine.state_hash();
         if found == expected { Ok(machine) } else { Err(RestoreError::Hash { found, expected }) }

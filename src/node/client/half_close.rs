@@ -61,6 +61,9 @@ impl Client {
     /// host is sent one. Outside Linux that call could block. Within TLS it could corrupt a record,
     /// but TLS 1.3 has a message of its own that a reader never sees.
     fn probe(&self) -> io::Result<()> {
+        if self.socket.as_simulated().is_some() {
+            return Ok(());
+        }
         let tcp = self.socket.tcp();
         if let Some(tls) = self.socket.tls() {
             tls.update_keys(|bytes| send_nonblocking(tcp, bytes))?;

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
+use crate::node::clock;
 use crate::node::ext;
 use crate::node::ext::pubsub::arrival_order::InputTurns;
 use crate::node::ext::stats::Stats;
@@ -83,7 +84,7 @@ impl Client {
             full_since: None,
             stalled_since: None,
         });
-        let (opened, turns) = (Instant::now(), InputTurns::default()); // ext::pubsub
+        let (opened, turns) = (clock::now(), InputTurns::default()); // ext::pubsub
         Client { id, address, is_local, socket, opened, turns, stats, state }
     }
 
@@ -188,7 +189,7 @@ impl Client {
 
     /// For how long the socket has accepted no output, and the client has sent next to nothing.
     pub fn stalled_for(&self) -> Duration {
-        self.state.lock().stalled_since.map_or(Duration::ZERO, |since| since.elapsed())
+        self.state.lock().stalled_since.map_or(Duration::ZERO, clock::since)
     }
 
     pub fn is_writing(&self) -> bool {
@@ -219,7 +220,7 @@ impl Client {
         connection.ext.memory.tls_buffer_bytes = self.socket.buffered_bytes();
         connection.charge_memory();
         if is_stalled {
-            let now = Instant::now();
+            let now = clock::now();
             if connection.is_still_sending() || state.stalled_since.is_none() {
                 state.stalled_since = Some(now);
             }
@@ -246,18 +247,17 @@ impl Client {
 
     /// Returns whether the socket has failed. Only one call can see each error.
     pub fn take_socket_error(&self) -> bool {
-        let error = self.socket.tcp().take_error().unwrap_or_else(Some);
-        error.inspect(|error| ext::socket_failed(self, error.kind())).is_some()
+        self.socket.take_error().inspect(|error| ext::socket_failed(self, error.kind())).is_some()
     }
 
     /// Closes the connection without sending the remaining replies.
     pub fn abort(&self) {
         self.with_connection(|connection| {
-            connection.meter().set_time(Instant::now());
+            connection.meter().set_time(clock::now());
             connection.abort();
         });
         // Also ends a blocking read or write.
-        let _already_closed = self.socket.tcp().shutdown(Shutdown::Both);
+        self.socket.shut_down_stream(Shutdown::Both);
         self.wake();
     }
 

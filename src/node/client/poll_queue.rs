@@ -23,8 +23,8 @@ pub enum PollEvent {
 
 pub struct PollQueue {
     pub events: Sender<PollEvent>,
-    /// Interrupts the poll call.
-    pub waker: Waker,
+    /// Interrupts the poll call, which the simulator does not make.
+    pub waker: Option<Waker>,
     /// While this is false, the thread will look at the channel before it sleeps.
     pub may_sleep: Arc<AtomicBool>,
     /// Start it before the first client is passed to it.
@@ -38,7 +38,7 @@ impl PollQueue {
 
     pub(super) fn wake(&self) {
         if self.may_sleep.swap(false, SeqCst)
-            && let Err(error) = self.waker.wake()
+            && let Some(Err(error)) = self.waker.as_ref().map(Waker::wake)
         {
             log::error!("cannot wake the polling thread: {error}");
         }

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
 use parking_lot::RwLock;
 
 use super::callers::Callers;
 use super::{Client, ClientIds};
 use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
+use crate::node::clock;
 use crate::node::ext::memory::slow_reads::SlowReads;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::{Answer, Answered};
@@ -87,7 +87,7 @@ impl Clients {
         if answers.is_empty() {
             return Vec::new();
         }
-        let (mut clients, now) = (Vec::with_capacity(answers.len()), Instant::now());
+        let (mut clients, now) = (Vec::with_capacity(answers.len()), clock::now());
         let mut answers = answers.into_iter().peekable();
         while let Some(id) = answers.peek().map(|answered| answered.client) {
             let consecutive = std::iter::from_fn(|| answers.next_if(|next| next.client == id));

@@ -363,6 +363,13 @@ impl ReplyQueue {
         Slot(slot.0 + later.take_while(|place| place.merged != Merged::No).count() as u64)
     }
 
+    /// How many requests the client has sent after this unanswered one, if it has sent that.
+    pub fn requests_after(&self, slot: Slot) -> Option<usize> {
+        let mut places = self.places.iter().skip(self.offset(slot));
+        places.next()?.arrival?;
+        Some(places.filter(|place| place.arrival.is_some()).count())
+    }
+
     pub fn last_slot(&self) -> Option<Slot> {
         self.next_slot().0.checked_sub(1).map(Slot)
     }

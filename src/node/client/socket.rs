@@ -4,11 +4,13 @@ use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv6Addr, Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::transport::socket::{
-    has_input, is_local, receive_at_most_nonblocking, receive_nonblocking, send_nonblocking,
+    has_input, is_local, is_read_closed, receive_at_most_nonblocking, receive_nonblocking,
+    send_nonblocking,
 };
 use crate::transport::tls::Encryption;
 
@@ -17,7 +19,7 @@ use crate::transport::tls::Encryption;
 /// With TLS, a read that brings only part of a record fails with `Interrupted`, and a write must
 /// start with the bytes that the last one has not reported as written.
 pub struct ClientSocket {
-    tcp: TcpStream,
+    stream: Stream,
     tls: Option<Box<Encryption>>,
     relay: Option<Relay>,
     /// Set while it matters whether the client receives the last reply. A client that has read it
@@ -28,6 +30,23 @@ pub struct ClientSocket {
     pub is_sentinel: bool,
 }
 
+enum Stream {
+    Tcp(TcpStream),
+    Simulated(Arc<dyn SimulatedSocket>),
+}
+
+/// What the polling driver asks of a TCP socket. No call blocks.
+pub trait SimulatedSocket: Send + Sync {
+    fn receive(&self, received: &mut Vec<u8>, bytes_max: usize) -> io::Result<usize>;
+    fn send(&self, bytes: &[u8]) -> io::Result<usize>;
+    fn has_input(&self) -> bool;
+    fn is_read_closed(&self) -> bool;
+    fn take_error(&self) -> Option<io::Error>;
+    fn shut_down(&self, how: Shutdown);
+    /// `None` if the connection no longer exists.
+    fn unacknowledged_bytes(&self) -> Option<u64>;
+}
+
 /// The other end of the socket is a thread of this server, which acts for an HTTP client.
 struct Relay {
     is_client_local: bool,
@@ -36,8 +55,16 @@ struct Relay {
 impl ClientSocket {
     /// A connection without TLS.
     pub fn plain(tcp: TcpStream) -> ClientSocket {
+        ClientSocket::of(Stream::Tcp(tcp))
+    }
+
+    pub fn simulated(socket: Arc<dyn SimulatedSocket>) -> ClientSocket {
+        ClientSocket::of(Stream::Simulated(socket))
+    }
+
+    fn of(stream: Stream) -> ClientSocket {
         ClientSocket {
-            tcp,
+            stream,
             tls: None,
             relay: None,
             is_sentinel: false,
@@ -68,12 +95,21 @@ impl ClientSocket {
     }
 
     pub fn is_local(&self, address: SocketAddr) -> bool {
-        self.relay.as_ref().map_or_else(|| is_local(&self.tcp, address), |it| it.is_client_local)
+        match (&self.relay, &self.stream) {
+            (Some(relay), _) => relay.is_client_local,
+            (None, Stream::Tcp(tcp)) => is_local(tcp, address),
+            (None, Stream::Simulated(_)) => false,
+        }
     }
 
     /// For options and for polling, never for data. It is always in blocking mode.
     pub fn tcp(&self) -> &TcpStream {
-        &self.tcp
+        let Stream::Tcp(tcp) = &self.stream else { panic!("a simulated socket has no descriptor") };
+        tcp
+    }
+
+    pub fn as_simulated(&self) -> Option<&dyn SimulatedSocket> {
+        if let Stream::Simulated(socket) = &self.stream { Some(&**socket) } else { None }
     }
 
     /// The state of TLS, if the connection has it.
@@ -83,7 +119,7 @@ impl ClientSocket {
 
     /// Blocks until bytes arrive or the read timeout passes. Returns 0 at the end of the input.
     pub fn receive(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        let receive = |buffer: &mut [u8]| (&self.tcp).read(buffer);
+        let receive = |buffer: &mut [u8]| self.tcp().read(buffer);
         match &self.tls {
             None => receive(buffer),
             Some(tls) => tls.read(buffer, receive),
@@ -96,10 +132,13 @@ impl ClientSocket {
         received: &mut Vec<u8>,
         scratch: &mut [u8],
     ) -> io::Result<usize> {
+        if let Some(socket) = self.as_simulated() {
+            return socket.receive(received, scratch.len());
+        }
         let Some(tls) = &self.tls else {
-            return receive_at_most_nonblocking(&self.tcp, received, scratch.len());
+            return receive_at_most_nonblocking(self.tcp(), received, scratch.len());
         };
-        let bytes = tls.read(scratch, |buffer| receive_nonblocking(&self.tcp, buffer))?;
+        let bytes = tls.read(scratch, |buffer| receive_nonblocking(self.tcp(), buffer))?;
         received.extend_from_slice(&scratch[..bytes]);
         Ok(bytes)
     }
@@ -111,7 +150,26 @@ impl ClientSocket {
 
     /// Whether a read would return at once.
     pub fn has_input(&self) -> bool {
-        self.has_buffered_input() || has_input(&self.tcp)
+        match &self.stream {
+            Stream::Tcp(tcp) => self.has_buffered_input() || has_input(tcp),
+            Stream::Simulated(socket) => socket.has_input(),
+        }
+    }
+
+    /// Whether the client has stopped sending, or the socket has failed.
+    pub fn is_read_closed(&self) -> bool {
+        match &self.stream {
+            Stream::Tcp(tcp) => is_read_closed(tcp),
+            Stream::Simulated(socket) => socket.is_read_closed(),
+        }
+    }
+
+    /// Only one call can see each error.
+    pub fn take_error(&self) -> Option<io::Error> {
+        match &self.stream {
+            Stream::Tcp(tcp) => tcp.take_error().unwrap_or_else(Some),
+            Stream::Simulated(socket) => socket.take_error(),
+        }
     }
 
     /// The memory that TLS holds beyond the fixed cost of a connection.
@@ -121,12 +179,15 @@ impl ClientSocket {
 
     /// Blocks until some bytes are sent or the write timeout passes.
     pub fn send(&self, bytes: &[u8]) -> io::Result<usize> {
-        self.send_with(bytes, |bytes| (&self.tcp).write(bytes))
+        self.send_with(bytes, |bytes| self.tcp().write(bytes))
     }
 
     /// Sends what the socket accepts without waiting: 0 bytes or `WouldBlock` if it is full.
     pub fn send_nonblocking(&self, bytes: &[u8]) -> io::Result<usize> {
-        self.send_with(bytes, |bytes| send_nonblocking(&self.tcp, bytes))
+        match &self.stream {
+            Stream::Tcp(tcp) => self.send_with(bytes, |bytes| send_nonblocking(tcp, bytes)),
+            Stream::Simulated(socket) => socket.send(bytes),
+        }
     }
 
     fn send_with(
@@ -145,20 +206,29 @@ impl ClientSocket {
         if let Some(tls) = &self.tls
             && !self.omits_close_notify.load(Relaxed)
         {
-            tls.close(|bytes| send_nonblocking(&self.tcp, bytes));
+            tls.close(|bytes| send_nonblocking(self.tcp(), bytes));
         }
     }
 
     /// Ends the output in good order, and with `Shutdown::Both` the input too.
     pub fn shut_down(&self, how: Shutdown) {
         self.end_tls();
-        let _already_closed = self.tcp.shutdown(how);
+        self.shut_down_stream(how);
+    }
+
+    /// Like [`shut_down`](Self::shut_down), but to a TLS client it looks like a failure.
+    pub fn shut_down_stream(&self, how: Shutdown) {
+        match &self.stream {
+            Stream::Tcp(tcp) => drop(tcp.shutdown(how)), // it may have ended already
+            Stream::Simulated(socket) => socket.shut_down(how),
+        }
     }
 }
 
 impl Drop for ClientSocket {
     fn drop(&mut self) {
         self.end_tls();
+        self.as_simulated().inspect(|socket| socket.shut_down(Shutdown::Both));
     }
 }
 

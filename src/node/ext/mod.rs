@@ -73,6 +73,7 @@ use super::client::reply_queue::ReplyQueue;
 use super::client::{Client, Connection};
 use super::context::Node;
 use super::error::ServeError;
+use super::probe::Observation;
 use crate::config::memory::Pool;
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
@@ -217,6 +218,7 @@ pub fn batch_applied(
 
 /// Gives each answer to its connection. Returns the clients whose drivers must be woken.
 pub fn answers_ready(node: &Node, answers: Vec<Answered>) -> Vec<Arc<Client>> {
+    node.server.probe.note(|| Observation::Answers(answers.clone()));
     match node.blocking.is_empty() {
         true => node.clients.route_answers(answers),
         false => blocking::intercept_answers(node, answers),
@@ -243,21 +245,24 @@ impl Due {
 /// may wait for long, or heartbeats would be late.
 pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
     readiness::tick(node, has_ticked);
-    if has_ticked {
-        sentinel::tick(node);
+    if !node.server.probe.is_on() {
+        if has_ticked {
+            sentinel::tick(node);
+        }
+        rollback::tick(node);
     }
     node.auth.tick();
     node.memory.tick();
     node.stats.tick(now);
     pubsub::tick(node);
     redelivery::tick(node);
-    rollback::tick(node);
     node.server.read(|server| node.scripts.follow_limits(server.gateway()));
     Due { feeds: feed::tick(node), has_waits: node.blocking.tick(node.health()) }
 }
 
 /// Returns the clients whose drivers must be woken.
 pub fn serve_due(node: &Node, answers: Vec<Answered>, due: Due) -> Vec<Arc<Client>> {
+    node.server.probe.note(|| Observation::Answers(answers.clone()));
     let mut clients = blocking::intercept_answers(node, answers);
     clients.extend(feed::announce(node, due.feeds));
     clients

@@ -4,11 +4,12 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::{client_driver, client_reader};
 use crate::config::LimitsSection;
 use crate::node::client::{Client, ClientSocket};
+use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::ext;
 use crate::node::ext::auth::unauthenticated;
@@ -57,13 +58,13 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
         return;
     };
     node.stats.rejected_connections.fetch_add(1, Relaxed); // ext::stats
-    if let Some(times) = node.client_warnings.count(refusal, Instant::now()) {
+    if let Some(times) = node.client_warnings.count(refusal, clock::now()) {
         log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }
     refuse(&client.socket);
 }
 
-fn create_client(node: &Node, socket: ClientSocket, address: SocketAddr) -> Arc<Client> {
+pub fn create_client(node: &Node, socket: ClientSocket, address: SocketAddr) -> Arc<Client> {
     let id = node.clients.next_id();
     let mut session = new_session(node, id, address, socket.is_relayed());
     if socket.is_sentinel {
@@ -71,7 +72,7 @@ fn create_client(node: &Node, socket: ClientSocket, address: SocketAddr) -> Arc<
     } else if node.config.redis.cluster_mode {
         session.report_cluster_mode();
     }
-    let connection = ext::connection_opened(node, id, session, Instant::now());
+    let connection = ext::connection_opened(node, id, session, clock::now());
     Arc::new(Client::new(id, address, socket, connection, Arc::clone(&node.stats))) // ext::stats
 }
 
@@ -103,8 +104,9 @@ fn protocol_limits(limits: &LimitsSection) -> protocol::Limits {
 /// Keeps the acceptor of a plain port from taking descriptors faster than evicted connections
 /// release theirs. With TLS, the limit on pending handshakes does that.
 pub fn wait_for_evicted(node: &Node) {
-    let start = Instant::now();
-    while node.clients.count() > node.clients.connections_max && start.elapsed() < EVICTION_TIMEOUT
+    let start = clock::now();
+    while node.clients.count() > node.clients.connections_max
+        && clock::since(start) < EVICTION_TIMEOUT
     {
         thread::sleep(Duration::from_micros(100));
     }

@@ -9,10 +9,12 @@ use std::time::Instant;
 
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, ClientSocket, DriverAction, PollQueue, Submission, TurnReport};
+use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::ext::memory::read_ahead::ReadAheadStatus;
 use crate::node::ext::sentinel::topology;
 use crate::node::ext::{self, auth, blocking};
+use crate::node::probe::{Observation, Submitted};
 use crate::node::{commands, fast_path};
 use crate::protocol::types::request::ServerCommand;
 use crate::server::Server;
@@ -60,13 +62,15 @@ pub fn advance(
     if !received.is_empty() {
         node.stats.input_bytes.fetch_add(received.len() as u64, Relaxed); // ext::stats
     }
-    let exclusion = node.server.exclusion();
+    let (exclusion, earlier_requests) = (node.server.exclusion(), requests.len());
     let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
         connection.ext.memory.tls_buffer_bytes = client.socket.buffered_bytes(); // ext::memory
         let action = connection.advance(received, now, requests);
         (action, connection.take_turn_report())
     });
+    let probe = &node.server.probe;
+    probe.note(|| describe_turn(client, &report, &requests[earlier_requests..]));
     ext::turn_ended(node, client, &report, now);
     if let Some(error) = &report.protocol_error
         && let Some(times) = node.client_warnings.count(error, now)
@@ -78,6 +82,13 @@ pub fn advance(
         DriverAction::Wait => return (Next::Wait, report),
         DriverAction::Close => return (Next::Close, report),
         DriverAction::Continue => {}
+        DriverAction::Execute(command) if probe.is_on() && command.may_block() => {
+            probe.note(|| Observation::Command(client.id));
+        }
+        DriverAction::Authenticate(login) if probe.is_on() => probe.note(|| {
+            let password = login.password.as_bytes().into();
+            Observation::Login { client: client.id, user: login.user, password }
+        }),
         DriverAction::Execute(command) => execute(node, client, *command),
         DriverAction::Authenticate(credentials) => {
             auth::authenticate(node, client, *credentials, now) // ext::auth
@@ -91,10 +102,24 @@ pub fn advance(
     (Next::Continue, report)
 }
 
+#[cold]
+fn describe_turn(client: &Client, report: &TurnReport, requests: &[Submission]) -> Observation {
+    let describe = |(_, slot, request): &Submission| {
+        client.with_connection(|connection| Submitted {
+            slot: *slot,
+            request: request.unshared(),
+            later: connection.replies.requests_after(*slot),
+            merged: (connection.replies.last_merged_into(*slot).0 - slot.0) as usize,
+        })
+    };
+    let submitted = requests.iter().map(describe).collect();
+    Observation::Parsed { client: client.id, count: report.requests_parsed, submitted }
+}
+
 /// Call it after [`Next::Wait`]. See [`Client::read_ahead`].
 pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAheadStatus {
     // ext::memory
-    client.read_ahead(scratch, Instant::now()).unwrap_or_else(|error| {
+    client.read_ahead(scratch, clock::now()).unwrap_or_else(|error| {
         abort_failed(node, client, &error);
         ReadAheadStatus::Idle
     })
@@ -110,7 +135,7 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
     let run = move |client: &Arc<Client>| {
         let reply = commands::execute(&node, client, &command);
         client.with_connection(|connection| {
-            connection.meter().set_time(Instant::now());
+            connection.meter().set_time(clock::now());
             connection.complete_command(reply);
         });
         // ext::faults
@@ -158,7 +183,7 @@ pub fn abort_stalled(client: &Client) {
 /// Disconnects a client whose socket has failed. That is ordinary, unless TLS reports it.
 pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
     if error.kind() == ErrorKind::InvalidData
-        && let Some(times) = node.client_warnings.count("TLS has failed", Instant::now())
+        && let Some(times) = node.client_warnings.count("TLS has failed", clock::now())
     {
         let address = client.address;
         log::warn!("closing the connection of client {address} times={times}: TLS failed: {error}");

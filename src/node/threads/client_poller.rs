@@ -16,7 +16,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, unbounded};
+use crossbeam_channel::{Receiver, Sender, unbounded};
 use foldhash::HashMap;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
@@ -25,6 +25,7 @@ use super::client_driver::{self, Next};
 use crate::node::client::{
     Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Submission,
 };
+use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::ext::memory::read_ahead::ReadAheadStatus;
@@ -43,8 +44,9 @@ const REQUESTS_MAX: usize = 1024;
 const WAKER: Token = Token(0);
 
 /// The state of the polling thread.
-struct Poller {
-    poll: Poll,
+pub struct Poller {
+    /// `None` in the simulator, which reports the events of its sockets itself.
+    poll: Option<Poll>,
     queue: Receiver<PollEvent>,
     /// See [`PollQueue::may_sleep`].
     may_sleep: Arc<AtomicBool>,
@@ -154,63 +156,81 @@ pub fn prepare(threads: &Spawner<Node>) -> Result<Arc<PollQueue>, ServeError> {
     let failure = |source| ServeError::System { doing: "creating the poller", source };
     let poll = Poll::new().map_err(failure)?;
     let waker = Waker::new(poll.registry(), WAKER).map_err(failure)?;
-    let ((events, queue), may_sleep) = (unbounded(), Arc::default());
-    let poller = Poller {
-        poll,
-        queue,
-        may_sleep: Arc::clone(&may_sleep),
-        entries: HashMap::default(),
-        runnable: Vec::new(),
-        deadlines: BTreeSet::new(),
-        requests: Vec::new(),
-        received: Vec::new(),
-        read_buffer: vec![0; READ_BYTES],
-        write_buffer: Vec::new(),
-    };
+    let (poller, events) = Poller::new(Some(poll));
+    let may_sleep = Arc::clone(&poller.may_sleep);
     let thread = threads.lazy("client-poller", |node| poller.run(node));
-    Ok(Arc::new(PollQueue { events, waker, may_sleep, thread }))
+    Ok(Arc::new(PollQueue { events, waker: Some(waker), may_sleep, thread }))
 }
 
 impl Poller {
+    pub fn new(poll: Option<Poll>) -> (Poller, Sender<PollEvent>) {
+        let (events, queue) = unbounded();
+        let poller = Poller {
+            poll,
+            queue,
+            may_sleep: Arc::default(),
+            entries: HashMap::default(),
+            runnable: Vec::new(),
+            deadlines: BTreeSet::new(),
+            requests: Vec::new(),
+            received: Vec::new(),
+            read_buffer: vec![0; READ_BYTES],
+            write_buffer: Vec::new(),
+        };
+        (poller, events)
+    }
+
     fn run(mut self, node: &Arc<Node>) {
         let mut events = Events::with_capacity(EVENTS_MAX);
         loop {
             self.wait(&mut events);
-            let now = Instant::now();
-            self.take_socket_events(&events);
-            self.take_expired(now);
-            self.serve_runnable(node, now);
-            // Replies go out second, so that the new requests are replicated in the meantime.
-            self.take_queue_events();
-            self.serve_runnable(node, now);
+            for event in &events {
+                let id = ClientId(event.token().0 as u64);
+                let is_read_closed = event.is_read_closed() || event.is_error();
+                self.take_socket_event(id, event.is_readable(), is_read_closed);
+            }
+            self.run_round(node);
         }
     }
 
+    pub fn run_round(&mut self, node: &Arc<Node>) {
+        let now = clock::now();
+        self.take_expired(now);
+        self.serve_runnable(node, now);
+        // Replies go out second, so that the new requests are replicated in the meantime.
+        self.take_queue_events();
+        self.serve_runnable(node, now);
+    }
+
+    /// Whether a round would have work even without an event of a socket or a deadline.
+    pub fn is_busy(&self) -> bool {
+        !self.runnable.is_empty() || !self.queue.is_empty()
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.deadlines.first().map(|(at, _)| *at)
+    }
+
     fn wait(&mut self, events: &mut Events) {
-        let until = |(at, _): &(Instant, _)| at.saturating_duration_since(Instant::now());
+        let until = |at: Instant| at.saturating_duration_since(clock::now());
         // In this order, so that a sender sees the flag or this thread sees the event.
         self.may_sleep.store(true, SeqCst);
-        let is_busy = !self.runnable.is_empty() || !self.queue.is_empty();
         let timeout =
-            if is_busy { Some(Duration::ZERO) } else { self.deadlines.first().map(until) };
-        if let Err(error) = self.poll.poll(events, timeout) {
+            if self.is_busy() { Some(Duration::ZERO) } else { self.next_deadline().map(until) };
+        if let Some(Err(error)) = self.poll.as_mut().map(|poll| poll.poll(events, timeout)) {
             assert_eq!(error.kind(), ErrorKind::Interrupted, "cannot poll the clients: {error}");
         }
         self.may_sleep.store(false, SeqCst);
     }
 
-    fn take_socket_events(&mut self, events: &Events) {
-        for event in events {
-            let id = ClientId(event.token().0 as u64);
-            if let Some(entry) = self.entries.get_mut(&id) {
-                if event.is_error() || event.is_read_closed() {
-                    entry.client.abort_if_gone();
-                }
-                entry.is_read_closed |= event.is_read_closed() || event.is_error();
-                entry.is_readable |= event.is_readable() || entry.is_read_closed;
-                mark_runnable(entry, &mut self.runnable);
-            }
+    pub fn take_socket_event(&mut self, id: ClientId, is_readable: bool, is_read_closed: bool) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        if is_read_closed {
+            entry.client.abort_if_gone();
         }
+        entry.is_read_closed |= is_read_closed;
+        entry.is_readable |= is_readable || entry.is_read_closed;
+        mark_runnable(entry, &mut self.runnable);
     }
 
     fn take_expired(&mut self, now: Instant) {
@@ -238,8 +258,9 @@ impl Poller {
     fn register(&mut self, client: Arc<Client>) -> ClientId {
         let (id, interest) = (client.id, Interest::READABLE | Interest::WRITABLE);
         let registered = usize::try_from(id.0).map_err(io::Error::other).and_then(|token| {
+            let Some(poll) = &self.poll else { return Ok(()) };
             let mut source = SourceFd(&client.socket.tcp().as_raw_fd());
-            self.poll.registry().register(&mut source, Token(token), interest)
+            poll.registry().register(&mut source, Token(token), interest)
         });
         if let Err(error) = registered {
             log::warn!("closing client {}: cannot poll its socket: {error}", client.address);
@@ -293,8 +314,10 @@ impl Poller {
 
     fn close(&mut self, node: &Arc<Node>, id: ClientId) {
         let Some(Entry { client, .. }) = self.entries.remove(&id) else { return };
-        let _never_registered =
-            self.poll.registry().deregister(&mut SourceFd(&client.socket.tcp().as_raw_fd()));
+        if let Some(poll) = &self.poll {
+            let _never_registered =
+                poll.registry().deregister(&mut SourceFd(&client.socket.tcp().as_raw_fd()));
+        }
         client_driver::close(node, &client);
     }
 }

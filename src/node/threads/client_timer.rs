@@ -45,6 +45,6 @@ impl ClientTimer {
     }
 }
 
-fn serve(node: &Node, answers: Vec<Answered>, due: ext::Due) {
+pub fn serve(node: &Node, answers: Vec<Answered>, due: ext::Due) {
     wake_all(ext::serve_due(node, answers, due).iter().map(Arc::as_ref));
 }

@@ -45,7 +45,7 @@ impl PeerService for RunningService {
             if !self.node.faults.wait_for_resume(HANDSHAKE_TIMEOUT) {
                 return Ok(None);
             }
-            return opening.answer_hello(peers.identity(), &peers.ids(), discovery).map(Some);
+            return opening.answer_hello(peers.identity(), &peers.ids(), &**discovery).map(Some);
         }
         let inject = |sender, fault| commands::execute_forwarded(&self.node, sender, fault, origin);
         opening.answer_fault_request(peers.identity(), &peers.ids(), inject).map(|()| None)

@@ -3,7 +3,7 @@
 //! Missed ticks are not made up. A process that was paused (SIGSTOP, a sleeping laptop) would
 //! otherwise start an election on waking, before it has read its leader's heartbeats.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::client_timer::ClientTimer;
 use crate::config::limits::TICK_MS;
@@ -24,8 +24,13 @@ fn run(node: &Node, client_timer: &ClientTimer) {
     for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
         let is_due = pace.wait_for_tick(node); // ext::faults
         let answers = if is_due { node.server.tick() } else { Vec::new() };
-        let health = node.server.read(Server::health);
-        *node.health.lock() = health;
-        client_timer.hand_off(node, answers, ext::tick(node, now, is_due));
+        client_timer.hand_off(node, answers, after_tick(node, now, is_due));
     }
+}
+
+/// Lets the features follow the timer. The server `has_ticked` too, unless it runs in slow motion.
+pub fn after_tick(node: &Node, now: Instant, has_ticked: bool) -> ext::Due {
+    let health = node.server.read(Server::health);
+    *node.health.lock() = health;
+    ext::tick(node, now, has_ticked)
 }

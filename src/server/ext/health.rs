@@ -112,6 +112,10 @@ impl Server {
         self.health.keeps_pace = keeps_pace;
     }
 
+    pub(crate) fn keeps_pace(&self) -> bool {
+        self.health.keeps_pace
+    }
+
     /// The last entry that the state machine has finished. The core's `last_applied` also covers
     /// those that the applier is working on.
     pub(crate) fn executed_index(&self) -> Index {

@@ -108,6 +108,12 @@ impl Request {
         Request { kind: RequestKind::Wait { index, ticks }, cost: Cost::default() }
     }
 
+    /// A copy that leaves this write's buffer unshared, as the gateway needs it to be.
+    pub(crate) fn unshared(&self) -> Request {
+        let RequestKind::Write(command) = &self.kind else { return self.clone() };
+        Request { kind: RequestKind::Write(Command(command.0[..].into())), cost: self.cost }
+    }
+
     pub(super) fn footprint(&self) -> Footprint {
         let (bytes, growth, kind) = match &self.kind {
             RequestKind::Write(command) => {

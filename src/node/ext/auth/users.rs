@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::StateMachine;
 use crate::kv::users::{UserChange, UsersError};
 use crate::node::client::wake_all;
+use crate::node::clock;
 use crate::node::context::Node;
 use crate::raft::types::Index;
 use crate::server::Server;
@@ -30,7 +31,7 @@ pub fn publish(node: &Node, machine: &StateMachine) {
     node.auth.prepare_for_logins();
     node.settings.advance_generation();
     node.auth.cache.retain(&accounts.users);
-    let (clients, now) = (node.clients.all(), Instant::now());
+    let (clients, now) = (node.clients.all(), clock::now());
     for client in &clients {
         client.with_connection(|connection| connection.follow_users(now));
         if client.with_connection(|connection| connection.is_closed()) {

@@ -7,7 +7,6 @@ use super::connection::HalfClose;
 use crate::node::client::{Client, ClientSocket, Connection};
 use crate::node::ext;
 use crate::node::ext::memory::read_ahead::ReadAheadStatus;
-use crate::transport::socket::is_read_closed;
 
 /// The size of one read before a pop.
 const READ_BYTES: usize = 64 * 1024;
@@ -23,7 +22,7 @@ impl Client {
         if !self.with_connection(|it| it.is_blocked_on_keys() || it.is_wait_queued()) {
             return;
         }
-        let is_read_closed = is_read_closed(self.socket.tcp());
+        let is_read_closed = self.socket.is_read_closed();
         let is_gone = match self.with_connection(|it| it.half_close(is_read_closed)) {
             None => false,
             Some(HalfClose::IsGone) => true,

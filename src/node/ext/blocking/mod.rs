@@ -10,26 +10,28 @@ pub mod disconnects;
 pub mod waiters;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use parking_lot::Mutex;
 
 pub use self::waiters::SharedWaiters;
 use crate::kv::request::Annotations;
 use crate::node::client::{Client, Connection, Submission, WaitRequest, wake_all};
+use crate::node::clock;
 use crate::node::context::Node;
+use crate::node::probe::Observation;
 use crate::server::Unhealthy;
 use crate::server::blocking::{Order, WaiterRequest, Waiters};
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answered;
 
 pub fn start() -> SharedWaiters {
-    SharedWaiters { waiters: Mutex::default(), is_empty: true.into(), started: Instant::now() }
+    SharedWaiters { waiters: Mutex::default(), is_empty: true.into(), started: clock::now() }
 }
 
 /// Begins a client's wait. Returns its first request, which is a read.
 pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
     let WaitRequest { slot, database, call, revision, is_tracked } = request;
+    node.server.probe.note(|| Observation::WaitBegun(client, slot));
     let first = node.blocking.update(|waiters| {
         let first = waiters.join(client, database, call, node.blocking.now_ms());
         if is_tracked {
@@ -68,6 +70,7 @@ pub fn unblock(node: &Node, client: ClientId, with_error: bool) -> bool {
 pub fn leave(node: &Node, client: ClientId) {
     let leave = |waiters: &mut Waiters| waiters.contains(client).then(|| waiters.leave(client));
     if node.blocking.update_if_any(leave).flatten().is_some() {
+        node.server.probe.note(|| Observation::WaitLeft(client));
         proceed(node);
     }
 }
@@ -89,6 +92,7 @@ fn carry_out(
     while let orders = waiters.take_orders()
         && !orders.is_empty()
     {
+        node.server.probe.note(|| Observation::Orders(orders.clone()));
         for (id, order) in orders {
             let Some(client) = node.clients.get(id) else { continue };
             match order {
@@ -96,6 +100,7 @@ fn carry_out(
                     Some(request) => requests.push(request),
                     None => {
                         waiters.leave(id);
+                        node.server.probe.note(|| Observation::WaitLeft(id));
                         ended.push(client);
                     }
                 },
@@ -132,7 +137,7 @@ fn carry_out(
 
 /// `None` if the client has disconnected or has lost its right. Its wait is then over.
 fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
-    let now = Instant::now();
+    let now = clock::now();
     client.with_connection(|connection| connection.block_if_delayed(now));
     if request.writes() {
         client.check_before_pop(now);
@@ -144,12 +149,11 @@ fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
 }
 
 fn dismiss(node: &Node, client: &Client, unhealthy: Unhealthy) {
-    if let Some(times) = node.client_warnings.count("a blocked client is dismissed", Instant::now())
-    {
+    if let Some(times) = node.client_warnings.count("a blocked client is dismissed", clock::now()) {
         let address = client.address;
         log::info!("closing the connection of blocked client {address} times={times}: {unhealthy}");
     }
-    client.with_connection(|connection| connection.dismiss(unhealthy, Instant::now()));
+    client.with_connection(|connection| connection.dismiss(unhealthy, clock::now()));
     if client.with_connection(|connection| connection.is_idle()) {
         client.socket.end_tls(); // no reply is lost, so this is an orderly end
         client.abort();

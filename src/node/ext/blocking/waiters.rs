@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::node::clock;
 use crate::server::Unhealthy;
 use crate::server::blocking::Waiters;
 
@@ -29,7 +30,7 @@ impl SharedWaiters {
 
     /// The time in which timeouts are measured.
     pub fn now_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(clock::since(self.started).as_millis()).unwrap_or(u64::MAX)
     }
 
     pub fn update<R>(&self, access: impl FnOnce(&mut Waiters) -> R) -> R {

@@ -62,6 +62,7 @@ pub fn start(
     Ok(port)
 }
 
+#[derive(Default)]
 pub struct HttpPort(Option<(SocketAddr, Arc<Routes>)>);
 
 impl HttpPort {

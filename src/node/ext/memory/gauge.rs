@@ -36,9 +36,18 @@ impl Gauge {
     pub fn new(plan: MemoryPlan) -> Gauge {
         let wanted_bytes = plan.memory_bytes.max(plan.total_bytes());
         Gauge {
-            plan,
             limit_bytes: wanted_bytes.min(available::hard_limit_bytes()),
             statm: File::open("/proc/self/statm").ok(),
+            ..Gauge::unmeasured(plan)
+        }
+    }
+
+    /// A gauge for which memory is never short.
+    pub fn unmeasured(plan: MemoryPlan) -> Gauge {
+        Gauge {
+            limit_bytes: plan.memory_bytes,
+            plan,
+            statm: None,
             snapshots: Activity::default(),
             entry: Activity::default(),
             reserved_bytes: AtomicU64::new(0),

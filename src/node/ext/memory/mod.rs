@@ -54,15 +54,15 @@ use crate::storage::disk::Urgency;
 const STATE_WAIT_MAX: Duration = Duration::from_millis(5);
 
 pub fn start(setup: &Setup, snapshot_urgency: Urgency) -> Result<Memory, ServeError> {
-    let (gauge, (notify_enforcer, wakeups)) =
-        (Arc::new(Gauge::new(setup.plan.clone())), notifier());
+    let new_gauge = if setup.is_simulated() { Gauge::unmeasured } else { Gauge::new };
+    let (gauge, (notify_enforcer, wakeups)) = (Arc::new(new_gauge(setup.plan.clone())), notifier());
     Ok(Memory {
         budget: MemoryBudget::new(
             setup.plan.size(Pool::Clients),
             notify_enforcer,
             Some(gauge.clone()),
         ),
-        reclaimer: Reclaimer::start(&gauge)?,
+        reclaimer: Reclaimer::start(setup, &gauge)?,
         slow_reads: Arc::new(SlowReads::new(setup)),
         enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),
         snapshot_urgency,

@@ -13,8 +13,8 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use super::gauge::Gauge;
 use crate::config::memory::Pool;
 use crate::kv::store::Garbage;
+use crate::node::context::Setup;
 use crate::node::error::ServeError;
-use crate::node::spawner::spawn;
 
 /// The rate at which garbage is freed, unless memory is short.
 const FREED_BYTES_PER_SECOND: f64 = 256.0 * 1024.0 * 1024.0;
@@ -32,9 +32,9 @@ pub struct Reclaimer {
 }
 
 impl Reclaimer {
-    pub fn start(gauge: &Arc<Gauge>) -> Result<Reclaimer, ServeError> {
+    pub fn start(setup: &Setup, gauge: &Arc<Gauge>) -> Result<Reclaimer, ServeError> {
         let ((queue, garbage), own_gauge) = (unbounded(), Arc::clone(gauge));
-        spawn("reclaimer", move || run(&own_gauge, &garbage))?;
+        setup.threads.spawn("reclaimer", move |_| run(&own_gauge, &garbage))?;
         Ok(Reclaimer { queue, gauge: Arc::clone(gauge) })
     }
 
@@ -44,7 +44,7 @@ impl Reclaimer {
         let (bytes, waiting_bytes) = (garbage.memory_bytes(), &self.gauge.garbage_bytes);
         if bytes > 0 && waiting_bytes.load(Relaxed) < self.gauge.plan.bytes(Pool::Garbage) {
             waiting_bytes.fetch_add(bytes, Relaxed);
-            self.queue.send((garbage, bytes)).expect("the reclaimer never ends");
+            let _freed_here_if_simulated = self.queue.send((garbage, bytes));
         }
     }
 }

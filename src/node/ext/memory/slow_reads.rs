@@ -7,7 +7,6 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::time::Instant;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use parking_lot::Mutex;
@@ -18,6 +17,7 @@ use crate::config::memory::{MemoryPlan, Pool};
 use crate::kv::reply::Reply;
 use crate::node::client::connection::answers::LongQuery;
 use crate::node::client::{Client, Connection};
+use crate::node::clock;
 use crate::node::context::{Node, Setup};
 use crate::node::spawner::LazyThread;
 use crate::server::gateway::answer::Answer;
@@ -33,6 +33,7 @@ const RESERVATION_FACTOR: u64 = 4;
 pub struct SlowReads {
     /// It has each connection at most once.
     queue: Sender<Arc<Client>>,
+    clients: Receiver<Arc<Client>>,
     /// The connections that are in the queue or have their turn.
     pending: AtomicUsize,
     threads: Vec<LazyThread>,
@@ -46,12 +47,10 @@ impl SlowReads {
     pub fn new(setup: &Setup) -> SlowReads {
         let (queue, clients) = unbounded();
         let (pool_bytes, count) = (setup.plan.bytes(Pool::SlowReads), thread_count(setup.plan));
-        let thread = |number| {
-            let clients = Receiver::clone(&clients);
-            setup.threads.lazy(&format!("slow-read-{number}"), move |node| run(node, &clients))
-        };
+        let thread = |number| setup.threads.lazy(&format!("slow-read-{number}"), |node| run(node));
         let (threads, first_bytes) = ((1..=count).map(thread).collect(), pool_bytes / count);
-        SlowReads { queue, pending: 0.into(), threads, first_bytes, reserving: Mutex::new(()) }
+        let (pending, reserving) = Default::default();
+        SlowReads { queue, clients, pending, threads, first_bytes, reserving }
     }
 
     /// Whether any connection has a slow read, and with it a view of the store.
@@ -87,7 +86,8 @@ impl SlowReads {
 impl Default for SlowReads {
     fn default() -> SlowReads {
         let (pending, threads, reserving) = Default::default();
-        SlowReads { queue: unbounded().0, pending, threads, first_bytes: 0, reserving }
+        let (queue, clients) = unbounded();
+        SlowReads { queue, clients, pending, threads, first_bytes: 0, reserving }
     }
 }
 
@@ -95,17 +95,23 @@ fn thread_count(plan: &MemoryPlan) -> u64 {
     (plan.bytes(Pool::SlowReads) / BYTES_PER_THREAD).clamp(THREADS_MIN, THREADS_MAX)
 }
 
-fn run(node: &Node, clients: &Receiver<Arc<Client>>) {
+fn run(node: &Node) {
+    node.memory.slow_reads.clients.iter().for_each(|client| take_turn(node, client));
+}
+
+/// Runs all queued reads on this thread.
+pub fn run_queued(node: &Node) {
+    node.memory.slow_reads.clients.try_iter().for_each(|client| take_turn(node, client));
+}
+
+fn take_turn(node: &Node, client: Arc<Client>) {
     let reads = &node.memory.slow_reads;
-    for client in clients {
-        let Some(query) = client.with_connection(Connection::next_long_query) else {
-            reads.end_turns(&client);
-            continue;
-        };
-        answer(node, &client, query);
-        client.wake();
-        reads.enqueue(client);
-    }
+    let Some(query) = client.with_connection(Connection::next_long_query) else {
+        return reads.end_turns(&client);
+    };
+    answer(node, &client, query);
+    client.wake();
+    reads.enqueue(client);
 }
 
 fn answer(node: &Node, client: &Client, mut query: LongQuery) {
@@ -116,7 +122,7 @@ fn answer(node: &Node, client: &Client, mut query: LongQuery) {
         let reply = reply.or_else(|| (bytes < wanted_bytes).then(|| refusal(bytes)));
         let is_answered = reply.is_some();
         // The reservation also covers the encoding of the reply.
-        client.deliver_answers(reply.map(|it| (query.slot, Answer::Done(it))), Instant::now());
+        client.deliver_answers(reply.map(|it| (query.slot, Answer::Done(it))), clock::now());
         node.memory.gauge.reserved_bytes.fetch_sub(bytes, SeqCst);
         if is_answered {
             return;

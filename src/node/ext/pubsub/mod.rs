@@ -31,6 +31,7 @@ use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::{Channels, Effect, Event, Host};
 use crate::node::client::Client;
+use crate::node::clock;
 use crate::node::context::{Node, Setup};
 use crate::node::notifier::{Notifier, notifier};
 use crate::node::spawner::LazyThread;
@@ -147,8 +148,8 @@ impl PubSub {
 
     /// Whether the applier should give the publisher time to catch up.
     pub fn is_backlogged(&self) -> bool {
-        let full_since = || *self.queue.lock().full_since.get_or_insert_with(Instant::now);
-        self.is_full() && full_since().elapsed() < BACKLOG_WAIT_MAX
+        let full_since = || *self.queue.lock().full_since.get_or_insert_with(clock::now);
+        self.is_full() && clock::since(full_since()) < BACKLOG_WAIT_MAX
     }
 
     /// Call it before the next batch can start.

@@ -8,6 +8,7 @@
 //! A subscriber never misses a message silently. Whenever it might, it is disconnected.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use std::{iter, mem};
@@ -20,6 +21,7 @@ use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
+use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::ext::blocking;
 use crate::node::ext::tracking::Invalidator;
@@ -37,8 +39,8 @@ const SETTLING_TIME: Duration = Duration::from_secs(1);
 const ROUND_BYTES_MAX: usize = 256 * 1024;
 const ROUND_DELIVERIES_MAX: usize = 256 * 1024;
 
-struct Publisher<'a> {
-    node: &'a Node,
+pub struct Publisher {
+    node: Arc<Node>,
     index: SubscriberIndex,
     round: Round,
     write_buffer: Vec<u8>,
@@ -51,7 +53,8 @@ struct Publisher<'a> {
 #[derive(Default)]
 struct Round {
     pushes: Vec<Reply>,
-    deliveries: HashMap<ClientId, Vec<Delivery>>,
+    /// With a fixed hash, so that a simulated run repeats.
+    deliveries: HashMap<ClientId, Vec<Delivery>, foldhash::fast::FixedState>,
     count: usize,
     bytes: usize,
 }
@@ -74,29 +77,37 @@ impl Round {
     }
 }
 
-pub fn run(node: &Node, wakeups: &Wakeups) {
-    let ((index, round, write_buffer), now) = (Default::default(), Instant::now());
-    let mut publisher =
-        Publisher { node, index, round, write_buffer, checked_at: now, leaderless_at: now };
+pub fn run(node: &Arc<Node>, wakeups: &Wakeups) {
+    let mut publisher = Publisher::new(node);
     loop {
         wakeups.wait_timeout(CHECK_INTERVAL);
-        let (items, bytes) = node.pubsub.queue.lock().take();
-        for item in items {
-            publisher.take(item);
-            let Round { bytes, count, .. } = publisher.round;
-            if bytes >= ROUND_BYTES_MAX || count >= ROUND_DELIVERIES_MAX {
-                publisher.finish_round();
-            }
-        }
-        publisher.finish_round();
-        node.pubsub.undelivered_bytes.fetch_sub(bytes, Relaxed);
-        if publisher.checked_at.elapsed() >= CHECK_INTERVAL {
-            publisher.check_health();
-        }
+        publisher.pass_on_queue();
     }
 }
 
-impl Publisher<'_> {
+impl Publisher {
+    pub fn new(node: &Arc<Node>) -> Publisher {
+        let ((index, round, write_buffer), now) = (Default::default(), clock::now());
+        let node = Arc::clone(node);
+        Publisher { node, index, round, write_buffer, checked_at: now, leaderless_at: now }
+    }
+
+    pub fn pass_on_queue(&mut self) {
+        let (items, bytes) = self.node.pubsub.queue.lock().take();
+        for item in items {
+            self.take(item);
+            let Round { bytes, count, .. } = self.round;
+            if bytes >= ROUND_BYTES_MAX || count >= ROUND_DELIVERIES_MAX {
+                self.finish_round();
+            }
+        }
+        self.finish_round();
+        self.node.pubsub.undelivered_bytes.fetch_sub(bytes, Relaxed);
+        if clock::since(self.checked_at) >= CHECK_INTERVAL {
+            self.check_health();
+        }
+    }
+
     fn take(&mut self, item: Item) {
         match item {
             Item::Event(Event { key, effect, .. }) => match effect {
@@ -161,7 +172,8 @@ impl Publisher<'_> {
 
     fn finish_round(&mut self) {
         let Round { pushes, deliveries, .. } = mem::take(&mut self.round);
-        let (clients, pubsub) = (&self.node.clients, &self.node.pubsub);
+        let node = Arc::clone(&self.node);
+        let (clients, pubsub) = (&node.clients, &node.pubsub);
         iter::zip(&pubsub.names, self.index.counts())
             .for_each(|(it, n)| it.store(n as u64, Relaxed));
         let share_bytes = self.node.memory.share_bytes(&self.node.clients);
@@ -169,7 +181,7 @@ impl Publisher<'_> {
             let client = clients.get(id);
             let (mut messages, mut is_abandoned) = (0, false);
             let mut deliver = |connection: &mut Connection| {
-                connection.meter().set_time(Instant::now());
+                connection.meter().set_time(clock::now());
                 let is_too_slow =
                     !pushes.is_empty() && connection.replies.is_too_slow_for_messages(share_bytes);
                 for delivery in &deliveries {
@@ -221,7 +233,7 @@ impl Publisher<'_> {
 
     /// Disconnects these subscribers, after the messages so far.
     fn end(&mut self, clients: BTreeSet<ClientId>, reason: &str) {
-        let node = self.node;
+        let node = Arc::clone(&self.node);
         for client in clients.into_iter().filter_map(|id| node.clients.get(id)) {
             if !self.round.deliveries.is_empty() {
                 self.finish_round();
@@ -230,7 +242,7 @@ impl Publisher<'_> {
                 self.log_disconnection(&client, reason);
                 // In RESP3 it may be in a BLPOP, which would keep the connection open.
                 if client.with_connection(|connection| connection.waiting_slot().is_some()) {
-                    blocking::unblock(node, client.id, false);
+                    blocking::unblock(&node, client.id, false);
                 }
                 self.send(&client);
                 // A driver that is blocked in a read would not notice.
@@ -243,7 +255,7 @@ impl Publisher<'_> {
 
     fn log_disconnection(&self, client: &Client, reason: &str) {
         self.node.pubsub.disconnected.fetch_add(1, Relaxed);
-        if let Some(times) = self.node.client_warnings.count(reason, Instant::now()) {
+        if let Some(times) = self.node.client_warnings.count(reason, clock::now()) {
             log::warn!("disconnecting subscriber {} times={times}: {reason}", client.address);
         }
     }
@@ -251,8 +263,9 @@ impl Publisher<'_> {
     /// Neither a subscriber nor a caching client can tell a quiet cluster from a server that is cut
     /// off.
     fn check_health(&mut self) {
-        let (node, status) = (self.node, &self.node.pubsub.status);
-        self.checked_at = Instant::now();
+        let node = Arc::clone(&self.node);
+        let status = &node.pubsub.status;
+        self.checked_at = clock::now();
         let health = node.health();
         let has_master = status.has_master.load(Relaxed);
         if let Err(trouble) = health {
@@ -265,7 +278,7 @@ impl Publisher<'_> {
         }
         if health.is_err() || !has_master || node.settings.version() < since::CHANNELS {
             self.leaderless_at = self.checked_at;
-        } else if self.leaderless_at.elapsed() >= SETTLING_TIME
+        } else if clock::since(self.leaderless_at) >= SETTLING_TIME
             && status.has_provisional.swap(false, Relaxed)
         {
             let reason = "it began while the cluster could not record it";
@@ -275,7 +288,8 @@ impl Publisher<'_> {
 
     /// Empties the caches of the tracking clients, and disconnects them.
     fn end_tracking(&mut self, reason: &str) {
-        let mut invalidator = Invalidator::new(self.node);
+        let node = Arc::clone(&self.node);
+        let mut invalidator = Invalidator::new(&node);
         invalidator.invalidate_all();
         invalidator.into_receivers().iter().for_each(|client| self.send(client));
         self.end(self.clients_where(|it| it.tracking_options().is_some()), reason);

@@ -29,28 +29,36 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 pub fn run(node: &Node, wakeups: &Wakeups) {
     loop {
-        let closed = take_closed(node, wakeups);
-        let (own, update) = (node.pubsub.status.host, SubscriptionUpdate::Close(closed.clone()));
-        if !closed.is_empty() && !propose(node, own, update) {
-            closed.into_iter().for_each(|client| node.pubsub.report_closed(ClientId(client)));
-            thread::sleep(INTERVAL);
+        if node.pubsub.closed.lock().is_empty() {
+            wakeups.wait_timeout(INTERVAL);
         }
-        let hosts = node.pubsub.hosts.lock().clone();
-        for (host, is_absent) in hosts {
-            if let Some((host, update)) = correction(node, host, is_absent) {
-                propose(node, host, update);
+        for (host, update) in take_updates(node) {
+            let is_done = may_propose(node)
+                && node.write_as_server(&update.clone().into_proposal(host))
+                    == Answer::Done(Reply::Ok);
+            if !is_done && repeat_later(node, update) {
+                thread::sleep(INTERVAL);
             }
         }
     }
 }
 
-/// Takes as many closed connections as one entry reports, after waiting a while for some.
-fn take_closed(node: &Node, wakeups: &Wakeups) -> Vec<u64> {
-    if node.pubsub.closed.lock().is_empty() {
-        wakeups.wait_timeout(INTERVAL);
-    }
-    let mut closed = node.pubsub.closed.lock();
-    std::iter::from_fn(|| closed.pop_first()).take(CLOSED_SUBSCRIBERS_PER_ENTRY_MAX).collect()
+/// As many closed connections as one entry reports, and the corrections of the table.
+pub fn take_updates(node: &Node) -> Vec<(Host, SubscriptionUpdate)> {
+    let closed = std::iter::from_fn(|| node.pubsub.closed.lock().pop_first());
+    let closed: Vec<u64> = closed.take(CLOSED_SUBSCRIBERS_PER_ENTRY_MAX).collect();
+    let own = node.pubsub.status.host;
+    let close = (!closed.is_empty()).then_some((own, SubscriptionUpdate::Close(closed)));
+    let hosts = node.pubsub.hosts.lock().clone().into_iter();
+    let corrections = hosts.filter_map(|(host, is_absent)| correction(node, host, is_absent));
+    close.into_iter().chain(corrections).collect()
+}
+
+/// The update may not have been applied. Returns whether it was one that the table cannot show.
+pub fn repeat_later(node: &Node, update: SubscriptionUpdate) -> bool {
+    let SubscriptionUpdate::Close(closed) = update else { return false };
+    closed.into_iter().for_each(|client| node.pubsub.report_closed(ClientId(client)));
+    true
 }
 
 /// What is wrong about a server in the table, as far as this server can tell.
@@ -68,11 +76,6 @@ fn correction(node: &Node, host: Host, is_absent: bool) -> Option<(Host, Subscri
     }
 }
 
-/// Returns whether the update has been applied.
-fn propose(node: &Node, host: Host, update: SubscriptionUpdate) -> bool {
-    if !node.has_leader() || node.health().is_err() {
-        return false;
-    }
-    let answer = node.write_as_server(&update.into_proposal(host));
-    matches!(answer, Answer::Done(Reply::Ok))
+pub fn may_propose(node: &Node) -> bool {
+    node.has_leader() && node.health().is_ok()
 }

@@ -24,6 +24,7 @@ use thiserror::Error;
 
 use crate::config::RaftSection;
 use crate::config::limits::TICK_MS;
+use crate::node::clock;
 use crate::node::context::{Node, Setup};
 use crate::node::ext::problems::Problem;
 use crate::raft::types::Index;
@@ -46,15 +47,19 @@ const IDLE_TICKS: u32 = 25;
 
 pub fn start(setup: &Setup) -> Readiness {
     let recovered_index = setup.server.read(|server| server.raft().log().last_index());
-    Readiness { recovered_index, ..Readiness::new(&setup.config.raft) }
+    Readiness {
+        recovered_index,
+        has_joined: setup.has_joined,
+        ..Readiness::new(&setup.config.raft)
+    }
 }
 
 pub fn tick(node: &Node, has_ticked: bool) {
     if !has_ticked {
-        return node.readiness.skip_tick(Instant::now());
+        return node.readiness.skip_tick(clock::now());
     }
     let seen = node.server.read(Observation::of);
-    let keeps_pace = node.readiness.tick(&seen, Instant::now());
+    let keeps_pace = node.readiness.tick(&seen, clock::now());
     node.server.take(|server| server.set_keeps_pace(keeps_pace));
     stale_reads::tick(node, keeps_pace);
     announce_state_if_idle(node, seen.applied);
@@ -232,6 +237,8 @@ pub struct Readiness {
     idle: Mutex<(Index, u32)>,
     /// The end of the log at the start. The previous run may have applied all of it.
     recovered_index: Index,
+    /// The server has joined a running cluster, perhaps in place of another.
+    has_joined: bool,
 }
 
 struct State {
@@ -247,13 +254,14 @@ impl Readiness {
         let [min_ms, max_ms] = timings.election_ms;
         let timeout = Duration::from_millis(READINESS_TIMEOUT_MS_MIN.max(2 * max_ms + min_ms));
         let (tracker, verdict) = (Tracker::default(), Err(Unready::NoLeader));
-        let state = State { tracker, verdict, ticked_at: Instant::now(), is_stopping: false };
+        let state = State { tracker, verdict, ticked_at: clock::now(), is_stopping: false };
         Readiness {
             state: Mutex::new(state),
             ticked: Condvar::new(),
             timeout,
             idle: Mutex::default(),
             recovered_index: Index::ZERO,
+            has_joined: false,
         }
     }
 
@@ -310,10 +318,10 @@ impl Readiness {
         state: &mut MutexGuard<'_, State>,
         timeout: Duration,
     ) -> Result<(), Unready> {
-        if state.ticked_at.elapsed() > timeout {
+        if clock::since(state.ticked_at) > timeout {
             self.ticked.wait_for(state, TICK_WAIT);
         }
-        let stalled = state.ticked_at.elapsed();
+        let stalled = clock::since(state.ticked_at);
         if stalled > timeout { Err(Unready::Stalled(stalled)) } else { Ok(()) }
     }
 }

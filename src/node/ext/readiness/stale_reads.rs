@@ -14,14 +14,17 @@ pub(super) fn tick(node: &Node, is_caught_up: bool) {
     if node.settings.allows_stale_reads.load(Relaxed) {
         return;
     }
-    let identity = node.peers.identity();
+
     let (has_replayed, has_applied_admission) = node.server.read(|server| {
         // If the log has become shorter, a leader has replaced entries that were never committed.
         let target = node.readiness.recovered_index.min(server.raft().log().last_index());
-        (server.executed_index() >= target, server.roster().of_server(identity.server.0).is_some())
+        (
+            server.executed_index() >= target,
+            server.roster().of_server(server.raft().id().0).is_some(),
+        )
     });
     // A replacement is admitted after everything that the former server had applied. A cluster of
     // an old version has no roster to show that.
-    let covers_former_server = !identity.has_joined || has_applied_admission || is_caught_up;
+    let covers_former_server = !node.readiness.has_joined || has_applied_admission || is_caught_up;
     node.settings.allows_stale_reads.store(has_replayed && covers_former_server, Relaxed);
 }

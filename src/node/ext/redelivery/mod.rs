@@ -36,7 +36,8 @@ use crate::transport::send_queue::SendQueues;
 
 pub fn start(setup: &Setup) -> Redelivery {
     let is_enabled = setup.config.redis.redeliver_pops;
-    let send_queues = is_enabled.then(SendQueues::open).transpose().inspect_err(|error| {
+    let asks_tcp = is_enabled && !setup.is_simulated();
+    let send_queues = asks_tcp.then(SendQueues::open).transpose().inspect_err(|error| {
         log::warn!(
             "redis.redeliver_pops cannot see TCP acknowledgements on this system, so a reply \
              that is lost in the network may count as received: {error}"

@@ -5,6 +5,7 @@
 //! None of these calls blocks, and they are made under the connection's lock.
 
 use std::io::ErrorKind;
+use std::net::Shutdown;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,8 +13,8 @@ use std::time::{Duration, Instant};
 use super::connection::Pops;
 use super::resets::Reset;
 use crate::node::client::{Client, Connection};
+use crate::node::clock;
 use crate::node::context::Node;
-use crate::transport::socket;
 
 const WRITER_CHECK_INTERVAL: Duration = Duration::from_micros(50);
 
@@ -38,14 +39,14 @@ pub fn check(node: &Node, client: &Client, silent_since: Option<Instant>, now: I
 
 /// Output is about to be written to a client that has pops in transit.
 pub fn before_write(client: &Client, connection: &mut Connection) {
-    let now = Instant::now();
+    let now = clock::now();
     if connection.ext.redelivery.has_new_input {
         inspect(client, &mut connection.ext.redelivery, false, now);
     }
     if connection.begin_pop_replies(now) {
         let pops = &mut connection.ext.redelivery;
         pops.has_earlier_input = client.socket.has_input();
-        pops.has_left_early = pops.has_earlier_input && socket::is_read_closed(client.socket.tcp());
+        pops.has_left_early = pops.has_earlier_input && client.socket.is_read_closed();
         client.socket.omits_close_notify.store(true, Relaxed);
     }
 }
@@ -55,18 +56,16 @@ fn inspect(client: &Client, pops: &mut Pops, is_writing: bool, now: Instant) {
     pops.has_earlier_input = pops.has_earlier_input && client.socket.has_input();
     let follows_request = !is_writing && pops.take_new_input();
     let Some(ledger) = pops.ledger.as_ref().filter(|_| pops.is_tcp_check_due(now)) else { return };
-    let unacknowledged_bytes = match client.socket.is_relayed() {
-        true => (!pops.is_closed()).then_some(0),
-        false => ledger.send_queues.unacknowledged_bytes(client.socket.tcp()),
+    let unacknowledged_bytes = match client.socket.as_simulated() {
+        Some(socket) => socket.unacknowledged_bytes(),
+        None if client.socket.is_relayed() => (!pops.is_closed()).then_some(0),
+        None => ledger.send_queues.unacknowledged_bytes(client.socket.tcp()),
     };
     match unacknowledged_bytes {
         Some(bytes) => pops.observe_acknowledgements(bytes, follows_request, now),
         // Until it closes the connection, the driver may have an error that it has yet to report.
         None if !pops.is_closed() || is_writing => {}
-        None => {
-            let error = client.socket.tcp().take_error().unwrap_or_else(Some);
-            pops.observe_end(error.map(|it| it.kind()));
-        }
+        None => pops.observe_end(client.socket.take_error().map(|it| it.kind())),
     }
 }
 
@@ -89,8 +88,8 @@ pub fn connection_closed(node: &Node, client: &Client) -> bool {
         return false;
     }
     let is_outage = node.server.read(|it| it.lacks_leader_for_long() || it.health().is_err());
-    socket::close(client.socket.tcp());
-    let now = Instant::now();
+    client.socket.shut_down_stream(Shutdown::Both);
+    let now = clock::now();
     client.with_connection(|connection| connection.ext.redelivery.close(is_outage, now));
     check(node, client, None, now);
     true

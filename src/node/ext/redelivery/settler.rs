@@ -12,6 +12,7 @@ use super::resets::ResetCounts;
 use crate::kv::commands::Settlement;
 use crate::kv::reply::Reply;
 use crate::kv::store::HeldPops;
+use crate::node::clock;
 use crate::node::context::Node;
 use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
@@ -28,28 +29,44 @@ const SILENCE: Duration = Duration::from_secs(3);
 const SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
 
 pub fn run(node: &Node) {
-    let redelivery = &node.redelivery;
-    let (mut serving_since, mut reset_counts) = (None, ResetCounts::default());
+    let mut settler = Settler::default();
     loop {
-        thread::sleep(if redelivery.is_enabled { INTERVAL } else { DISABLED_INTERVAL });
+        thread::sleep(if node.redelivery.is_enabled { INTERVAL } else { DISABLED_INTERVAL });
+        let (_, settlements) = settler.check(node);
+        if node.has_leader() {
+            settlements.into_iter().for_each(|settlement| propose(node, settlement));
+        }
+    }
+}
+
+#[derive(Default)]
+pub struct Settler {
+    /// Since when the server has been executing writes.
+    serving_since: Option<Instant>,
+    reset_counts: ResetCounts,
+}
+
+impl Settler {
+    /// Returns the held pops, and what to propose for them.
+    pub fn check(&mut self, node: &Node) -> (Vec<HeldPops>, Vec<Settlement>) {
+        let redelivery = &node.redelivery;
         let (has_leader, is_outage) =
             node.server.read(|it| (it.raft().leader().is_some(), it.lacks_leader_for_long()));
-        serving_since = (!is_outage).then(|| serving_since.unwrap_or_else(Instant::now));
-        check_clients(node, serving_since.filter(|_| has_leader));
+        self.serving_since = (!is_outage).then(|| self.serving_since.unwrap_or_else(clock::now));
+        check_clients(node, self.serving_since.filter(|_| has_leader));
 
         let resets = std::mem::take(&mut *redelivery.resets.lock());
         let machine = node.state_machine.lock();
         let held = machine.held_pops();
-        reset_counts.remove_finished(&machine, &held);
+        self.reset_counts.remove_finished(&machine, &held);
         drop(machine);
-        resets.iter().for_each(|reset| reset_counts.settle(redelivery, &held, reset));
+        resets.iter().for_each(|reset| self.reset_counts.settle(redelivery, &held, reset));
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
+
         let context = node.server.read(Server::settlement_context);
         let settlements = redelivery.ledger.pops.lock().settle(&held, &context);
-        if has_leader {
-            settlements.into_iter().for_each(|settlement| propose(node, settlement));
-        }
+        (held, settlements)
     }
 }
 
@@ -66,8 +83,7 @@ pub fn has_unsettled_pops(node: &Node) -> bool {
 /// connection, for a write that is going to fail.
 fn check_clients(node: &Node, serving_since: Option<Instant>) {
     let is_stopping = node.health() == Err(Unhealthy::Stopping);
-    let (now, silence) =
-        (Instant::now(), if is_stopping { SILENCE_WHILE_STOPPING } else { SILENCE });
+    let (now, silence) = (clock::now(), if is_stopping { SILENCE_WHILE_STOPPING } else { SILENCE });
     let silent_since = serving_since.filter(|since| now - *since >= silence).map(|_| now - silence);
     let clients = node.redelivery.ledger.pops.lock().clients();
     for client in clients.into_iter().filter_map(|id| node.clients.get(id)) {
@@ -82,7 +98,7 @@ fn propose(node: &Node, settlement: Settlement) {
     let [Reply::Integer(returned), Reply::Integer(dropped)] = counts[..] else { return };
     node.redelivery.returned_elements.fetch_add(returned.unsigned_abs(), Relaxed);
     node.redelivery.dropped_elements.fetch_add(dropped.unsigned_abs(), Relaxed);
-    let sample = |topic| node.client_warnings.count(topic, Instant::now());
+    let sample = |topic| node.client_warnings.count(topic, clock::now());
     if returned > 0
         && let Some(times) = sample("pops are returned")
     {

@@ -13,19 +13,21 @@ use parking_lot::{Mutex, MutexGuard};
 use self::time::ReplayTime;
 use self::watch::ReplayWatch;
 use crate::kv::StateMachine;
+use crate::node::clock;
 use crate::node::context::{Node, Setup};
 use crate::raft::types::Index;
 use crate::server::Server;
 use crate::server::apply::{self, Task};
 
 pub fn start(setup: &Setup) -> Replay {
-    let watch = setup.server.read(|it| ReplayWatch::start(&setup.config.data, it.raft().log()));
-    Replay { time: ReplayTime::default(), watch: Mutex::new(watch), is_replaying: true.into() }
+    let start = || setup.server.read(|it| ReplayWatch::start(&setup.config.data, it.raft().log()));
+    let watch = (!setup.is_simulated()).then(|| Mutex::new(start()));
+    Replay { time: ReplayTime::default(), watch, is_replaying: true.into() }
 }
 
 pub struct Replay {
     time: ReplayTime,
-    watch: Mutex<ReplayWatch>,
+    watch: Option<Mutex<ReplayWatch>>,
     /// The recovered log has not been applied yet.
     is_replaying: AtomicBool,
 }
@@ -40,12 +42,12 @@ pub struct BatchTimer {
 
 impl Replay {
     pub fn time_batch(&self, tasks: &[Task]) -> BatchTimer {
-        BatchTimer { has_slow_entry: self.time.start(tasks), since: Instant::now() }
+        BatchTimer { has_slow_entry: self.time.start(tasks), since: clock::now() }
     }
 
     /// `None` once the recovered log has been applied.
     pub fn lock_watch(&self) -> Option<MutexGuard<'_, ReplayWatch>> {
-        self.is_replaying.load(Relaxed).then(|| self.watch.lock())
+        self.watch.as_ref().filter(|_| self.is_replaying.load(Relaxed)).map(Mutex::lock)
     }
 
     pub fn pause_watch(&self, watch: &mut ReplayWatch, machine: &StateMachine) {
@@ -56,9 +58,9 @@ impl Replay {
 impl BatchTimer {
     /// Requests a snapshot if the slow entries since the last one have taken too long.
     pub fn finish(self, node: &Node) {
-        node.server.measurements.complex_batch.record(self.since.elapsed(), 1);
+        node.server.measurements.complex_batch.record(clock::since(self.since), 1);
         let store_bytes = || node.server.read(Server::store_memory_bytes);
-        if self.has_slow_entry && node.replay.time.add(self.since.elapsed(), store_bytes()) {
+        if self.has_slow_entry && node.replay.time.add(clock::since(self.since), store_bytes()) {
             node.server.update(Server::request_snapshot);
         }
     }
@@ -78,6 +80,6 @@ impl apply::Observer for Observer<'_> {
     }
 
     fn now_us(&self) -> u64 {
-        self.timer.map_or(0, |timer| timer.since.elapsed().as_micros() as u64)
+        self.timer.map_or(0, |timer| clock::since(timer.since).as_micros() as u64)
     }
 }

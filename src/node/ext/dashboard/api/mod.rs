@@ -81,7 +81,7 @@ impl Dashboard {
         input: &mut dyn Read,
     ) -> Response {
         let Call { request, caller, .. } = call;
-        let sites = || Sites::of(&self.config, node.as_ref().ok().map(|node| &*node.peers));
+        let sites = || Sites::of(&self.config, node.as_ref().ok().map(|node| &**node.peers));
         let result = if !self.config.dashboard.enabled {
             Err(Response::text(404, "the dashboard is off: see [dashboard] enabled"))
         } else if request.path == "/" {
@@ -160,7 +160,7 @@ impl Dashboard {
         let has_tried = call.request.field("Authorization").is_some();
         let refusal = refusal.filter(|refusal| has_tried || refusal.status() != 401);
         let config = running.map_or(&self.config, |node| &node.config);
-        let members = sites::members(config, running.map(|node| &*node.peers));
+        let members = sites::members(config, running.map(|node| &**node.peers));
         let servers = members.iter().filter(|_| self.policy.check(call.caller).is_ok());
         Response::json(&json!({
             "cluster": config.cluster,
