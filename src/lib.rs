@@ -39,7 +39,7 @@
 //! | `config` | `cluster.toml`; in `limits`, every bound with its reason | |
 //! | `dashboard` | the picture of a cluster, and its pages | `raft` |
 //! | [`node`] | the threads of the real server | all of the above |
-//! | [`sim`], [`lab`] | the deterministic simulator; its mutants, exercises | `server`, `storage` |
+//! | [`sim`], [`lab`] | the deterministic simulator; its mutants, exercises | `node`, `server` |
 //! | `cli` | the commands of the `raft-server` program | all of the above |
 //! | `compat` | the API of earlier releases, as adapters | all of the above |
 //!

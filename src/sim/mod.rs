@@ -24,12 +24,13 @@
 //! 4. **History.** The clients' replies must be linearizable, and must match a reference model that
 //!    replays the committed log.
 //!
-//! At least three seeds in four run at the latest cluster version. Their clients use every type,
-//! several databases, scripts, channels, blocking pops and users, with an emphasis that differs
-//! between seeds. The other seeds start with old binaries, at version 1, and may be upgraded.
+//! Clients send bytes, over sockets that split, stall and reset, to the server's real connections.
+//! Each seed turns a random subset of the features up high; `base/features.rs` lists them. At least
+//! two seeds in three run at the latest cluster version. The others start with old binaries, and
+//! may be upgraded.
 //!
-//! With one seed in eight, and all [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks,
-//! found the cluster themselves, and lose their disks among the other faults. With three in
+//! With three seeds in eight, and all [`plan::BOOTSTRAP_SEEDS`], the servers start from empty
+//! disks, found the cluster themselves, and lose their disks among the other faults. With three in
 //! sixteen, and all [`plan::LEASE_SEEDS`], they answer reads by leases.
 //!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
@@ -47,14 +48,14 @@
 //! | `workload` | clients, their requests, and the history that they record |
 //! | [`plan`] | everything that is drawn before a run starts |
 //! | `check` | the properties, checked against a read-only view of the cluster |
-//! | [`world`] | the event loop, with hosts, disks, network and worker threads |
+//! | [`world`] | the event loop, with hosts, disks, network, client sockets and worker threads |
 //! | `run` | running many seeds, minimizing and reporting a failure, and recording a replay |
 //!
 //! # Limits
 //!
-//! Threads and sockets are not simulated; the tests with real processes cover them. No server
-//! starts from a corrupted disk: runs only try recovery on a corrupted copy, and the journal's own
-//! tests do the rest. A run is too short for tombstones to be pruned or ONCE clients to expire.
+//! `src/docs/internals/simulator.md` lists the code that is outside. No server starts from a
+//! corrupted disk: runs only try recovery on a corrupted copy, and the journal's own tests do the
+//! rest. A run is too short for tombstones to be pruned or ONCE clients to expire.
 
 pub(crate) mod base;
 pub(crate) mod check;

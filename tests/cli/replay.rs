@@ -29,9 +29,9 @@ fn the_same_seed_gives_the_same_page() {
 fn a_failure_keeps_its_report_and_exit_code_and_is_in_the_page() {
     let directory = tempfile::tempdir().expect("a directory");
     let page = directory.path().join("page.html");
-    let (code, stdout, _) = simulate("--seed 7 --seeds 5 --break-at 100", &page);
+    let (code, stdout, _) = simulate("--seed 7 --seeds 5 --break-at 101", &page);
     assert_eq!(code, Some(1));
-    assert!(stdout.contains("BROKEN after 100 steps"), "{stdout}");
+    assert!(stdout.contains("BROKEN after 101 steps"), "{stdout}");
     assert!(stdout.ends_with(&format!("seed 7 to {}\n", page.display())), "{stdout}");
     let page = fs::read_to_string(page).expect("a page");
     assert!(page.contains(r#""detail":"an assertion broken on purpose""#));

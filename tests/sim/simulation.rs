@@ -37,13 +37,6 @@ fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
 }
 
-/// In this run, a new leader settles pops before it has made a peer of a server that does not vote.
-#[test]
-fn a_new_leader_does_not_return_the_pops_of_a_running_learner() {
-    let first_seed = bootstrap_seed(265);
-    expect_no_failure(&Options { seeds: 1, first_seed, steps: 10_000, ..Options::default() });
-}
-
 /// The clocks drift as far as leases allow.
 #[test]
 fn nothing_breaks_with_lease_reads() {
@@ -56,7 +49,7 @@ fn nothing_breaks_with_lease_reads() {
 /// A request whose outcome is unknown fits almost any history, so it tests little.
 #[test]
 fn most_requests_complete_despite_the_faults() {
-    let report = run(&Options { seeds: 30, steps: 6_000, threads: 2, ..Options::default() });
+    let report = run(&Options { seeds: 60, steps: 6_000, threads: 2, ..Options::default() });
     let Stats { operations, done, refused, faults, crashes, .. } = report.stats;
     assert!(report.failure.is_none() && faults > 600 && crashes > 100, "\n{report}");
     assert!(done * 100 > operations * 70, "too few requests are executed:\n{report}");
@@ -96,7 +89,7 @@ fn without_faults_one_election_is_enough() {
 /// back (S12, S13, S14, S18). The runs are short, so that many of them reach recovery.
 #[test]
 fn a_majority_serves_while_a_minority_stays_out() {
-    let (seeds, outages_min) = if wide() { (135, 30) } else { (40, 9) };
+    let (seeds, outages_min) = if wide() { (200, 30) } else { (60, 9) };
     for servers in [3, 5] {
         let options = Options { servers: Some(servers), seeds, steps: 1_500, ..Options::default() };
         let report = run(&options);

@@ -77,6 +77,8 @@ const LAYERS: [(&str, &[&str]); 32] = [
             "dashboard",
             "server::coverage",
             "transport::frame",
+            "protocol",
+            "node::simulated",
         ],
     ),
     (

@@ -1,5 +1,6 @@
 //! Plain data that every part of the simulator shares. Depends on no other part.
 
+mod features;
 mod hosts;
 mod random;
 mod stats;
@@ -7,6 +8,7 @@ mod time;
 mod trace;
 mod violation;
 
+pub(super) use features::Feature;
 pub use hosts::HostId;
 pub(super) use hosts::{HOSTS_MAX, HostSet, all_hosts, host_of, hosts_in, id_of};
 pub(super) use random::stream;

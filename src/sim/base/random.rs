@@ -28,11 +28,15 @@ pub(crate) mod stream {
     pub(crate) const READ_REPLICAS: u64 = 4_210;
     pub(crate) const STRIKES: u64 = 36;
     pub(crate) const RESPITE: u64 = 37;
-    pub(crate) const REDELIVERY: u64 = 38;
     pub(crate) const DAMAGE: u64 = 4_113_475;
     pub(crate) const USERS: u64 = 107_115;
     pub(crate) const TYPES: u64 = 12_151_523;
-    pub(crate) const JOBS: u64 = 1_644_392;
+
+    pub(crate) const SOCKETS: u64 = 39;
+
+    // One stream per feature: add its number.
+    pub(crate) const FEATURES: u64 = 1_000;
+
     // One stream per host: add the host's number.
     pub(crate) const DISK: u64 = 100;
     pub(crate) const CORRUPTION: u64 = 200;

@@ -11,7 +11,7 @@ use crate::kv::request::encoding;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Entry, Payload, ServerId};
 use crate::server::Server;
-use crate::sim::base::{CheckResult, Random, ensure, stream};
+use crate::sim::base::{CheckResult, Feature, Random, ensure, stream};
 
 /// The budget that a server declares in one incarnation.
 pub(crate) fn own_budget(seed: u64, server: ServerId, incarnation: u64) -> EntryBudget {
@@ -19,11 +19,12 @@ pub(crate) fn own_budget(seed: u64, server: ServerId, incarnation: u64) -> Entry
     EntryBudget::new(EntryBudget::default().time_ms, size_bytes(seed, server) / divisor)
 }
 
-/// The limits that a server declares in one incarnation. No run reaches them, because the
-/// reference model has no full store, and forgets no deletion.
+/// The limits that a server declares in one incarnation. A run can reach only that of the
+/// store, because the reference model forgets no deletion.
 pub(crate) fn own_limits(seed: u64, server: ServerId, incarnation: u64) -> StateLimits {
     let bytes = own_budget(seed, server, incarnation).memory_bytes;
-    StateLimits { store_bytes: bytes << 16, once_bytes: bytes, tombstone_bytes: bytes / 4 }
+    let store_bytes = Feature::FullStore.choose(seed, bytes >> 16, bytes << 16);
+    StateLimits { store_bytes, once_bytes: bytes, tombstone_bytes: bytes / 4 }
 }
 
 /// Checks a server right after a tick. Another voter counts with what it declared in the

@@ -12,6 +12,7 @@
 //! - `true_time` compares every timestamp with the world's time.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
+//! - `rules` checks why a server may take a step, such as answering a read, when it takes it.
 //! - `bootstrap` checks that lost disks lead to no second cluster and no reused server id.
 //! - `budget` checks that every voter has the memory that a committed write may take.
 //! - After the faults stop, `liveness` and `expiry` require progress within a computed time.
@@ -33,6 +34,7 @@ mod membership;
 mod outcomes;
 mod read_index;
 pub(super) mod read_replicas;
+mod rules;
 mod safety;
 mod server;
 mod true_time;
@@ -45,10 +47,11 @@ pub(super) use bootstrap::BootstrapChecker;
 pub use durable::DurableState;
 pub(super) use expiry::ExpiryChecker;
 pub use history::ReferenceModel;
-pub(super) use history::{HistoryChecker, Offender, Origins};
+pub(super) use history::{HistoryChecker, Offender, Origin, Origins};
 pub(super) use membership::MembershipChecker;
 pub(super) use outcomes::OutcomeChecker;
 pub(super) use read_index::{ReadIndexChecker, check_read};
+pub(super) use rules::{RuleChecker, Rules};
 pub use safety::SafetyChecker;
 pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};

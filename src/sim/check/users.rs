@@ -5,9 +5,12 @@
 //! - A request is executed only if its user has the right at the request's own index, whatever its
 //!   server believed.
 //! - It is refused only if its user was restricted after its server allowed it.
+//! - A read is answered only if its user had the right at some moment of the read.
+//! - No request gets through on a password that was removed before the login began.
 //! - Every server has the model's users at its applied index, also after loading a snapshot.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use byteview::ByteView;
 
@@ -32,6 +35,8 @@ pub(crate) struct UsersChecker {
     is_refused: BTreeMap<u64, bool>,
     /// The distinct users that servers had at each applied index.
     seen: BTreeMap<u64, Vec<(HostId, Users)>>,
+    /// The answered reads: who has read which key, between which commit indexes.
+    pub(crate) reads: Vec<(Claim, Bytes, RangeInclusive<u64>)>,
 }
 
 #[derive(Debug, Default)]
@@ -40,6 +45,8 @@ struct Model {
     rights: BTreeMap<Bytes, Rights>,
     /// For each name, the index of the last change with a rule that can take a right away.
     restricted_at: BTreeMap<Bytes, u64>,
+    /// For each name and password, the last index at which the user had it.
+    had_password_at: BTreeMap<(Bytes, u8), u64>,
 }
 
 impl UsersChecker {
@@ -62,7 +69,7 @@ impl UsersChecker {
 
     /// Call at the end of a run.
     pub(crate) fn check(&self, log: &SafetyChecker) -> CheckResult {
-        let mut model = Model::default();
+        let (mut model, mut unjustified) = (Model::default(), Vec::from_iter(&self.reads));
         for entry in log.committed() {
             let index = entry.id.index.0;
             if let Payload::Command(command) = &entry.payload {
@@ -71,6 +78,13 @@ impl UsersChecker {
                     model.follow(index, &command.0, is_refused)?;
                 }
             }
+            for (name, rights) in &model.rights {
+                let passwords = rights.passwords.iter().map(|it| ((name.clone(), *it), index));
+                model.had_password_at.extend(passwords);
+            }
+            unjustified.retain(|(claim, key, indexes)| {
+                !(indexes.contains(&index) && model.allows(claim, |it| it.may_get(key)))
+            });
             for (host, users) in self.seen.get(&index).into_iter().flatten() {
                 let users = users.iter().filter(|(name, _)| ***name != *DEFAULT_USER);
                 let found: BTreeMap<Bytes, Rights> =
@@ -80,7 +94,9 @@ impl UsersChecker {
                 })?;
             }
         }
-        Ok(())
+        ensure(unjustified.is_empty(), "A revoked right is never used", || {
+            format!("a read is answered without the right: {:?}", unjustified[0])
+        })
     }
 }
 
@@ -136,9 +152,15 @@ impl Model {
 
     /// Whether the sender has the right, and whether it was restricted since its server checked.
     fn judge(&self, claim: &[u8], allows: impl Fn(&Rights) -> bool) -> Option<(bool, bool)> {
-        let Claim { user, allowed_at } = Claim::decode(claim)?;
-        let was_restricted = self.restricted_at.get(&user).is_some_and(|at| *at > allowed_at);
-        Some((self.rights.get(&user).is_some_and(allows), was_restricted))
+        let claim = Claim::decode(claim)?;
+        let was_restricted = self.restricted_at.get(&claim.user) > Some(&claim.allowed_at);
+        Some((self.allows(&claim, allows), was_restricted))
+    }
+
+    fn allows(&self, claim: &Claim, allows: impl Fn(&Rights) -> bool) -> bool {
+        let had_password_at = self.had_password_at.get(&(claim.user.clone(), claim.password));
+        let is_logged_in = claim.password == 0 || had_password_at >= Some(&claim.login_at);
+        is_logged_in && self.rights.get(&claim.user).is_some_and(allows)
     }
 
     fn apply(&mut self, index: u64, change: UserChange) {
@@ -154,6 +176,8 @@ impl Model {
                         Rule::Deny(it) => rights.commands.retain(|name| name != it.name()),
                         Rule::Keys(keys) => drop(rights.keys.insert(keys.pattern)),
                         Rule::ResetKeys => rights.keys.clear(),
+                        Rule::AddPassword(it) => drop(rights.passwords.insert(it.hash[0])),
+                        Rule::ResetPasswords => rights.passwords.clear(),
                         Rule::Reset => *rights = Rights::default(),
                         _ => {}
                     }

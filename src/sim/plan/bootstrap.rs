@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::mode::Mode;
-use crate::sim::base::{Micros, PerTenThousand, Random, stream};
+use crate::sim::base::{Feature, Micros, PerTenThousand, Random, stream};
 
 /// With all of these seeds, the servers start with empty disks, as with `serve --bootstrap`, and
 /// lose their disks during the run.
@@ -31,12 +31,29 @@ pub(crate) struct BootstrapPlan {
     pub(crate) creation_max: Micros,
 }
 
+/// A server can be repaired only from a majority of the others, and a read replica comes on top.
+pub(super) fn servers_min(seed: u64) -> usize {
+    let voters = Feature::Repair.choose(seed, 3, 1);
+    if Mode::of(seed) == Mode::Bootstrap {
+        voters + Feature::ReadReplicas.choose(seed, 1, 0)
+    } else {
+        1
+    }
+}
+
 impl BootstrapPlan {
     /// `None` unless the run starts from empty disks.
     pub(crate) fn draw(seed: u64, servers: usize) -> Option<BootstrapPlan> {
         let mut random = Random::stream(seed, stream::BOOTSTRAP_PLAN);
+        let founders_min = if servers > 2 { Feature::Repair.choose(seed, 3, 1) } else { 1 };
+        let grows =
+            servers > founders_min && (Feature::ReadReplicas.is_high(seed) || random.chance(3_000));
         (Mode::of(seed) == Mode::Bootstrap).then(|| BootstrapPlan {
-            founders: if random.chance(5_000) { 1 + random.position(servers) } else { servers },
+            founders: if grows {
+                founders_min + random.position(servers - founders_min)
+            } else {
+                servers
+            },
             only_joins: random.pick(&[0, 2_000, 7_000]),
             clock_speed: random.pick(&[10, 100]),
             round_timeout: random.pick(&[40_000, 100_000, 400_000]),

@@ -21,9 +21,10 @@ pub use bootstrap::{BOOTSTRAP_SEEDS, bootstrap_seed};
 pub use leases::{LEASE_SEEDS, lease_seed};
 pub use profiles::{DiskProfile, NetworkProfile};
 
-use super::base::{HOSTS_MAX, Micros, PerTenThousand, Random, TICK, stream};
+use super::base::{Feature, HOSTS_MAX, Micros, PerTenThousand, Random, TICK, stream};
 use super::nemesis::{Fault, Kinds, MembershipPlan, Outage, Strike, draw_schedule, draw_strikes};
 pub use super::workload::ClientProfile;
+use crate::config::limits::REFUSED_PIPELINE_PAUSE_MS;
 use crate::raft;
 use crate::server::gateway;
 use profiles::{draw_gateway_options, draw_raft_options, draw_reservation};
@@ -76,9 +77,16 @@ impl Scenario {
     pub(super) fn draw(seed: u64, servers: Option<usize>, allowed: Kinds) -> Scenario {
         let mut random = Random::stream(seed, stream::PLAN);
         // Small odd sizes are the common case, but every size must work.
-        let servers = servers.unwrap_or_else(|| random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]));
+        let servers = servers.unwrap_or_else(|| {
+            random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]).max(bootstrap::servers_min(seed))
+        });
         let kinds = draw_kinds(&mut random, allowed);
-        let raft = draw_raft_options(&mut random, seed);
+        let mut raft = draw_raft_options(&mut random, seed);
+        if Feature::PagedStrings.is_high(seed) {
+            // Such a string would take hundreds of the smallest chunks.
+            raft.snapshots.chunk_bytes *= 20;
+            raft.snapshots.window_bytes_max *= 20;
+        }
         let gateway = draw_gateway_options(&mut random);
         let network = NetworkProfile::draw(&mut random, kinds);
         let mut disk = DiskProfile::draw(&mut random, kinds);
@@ -162,7 +170,8 @@ impl Plan {
         // retry while its first request is still executing, which makes everyone wait longer.
         let in_flight_max = deadline / 2 / clients / self.entry_latency_max();
         self.clients.pipeline_max = self.clients.pipeline_max.min(in_flight_max.max(1) as usize);
-        self.clients.patience = self.clients.timeout().max(deadline * 5 / 4);
+        let refusal_delay = REFUSED_PIPELINE_PAUSE_MS * 1_000;
+        self.clients.patience = self.clients.timeout().max(deadline * 5 / 4 + refusal_delay);
     }
 
     /// The worst-case time to replicate and apply one entry when windows are too small for

@@ -21,8 +21,8 @@ impl Mode {
         match Random::stream(seed, stream::MODE).below(16) {
             _ if BOOTSTRAP_SEEDS.contains(&seed) => Mode::Bootstrap,
             _ if LEASE_SEEDS.contains(&seed) => Mode::Leases,
-            0 | 3 => Mode::Bootstrap,
-            1 | 2 | 4 => Mode::Leases,
+            0..6 => Mode::Bootstrap,
+            6..9 => Mode::Leases,
             _ => Mode::Default,
         }
     }

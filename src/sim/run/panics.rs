@@ -100,17 +100,17 @@ mod tests {
 
     #[test]
     fn a_panic_is_reported_alike_with_and_without_unwinding() {
-        let options = Options { break_at: Some(900), ..Options::default() };
+        let options = Options { break_at: Some(901), ..Options::default() };
         let run = || {
             let (options, scenario) = (options.clone(), Scenario::draw(7, Some(3), Kinds::ALL));
-            let window = Window { steps: 800..901, last_reply: None };
+            let window = Window { steps: 800..902, last_reply: None };
             move || simulate(&options, scenario, Trace::from(800), Some(window))
         };
         let (unwound, blocked) = (catch_by_unwinding(run()), catch_on_own_thread(run()));
         assert_eq!(format!("{unwound:?}"), format!("{blocked:?}"));
         let (progress, result) = blocked;
         assert_eq!(result.map_err(|it| it.detail), Err("an assertion broken on purpose".into()));
-        assert_eq!(progress.stats.steps, 900);
+        assert_eq!(progress.stats.steps, 901);
         assert!(!progress.transcript.is_empty());
         assert!(progress.capture.is_some_and(|it| it.recorder.position() > 0));
     }

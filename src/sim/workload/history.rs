@@ -2,13 +2,12 @@
 
 use std::fmt;
 
-use super::Script;
 use crate::config::limits::V1_VALUE_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Call, Proposal, ScriptDigest, ScriptSource, Statement};
-use crate::raft::types::Index;
-use crate::server::gateway::request::Request;
+use crate::kv::request::{Call, Proposal, ScriptSource, Statement};
+
+use crate::server::gateway::answer::Answer;
 
 /// A request of a simulated client.
 #[derive(Clone)]
@@ -45,6 +44,31 @@ pub(crate) struct HistoryEntry {
     pub outcome: Option<Reply>,
     /// The server refused the request, which guarantees that it is never executed.
     pub refused: bool,
+    /// The request arrived before its server had sent a refusal that invites a retry.
+    pub follows_refusal: bool,
+}
+
+/// What a client learns from a reply.
+#[derive(Clone, Debug)]
+pub(crate) enum Outcome {
+    Done(Reply),
+    /// The request was not executed, and the client may send it again.
+    Refused,
+    /// The request was not executed, because there is no space or because it is invalid.
+    Rejected,
+    Unknown,
+}
+
+impl From<Answer> for Outcome {
+    fn from(answer: Answer) -> Outcome {
+        match answer {
+            Answer::Done(reply) => Outcome::Done(reply),
+            Answer::Deferred(query) => Outcome::Done(query.run()),
+            Answer::Refused(refusal) if refusal.invites_retry() => Outcome::Refused,
+            Answer::Refused(_) => Outcome::Rejected,
+            Answer::Unknown => Outcome::Unknown,
+        }
+    }
 }
 
 /// The number of requests with each outcome.
@@ -65,36 +89,26 @@ impl ClientRequest {
         Some(proposal)
     }
 
-    /// Whether `logged` is this request as the log holds it.
+    /// Whether `logged` is this request as the log holds it. A server fills in its own limits, and
+    /// leaves out the text of a script that it knows.
     pub(crate) fn is_logged_as(&self, logged: &Proposal) -> bool {
-        let bare = |it: &Proposal| without_texts(it.clone(), &Script::ALL.map(Script::digest));
-        self.proposal().is_some_and(|asked| bare(asked) == bare(logged))
-    }
-
-    /// Like a real server, this leaves out the text of an EVAL if the script is `known` there.
-    pub(super) fn to_gateway(&self, known: &[ScriptDigest]) -> Request {
-        match self.clone() {
-            ClientRequest::Write(proposal) => Request::write(&without_texts(proposal, known), 0),
-            ClientRequest::Read(statement) => Request::read(statement),
-            ClientRequest::Stale(statement) => Request::stale_read(statement),
-            ClientRequest::Wait { index, ticks } => Request::wait(Index(index), ticks),
-        }
+        let text = |proposal: &Proposal| {
+            let mut proposal = proposal.clone();
+            let calls = proposal.script_calls().filter(|it| it.source != ScriptSource::Table);
+            calls.for_each(|call| call.source = ScriptSource::Omitted);
+            format!("{proposal:#}")
+        };
+        self.proposal().is_some_and(|asked| asked == logged || text(asked) == text(logged))
     }
 }
 
-fn without_texts(mut proposal: Proposal, known: &[ScriptDigest]) -> Proposal {
-    for call in proposal.script_calls() {
-        if call.source != ScriptSource::Table && known.contains(&call.digest) {
-            call.source = ScriptSource::Omitted;
-        }
-    }
-    proposal
-}
-
-/// Whether this outcome of a ONCE leaves its sequence number unused, because a script is missing.
+/// Whether this outcome of a ONCE leaves its sequence number unused, for lack of a script or of
+/// space.
 pub(crate) fn is_not_executed(outcome: &Reply) -> bool {
     outcome.as_refused().is_some()
-        || outcome.as_coded_error().is_some_and(|error| error.starts_with(b"NOSCRIPT"))
+        || outcome
+            .as_coded_error()
+            .is_some_and(|it| it.starts_with(b"NOSCRIPT") || it.starts_with(b"NOSPACE"))
 }
 
 /// The request as a client would type it.

@@ -6,7 +6,8 @@
 //!
 //! There are two kinds of request. `plain` ones are single commands that a register can model.
 //! `stateful` ones involve expiry, transactions, ONCE and stale reads. In some runs, many of
-//! those are `typed`: they work on collections. Some runs also have `users`, whose requests are
+//! those are `typed`: they work on collections. Those from the command `table` have no model.
+//! Some runs also have `users`, whose requests are
 //! checked in the log and are not part of the history. Neither are blocking pops, which the world
 //! sends on connections of their own.
 //!
@@ -16,19 +17,22 @@
 
 mod clients;
 mod history;
-mod pipelines;
+
 mod plain;
 mod profile;
 mod stateful;
+mod table;
 mod typed;
 mod users;
+mod words;
 
 pub(crate) use clients::{ClientAction, Clients};
 pub use history::Counts;
-pub(crate) use history::{ClientRequest, HistoryEntry};
+pub(crate) use history::{ClientRequest, HistoryEntry, Outcome};
 pub(super) use history::{is_not_executed, parse_call};
-pub(super) use pipelines::Pipelines;
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;
+pub(super) use table::{PAGED_OFFSET, is_for_table};
 pub(super) use typed::{BlockingPop, Emphasis, GROUPS, Script, TypedProfile, client_of, wait_of};
-pub(super) use users::{Claim, Rights, UserRequests};
+pub(super) use users::{Claim, Rights, UserRequests, password_hash};
+pub(super) use words::{line_of, words_of};

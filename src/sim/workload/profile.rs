@@ -40,7 +40,7 @@ impl ClientProfile {
             count: random.position(6) + 1,
             pipeline_max: random.pick(&[1, 1, 3, 8]),
             think_max: random.pick(&[1_000, 10_000, 50_000]),
-            patience: random.pick(&[300_000, 1_000_000, 5_000_000]),
+            patience: random.pick(&[500_000, 1_000_000, 5_000_000]),
             hop: if faulty { random.pick(&[0, 1_000, 5_000]) } else { 0 },
             hang_up: if faulty { random.pick(&[0, 50, 500]) } else { 0 },
             keys: random.between(1, 6),

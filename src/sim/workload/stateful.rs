@@ -7,7 +7,9 @@
 //! ONCE sequence number, possibly on another server, until it learns the outcome.
 
 use super::history::is_not_executed;
-use super::{ClientRequest, TypedProfile};
+use super::table::{TableProfile, is_for_table};
+use super::words::with_selects;
+use super::{ClientRequest, Outcome, TypedProfile};
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
@@ -15,7 +17,7 @@ use crate::kv::request::{
     Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
     RangeLimit, SetReply, Statement, Watch,
 };
-use crate::server::gateway::answer::Answer;
+
 use crate::sim::base::Random;
 
 /// If set, the statements of a request are typed ones.
@@ -52,6 +54,8 @@ enum WatchState {
     Pending(usize),
     /// The result of WATCH, to be sent with the next EXEC.
     Active(Vec<(Database, Watch)>),
+    /// The EXEC with this operation id is in flight. If it is refused, its watches guard the next.
+    Guarding(usize),
 }
 
 impl ClientState {
@@ -75,13 +79,16 @@ impl ClientState {
         typed: Typed,
     ) -> ClientRequest {
         if matches!(self.watch, WatchState::Active(_)) && random.chance(3_000) {
-            let seen = std::mem::replace(&mut self.watch, WatchState::Idle);
+            let seen = std::mem::replace(&mut self.watch, WatchState::Guarding(op_id));
             let WatchState::Active(watches) = seen else { unreachable!("matched above") };
             return ClientRequest::Write(self.transaction(random, op_id, watches, typed));
         }
         match random.below(20) {
             0..5 => ClientRequest::Read(self.read(random, typed)),
-            5..7 => ClientRequest::Stale(self.read(random, typed)),
+            5..7 => {
+                let get = Query::Get { key: string_key(random) };
+                ClientRequest::Stale(Statement::in_first(Action::Query(get)))
+            }
             7 => ClientRequest::Wait {
                 index: self.index + random.below(20),
                 ticks: random.between(1, 20),
@@ -90,7 +97,9 @@ impl ClientState {
                 Some(typed) => typed.write_with_id(random, op_id),
                 None => Statement::in_first(Action::Command(self.command_with_id(random, op_id))),
             })),
-            12..14 => ClientRequest::Write(self.transaction(random, op_id, Vec::new(), typed)),
+            12..14 if matches!(self.watch, WatchState::Idle) => {
+                ClientRequest::Write(self.transaction(random, op_id, Vec::new(), typed))
+            }
             14..17 if matches!(self.watch, WatchState::Idle) => {
                 self.watch = WatchState::Pending(op_id);
                 ClientRequest::Read(match typed {
@@ -107,9 +116,18 @@ impl ClientState {
         }
     }
 
-    pub(super) fn on_reply(&mut self, op_id: usize, request: &ClientRequest, answer: &Answer) {
+    /// A transaction would use up the connection's watches.
+    pub(super) fn draw_from_table(
+        &self,
+        random: &mut Random,
+        table: &TableProfile,
+    ) -> ClientRequest {
+        table.draw(random, matches!(self.watch, WatchState::Idle))
+    }
+
+    pub(super) fn on_reply(&mut self, op_id: usize, request: &ClientRequest, answer: &Outcome) {
         let outcome = match answer {
-            Answer::Done(outcome) => Some(outcome),
+            Outcome::Done(outcome) => Some(outcome),
             _ => None,
         };
         if let Some((_, sequence)) =
@@ -118,31 +136,42 @@ impl ClientState {
             let is_executed = outcome.is_some_and(|it| !is_not_executed(it));
             self.once.completed |= is_executed && sequence == self.once.last();
         }
-        if matches!(self.watch, WatchState::Pending(in_flight) if in_flight == op_id) {
-            self.watch = WatchState::Idle;
+        if matches!(self.watch, WatchState::Pending(it) | WatchState::Guarding(it) if it == op_id) {
+            self.watch = match (request.proposal(), answer) {
+                (Some(Proposal::Transaction { watches, .. }), Outcome::Refused) => {
+                    WatchState::Active(watches.clone())
+                }
+                _ => WatchState::Idle,
+            };
         }
         let ClientRequest::Read(read) = request else { return };
+        if is_for_table(read.database) {
+            return;
+        }
         let Statement { database, action: Action::Query(query) } = read.clone() else {
             return;
         };
         match (query, answer) {
-            (Query::Watch { keys }, Answer::Done(Reply::Watched { seen_at, existed })) => {
+            (Query::Watch { keys }, Outcome::Done(Reply::Watched { seen_at, existed })) => {
                 let both = keys.iter().zip(existed);
                 let watch = |(key, existed): (&Bytes, &bool)| {
                     (database, Watch { key: key.clone(), seen_at: *seen_at, existed: *existed })
                 };
-                self.watch = WatchState::Active(both.map(watch).collect());
+                let mut watches: Vec<_> = both.map(watch).collect();
+                watches.sort_by(|(_, one), (_, other)| one.key.cmp(&other.key));
+                watches.dedup();
+                self.watch = WatchState::Active(watches);
                 self.index = *seen_at;
             }
-            (Query::Get { .. }, Answer::Done(Reply::Value(value))) => self.value = value.clone(),
-            (Query::GetVersioned { .. }, Answer::Done(Reply::List(both))) => {
+            (Query::Get { .. }, Outcome::Done(Reply::Value(value))) => self.value = value.clone(),
+            (Query::GetVersioned { .. }, Outcome::Done(Reply::List(both))) => {
                 if let [_, Reply::Integer(version)] = both[..] {
                     self.version = version.unsigned_abs();
                 }
             }
             (
                 Query::TimeToLive { format: DeadlineFormat::UnixMilliseconds, .. },
-                Answer::Done(Reply::Integer(at_ms)),
+                Outcome::Done(Reply::Integer(at_ms)),
             ) => self.deadline_ms = *at_ms,
             _ => {}
         }
@@ -175,10 +204,7 @@ impl ClientState {
             5 => Query::TimeToLive { key, format: DeadlineFormat::Milliseconds },
             6 => Query::TimeToLive { key, format: DeadlineFormat::UnixMilliseconds },
             7 => Query::Exists { keys: vec![key.clone(), key_number(0), key] },
-            8 => {
-                let keys = (0..KEYS).map(key_number).collect();
-                if random.chance(5_000) { Query::GetMany { keys } } else { Query::GetEach { keys } }
-            }
+            8 => Query::GetMany { keys: (0..KEYS).map(key_number).collect() },
             _ => Query::Range {
                 from: Bytes::from("t"),
                 to: Some(Bytes::from("u")),
@@ -209,7 +235,10 @@ impl ClientState {
         match random.below(13) {
             0 => Command::GetAndDelete { key },
             1 | 2 => Command::DeleteIfEqual { key, old: self.value.clone() },
-            3 => Command::GetAndExpire { key, expiry: self.expiry(random) },
+            3 => match self.expiry(random) {
+                Expiry::Keep => Command::Persist { key },
+                expiry => Command::GetAndExpire { key, expiry },
+            },
             4 | 5 => {
                 let condition = random.pick(&[
                     ExpireCondition::Always,
@@ -238,7 +267,7 @@ impl ClientState {
             3 => Condition::IfVersion(random.pick(&[0, self.version])),
             _ => Condition::Always,
         };
-        let answer = random.pick(&[SetReply::Done, SetReply::Old, SetReply::Flag]);
+        let answer = random.pick(&[SetReply::Done, SetReply::Old]);
         Command::Set { key, value, condition, expiry: self.expiry(random), answer }
     }
 
@@ -246,7 +275,11 @@ impl ClientState {
         match random.below(5) {
             0 => Expiry::Never,
             1 => Expiry::Keep,
-            _ => Expiry::Set(self.deadline(random)),
+            // Only EXPIRE accepts a time that is not positive.
+            _ => Expiry::Set(match self.deadline(random) {
+                Deadline::At(at_ms) => Deadline::At(at_ms.max(1)),
+                Deadline::In(ms) => Deadline::In(ms.max(1)),
+            }),
         }
     }
 
@@ -276,7 +309,7 @@ impl ClientState {
                 _ => self.write(random, op_id, typed),
             });
         }
-        Proposal::Transaction { watches, statements }
+        Proposal::Transaction { watches, statements: with_selects(statements) }
     }
 
     /// ONCE, with a new sequence number or as a retry.

@@ -1,29 +1,28 @@
 //! The requests of users, and of an administrator who keeps changing their rights.
 //!
-//! A request is authorized as a real connection would do it: against the users that its server has
-//! applied, however old they are. It embeds a [`Claim`], so that the checker can tell from the log
-//! who sent it without trusting the revision.
+//! A user logs in on a connection, and reads and writes a few keys. ACL commands block a thread,
+//! so the changes go straight to the gateway, authorized against the users that its server has
+//! applied. A write embeds a [`Claim`], so that the checker can tell from the log who sent it
+//! without trusting the revision.
 
 use std::collections::BTreeSet;
 
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
-use crate::kv::request::{Action, Command, Condition, Proposal, Statement};
+
 use crate::kv::users::{Commands, KeyPattern, PasswordHash, Rule, User, UserChange};
 use crate::server::gateway::request::Request;
-use crate::sim::base::{PerTenThousand, Random, stream};
+use crate::sim::base::{Feature, PerTenThousand, Random, stream};
 
 /// `default` keeps its rights, because all other clients use them.
 const NAMES: [&str; 2] = ["ana", "bob"];
+const PASSWORDS: [u8; 2] = [1, 2];
 const KEYS: [&str; 2] = ["guarded:1", "guarded:2"];
+const GET: &str = "get";
 const SET: &str = "set";
 const ACL: &str = "acl";
 
-/// The share of runs with one of the `RATES`. The others have the `LOW_RATE`.
-const RUNS_ABOUT_USERS: PerTenThousand = 2_500;
-
-/// The probability, per tick, that a server receives a request.
-const RATES: [PerTenThousand; 3] = [300, 1_000, 3_000];
+const RATES: [PerTenThousand; 3] = [1_000, 3_000, 6_000];
 const LOW_RATE: PerTenThousand = 100;
 
 /// The probability that a change is submitted although the cluster version does not allow it.
@@ -34,6 +33,7 @@ const IGNORES_VERSION: PerTenThousand = 500;
 pub(crate) struct Rights {
     pub(crate) commands: BTreeSet<String>,
     pub(crate) keys: BTreeSet<Bytes>,
+    pub(crate) passwords: BTreeSet<u8>,
 }
 
 impl Rights {
@@ -42,11 +42,16 @@ impl Rights {
         Rights {
             commands: allowed.map(|rule| rule.commands.name().to_owned()).collect(),
             keys: user.key_patterns().iter().map(|keys| keys.pattern.clone()).collect(),
+            passwords: user.passwords().iter().map(|it| it.hash[0]).collect(),
         }
     }
 
     pub(crate) fn may_set(&self, key: &Bytes) -> bool {
         self.commands.contains(SET) && self.keys.contains(key)
+    }
+
+    pub(crate) fn may_get(&self, key: &Bytes) -> bool {
+        self.commands.contains(GET) && self.keys.contains(key)
     }
 
     pub(crate) fn may_change_users(&self) -> bool {
@@ -59,53 +64,77 @@ impl Rights {
 #[derive(Clone, Debug)]
 pub(crate) struct Claim {
     pub(crate) user: Bytes,
-    /// The applied index of the server.
+    /// The applied index of the server, or an earlier one.
     pub(crate) allowed_at: u64,
+    /// The password of the login, and how many entries were committed before it. 0 for neither.
+    pub(crate) password: u8,
+    pub(crate) login_at: u64,
 }
 
 impl Claim {
-    fn encode(user: &str, allowed_at: u64) -> Bytes {
-        format!("{user}@{allowed_at}").into()
+    fn encode(&self) -> String {
+        let Claim { user, allowed_at, password, login_at } = self;
+        format!("{}@{allowed_at}@{password}@{login_at}", user.escape_ascii())
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Claim> {
-        let (user, index) = std::str::from_utf8(bytes).ok()?.split_once('@')?;
-        Some(Claim { user: user.into(), allowed_at: index.parse().ok()? })
+        let mut parts = std::str::from_utf8(bytes).ok()?.split('@');
+        Some(Claim {
+            user: parts.next()?.into(),
+            allowed_at: parts.next()?.parse().ok()?,
+            password: parts.next()?.parse().ok()?,
+            login_at: parts.next()?.parse().ok()?,
+        })
     }
 }
 
 /// The source of a run's requests that involve users.
 #[derive(Debug)]
 pub(crate) struct UserRequests {
-    random: Random,
-    rate: PerTenThousand,
+    pub(crate) random: Random,
+    /// The probability, per tick, that a server receives a request.
+    pub(crate) rate: PerTenThousand,
 }
 
 impl UserRequests {
     pub(crate) fn draw(seed: u64) -> UserRequests {
         let mut random = Random::stream(seed, stream::USERS);
-        let rate = if random.chance(RUNS_ABOUT_USERS) { random.pick(&RATES) } else { LOW_RATE };
+        let rate = Feature::Users.choose(seed, random.pick(&RATES), LOW_RATE);
         UserRequests { random, rate }
     }
 
-    /// The command, if any, that a server with this state receives in this tick.
-    pub(crate) fn next(&mut self, state: &StateMachine, has_version: bool) -> Option<Request> {
-        if !self.random.chance(self.rate) || !(has_version || self.random.chance(IGNORES_VERSION)) {
+    /// A user who is about to log in, after `login_at` entries have been committed.
+    pub(crate) fn login(&mut self, login_at: u64) -> Claim {
+        let (user, password) = (self.random.pick(&NAMES).into(), self.random.pick(&PASSWORDS));
+        Claim { user, allowed_at: 0, password, login_at }
+    }
+
+    /// The next line of a user who has logged in, and its key if it reads. KEEPTTL keeps two
+    /// writes from being merged.
+    pub(crate) fn next_line(&mut self, claim: &Claim) -> (String, Option<Bytes>) {
+        match (self.random.pick(&KEYS), self.random.chance(4_000)) {
+            (key, true) => (format!("GET {key}"), Some(key.into())),
+            (key, false) => (format!("SET {key} {} KEEPTTL", claim.encode()), None),
+        }
+    }
+
+    /// The change to the users, if any, that a server with this state receives.
+    pub(crate) fn next_change(
+        &mut self,
+        state: &StateMachine,
+        has_version: bool,
+    ) -> Option<Request> {
+        if !(has_version || self.random.chance(IGNORES_VERSION)) {
             return None;
         }
         let (name, key) = (self.random.pick(&NAMES), Bytes::from(self.random.pick(&KEYS)));
         let user = state.users().get(name.as_bytes());
-        let rights = user.map(|user| Rights::of(user)).unwrap_or_default();
-        let revision = user.map_or(0, |user| user.revision());
-        let claim = Claim::encode(name, state.applied_index());
-        Some(match self.random.below(4) {
-            0 | 1 if rights.may_set(&key) => {
-                let set = Action::Command(Command::set(key, claim, Condition::Always));
-                Request::write(&Proposal::Single(Statement::in_first(set)), revision)
-            }
-            2 if rights.may_change_users() => {
-                let change = self.set_user(key, [Rule::ResetChannels, Rule::Channels(claim)]);
-                Request::user_change(&change, revision)
+        Some(match user.filter(|it| Rights::of(it).may_change_users()) {
+            Some(user) if self.random.chance(3_000) => {
+                let allowed_at = state.applied_index();
+                let claim = Claim { user: name.into(), allowed_at, password: 0, login_at: 0 };
+                let last = [Rule::ResetChannels, Rule::Channels(claim.encode().into())];
+                Request::user_change(&self.set_user(key, last), user.revision())
             }
             _ => Request::user_change(&self.change_as_default(key), 0),
         })
@@ -125,20 +154,26 @@ impl UserRequests {
 
     fn set_user(&mut self, key: Bytes, last: impl IntoIterator<Item = Rule>) -> UserChange {
         let named = |name: &str| Commands::Named(name.to_owned());
-        let command = named(self.random.pick(&[SET, ACL]));
+        let command = named(self.random.pick(&[GET, SET, SET, ACL]));
+        let password = Rule::AddPassword(self.password());
         let key = Rule::Keys(KeyPattern::new(key, true, true));
         let mut rules = match self.random.below(8) {
             0 => vec![Rule::Deny(command)],
             1 => vec![Rule::ResetKeys],
             2 => vec![Rule::Reset, Rule::On, Rule::Allow(command), key],
-            3 => vec![Rule::ResetPasswords, Rule::AddPassword(self.password())],
-            _ => vec![Rule::Allow(command), key],
+            3 => vec![Rule::ResetPasswords, password],
+            _ => vec![Rule::On, password, Rule::Allow(command), key],
         };
         rules.extend(last);
         UserChange::Set { name: self.random.pick(&NAMES).into(), rules }
     }
 
     fn password(&mut self) -> PasswordHash {
-        PasswordHash::new(1, [0; 16], [self.random.pick(&[1, 2]); 32])
+        password_hash(self.random.pick(&PASSWORDS))
     }
+}
+
+/// A password is a number, and its hash repeats that number.
+pub(crate) fn password_hash(password: u8) -> PasswordHash {
+    PasswordHash::new(1, [0; 16], [password; 32])
 }

@@ -2,9 +2,11 @@
 
 use super::{World, progress};
 use crate::raft::event::Event;
-use crate::sim::base::{CheckResult, HostId, host_of, id_of};
+use crate::sim::base::{CheckResult, Feature, HostId, host_of, id_of};
 use crate::sim::check::budget::check_budgets;
-use crate::sim::check::{ClusterView, HistoryChecker, ServerView, bounds, check_no_divergence};
+use crate::sim::check::{
+    ClusterView, HistoryChecker, Rules, ServerView, bounds, check_no_divergence,
+};
 
 impl World {
     /// Checks the clients' history against the committed log. Call at the end of a run.
@@ -22,7 +24,7 @@ impl World {
         let states: Vec<_> = states.collect();
         let mut check = || {
             checker.check_outcomes()?;
-            checker.check_refused_pipelines(&self.clients.pipelines)?;
+            checker.check_refused_pipelines()?;
             let is_decided = checker.check_linearizable()?;
             self.stats.undecided += u64::from(!is_decided);
             checker.check_replay(
@@ -39,7 +41,13 @@ impl World {
             let offender = checker.offender(violation);
             progress::update(|copy| copy.offender = offender);
         }
-        result.and(self.latent.take().map_or(Ok(()), Err))
+        result.and(self.latent.take().map_or(Ok(()), Err)).and(self.rules.verdict())
+    }
+
+    /// Panics if the server is down.
+    pub(super) fn rules(&mut self, host: HostId) -> Rules<'_> {
+        let process = self.hosts[usize::from(host)].running();
+        process.checker.rules(&mut self.rules, &process.server, &self.safety)
     }
 
     /// Lets the run continue after a violation, so that the history can show its consequences.
@@ -79,8 +87,9 @@ impl World {
     pub(super) fn check_server(&mut self, host: HostId) -> CheckResult {
         let Some(process) = &mut self.host_mut(host).process else { return Ok(()) };
         process.checker.timestamps.check(process.server.raft(), process.clock / 1000)?;
-        if process.server.raft().has_events() {
-            let events = process.server.take_events();
+        let mut events = std::mem::take(&mut process.events);
+        events.extend(process.server.take_events());
+        if !events.is_empty() {
             self.record_events(host, &events);
             for event in events {
                 self.observe(host, &event)?;
@@ -105,7 +114,10 @@ impl World {
         self.memberships.after_step(host, machine.incarnation, raft)?;
         self.stats.mix(raft.commit_index().0 ^ raft.current_term().0 << 32);
         bounds::check_uncommitted(raft, self.plan.raft.backlog_bytes_max)?;
-        bounds::check_pending(&process.server, self.plan.gateway.pending_bytes_max)
+        bounds::check_pending(&process.server, self.plan.gateway.pending_bytes_max)?;
+        let now_ms = process.clock / 1000;
+        self.rules(host).after_step(now_ms);
+        Ok(())
     }
 
     fn check_true_time(&mut self, host: HostId) -> CheckResult {
@@ -126,7 +138,10 @@ impl World {
             Event::BecameCandidate { .. } => self.stats.elections += 1,
             Event::BecameLeader { .. } => self.stats.leaders += 1,
             Event::Truncated { .. } => self.stats.truncations += 1,
-            Event::MembersAre { .. } => self.stats.memberships += 1,
+            Event::MembersAre { .. } => {
+                self.stats.memberships += 1;
+                self.coverage.exercise(Feature::Membership);
+            }
             _ => {}
         }
         process.checker.on_event(event, raft)?;
@@ -134,6 +149,7 @@ impl World {
             self.aim_wipe_at_change(host);
         }
         self.check_leases(host, event);
+        self.rules(host).on_event(event);
         self.notice_event(host, event);
         self.trace(|| format!("        {} {event}", id_of(host)));
         Ok(())

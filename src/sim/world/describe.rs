@@ -6,7 +6,7 @@ use crate::kv::request::{RequestId, encoding};
 use crate::raft::durability::Write;
 use crate::raft::message::Message;
 use crate::raft::types::HardState;
-use crate::server::gateway::Slot;
+
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
 use crate::server::gateway::request::{Request, RequestKind};
 
@@ -23,19 +23,13 @@ pub(super) fn write(write: &Write) -> String {
     parts.join(", ")
 }
 
-pub(super) fn requests(requests: &[(Slot, Request)]) -> String {
-    let text = |(_, request): &(Slot, Request)| match &request.kind {
-        RequestKind::Write(command) => {
-            // A command can be decoded only once it has a request id, so give it a dummy.
-            let mut tagged = ByteView::new(&command.0);
-            encoding::tag(&mut tagged, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
-            encoding::describe(&tagged).expect("the workload encoded it")
-        }
-        RequestKind::Read(query) => query.to_string(),
-        RequestKind::StaleRead(query) => format!("STALE {query}"),
-        RequestKind::Wait { index, ticks } => format!("WAITINDEX {index} ticks={ticks}"),
-    };
-    requests.iter().map(text).collect::<Vec<String>>().join(" · ")
+/// A change to the users.
+pub(super) fn change(request: &Request) -> String {
+    let RequestKind::Write(command) = &request.kind else { unreachable!("a change is a write") };
+    // A command can be decoded only once it has a request id, so give it a dummy.
+    let mut tagged = ByteView::new(&command.0);
+    encoding::tag(&mut tagged, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+    encoding::describe(&tagged).expect("the workload encoded it")
 }
 
 pub(super) fn messages(batch: &MessageBatch) -> String {

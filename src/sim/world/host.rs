@@ -1,22 +1,26 @@
 //! A host and the server process on it: starting, crashing, and the process's own clock.
 
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
 use super::World;
 use super::disk::{Disk, Startup};
 use super::moments::Noticed;
+use super::node::Job;
 use super::queue::Event;
-use super::redelivery::Settler;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
 use crate::kv::cluster::since;
+use crate::node::simulated::{ApplyBatch, Loan, SimulatedNode};
+use crate::raft::event::Event as RaftEvent;
 use crate::raft::types::{Index, ServerId};
-use crate::server::apply::Task;
-use crate::server::blocking::Waiters;
-use crate::server::{LocalHandoff, RemovalNotice, Server};
+use crate::server::gateway::{ClientId, Slot};
+use crate::server::{RemovalNotice, Server};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, ensure, id_of};
 use crate::sim::check::budget::{own_budget, own_limits};
 use crate::sim::check::identity::directory_of;
-use crate::sim::check::{ServerChecker, check_recovered_users};
+use crate::sim::check::{Origin, ServerChecker, check_recovered_users};
 use crate::sim::nemesis::{Act, CrashKind, Moment};
 use crate::sim::plan::Plan;
 
@@ -45,16 +49,25 @@ pub(super) struct Host {
 /// A running server: everything that a crash destroys.
 #[derive(Debug)]
 pub(super) struct Process {
-    pub(super) server: Server,
+    pub(super) server: Box<Server>,
     pub(super) state: StateMachine,
-    pub(super) waiters: Waiters,
-    pub(super) settler: Settler,
-    pub(super) handoff: LocalHandoff,
+    pub(super) node: SimulatedNode,
+    /// The number of each client's link, and the clients whose sockets have changed.
+    pub(super) links: BTreeMap<ClientId, u32>,
+    pub(super) ready_sockets: Vec<ClientId>,
+    /// What the checkers call each request that a connection has submitted.
+    pub(super) origins: BTreeMap<(ClientId, Slot), Origin>,
+    /// The unanswered requests of the server itself.
+    pub(super) jobs: BTreeMap<ClientId, Job>,
+    pub(super) jobs_begun: u64,
+    /// The core's events that the checkers have yet to see.
+    pub(super) events: Vec<RaftEvent>,
     pub(super) snapshotter: Snapshotter,
     pub(super) checker: ServerChecker,
     pub(super) noticed: Noticed,
-    /// The batch that the applier is executing.
-    pub(super) tasks: Vec<Task>,
+    /// The batch that waits for the applier, and the indexes of the commands yet to be applied.
+    pub(super) batch: Option<ApplyBatch>,
+    pub(super) commands: VecDeque<u64>,
     /// The workers that have a wake-up scheduled, one bit each.
     pub(super) notified: u32,
     /// The process's own clock, which starts at 0 and may drift.
@@ -110,7 +123,7 @@ impl World {
             return Ok(());
         }
         let Some(startup) = self.recover_disk(host)? else { return Ok(()) };
-        let Startup { recovered, incarnation, state, membership, snapshotter } = startup;
+        let Startup { recovered, incarnation, mut state, membership, snapshotter } = startup;
         let mut server = Server::new(
             self.id(host),
             membership.unwrap_or_else(|| self.initial_membership(host)),
@@ -143,16 +156,26 @@ impl World {
         self.restore_commit_index(host, &mut server)?;
         check_recovered_users(&server, &state)?;
         self.true_time.on_start(host, self.now, server.raft());
+        let mut server = Box::new(server);
+        let loan =
+            Loan { server: &mut server, machine: &mut state, elapsed: Duration::ZERO, unix_ms };
+        let has_joined = self.initial_membership(host).servers().next().is_none();
+        let node = SimulatedNode::new(loan, has_joined, self.redelivers_pops());
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),
             noticed: Noticed::at_start(server.raft()),
             server,
             state,
-            waiters: Waiters::default(),
-            settler: Settler::default(),
-            handoff: LocalHandoff::default(),
+            node,
+            links: BTreeMap::new(),
+            ready_sockets: Vec::new(),
+            origins: BTreeMap::new(),
+            jobs: BTreeMap::new(),
+            jobs_begun: 0,
+            events: Vec::new(),
             snapshotter,
-            tasks: Vec::new(),
+            batch: None,
+            commands: VecDeque::new(),
             notified: 0,
             clock: 0,
             clock_synced_at: self.now,
@@ -161,7 +184,7 @@ impl World {
             held_notices: [None; HOSTS_MAX],
         });
         self.report_free_space(host);
-        self.report_scripts(host);
+
         self.trace(|| format!("{} starts, incarnation {incarnation}", id_of(host)));
         if incarnation > 1 {
             self.narrate(host, "fault", "restarts from its disk");
@@ -229,6 +252,7 @@ impl World {
         self.waits.on_crash(host);
         let members = process.server.raft().snapshots().membership_being_written();
         machine.disk.crash(kind, || process.snapshotter.interrupt(members));
+        self.drop_links(process.links.into_values());
         for peer in self.host_ids().filter(|&peer| peer != host) {
             self.break_connection(host, peer);
             self.break_connection(peer, host);

@@ -4,12 +4,13 @@ use super::moments::notice_incoming;
 use super::queue::Event;
 use super::{World, describe};
 use crate::kv::request::encoding;
+use crate::kv::store;
+use crate::node::simulated::SimulatedNode;
 use crate::raft::types::{Entry, Payload};
-use crate::server::ApplyLimits;
-use crate::server::apply::{Task, run_tasks};
+use crate::server::apply::Task;
 use crate::server::coverage::{self, Branch};
-use crate::server::executed::Finished;
-use crate::sim::base::{CheckResult, HostId, TICK, id_of};
+use crate::server::executed::{Executed, Finished};
+use crate::sim::base::{CheckResult, Feature, HostId, TICK, id_of};
 use crate::sim::check::budget::check_store_limit;
 use crate::sim::check::{
     check_forwarded, check_no_divergence, check_read, check_well_formed, forwarded_requests,
@@ -18,6 +19,9 @@ use crate::sim::check::{
 /// State machines are compared at indexes that are multiples of this, and after recovery. Hashing a
 /// state takes longer than most steps.
 const STATE_CHECK_INTERVAL: u64 = 4;
+
+/// The work beyond which a read is deferred, in the runs that defer many.
+const SMALL_QUERY_WORK: usize = 6;
 
 impl World {
     pub(super) fn tick(&mut self, host: HostId) -> CheckResult {
@@ -34,14 +38,17 @@ impl World {
         process.checker.after_tick(before, &process.server)?;
         check_store_limit(self.plan.seed, &process.server)?;
         process.server.check_invariants();
-        process.waiters.check_invariants();
+
         let committed = process.server.last_durable_commit().index;
         self.host_mut(host).committed = self.host(host).committed.max(committed);
+        self.rules(host).after_tick();
+        self.tick_node(host)?;
         self.send_removal_notices(host)?;
         self.run_operator(host);
         self.admit_joiners(host);
         self.run_read_replicas(host)?;
-        self.run_users(host);
+        self.run_users(host)?;
+        self.run_listeners(host)?;
         self.run_consumers(host, now_ms)?;
         self.run_redelivery(host)?;
         self.finish_step(host)
@@ -63,6 +70,7 @@ impl World {
         let sender = self.id(from);
         check_well_formed(sender, &batch)?;
         self.advance_clock(to);
+        self.rules(to).before_receive(sender, &batch);
         let forwarded = forwarded_requests(&batch.gateway);
         let process = self.hosts[usize::from(to)].running();
         let expected = process.checker.before_receive(process.server.raft(), sender, &batch);
@@ -79,25 +87,55 @@ impl World {
         check_forwarded(&sender.server, &receiver.server, &forwarded, &self.safety)
     }
 
-    /// Executes the batch that the applier took earlier, and reports the results to the server.
+    /// The applier wakes up with its batch. The answers in it need no time, but its tasks do.
+    pub(super) fn begin_batch(&mut self, host: HostId) -> CheckResult {
+        self.advance_clock(host);
+        let batch = self.process(host).batch.take().expect("the applier was sent a batch");
+        let has_tasks = !batch.tasks.is_empty();
+        self.check_reads(host, &batch.tasks);
+        self.process(host).commands = batch.tasks.iter().filter_map(command_index).collect();
+        self.with_node(host, |node| {
+            node.begin_batch(batch);
+            has_tasks || node.run_part()
+        });
+        if has_tasks {
+            self.schedule_execution(host);
+        }
+        self.follow_node(host)
+    }
+
+    fn schedule_execution(&mut self, host: HostId) {
+        let duration_max = self.plan.wake_max.max(self.plan.apply_max[usize::from(host)]);
+        let at = self.now + self.random.between(0, duration_max);
+        self.queue.push(at, Event::Executed(host, self.host(host).incarnation));
+    }
+
+    /// Executes the next part of the applier's batch, and reports the results to the server.
     pub(super) fn execute_tasks(&mut self, host: HostId) -> CheckResult {
         self.advance_clock(host);
-        let tasks = std::mem::take(&mut self.process(host).tasks);
-        self.check_reads(host, &tasks);
-        let process = self.hosts[usize::from(host)].running();
-        let mut indexes = tasks.iter().filter_map(command_index).collect::<Vec<_>>().into_iter();
-        let applied_before = process.state.applied_index();
-        let clock = process.server.read_clock();
-        let (state, handoff) = (&mut process.state, &mut process.handoff);
-        let (executed, events) =
-            run_tasks(state, &mut tasks.into(), clock, ApplyLimits::whole_batch(), handoff, ());
-        if !process.waiters.is_empty() {
-            process.waiters.observe(&process.state, &events, executed.restored_at.is_some());
+        let work_max = Feature::DeferredReads.choose(self.plan.seed, Some(SMALL_QUERY_WORK), None);
+        self.process(host).state.query_work_max = work_max;
+        if !self.with_node(host, SimulatedNode::run_part) {
+            self.queue.push(self.now + 1, Event::Executed(host, self.host(host).incarnation));
         }
+        self.process(host).state.query_work_max = None;
+        self.follow_node(host)?;
+        self.follow_orders(host, Vec::new())?;
+        self.finish_step(host)
+    }
+
+    /// Checks what the applier has just executed and reported.
+    pub(super) fn check_executed(
+        &mut self,
+        host: HostId,
+        executed: &Executed,
+        events: &[store::Event],
+    ) -> CheckResult {
+        let process = self.hosts[usize::from(host)].running();
         self.users.on_state(host, &process.state);
         for finished in &executed.finished {
             if let Finished::Applied { request, reply, .. } = finished {
-                let index = indexes.next().expect("each command has one result");
+                let index = process.commands.pop_front().expect("each command has one result");
                 self.safety.after_apply(host, index, *request, reply.is_some())?;
                 if let Some(outcome) = reply {
                     self.users.on_outcome(index, outcome);
@@ -105,21 +143,17 @@ impl World {
                 } else {
                     coverage::reached(Branch::DuplicateApplied);
                 }
-                self.outcomes.on_events(host, index, &events)?;
+                self.outcomes.on_events(host, index, events)?;
             }
         }
         let applied = process.state.applied_index();
-        if applied > applied_before && applied.is_multiple_of(STATE_CHECK_INTERVAL) {
+        if executed.applied.is_some() && applied.is_multiple_of(STATE_CHECK_INTERVAL) {
             self.safety.check_state(host, &process.state)?;
         }
-        let is_restored = executed.restored_at.is_some();
-        process.server.report_executed(executed);
-        if is_restored {
+        if executed.restored_at.is_some() {
             self.safety.after_restore(host, process.server.gateway(), applied)?;
         }
-        self.report_scripts(host);
-        self.follow_orders(host)?;
-        self.finish_step(host)
+        Ok(())
     }
 
     /// Checks the state on which each read among `tasks` is about to execute.
@@ -131,9 +165,9 @@ impl World {
                 Task::Apply(it) => applied = it.entry.id.index.0,
                 Task::Freeze(_) => {}
                 Task::Query(read) => {
-                    let Some(op_id) = self.clients.op_id_of(host, read.client, read.slot) else {
-                        continue;
-                    };
+                    let origin = self.process(host).origins.get(&(read.client, read.slot)).copied();
+                    let op_id = origin.and_then(|(id, slot)| self.clients.op_id_of(host, id, slot));
+                    let Some(op_id) = op_id else { continue };
                     let result = check_read(&self.clients.history[op_id], applied, &self.safety);
                     self.report_at_end(result);
                 }

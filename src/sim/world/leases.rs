@@ -50,7 +50,7 @@ impl World {
         }
     }
 
-    fn lease_of(&self, host: HostId) -> Option<EntryId> {
+    pub(super) fn lease_of(&self, host: HostId) -> Option<EntryId> {
         let machine = self.host(host);
         let process = machine.process.as_ref()?;
         process.server.lease_at(process.clock_at(self.now, machine.tick_percent) / 1000)

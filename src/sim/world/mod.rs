@@ -1,12 +1,12 @@
 //! The simulated cluster: one thread, a virtual clock, and a queue of future events.
 //!
 //! A *step* gives one input to one server: a tick, a message, a completed sync, executed tasks, or
-//! client requests. After each step, the server's workers take the work that `Server::work`
-//! reports, as the threads of `node` do, and schedule the resulting events. Then the checkers
-//! examine what changed. The clock jumps from event to event, so idle time costs nothing.
+//! client requests. After each step, the node collects the work for its threads. The simulated
+//! workers take that work, and schedule the resulting events. Then the checkers examine what
+//! changed. The clock jumps from event to event, so idle time costs nothing.
 //!
-//! The servers, journals, snapshots and state machines are the real code. Only the network, the
-//! file system, the clocks and the threads are simulated.
+//! The servers, their client connections, journals, snapshots and state machines are the real
+//! code. Only the network, the sockets, the file system, the clocks and the threads are simulated.
 //!
 //! Invariant: the next step depends only on the [`Plan`] and the previous steps, never on real time
 //! or on the order of a hash map.
@@ -25,9 +25,11 @@ mod host;
 mod inputs;
 mod interruption;
 mod leases;
+mod links;
 mod log_writer;
 mod moments;
 mod network;
+mod node;
 mod notices;
 mod progress;
 mod queue;
@@ -60,8 +62,8 @@ pub(super) use replay::{Capture, Window};
 
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, Violation, stream};
 use super::check::{
-    MembershipChecker, Origins, OutcomeChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker,
-    UsersChecker, WaitChecker,
+    MembershipChecker, Origins, OutcomeChecker, ReadIndexChecker, RuleChecker, SafetyChecker,
+    TrueTimeChecker, UsersChecker, WaitChecker,
 };
 use super::nemesis::Nemesis;
 use super::plan::{Plan, Scenario};
@@ -73,8 +75,9 @@ use crate::server::gateway::answer::Answered;
 use blocking::Consumers;
 use bootstrap::BootstrapRun;
 use host::{Host, Process};
+use links::Links;
 use moments::Occurrence;
-use redelivery::Deliveries;
+
 use rollout::Rollout;
 
 /// The id of every simulated cluster.
@@ -92,7 +95,10 @@ pub struct World {
     clients: Clients,
     user_requests: UserRequests,
     consumers: Consumers,
-    deliveries: Option<Deliveries>,
+    links: Links,
+    /// How many commands from the table have run, and how the users' writes have ended.
+    table_commands: u64,
+    user_writes: [bool; 2],
     nemesis: Nemesis,
     /// The faults from this position on were added to the plan during the run.
     planned_faults: usize,
@@ -109,6 +115,7 @@ pub struct World {
     safety: SafetyChecker,
     memberships: MembershipChecker,
     read_indexes: ReadIndexChecker,
+    rules: RuleChecker,
     true_time: TrueTimeChecker,
     users: UsersChecker,
     outcomes: OutcomeChecker,
@@ -158,7 +165,9 @@ impl World {
             hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
             network: Network::new(servers, plan.seed),
             consumers: Consumers::new(plan.seed, clients.typed.emphasis),
-            deliveries: Deliveries::draw(plan.seed, clients.typed.emphasis),
+            links: Links::new(plan.seed, !plan.faults.is_empty()),
+            table_commands: 0,
+            user_writes: [false; 2],
             clients,
             nemesis: Nemesis::new(plan.seed, &strikes),
             planned_faults: plan.faults.len(),
@@ -173,6 +182,7 @@ impl World {
             safety: SafetyChecker::new(servers),
             memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),
+            rules: RuleChecker::default(),
             true_time: TrueTimeChecker::new(&plan),
             users: UsersChecker::default(),
             outcomes: OutcomeChecker::default(),
@@ -235,6 +245,7 @@ impl World {
             {
                 self.deliver_part(at, from)
             }
+            Event::Socket(link) => self.carry_bytes(link),
             Event::Poll => self.fire_timer(),
             _ => Ok(()), // the event's connection is gone, or the faults have stopped
         }

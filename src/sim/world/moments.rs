@@ -3,8 +3,12 @@
 //! The resulting [`Moment`]s are counted for the coverage report, and shown to the fault injector
 //! at the end of the step.
 
+use std::collections::BTreeMap;
+
 use super::World;
-use crate::kv::request::encoding;
+use super::host::Process;
+use crate::kv::request::encoding::{self, EntryBody};
+use crate::kv::store::{Host, PopId};
 use crate::raft::Raft;
 use crate::raft::event::{Event, StepDownReason, VoteRefusal};
 use crate::raft::message::Message;
@@ -15,7 +19,7 @@ use crate::server::gateway::Refusal;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
 use crate::sim::base::{HostId, host_of};
-use crate::sim::check::Origins;
+use crate::sim::check::{Origin, Origins};
 use crate::sim::nemesis::{Act, Moment, Stage, Subject};
 
 /// One event of the current step.
@@ -82,11 +86,16 @@ impl World {
 
     fn notice_entries(&mut self, host: HostId, stage: Stage, after: Index, last: Index) {
         for index in after.next().0..=last.0 {
-            let server = &self.hosts[usize::from(host)].running().server;
-            let raft = server.raft();
+            let process = &*self.hosts[usize::from(host)].running();
+            let raft = process.server.raft();
             let Some(entry) = raft.log().entry_at(Index(index)) else { continue };
             if let Payload::Command(command) = &entry.payload {
-                note_origin(&mut self.origins, server, command);
+                note_origin(
+                    &mut self.origins,
+                    &mut self.waits.deliveries.origins,
+                    process,
+                    command,
+                );
             }
             let subject = Subject::of(&entry.payload);
             if let (Stage::Appended, Subject::Write, Payload::Command(command)) =
@@ -165,11 +174,8 @@ impl World {
         };
         for command in commands {
             let Ok(request) = encoding::request_id(&command.0) else { continue };
-            note_origin(
-                &mut self.origins,
-                &self.hosts[usize::from(host)].running().server,
-                command,
-            );
+            let process = self.hosts[usize::from(host)].running();
+            note_origin(&mut self.origins, &mut self.waits.deliveries.origins, process, command);
             let forwarded = &mut self.process(host).noticed.forwarded;
             let is_new = request.serial > *forwarded;
             *forwarded = request.serial.max(*forwarded);
@@ -180,12 +186,22 @@ impl World {
     }
 }
 
-/// Records which request a command is, if `server` has accepted it from a client.
-fn note_origin(origins: &mut Origins, server: &Server, command: &Command) {
+/// Records which request a command is, and which pop, if the server has it from a client.
+fn note_origin(
+    origins: &mut Origins,
+    pops: &mut BTreeMap<PopId, Origin>,
+    process: &Process,
+    command: &Command,
+) {
     if let Ok(request) = encoding::request_id(&command.0)
-        && let Some(origin) = server.gateway().origin_of(request)
+        && let Some(submitted) = process.server.gateway().origin_of(request)
+        && let Some(&origin) = process.origins.get(&submitted)
+        && origins.insert(request, origin).is_none()
+        && let Ok(EntryBody::Annotated(_, annotated)) = encoding::decode(&command.0)
+        && let Some(hold) = &annotated.annotations.hold
     {
-        origins.insert(request, origin);
+        let host = Host { server: request.server, incarnation: request.incarnation };
+        pops.insert(PopId { host, number: hold.number }, origin);
     }
 }
 

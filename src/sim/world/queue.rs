@@ -57,6 +57,8 @@ pub enum Event {
     },
     /// The next timer of a run that starts from empty disks is due.
     Poll,
+    /// Bytes cross the client connection with this number.
+    Socket(u32),
 }
 
 impl Event {
@@ -81,7 +83,7 @@ pub enum Worker {
     Write,
     /// The applier.
     Apply,
-    /// The thread that writes replies to clients.
+    /// The polling thread, which serves the clients.
     Answer,
     /// The sender to this peer.
     Send(HostId),

@@ -56,6 +56,7 @@ impl World {
     fn stop_faults(&mut self) -> CheckResult {
         self.nemesis.stopped = true;
         self.plan.stabilize();
+        self.links.stabilize();
         self.note_remaining_damage();
         self.trace(|| "RECOVERY: no more faults".to_owned());
         for number in 0..self.plan.faults.len() as u16 {

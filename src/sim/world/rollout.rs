@@ -1,6 +1,6 @@
 //! Rolling upgrades: which binary a host starts, and the checks on the cluster version.
 //!
-//! In at least three runs in four, every server has the new binary, which supports the latest
+//! In at least two runs in three, every server has the new binary, which supports the latest
 //! version. In the others, each start is at random with that binary or with an old one, which
 //! supports version 1, 6 or 7, depending on the run. So servers are upgraded and rolled back, until
 //! a leader raises the version beyond the old binary's.
@@ -25,7 +25,7 @@ use crate::raft::types::{Entry, Index, Payload};
 use crate::server::coverage::{self, Branch};
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
 use crate::sim::base::{
-    CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
+    CheckResult, Feature, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
 };
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
@@ -63,7 +63,7 @@ struct Binary {
 impl Rollout {
     pub(super) fn new(plan: &Plan) -> Rollout {
         let mut random = Random::stream(plan.seed, stream::ROLLOUT);
-        let is_under_way = random.chance(if plan.members.may_change() { 3_000 } else { 2_000 })
+        let is_under_way = random.chance(if plan.members.may_change() { 5_200 } else { 4_300 })
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let hosts = Default::default();
@@ -152,6 +152,9 @@ impl World {
         if self.rollout.is_raised || required.unwrap_or_default() <= self.rollout.old {
             return Ok(());
         }
+        if self.rollout.is_under_way {
+            self.coverage.exercise(Feature::Upgrade);
+        }
         (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
         let old = self.rollout.old;
         let raft = self.server(host).raft();
@@ -222,9 +225,8 @@ impl World {
             PeerMessage::Forward { commands, .. } => &commands[..],
             _ => &[],
         });
-        // To test the leader, some simulated clients submit writes that a session would refuse.
-        let applied = self.host(from).process.as_ref().map(|it| it.server.cluster().version());
-        let mut allowed = forwarded.filter(|it| Some(encoding::version_needed(&it.0)) <= applied);
+        // To test the leader, some changes to the users are submitted that a server would refuse.
+        let mut allowed = forwarded.filter(|it| !encoding::is_user_change(&it.0));
         let are_known = entries.all(|it| release.knows_entry(it))
             && allowed.all(|it| release.knows_command(&it.0));
         ensure(are_known, "No server is sent too new an entry", detail)?;

@@ -14,7 +14,7 @@ use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};
 use crate::raft::{SnapshotTransferId, SnapshotWork};
 use crate::server::gateway::message::MessageBatch;
-use crate::sim::base::{CheckResult, HostId, ensure, id_of};
+use crate::sim::base::{CheckResult, Feature, HostId, ensure, id_of};
 use crate::storage::snapshot::{Receiver, SnapshotError, SnapshotFile, Snapshots};
 use crate::storage::state_file::{self, StateFileError};
 
@@ -84,8 +84,11 @@ impl World {
         if process.snapshotter.job.is_some() {
             return false;
         }
-        let frozen =
-            process.handoff.frozen.take().map(|(id, state)| Job::Save(id, Box::new(state)));
+        let frozen = process
+            .node
+            .handoff()
+            .take_to_write()
+            .map(|(id, state)| Job::Save(id, Box::new(state)));
         let job = frozen.or_else(|| process.server.take_snapshot_work().map(Job::Work));
         let Some(job) = job else { return false };
         process.snapshotter.job = Some(job);
@@ -185,10 +188,11 @@ impl World {
         self.check_snapshot_format(host, &state)?;
         self.trace(|| format!("{} installs snapshot {id}", id_of(host)));
         self.stats.installs += 1;
+        self.coverage.exercise(Feature::Snapshots);
         self.memberships.check_snapshot(id_of(host), id.last, &file.header().membership)?;
         let bytes = file.length_bytes();
         let process = self.process(host);
-        process.handoff.restored.push((id, state));
+        process.node.handoff().put_restored(id, state);
         let members = Membership::new(file.header().membership.iter().copied());
         let log = process.server.raft().log();
         let matches = log.term_at(id.last.index) == Some(id.last.term);
@@ -202,7 +206,7 @@ impl World {
             )?;
             self.memberships.on_restore(host);
         } else {
-            process.handoff.discard_unused(id);
+            process.node.handoff().discard_restored(id);
         }
         self.publish_snapshot(host, file);
         Ok(())

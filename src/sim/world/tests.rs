@@ -29,7 +29,7 @@ fn collect_words(outcome: &Reply, words: &mut BTreeSet<String>) {
 }
 
 fn seeds_about(emphasis: Emphasis) -> impl Iterator<Item = u64> {
-    (0..100).filter(move |seed| TypedProfile::draw(*seed).emphasis == emphasis)
+    (0..500).filter(move |seed| TypedProfile::draw(*seed).emphasis == emphasis)
 }
 
 fn world_of(seed: u64) -> World {
@@ -37,10 +37,10 @@ fn world_of(seed: u64) -> World {
 }
 
 #[test]
-fn three_seeds_in_four_have_only_the_latest_binary() {
+fn two_seeds_in_three_have_only_the_latest_binary() {
     let worlds = || (0..1000).map(world_of);
     let upgrades = worlds().filter(|world| world.rollout.is_under_way()).count();
-    assert!((100..=250).contains(&upgrades), "{upgrades} of 1000 seeds have an old binary");
+    assert!((100..=333).contains(&upgrades), "{upgrades} of 1000 seeds have an old binary");
     assert!(worlds().filter(|world| world.plan.has_leases()).count() >= 100);
     assert!(worlds().filter(|world| world.bootstrap.is_some()).count() >= 40);
 }
@@ -78,7 +78,7 @@ fn the_runs_about_strings_use_the_features_of_the_latest_version() {
 #[test]
 fn the_default_seeds_use_every_type_in_every_way() {
     let mut seen = BTreeSet::new();
-    for seed in seeds_about(Emphasis::Collections) {
+    for seed in seeds_about(Emphasis::Collections).take(45) {
         let mut world = world_of(seed);
         let mut is_upgrade = false;
         while world.stats.steps < 4_000 {
@@ -116,7 +116,7 @@ fn the_default_seeds_use_every_type_in_every_way() {
 #[test]
 fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
     let mut seen = BTreeSet::new();
-    for seed in seeds_about(Emphasis::Jobs) {
+    for seed in seeds_about(Emphasis::Jobs).take_while(|seed| *seed < 100) {
         let mut world = world_of(seed);
         let is_upgrade = world.rollout.is_under_way();
         let is_upgrading = |world: &World| world.hosts_at(ClusterVersion::V6) == 0;

@@ -97,6 +97,7 @@ impl World {
         let (slot, gives_up_at) = (Slot(self.stats.steps), self.now + self.plan.clients.timeout());
         self.advance_clock(host);
         self.server(host).end_pipeline(TRIAL_CLIENT);
+        self.rules(host).on_submit(TRIAL_CLIENT, slot, &request);
         self.server(host).submit_requests([(TRIAL_CLIENT, slot, request)]);
         self.finish_step(host)?;
         while self.now < gives_up_at {

@@ -1,6 +1,7 @@
 //! A server's worker threads, as events: which are notified after a step, and what each one takes.
 //!
-//! A worker is notified exactly when `Server::work` reports work for it, and must then find that
+//! A worker is notified exactly when the step after an unlock, which is that of a real
+//! server, reports work for it. It must then find that
 //! work. A missing notification would leave a real server asleep with work to do, and a spurious
 //! one would make it spin. So every take is compared with the report.
 //!
@@ -8,19 +9,14 @@
 //! term has changed. A socket may be busy, and the messages that queue behind it leave as a batch.
 
 use super::World;
-use super::moments::notice_answer;
+
 use super::network::Sent;
 use super::queue::{Event, Worker};
-use super::redelivery::SETTLER_CLIENT;
-use super::time_trials::TRIAL_CLIENT;
-use super::users::USERS_CLIENT;
-use crate::config::limits::APPLY_BYTES_MAX;
 use crate::raft::message::Message;
-use crate::server::coverage::{self, Branch};
+
 use crate::server::gateway::message::MessageBatch;
 use crate::sim::base::{CheckResult, HostId, Violation, ensure, host_of, id_of};
 use crate::sim::check::bounds;
-use crate::sim::workload::wait_of;
 
 /// Passes over the workers that one step may cause: far more than there is work to take.
 const PASSES_MAX: u32 = 10_000;
@@ -44,12 +40,11 @@ impl World {
     /// A worker wakes up some time after it was notified.
     pub(super) fn wake(&mut self, host: HostId, worker: Worker) -> CheckResult {
         self.process(host).notified &= !bit(worker);
-        let work = self.server(host).work();
+        let server = &self.hosts[usize::from(host)].process.as_ref().expect("it is running").server;
         let reported = match worker {
-            Worker::Write => work.write,
-            Worker::Apply => work.apply,
-            Worker::Answer => work.answers,
-            Worker::Send(to) => work.send.contains(&self.id(to)),
+            Worker::Write => server.raft().has_write(),
+            Worker::Apply | Worker::Answer => true,
+            Worker::Send(to) => server.peers_with_messages().contains(&self.id(to)),
         };
         self.take_work(host, worker, reported)?;
         self.run_workers(host)?;
@@ -59,16 +54,24 @@ impl World {
     /// Notifies each idle worker that has work. Returns whether one took its work immediately,
     /// which may have created more.
     fn notify_workers(&mut self, host: HostId) -> Result<bool, Violation> {
-        let Some(process) = &self.host(host).process else { return Ok(false) };
-        let work = process.server.work();
+        if !self.is_up(host) {
+            return Ok(false);
+        }
+        let (node, loan) = self.lend(host);
+        let work = node.collect_work(loan);
+        self.follow_node(host)?;
         let mut took = false;
-        if work.write && !self.host(host).disk.is_busy() {
+        // The log writer is also woken to reserve space, which it does at each tick here.
+        if work.write && self.server(host).raft().has_write() && !self.host(host).disk.is_busy() {
             took |= self.notify(host, Worker::Write)?;
         }
-        if work.apply && self.process(host).tasks.is_empty() {
+        if let Some(batch) = work.apply {
+            self.rules(host).on_tasks(&batch.tasks);
+            self.process(host).batch = Some(batch);
             took |= self.notify(host, Worker::Apply)?;
         }
-        if work.answers {
+        let process = self.process(host);
+        if process.node.has_poll_work(process.elapsed()) {
             took |= self.notify(host, Worker::Answer)?;
         }
         took |= self.start_snapshot_job(host);
@@ -78,7 +81,6 @@ impl World {
                 took |= self.notify(host, Worker::Send(to))?;
             }
         }
-        self.follow_orders(host)?;
         Ok(took)
     }
 
@@ -107,8 +109,8 @@ impl World {
     fn take_work(&mut self, host: HostId, worker: Worker, reported: bool) -> CheckResult {
         let took = match worker {
             Worker::Write => self.take_write(host)?,
-            Worker::Apply => self.take_tasks(host, reported)?,
-            Worker::Answer => self.take_replies(host)?,
+            Worker::Apply => return self.begin_batch(host),
+            Worker::Answer => return self.poll_clients(host),
             Worker::Send(to) if self.network.connection(host, to).is_none() => return Ok(()),
             Worker::Send(to) => self.take_messages(host, to)?,
         };
@@ -131,48 +133,6 @@ impl World {
         let synced_at = machine.disk.begin(self.now, &self.plan.disk, write);
         self.queue.push(synced_at, Event::Synced(host, machine.incarnation));
         Ok(true)
-    }
-
-    fn take_tasks(&mut self, host: HostId, reported: bool) -> Result<bool, Violation> {
-        let tasks = self.server(host).take_apply_tasks(APPLY_BYTES_MAX);
-        if tasks.is_empty() {
-            // The reported work may have been confirmed reads, which the take passed to the
-            // gateway. Then it must not be reported again.
-            let still_reported = reported && self.server(host).work().apply;
-            ensure(!still_reported, WORK_IS_ACCURATE, || {
-                format!("{} reports tasks, but none can be taken", id_of(host))
-            })?;
-            return Ok(reported);
-        }
-        self.process(host).tasks = tasks;
-        let duration_max = self.plan.wake_max.max(self.plan.apply_max[usize::from(host)]);
-        let at = self.now + self.random.between(0, duration_max);
-        self.queue.push(at, Event::Executed(host, self.host(host).incarnation));
-        Ok(true)
-    }
-
-    fn take_replies(&mut self, host: HostId) -> Result<bool, Violation> {
-        let replies = self.server(host).drain_answers();
-        let took = !replies.is_empty();
-        for reply in replies {
-            self.trace(|| format!("{} replies {reply:?}", id_of(host)));
-            self.record_reply(host, &reply);
-            notice_answer(&reply.answer);
-            if reply.client == TRIAL_CLIENT {
-                self.trial_reply = Some(reply);
-            } else if let Some(number) = wait_of(reply.client) {
-                self.waits.on_answer(number);
-                if !reply.answer.is_done() {
-                    coverage::reached(Branch::PopFailed);
-                }
-                self.process(host).waiters.answered(reply.client, reply.answer);
-            } else if reply.client == SETTLER_CLIENT {
-                self.process(host).settler.unanswered -= 1;
-            } else if reply.client != USERS_CLIENT {
-                self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
-            }
-        }
-        Ok(took)
     }
 
     fn take_messages(&mut self, host: HostId, to: HostId) -> Result<bool, Violation> {
@@ -208,6 +168,7 @@ impl World {
     /// Shows a batch to the checkers just before it is sent.
     fn check_outgoing(&mut self, host: HostId, to: HostId, batch: &MessageBatch) -> CheckResult {
         let peer = self.id(to);
+        self.rules(host).before_send(peer, batch);
         let machine = &mut self.hosts[usize::from(host)];
         let process = machine.process.as_mut().expect("the server is running");
         let (raft, checker) = (process.server.raft(), &mut process.checker);
@@ -233,7 +194,7 @@ impl World {
 }
 
 /// A worker's bit in `Process::notified`. The senders have bits 0 to 7.
-fn bit(worker: Worker) -> u32 {
+pub(super) fn bit(worker: Worker) -> u32 {
     match worker {
         Worker::Send(to) => 1 << to,
         Worker::Write => 1 << 8,

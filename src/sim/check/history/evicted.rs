@@ -13,15 +13,15 @@ use crate::kv::request::{Proposal, RequestId, encoding};
 use crate::kv::snapshot::{self, Restore};
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::workload::{HistoryEntry, is_not_executed};
-use crate::storage::state_file;
 
 impl HistoryChecker<'_> {
-    pub(super) fn check_evicted_clients(&self) -> CheckResult {
+    /// `machine` has applied the committed log.
+    pub(super) fn check_evicted_clients(&self, machine: StateMachine) -> CheckResult {
         let mut executed = self.history.iter().filter_map(executed_once).peekable();
         if executed.peek().is_none() {
             return Ok(());
         }
-        let mut machine = self.state_a_day_later();
+        let mut machine = a_day_later(machine);
         if machine.cluster().version() < since::EVICTED_CLIENTS {
             return Ok(());
         }
@@ -43,16 +43,14 @@ impl HistoryChecker<'_> {
         }
         Ok(())
     }
+}
 
-    fn state_a_day_later(&self) -> StateMachine {
-        let mut machine = StateMachine::default();
-        self.log.committed().for_each(|entry| state_file::replay(&mut machine, entry));
-        let later_ms = machine.clock_ms() + ONCE_IDLE_MS_MAX;
-        machine.apply_leader_entry(machine.applied_index() + 1, later_ms, None, &mut Vec::new());
-        let mut restore = Restore::default();
-        let written = snapshot::write(&machine, &mut |item| restore.item(item));
-        written.and_then(|()| restore.finish()).expect("a state is restored from its snapshot")
-    }
+fn a_day_later(mut machine: StateMachine) -> StateMachine {
+    let later_ms = machine.clock_ms() + ONCE_IDLE_MS_MAX;
+    machine.apply_leader_entry(machine.applied_index() + 1, later_ms, None, &mut Vec::new());
+    let mut restore = Restore::default();
+    let written = snapshot::write(&machine, &mut |item| restore.item(item));
+    written.and_then(|()| restore.finish()).expect("a state is restored from its snapshot")
 }
 
 /// The request, if it is a ONCE whose reply shows that it was executed.

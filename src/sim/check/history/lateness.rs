@@ -5,11 +5,12 @@
 
 use super::HistoryChecker;
 use super::replay::Replay;
+
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::check::TrueTimeChecker;
-use crate::sim::workload::ClientRequest;
+use crate::sim::workload::{ClientRequest, is_for_table};
 
 impl HistoryChecker<'_> {
     pub(super) fn check_lateness(&self, replay: &Replay, time: &TrueTimeChecker) -> CheckResult {
@@ -21,21 +22,23 @@ impl HistoryChecker<'_> {
             };
             let Some(floor_ms) = time.log_time_floor_ms(entry.call, ret) else { continue };
             let Statement { database, action } = query.clone();
-            let overdue = |key| ("No read returns an overdue key", key, 1);
-            let (property, key, left_ms_min) = match (&action, reply) {
+            let (property, left_ms_min) = match (&action, reply) {
+                _ if is_for_table(database) => continue,
                 (
-                    Action::Query(Query::TimeToLive { key, format: DeadlineFormat::Milliseconds }),
+                    Action::Query(Query::TimeToLive {
+                        format: DeadlineFormat::Milliseconds, ..
+                    }),
                     Reply::Integer(left_ms @ 1..),
-                ) => ("PTTL never overstates", key, i128::from(*left_ms)),
-                (Action::Query(Query::Get { key } | Query::GetVersioned { key }), _) => {
-                    overdue(key)
-                }
-                (Action::Call(call), _) => overdue(call.keys().next().expect("it reads a key").0),
-                _ => continue,
+                ) => ("PTTL never overstates", i128::from(*left_ms)),
+
+                _ => ("No read returns an overdue key", 1),
             };
+            let mut keys = Vec::new();
+            action.for_each_read_key(|key| keys.push(key.clone()));
             let is_timely = |index| {
-                let deadline_ms = replay.model.view(database, index).deadline_in_log_time(key);
-                deadline_ms.is_none_or(|at_ms| at_ms - i128::from(floor_ms) >= left_ms_min)
+                let view = replay.model.view(database, index);
+                let mut deadlines_ms = keys.iter().filter_map(|it| view.deadline_in_log_time(it));
+                deadlines_ms.all(|at_ms| at_ms - i128::from(floor_ms) >= left_ms_min)
             };
             let since = replay.committed_by(entry.call.saturating_sub(1));
             let mut indexes = since..=replay.committed_by(ret);

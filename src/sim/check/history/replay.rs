@@ -16,6 +16,7 @@
 
 use std::collections::BTreeMap;
 
+use super::reference::Reference;
 use super::states::check_state;
 use super::{HistoryChecker, ReferenceModel};
 use crate::kv::StateMachine;
@@ -24,14 +25,15 @@ use crate::kv::cluster::Control;
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, DeadlineFormat, Proposal, Query, Statement, encoding};
-use crate::raft::types::{Command, Index, Payload};
+use crate::raft::types::{Command, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
 use crate::sim::check::{OutcomeChecker, TrueTimeChecker, UsersChecker, WaitChecker};
-use crate::sim::workload::{ClientRequest, HistoryEntry, wait_of};
+use crate::sim::workload::{ClientRequest, HistoryEntry, is_for_table, wait_of};
 
 /// The results of executing the committed log on the model.
 pub(super) struct Replay {
     pub(super) model: ReferenceModel,
+    reference: Reference,
     /// The step at which each entry was committed.
     committed_at: Vec<u64>,
     /// The index and result of each write, by operation id.
@@ -62,7 +64,7 @@ impl HistoryChecker<'_> {
         replay.undelivered.clone()?;
         replay.check_waits(waits)?;
         states.iter().try_for_each(|(host, state)| check_state(&replay.model, *host, state))?;
-        self.check_evicted_clients()
+        self.check_evicted_clients(replay.reference.machine)
     }
 
     fn check_replies(&self, replay: &Replay) -> CheckResult {
@@ -74,13 +76,14 @@ impl HistoryChecker<'_> {
             };
             let own = own_write.entry(entry.connection).or_default();
             let until = replay.committed_by(*ret);
-            let since = (*own).max(replay.committed_by(entry.call.saturating_sub(1)));
+            let called_at = replay.committed_by(entry.call.saturating_sub(1));
+            let since = (*own).max(called_at);
             let fail = |property, expected: String| {
                 ensure(false, property, || format!("{entry:?}\n    {expected}"))
             };
             match asked {
                 ClientRequest::Write(_) => {
-                    match replay.find_entry(op_id, asked, outcome, (since, until)) {
+                    match replay.find_entry(op_id, asked, outcome, (*own, called_at, until)) {
                         Ok(index) => *own = index,
                         Err(expected) => fail(property_of(asked.proposal()), expected)?,
                     }
@@ -135,12 +138,21 @@ impl Replay {
         let log = checker.log;
         let mut replay = Replay {
             model: ReferenceModel::default(),
-            committed_at: Vec::with_capacity(log.committed_count()),
+            reference: Reference::default(),
+            committed_at: log.committed().map(|it| log.committed_at(it.id.index)).collect(),
             writes: BTreeMap::new(),
             once: BTreeMap::new(),
             attempts: BTreeMap::new(),
             undelivered: Ok(()),
         };
+        for entry in checker.history {
+            if let (ClientRequest::Read(read), Some(ret)) = (&entry.asked, entry.ret)
+                && is_for_table(read.database)
+            {
+                let since = replay.committed_by(entry.call.saturating_sub(1));
+                replay.reference.read_at.extend(since..=replay.committed_by(ret));
+            }
+        }
         let mut last_ms = 0;
         for entry in log.committed() {
             let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
@@ -150,14 +162,14 @@ impl Replay {
                 )
             })?;
             last_ms = timestamp_ms;
-            replay.committed_at.push(log.committed_at(Index(index)));
+            let expected = replay.reference.apply(entry);
             replay.model.append(timestamp_ms);
             if let Payload::Command(bytes) = &entry.payload {
                 replay.execute(
                     checker,
                     (index, bytes),
                     users.is_refused(index),
-                    outcomes.at(index),
+                    (outcomes.at(index), expected),
                 );
                 if replay.undelivered.is_ok() {
                     replay.undelivered = outcomes.check_messages(index, replay.model.published());
@@ -172,7 +184,7 @@ impl Replay {
         checker: &HistoryChecker<'_>,
         (index, command): (u64, &Command),
         is_revoked: bool,
-        seen: Option<&Reply>,
+        (seen, expected): (Option<&Reply>, Option<Reply>),
     ) {
         let bytes = &command.0;
         if let Some(control) = encoding::decode_control(bytes) {
@@ -192,7 +204,10 @@ impl Replay {
             self.model.begin_hold(request, hold);
         }
         let write = encoding::decode_untagged(bytes).expect("the servers decoded it");
-        let outcome = self.model.execute_like(&write, seen.unwrap_or(&Reply::Nothing));
+        let outcome = match write.statements().iter().any(|it| is_for_table(it.database)) {
+            true => expected.expect("the model has admitted it too"),
+            false => self.model.execute_like(&write, seen.unwrap_or(&Reply::Nothing)),
+        };
         if let Some(seen) = seen.filter(|_| self.undelivered.is_ok()) {
             self.undelivered = ensure(*seen == outcome, property_of(Some(&write)), || {
                 format!("entry {index}, {write}, returns {seen:?}\n    expected {outcome:?}")
@@ -201,10 +216,11 @@ impl Replay {
         if let Proposal::Once { client, sequence, .. } = &write {
             let attempts = self.once.entry((client.clone(), *sequence)).or_default();
             attempts.push((index, outcome));
-        } else if let Some(op_id) = checker.op_id_of(command) {
-            self.writes.insert(op_id, (index, outcome));
         } else if let Some(number) = checker.origins.get(&request).and_then(|it| wait_of(it.0)) {
             self.attempts.entry(number).or_default().push((index, outcome));
+        } else {
+            let op_ids = checker.op_ids_of(command).into_iter();
+            self.writes.extend(op_ids.map(|op_id| (op_id, (index, outcome.clone()))));
         }
     }
 
@@ -215,13 +231,15 @@ impl Replay {
 
     /// The index of the entry that produced this reply, or a description of what was expected. Each
     /// attempt of a ONCE is a separate entry, and any that was committed during the call will do.
+    /// The entry may be that of the connection's previous write, `own`, if the two were merged.
     pub(super) fn find_entry(
         &self,
         op_id: usize,
         write: &ClientRequest,
         outcome: &Reply,
-        (since, until): (u64, u64),
+        (own, called_at, until): (u64, u64, u64),
     ) -> Result<u64, String> {
+        let first = own.max(called_at + 1);
         let attempts = match write.proposal() {
             Some(Proposal::Once { client, sequence, .. }) => {
                 self.once.get(&(client.clone(), *sequence)).map(Vec::as_slice)
@@ -229,13 +247,11 @@ impl Replay {
             _ => self.writes.get(&op_id).map(std::slice::from_ref),
         };
         let attempts = attempts.unwrap_or_default();
-        let explains = |(index, result): &&(u64, Reply)| {
-            (since + 1..=until).contains(index) && result == outcome
-        };
+        let explains =
+            |(index, result): &&(u64, Reply)| (first..=until).contains(index) && result == outcome;
         attempts.iter().find(explains).map(|(index, _)| *index).ok_or_else(|| {
             format!(
-                "expected an entry in {}..={until}; (index, result) in the log: {attempts:?}",
-                since + 1
+                "expected an entry in {first}..={until}; (index, result) in the log: {attempts:?}"
             )
         })
     }
@@ -243,7 +259,7 @@ impl Replay {
     /// Whether a state machine that has applied `index` may return the result in `entry`.
     pub(super) fn allows(&self, statement: &Statement, index: u64, entry: &HistoryEntry) -> bool {
         let Some(reply) = &entry.outcome else { return false };
-        let outcome = self.model.answer_like(statement, index, reply);
+        let outcome = self.answer_like(statement, index, reply);
         let counts_down = matches!(
             statement.action,
             Action::Query(Query::TimeToLive { format: DeadlineFormat::Milliseconds, .. })
@@ -257,9 +273,16 @@ impl Replay {
         }
     }
 
+    fn answer_like(&self, read: &Statement, index: u64, seen: &Reply) -> Reply {
+        match is_for_table(read.database) {
+            true => self.reference.read(read, index).unwrap_or_else(|| seen.clone()),
+            false => self.model.answer_like(read, index, seen),
+        }
+    }
+
     /// Describes the correct replies at both ends of the range.
     fn expected_range(&self, read: &Statement, since: u64, until: u64) -> String {
-        let at = |index| self.model.answer_like(read, index, &Reply::Nothing);
+        let at = |index| self.answer_like(read, index, &Reply::Nothing);
         format!("the model returns {:?} at index {since} and {:?} at {until}", at(since), at(until))
     }
 }

@@ -57,7 +57,7 @@ impl HealthChecker {
         // The server may notice an index only after it has applied the one before.
         let lag = self.unapplied.front().map_or(0, |(at, _)| self.now_ticks - at);
         ensure(
-            health.is_err() || lag <= 2 * (timeout_ticks + 1),
+            health.is_err() || server.keeps_pace() || lag <= 2 * (timeout_ticks + 1),
             "A stuck server says so",
             || format!("{id} reports good health, and lacks an entry committed {lag} ticks ago"),
         )?;

@@ -16,6 +16,8 @@ mod timestamps;
 
 pub(crate) use forwarding::{check_forwarded, forwarded_requests};
 
+use super::SafetyChecker;
+use super::rules::{RuleChecker, Rules, ServerRules};
 use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
@@ -38,6 +40,7 @@ pub(crate) struct ServerChecker {
     election: ElectionChecker,
     quorum: QuorumChecker,
     health: HealthChecker,
+    rules: ServerRules,
     pub(crate) step_down: StepDownChecker,
     pub(crate) replication: ReplicationChecker,
     pub(crate) forwarding: ForwardingChecker,
@@ -56,7 +59,18 @@ pub(crate) struct Expected {
 impl ServerChecker {
     /// Checkers for a server that has just started.
     pub(crate) fn new(raft: &Raft) -> ServerChecker {
-        ServerChecker { timestamps: TimestampChecker::new(raft), ..ServerChecker::default() }
+        let (timestamps, rules) = (TimestampChecker::new(raft), ServerRules::new(raft));
+        ServerChecker { timestamps, rules, ..ServerChecker::default() }
+    }
+
+    pub(crate) fn rules<'a>(
+        &'a mut self,
+        cluster: &'a mut RuleChecker,
+        server: &'a Server,
+        log: &'a SafetyChecker,
+    ) -> Rules<'a> {
+        let ticks_since_reply = self.step_down.ticks_since_reply();
+        Rules { cluster, own: &mut self.rules, server, log, ticks_since_reply }
     }
 
     /// Call before a tick, and pass the result to [`ServerChecker::after_tick`].

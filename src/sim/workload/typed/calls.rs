@@ -114,6 +114,16 @@ impl TypedProfile {
         }
     }
 
+    /// A write that takes a collection out of its packed form.
+    pub(super) fn outgrowing_call(&self, random: &mut Random) -> String {
+        let long = long_element(random.below(COMMON_ELEMENTS));
+        match random.below(3) {
+            0 => format!("HSET {} {long} 1", text(&self.key(random, Type::Hash))),
+            1 => format!("SADD {} {long}", text(&self.key(random, Type::Set))),
+            _ => format!("ZADD {} 1 {long}", text(&self.key(random, Type::SortedSet))),
+        }
+    }
+
     fn element(&self, random: &mut Random) -> String {
         match random.chance(self.large / 4) {
             true => long_element(random.below(COMMON_ELEMENTS)),

@@ -9,7 +9,7 @@
 
 mod blocking;
 mod calls;
-mod channels;
+
 mod scripts;
 mod streams;
 
@@ -26,17 +26,19 @@ use crate::kv::database::Database;
 use crate::kv::request::{
     Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Query, Statement,
 };
-use crate::sim::base::{PerTenThousand, Random, stream};
+use crate::sim::base::{Feature, PerTenThousand, Random, stream};
 
-const RUNS_ABOUT_JOBS: PerTenThousand = 2_000;
-/// The share among the other runs.
-const RUNS_ABOUT_COLLECTIONS: PerTenThousand = 2_500;
-
-/// The probability of what a run does not emphasize: another type, a script, a call on channels.
+/// The probability of what a run does not emphasize: another type, a script, a PUBLISH.
 const RARELY: PerTenThousand = 400;
 
 /// The probability that a statement names a key that is meant for another type.
 const OTHER_TYPE: PerTenThousand = 500;
+
+/// In a run with large collections, the share of the writes that make one large at once.
+const OUTGROWS: PerTenThousand = 1_200;
+
+/// The least share of scripts among the writes of a run that turns them up high.
+const MANY_SCRIPTS: PerTenThousand = 2_000;
 
 const DATABASES: [i64; 3] = [9, 0, 15];
 
@@ -52,13 +54,9 @@ enum Type {
 const COLLECTIONS: [Type; 4] = [Type::Hash, Type::List, Type::Set, Type::SortedSet];
 const TYPES: [Type; 5] = [Type::Hash, Type::List, Type::Set, Type::SortedSet, Type::Stream];
 
-/// What a run about job queues may emphasize.
-const JOB_TYPES: [&[Type]; 4] = [
-    &[Type::List],
-    &[Type::Stream],
-    &[Type::List, Type::SortedSet, Type::Stream],
-    &[Type::Hash, Type::List, Type::Set, Type::SortedSet, Type::Stream, Type::Stream],
-];
+/// The types that a run about job queues uses most.
+const POPPED: [&[Type]; 2] = [&[Type::List], &[Type::List, Type::SortedSet]];
+const WITH_STREAMS: [&[Type]; 2] = [&[Type::Stream], &[Type::List, Type::SortedSet, Type::Stream]];
 
 /// What most of a run's requests are about. Bugs in a feature show only where it is used a lot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +64,7 @@ pub(crate) enum Emphasis {
     /// Few keys that hold strings, which gives the linearizability checker the most conflicts.
     Strings,
     Collections,
-    /// Streams, scripts, channels and blocking pops.
+    /// Streams and blocking pops.
     Jobs,
 }
 
@@ -86,7 +84,7 @@ pub(crate) struct TypedProfile {
     /// The probability that a command adds or removes many elements, or has a long one. Either
     /// takes a collection out of its packed form.
     large: PerTenThousand,
-    /// The share of scripts among the writes, and that of the calls on channels.
+    /// The share of scripts among the writes, and that of PUBLISH.
     scripts: PerTenThousand,
     channels: PerTenThousand,
     /// The probability of the usual choice of a database, a key, a group or a kind of write.
@@ -99,43 +97,33 @@ pub(crate) struct TypedProfile {
 impl TypedProfile {
     pub(crate) fn draw(seed: u64) -> TypedProfile {
         let mut random = Random::stream(seed, stream::TYPES);
-        let is_about_collections = random.chance(RUNS_ABOUT_COLLECTIONS);
-        let collections = TypedProfile {
-            emphasis: Emphasis::Collections,
-            share: random.pick(&[5_000, 9_000]),
-            flushes_first: random.chance(4_000),
-            databases: random.pick(&[1, 2, 2, 3]),
-            types: COLLECTIONS.get(random.position(8)).map_or(&COLLECTIONS, std::slice::from_ref),
-            large: random.pick(&[0, 300, 1_500]),
-            scripts: RARELY,
-            channels: RARELY,
-            focus: 0,
-            recent_ids: VecDeque::new(),
+        let is_high = |feature: Feature| feature.is_high(seed);
+        let has_pops = is_high(Feature::BlockingPops) || is_high(Feature::Redelivery);
+        let (emphasis, types) = match is_high(Feature::Streams) {
+            true if has_pops => (Emphasis::Jobs, WITH_STREAMS[1]),
+            true => (Emphasis::Jobs, random.pick(&WITH_STREAMS)),
+            false if has_pops => (Emphasis::Jobs, random.pick(&POPPED)),
+            false if is_high(Feature::Collections) => {
+                let one = COLLECTIONS.get(random.position(8));
+                (Emphasis::Collections, one.map_or(&COLLECTIONS[..], std::slice::from_ref))
+            }
+            false => (Emphasis::Strings, &TYPES[..]),
         };
-        let mut random = Random::stream(seed, stream::JOBS);
-        if random.chance(RUNS_ABOUT_JOBS) {
-            TypedProfile {
-                emphasis: Emphasis::Jobs,
-                types: random.pick(&JOB_TYPES),
-                scripts: random.pick(&[500, 2_000, 5_000]),
-                channels: random.pick(&[RARELY, 2_000]),
-                focus: random.pick(&[4_000, 8_000, 8_000]),
-                large: random.pick(&[0, 0, 300]),
-                ..collections
-            }
-        } else if is_about_collections {
-            collections
-        } else {
-            TypedProfile {
-                emphasis: Emphasis::Strings,
-                share: 1_000,
-                flushes_first: false,
-                types: &TYPES,
-                large: 0,
-                scripts: 1_500,
-                channels: 1_500,
-                ..collections
-            }
+        let is_typed = emphasis != Emphasis::Strings;
+        let share =
+            if is_high(Feature::Scripts) || is_high(Feature::Channels) { 3_000 } else { 1_000 };
+        let rarely = if is_typed { RARELY } else { 1_500 };
+        TypedProfile {
+            emphasis,
+            share: if is_typed { random.pick(&[5_000, 9_000]) } else { share },
+            flushes_first: is_typed && random.chance(4_000),
+            databases: random.pick(&[1, 2, 2, 3]),
+            types,
+            large: Feature::Collections.choose(seed, random.pick(&[300, 1_500]), 0),
+            scripts: Feature::Scripts.choose(seed, random.pick(&[MANY_SCRIPTS, 5_000]), rarely),
+            channels: Feature::Channels.choose(seed, 2_500, rarely),
+            focus: if emphasis == Emphasis::Jobs { random.pick(&[4_000, 8_000, 8_000]) } else { 0 },
+            recent_ids: VecDeque::new(),
         }
     }
 
@@ -166,8 +154,12 @@ impl TypedProfile {
             let action = self.script_call(random);
             return self.statement(random, action);
         }
+        if self.large > 0 && random.chance(OUTGROWS) {
+            let call = parse_call(&self.outgrowing_call(random));
+            return self.statement(random, Action::Call(call));
+        }
         if random.chance(self.channels) {
-            let call = parse_call(&channels::channel_call(random, op_id));
+            let call = parse_call(&format!("PUBLISH {} {op_id}", random.pick(&["jobs", "news"])));
             return self.statement(random, Action::Call(call));
         }
         if random.chance(self.focus) {
@@ -181,6 +173,14 @@ impl TypedProfile {
             _ => return self.writing_statement(random, op_id),
         };
         self.statement(random, Action::Command(command))
+    }
+
+    /// A write that needs no SELECT. If that were rejected, the write would reach another database.
+    pub(super) fn write_in_first(&self, random: &mut Random, op_id: usize) -> Statement {
+        Statement::in_first(match self.scripts >= MANY_SCRIPTS && random.chance(self.scripts) {
+            true => self.script_call(random),
+            false => Action::Call(parse_call(&self.writing_call(random, op_id))),
+        })
     }
 
     /// Any write, for use inside a transaction or ONCE.

@@ -26,10 +26,13 @@ impl TypedProfile {
         let (group, consumer) = (self.choose(random, &GROUPS), random.pick(&CONSUMERS));
         let count = random.between(1, 3);
         let read = format!("XREADGROUP GROUP {group} {consumer} COUNT {count} STREAMS {key}");
-        match random.below(40) {
+        // Until a stream has entries, there is nothing to acknowledge or claim.
+        match random.below(if self.recent_ids.is_empty() { 25 } else { 40 }) {
             0..9 => format!("XADD {key} * job {op_id}"),
             9..12 => format!("XADD {key} MAXLEN {} * job {op_id}", random.between(2, 12)),
-            12..17 => format!("XGROUP CREATE {key} {group} {} MKSTREAM", random.pick(&["0", "$"])),
+            12..17 => {
+                format!("XGROUP CREATE {key} {group} {} MKSTREAM", random.pick(&["0", "0", "$"]))
+            }
             17 if random.chance(3_000) => format!("XGROUP DESTROY {key} {group}"),
             17..25 => format!("{read} >"),
             25 | 26 => format!("{read} 0"),

@@ -25,6 +25,7 @@ use std::collections::BTreeMap;
 use self::read_replicas::ReadReplicas;
 use super::queue::Event;
 use super::{CLUSTER, World};
+use crate::config::naming;
 use crate::kv::roster::Addresses;
 use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
@@ -34,7 +35,7 @@ use crate::server::bootstrap::{
 };
 use crate::server::coverage::{self, Branch};
 use crate::sim::base::{
-    CheckResult, HostId, HostSet, Micros, PerTenThousand, Random, id_of, stream,
+    CheckResult, Feature, HostId, HostSet, Micros, PerTenThousand, Random, id_of, stream,
 };
 use crate::sim::check::BootstrapChecker;
 use crate::sim::check::bootstrap::check_set_aside;
@@ -126,7 +127,8 @@ impl BootstrapRun {
         let places = (0..world.servers).map(place).collect();
         let (timers, checker) = Default::default();
         let mut damage_random = Random::stream(world.seed, stream::DAMAGE);
-        let damage_rate = damage_random.pick(&[0, 0, 0, 7_000, 10_000]);
+        let damage_rate =
+            Feature::Repair.choose(world.seed, damage_random.pick(&[7_000, 10_000]), 0);
         Some(BootstrapRun {
             plan,
             wipes,
@@ -284,7 +286,11 @@ impl World {
         self.trace(|| format!("{} {how} as {id}", id_of(host)));
         if self.is_damaged(host) {
             coverage::reached(Branch::DamageSetAside);
+            self.coverage.exercise(Feature::Repair);
             check_set_aside(id, self.host(host).directory, &self.safety)?;
+        }
+        if naming::generation(id.0) > 0 {
+            self.coverage.exercise(Feature::Replacement);
         }
         let (token, run) = (self.host(host).directory, self.run());
         run.checker.on_created(id, token, founding.is_some())?;

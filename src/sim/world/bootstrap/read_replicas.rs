@@ -5,7 +5,7 @@
 
 use super::addresses_of;
 use crate::server::Admission;
-use crate::sim::base::{CheckResult, HostId, HostSet, PerTenThousand, Random};
+use crate::sim::base::{CheckResult, Feature, HostId, HostSet, PerTenThousand, Random};
 use crate::sim::base::{hosts_in, id_of, stream};
 use crate::sim::check::read_replicas::check_no_vote;
 use crate::sim::world::World;
@@ -28,10 +28,10 @@ impl ReadReplicas {
     pub(super) fn draw(seed: u64, founders: usize, servers: usize) -> ReadReplicas {
         let mut random = Random::stream(seed, stream::READ_REPLICAS);
         let (mut hosts, mut to_promote, mut to_remove) = (0, 0, 0);
-        let has_replicas = random.chance(7_500);
+        let has_replicas = Feature::ReadReplicas.is_high(seed);
         for host in (founders..servers).filter(|_| has_replicas) {
             match random.below(6) {
-                0 => continue,
+                0 if hosts != 0 => continue,
                 1 | 2 => to_promote |= 1 << host,
                 3 => to_remove |= 1 << host,
                 _ => {}

@@ -1,6 +1,6 @@
 use super::*;
 use crate::config::naming;
-use crate::sim::base::{Trace, hosts_in};
+use crate::sim::base::{Feature, Trace, hosts_in};
 use crate::sim::nemesis::Kinds;
 use crate::sim::plan::bootstrap_seed;
 
@@ -30,10 +30,12 @@ fn runs_replace_servers_grow_and_lose_majorities() {
 
 #[test]
 fn damaged_servers_rejoin_only_if_the_others_are_a_majority() {
-    for (seed, servers, victims, heals) in
+    for (number, servers, victims, heals) in
         [(0, 3, 1, true), (1, 5, 2, true), (2, 3, 2, false), (3, 3, 3, false)]
     {
-        let plan = Plan::draw(bootstrap_seed(seed), Some(servers), Kinds::NONE);
+        let mut seeds = (0..).map(bootstrap_seed).filter(|it| !Feature::ReadReplicas.is_high(*it));
+        let seed = seeds.nth(number).expect("the range has no end");
+        let plan = Plan::draw(seed, Some(servers), Kinds::NONE);
         let mut world = World::new(plan, Trace::off());
         assert_eq!(world.recover(), Ok(()), "seed {seed}");
         world.run().wipes.left = victims.into();

@@ -58,7 +58,8 @@ impl World {
             let has_data = !self.is_empty(host) && self.stats.leaders > 0;
             let run = self.run();
             let is_damage = has_data && run.damage_random.chance(run.damage_rate);
-            if self.may_wipe(host, is_damage) {
+            // A run about repair spends its faults on disks that have data.
+            if (has_data || run.damage_rate == 0) && self.may_wipe(host, is_damage) {
                 self.run().has_risked_majority |= !self.keeps_majority_without(host);
                 self.wipe(host, is_damage);
                 self.damage_another(is_damage);

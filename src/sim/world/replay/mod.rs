@@ -15,12 +15,10 @@ use super::World;
 use super::progress::update;
 use crate::dashboard::{Condition, LinkView, MessageId, Narration, Recorder, ServerState};
 use crate::raft::event::Event;
-use crate::server::gateway::Slot;
-use crate::server::gateway::answer::Answered;
-use crate::server::gateway::request::Request;
+
 use crate::sim::base::{HostId, Micros};
 use crate::sim::nemesis::{Fault, FaultKind, Outage};
-use crate::sim::world::describe;
+use crate::sim::workload::Outcome;
 
 /// The part of a run to record.
 #[derive(Clone, Debug, Default)]
@@ -73,8 +71,9 @@ impl World {
         }
         for host in self.host_ids() {
             let process = self.host_mut(host).process.as_mut();
-            let events = process.map(|it| it.server.take_events()).unwrap_or_default();
-            self.record_events(host, &events);
+            let events = process
+                .map(|it| [std::mem::take(&mut it.events), it.server.take_events()].concat());
+            self.record_events(host, &events.unwrap_or_default());
         }
         self.record_cluster();
     }
@@ -198,28 +197,19 @@ impl World {
         }
     }
 
-    /// `client` is `None` for a user, whose requests are not part of the history.
-    pub(super) fn record_requests(
-        &self,
-        client: Option<u16>,
-        host: HostId,
-        it: &[(Slot, Request)],
-    ) {
+    pub(super) fn record_requests(&self, sender: &str, host: HostId, requests: &str) {
         if self.is_recording {
-            let sender = client.map_or("A user".to_owned(), |client| format!("Client {client}"));
-            let (id, requests) = (self.id(host), describe::requests(it));
+            let id = self.id(host);
             self.add_line(Some(host), "client", format!("{sender} sends {id}: {requests}"));
         }
     }
 
-    /// Call before the client receives the reply.
-    pub(super) fn record_reply(&mut self, host: HostId, reply: &Answered) {
+    pub(super) fn record_reply(&mut self, host: HostId, op_id: usize, outcome: &Outcome) {
         let Some(window) = self.window.as_mut().filter(|_| self.is_recording) else { return };
-        let Some(op_id) = self.clients.op_id_of(host, reply.client, reply.slot) else { return };
         if window.last_reply == Some(op_id) {
             window.steps.end = 0;
         }
-        let sentence = sentences::reply(self.id(host), &self.clients.history[op_id], &reply.answer);
+        let sentence = sentences::reply(self.id(host), &self.clients.history[op_id], outcome);
         self.add_line(Some(host), "client", sentence);
     }
 }

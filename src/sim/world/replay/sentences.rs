@@ -3,11 +3,10 @@
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::raft::types::ServerId;
-use crate::server::gateway::Refusal;
-use crate::server::gateway::answer::Answer;
+
 use crate::sim::base::{HostId, HostSet, hosts_in};
 use crate::sim::nemesis::{CrashKind, FaultKind, Outage};
-use crate::sim::workload::HistoryEntry;
+use crate::sim::workload::{HistoryEntry, Outcome};
 use crate::sim::world::World;
 
 /// A sentence, and the host that it is about if there is just one.
@@ -105,12 +104,12 @@ pub(super) fn command(bytes: &[u8]) -> String {
     }
 }
 
-pub(super) fn reply(server: ServerId, entry: &HistoryEntry, answer: &Answer) -> String {
+pub(super) fn reply(server: ServerId, entry: &HistoryEntry, answer: &Outcome) -> String {
     let result = match answer {
-        Answer::Done(result) => outcome(result),
-        Answer::Deferred(query) => outcome(&query.run()),
-        Answer::Refused(reason) => format!("refused ({})", refusal(reason)),
-        Answer::Unknown => "outcome unknown".to_owned(),
+        Outcome::Done(result) => outcome(result),
+        Outcome::Refused => "refused, try again".to_owned(),
+        Outcome::Rejected => "refused".to_owned(),
+        Outcome::Unknown => "outcome unknown".to_owned(),
     };
     format!("{server} answers client {}: {} → {result}", entry.client, entry.asked)
 }
@@ -143,17 +142,5 @@ fn outcome(result: &Reply) -> String {
         Reply::Double(text) => text.escape_ascii().to_string(),
         Reply::Error(error) => error.resp_message().as_bytes().escape_ascii().to_string(),
         other => format!("{other:?}"),
-    }
-}
-
-fn refusal(reason: &Refusal) -> &'static str {
-    match reason {
-        Refusal::NoLeader { .. } => "no leader",
-        Refusal::TooMuchPending { .. } => "too many pending requests",
-        Refusal::NotInTime => "timed out",
-        Refusal::Behind => "the server is behind",
-        Refusal::NoSpace { .. } => "a disk is full",
-        Refusal::StoreFull { .. } => "the store is full",
-        Refusal::Stopping => "shutting down",
     }
 }

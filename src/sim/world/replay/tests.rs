@@ -111,22 +111,27 @@ fn the_messages_that_arrive_are_those_of_the_trace() {
 
 #[test]
 fn a_recording_ends_with_the_read_that_is_not_linearizable() {
-    let mut world = run(7, 2000..2000);
     let is_get = |asked: &_| match asked {
         ClientRequest::Read(read) if let Action::Query(Query::Get { key }) = &read.action => {
             read.database == Database::FIRST && !is_stateful_key(key)
         }
         _ => false,
     };
+    let with_get = |seed| {
+        let world = run(seed, 2000..2000);
+        let history = &world.clients.history;
+        let op_id = history.iter().position(|it| it.ret > Some(50) && is_get(&it.asked))?;
+        Some((seed, world, op_id))
+    };
+    let (seed, mut world, op_id) = (0..20).find_map(with_get).expect("a GET");
     let history = &mut world.clients.history;
-    let op_id = history.iter().position(|it| it.ret.is_some() && is_get(&it.asked)).expect("a GET");
     history[op_id].outcome = Some(Reply::Value("never written".into()));
     let ret = history[op_id].ret;
     assert_eq!(world.check_history().map_err(|it| it.property), Err("Linearizability"));
     let offender = Progress::take().offender.expect("an offender");
     assert_eq!((offender.op_id, Some(offender.step)), (op_id, ret));
 
-    let world = run_until_reply(7, offender.step - 50..offender.step + 50, Some(op_id));
+    let world = run_until_reply(seed, offender.step - 50..offender.step + 50, Some(op_id));
     let (recording, entry) = (take_recording(), &world.clients.history[op_id]);
     let last = items(&recording["steps"]).last().expect("a step")["events"].to_string();
     assert!(last.contains(&format!("answers client {}: GET", entry.client)), "{last}");

@@ -35,9 +35,7 @@ impl ReferenceModel {
         let Some(key) = keys.iter().find(|key| self.get(key).is_some()) else {
             return Ok(Reply::NullList);
         };
-        let due = self.get(key).and_then(|record| record.due);
-        let popped = self.write(pop, key, count.as_slice(), &Reply::Nothing)?;
-        self.hold(pop, key, due, &popped);
+        let popped = self.pop(pop, key, count.as_slice())?;
         let key = Reply::Value(key.clone());
         Ok(Reply::List(match (&popped, popped.children()) {
             (Reply::Scored(_), [member, Reply::Value(score)]) => {

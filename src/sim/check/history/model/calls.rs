@@ -7,7 +7,7 @@ use std::mem::discriminant;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::choice::values_in;
+use super::choice::{error_like, values_in};
 use super::queries::View;
 use super::{ReferenceModel, Value, count, flag, hash, list, set, sorted_set, stream};
 use crate::kv::bytes::Bytes;
@@ -116,6 +116,11 @@ impl ReferenceModel {
             ("LMOVE" | "BLMOVE", [source, target, from, to, ..]) => {
                 self.move_element((source, from), (target, to))
             }
+            ("DELEX", [key, _if_equal, old]) => Ok(match self.get(key).map(|it| it.value) {
+                None => flag(false),
+                Some(Value::String(value)) => flag(value == *old && self.delete(key).is_some()),
+                Some(_) => error_like("ERR Key should be of string type", seen),
+            }),
             ("SMOVE", [source, target, member]) => self.move_member(source, target, member),
             (name @ ("SUNIONSTORE" | "SINTERSTORE" | "SDIFFSTORE"), [target, one, other]) => {
                 let result = self.current().combine(name, one, other)?;
@@ -127,6 +132,9 @@ impl ReferenceModel {
             }
             (name, arguments) if name.starts_with('B') => self.pop_first(name, arguments),
             (name, arguments) if name.starts_with('X') => self.stream_call(name, arguments, seen),
+            (name @ ("LPOP" | "RPOP" | "ZPOPMIN" | "ZPOPMAX"), [key, count @ ..]) => {
+                self.pop(name, key, count)
+            }
             (name, [key, arguments @ ..]) => self.write(name, key, arguments, seen),
             (name, []) => unreachable!("the workload never sends {name}"),
         }

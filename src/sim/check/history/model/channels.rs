@@ -46,7 +46,8 @@ impl Channels {
                 server.subscriptions.insert((client.clone(), channel.clone()));
                 server.is_absent = false;
             }
-            (b"CLOSE", [client]) => server.subscriptions.retain(|(it, _)| it != client),
+            (b"CLOSE", clients) => server.subscriptions.retain(|(it, _)| !clients.contains(it)),
+            (b"FORGET", _) => server.subscriptions.clear(),
             (verb, _) => server.is_absent = verb == b"ABSENT",
         }
         self.servers.retain(|_, it| !it.subscriptions.is_empty());

@@ -65,6 +65,8 @@ pub struct ReferenceModel {
     /// The database of the statement that is being executed.
     selected: Database,
     scripts: scripts::Table,
+    /// A script has run in a store that may have had no room for its text.
+    has_doubtful_scripts: bool,
     channels: channels::Channels,
     /// The held pops, oldest first.
     held: Vec<redelivery::Held>,
@@ -143,7 +145,12 @@ impl ReferenceModel {
         if let Some(refusal) = self.refusal_for_lost_text(proposal) {
             return refusal;
         }
+        let runs_script =
+            proposal.statements().iter().any(|it| matches!(it.action, Action::Script(_)));
+        self.has_doubtful_scripts |= proposal.statements().iter().any(scripts::has_small_store);
         match proposal {
+            // The state machine refuses these itself, by a size that the model lacks.
+            _ if (runs_script || proposal.drains()) && is_error(seen, "NOSPACE") => seen.clone(),
             Proposal::Single(statement) => self.statement(statement, seen),
             Proposal::Transaction { watches, .. }
                 if watches.iter().any(|(database, watch)| self.has_changed(*database, watch)) =>

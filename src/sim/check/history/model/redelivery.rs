@@ -1,7 +1,7 @@
 //! The model's held pops. Each is kept as the command that undoes it.
 
 use super::super::timeline::Due;
-use super::calls::number;
+use super::calls::{Typed, number};
 use super::choice::values_in;
 use super::{ReferenceModel, count};
 use crate::kv::bytes::Bytes;
@@ -32,10 +32,12 @@ impl ReferenceModel {
         self.pop_id = Some(id(&hold.number));
     }
 
-    /// The command `pop` has taken `popped` from a key that had this deadline.
-    pub(super) fn hold(&mut self, pop: &str, key: &Bytes, due: Option<Due>, popped: &Reply) {
-        let Some(id) = self.pop_id else { return };
-        let mut arguments: Vec<Bytes> = values_in(popped).cloned().collect();
+    /// LPOP or the like. Its elements are held if the entry says so.
+    pub(super) fn pop(&mut self, pop: &str, key: &Bytes, count: &[Bytes]) -> Typed<Reply> {
+        let due = self.get(key).and_then(|record| record.due);
+        let popped = self.write(pop, key, count, &Reply::Nothing)?;
+        let mut arguments: Vec<Bytes> = values_in(&popped).cloned().collect();
+        let Some(id) = self.pop_id.filter(|_| !arguments.is_empty()) else { return Ok(popped) };
         arguments.reverse();
         let undo = match pop {
             "LPOP" => ("LPUSH", arguments),
@@ -43,6 +45,7 @@ impl ReferenceModel {
             _ => ("ZADD", [vec!["NX".into()], arguments].concat()),
         };
         self.held.push(Held { id, database: self.selected, key: key.clone(), due, undo });
+        Ok(popped)
     }
 
     /// SETTLEPOPS
@@ -59,7 +62,8 @@ impl ReferenceModel {
         let pops: Vec<Held> = self.held.extract_if(.., |it| ids.contains(&it.id)).collect();
         let (mut returned, mut dropped) = (0, 0);
         for pop in pops.iter().rev() {
-            let elements = if pop.undo.0 == "ZADD" { 1 } else { pop.undo.1.len() };
+            let elements =
+                if pop.undo.0 == "ZADD" { pop.undo.1.len() / 2 } else { pop.undo.1.len() };
             *(if self.undo(pop) { &mut returned } else { &mut dropped }) += elements;
         }
         Reply::List(vec![count(returned), count(dropped)])

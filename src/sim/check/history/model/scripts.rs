@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::timeline::Due;
 use super::calls::Typed;
-use super::choice::{error_like, item};
+use super::choice::{error_like, is_error, item};
 use super::{ReferenceModel, Value, count, flag};
 use crate::config::limits::REMOVED_SCRIPT_KEPT_MS;
 use crate::kv::bytes::Bytes;
@@ -21,6 +21,13 @@ const LOCK_MS: i128 = 200;
 
 /// Every script that has been known, and the log time at which it was flushed, if it was.
 pub(super) type Table = BTreeMap<Script, Option<i128>>;
+
+/// Whether the statement runs a script in a store that can become full. The model does not know
+/// the size of the store, and so not whether the script's text is kept.
+pub(super) fn has_small_store(statement: &Statement) -> bool {
+    let Action::Script(ScriptAction::Run(call)) = &statement.action else { return false };
+    call.limits.store_bytes_max < 1 << 24
+}
 
 impl ReferenceModel {
     /// Nothing of an entry is executed if it omits the text of a script that was flushed long ago.
@@ -40,7 +47,11 @@ impl ReferenceModel {
         match action {
             ScriptAction::Run(call) => {
                 let script = Script::with_digest(&call.digest);
-                if call.source == ScriptSource::Table && !is_known(script) {
+                let is_missing = match self.has_doubtful_scripts {
+                    true => is_error(seen, "NOSCRIPT"),
+                    false => call.source == ScriptSource::Table && !is_known(script),
+                };
+                if is_missing {
                     return error_like("NOSCRIPT", seen);
                 }
                 self.scripts.insert(script, None);
@@ -51,6 +62,7 @@ impl ReferenceModel {
                 self.scripts.insert(Script::with_digest(digest), None);
                 Reply::Value(digest_to_hex(digest).into())
             }
+            ScriptAction::Exists { .. } if self.has_doubtful_scripts => seen.clone(),
             ScriptAction::Exists { .. } => Reply::List(Script::ALL.map(is_known).map(flag).into()),
             ScriptAction::Flush => {
                 let now_ms = self.timeline.log_ms(self.index());
