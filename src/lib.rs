@@ -126,8 +126,6 @@ pub mod config;
 #[doc(hidden)]
 pub mod dashboard;
 #[doc(hidden)]
-pub mod protocol;
-#[doc(hidden)]
 pub mod transport;
 
 #[doc(hidden)]
@@ -138,6 +136,9 @@ pub use compat::root::*;
 // The `lab` feature replaces these modules with copies that contain the mutants.
 #[cfg(not(feature = "lab"))]
 pub mod kv;
+#[cfg(not(feature = "lab"))]
+#[doc(hidden)]
+pub mod protocol;
 #[cfg(not(feature = "lab"))]
 pub mod raft;
 #[cfg(not(feature = "lab"))]

@@ -35,16 +35,16 @@ pub(crate) mod topology;
 pub(crate) mod types;
 pub mod wire;
 
+pub use self::commands::{ScriptCache, ScriptKind};
+pub(crate) use self::session::{LocalSteps, SessionReport, SubscriptionRequest, UsageStep};
+pub use self::session::{REDIS_VERSION, Session};
+pub(crate) use self::types::MemberOutcome;
+pub(crate) use self::types::excerpt;
+pub use self::types::{AdminCommand, Arity, Fault, Introspection, Limits, Route};
+pub use self::types::{ClientFilter, ClientKind, Settings, SlowLogSettings};
+pub use self::types::{ClusterQuery, SentinelQuery, TopologyQuery};
+pub use self::types::{FaultAction, FaultScope};
+pub use self::types::{MemberRequest, WAITING};
+pub use self::wire::{CloseReason, Malformed, Protocol};
 #[doc(hidden)]
 pub use crate::compat::protocol::*;
-pub use commands::{ScriptCache, ScriptKind};
-pub(crate) use session::{LocalSteps, SessionReport, SubscriptionRequest, UsageStep};
-pub use session::{REDIS_VERSION, Session};
-pub(crate) use types::MemberOutcome;
-pub(crate) use types::excerpt;
-pub use types::{AdminCommand, Arity, Fault, Introspection, Limits, Route};
-pub use types::{ClientFilter, ClientKind, Settings, SlowLogSettings};
-pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};
-pub use types::{FaultAction, FaultScope};
-pub use types::{MemberRequest, WAITING};
-pub use wire::{CloseReason, Malformed, Protocol};

@@ -19,12 +19,12 @@ mod denial;
 pub(crate) mod render;
 mod rights;
 
+pub(super) use self::check::Checker;
+pub use self::confine::KeyFilter;
+pub(super) use self::confine::confine;
+pub(super) use self::denial::Forbidden;
+pub use self::denial::{Denial, DenialLog};
+pub use self::rights::Rights;
 pub use super::types::{AclCommand, Credential, ParsedRule, Secret};
 #[doc(hidden)]
 pub use crate::compat::protocol::acl::*;
-pub(super) use check::Checker;
-pub use confine::KeyFilter;
-pub(super) use confine::confine;
-pub(super) use denial::Forbidden;
-pub use denial::{Denial, DenialLog};
-pub use rights::Rights;

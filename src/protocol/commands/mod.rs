@@ -50,21 +50,21 @@ use crate::kv::commands::{Arguments, Parsed};
 use crate::kv::database::Database;
 use crate::protocol::types::{ClientRequest, Reply, TrackingOptions};
 
+pub(crate) use self::connection::{Credentials, Hello};
+pub(super) use self::key_positions::argument_kind;
+pub(super) use self::parse::parse_found;
+pub(crate) use self::parse::{Context, parse};
+pub(super) use self::pubsub::{SubscriptionKind, check_subscription_count};
+pub(super) use self::scripts::writing_commands;
+pub use self::scripts::{ScriptCache, ScriptKind};
+pub(super) use self::settings::set_without_right;
+pub(crate) use self::settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
+pub(crate) use self::topology::{HASH_SLOTS, hash_slot};
 #[doc(hidden)]
 pub use crate::compat::protocol::commands::*;
 pub use crate::protocol::types::Arity;
-pub(crate) use connection::{Credentials, Hello};
-pub(super) use key_positions::argument_kind;
-pub(super) use parse::parse_found;
-pub(crate) use parse::{Context, parse};
-pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
-pub(super) use scripts::writing_commands;
-pub use scripts::{ScriptCache, ScriptKind};
-pub(super) use settings::set_without_right;
-pub(crate) use settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
-pub(crate) use topology::{HASH_SLOTS, hash_slot};
 
-pub(crate) use table::CommandId;
+pub(crate) use self::table::CommandId;
 
 /// The function of a command about a connection or a server. The number of its arguments has been
 /// checked, and so has its subcommand.

@@ -12,13 +12,13 @@ pub mod quoting;
 mod text;
 mod value;
 
-pub(crate) use array::ArgumentKind;
-pub use close::{CloseReason, Malformed};
-pub use encode::Protocol;
-pub use line::LineEnd;
-pub(crate) use parser::InputBuffer;
-pub use parser::{Framing, Parser};
-pub(crate) use value::{DeferredValue, Sink};
+pub(crate) use self::array::ArgumentKind;
+pub use self::close::{CloseReason, Malformed};
+pub use self::encode::Protocol;
+pub use self::line::LineEnd;
+pub(crate) use self::parser::InputBuffer;
+pub use self::parser::{Framing, Parser};
+pub(crate) use self::value::{DeferredValue, Sink};
 
 #[doc(hidden)]
 pub use crate::compat::protocol::wire::*;
