@@ -65,7 +65,7 @@ pub struct ReferenceModel {
     /// The database of the statement that is being executed.
     selected: Database,
     scripts: scripts::Table,
-    /// A script has run in a store that may have had no room for its text.
+    /// A script has run in a store that may have been too full to keep its text.
     has_doubtful_scripts: bool,
     channels: channels::Channels,
     /// The held pops, oldest first.
