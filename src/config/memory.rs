@@ -47,7 +47,7 @@ pub(crate) enum Pool {
     SlowReads,
     /// Removed values that wait to be freed.
     Garbage,
-    /// Pops whose replies the clients have not received.
+    /// Pops whose replies the clients have not received, and the counts of resets.
     Pops,
     /// The keys and prefixes that clients cache.
     Tracking,

@@ -309,7 +309,7 @@ pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::Poo
         Pool::Changes => node.feed.bytes() as u64,
         Pool::SlowReads => gauge.reserved_bytes.load(Relaxed),
         Pool::Garbage => gauge.garbage_bytes.load(Relaxed),
-        Pool::Pops => node.redelivery.in_transit_bytes() as u64,
+        Pool::Pops => node.redelivery.used_bytes(),
         Pool::Tracking => node.tracking.update(|table| table.bytes()) as u64,
         Pool::Subscribers => node.pubsub.undelivered_bytes.load(Relaxed) as u64,
         Pool::Monitors => node.monitor.bytes() as u64,

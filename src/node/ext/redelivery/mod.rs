@@ -53,6 +53,7 @@ pub fn start(setup: &Setup) -> Redelivery {
         ledger: Arc::new(ledger),
         settler: setup.threads.lazy("pop-settler", |node| settler::run(node)),
         resets: Mutex::default(),
+        reset_count_bytes: AtomicU64::new(0),
         held_elements: AtomicU64::new(0),
         returned_elements: AtomicU64::new(0),
         dropped_elements: AtomicU64::new(0),
@@ -78,6 +79,8 @@ pub struct Redelivery {
     settler: LazyThread,
     /// The pops that the settler has yet to count.
     resets: Mutex<Vec<Reset>>,
+    /// The counts of resets use the part of the pool that the pops in transit leave free.
+    reset_count_bytes: AtomicU64,
     /// The elements that the cluster held at the settler's last check.
     pub held_elements: AtomicU64,
     /// The elements that this server has returned.
@@ -102,8 +105,8 @@ impl Redelivery {
         self.is_enabled.then(|| Arc::clone(&self.ledger))
     }
 
-    pub fn in_transit_bytes(&self) -> usize {
-        self.ledger.pops.lock().in_transit_bytes()
+    pub fn used_bytes(&self) -> u64 {
+        self.ledger.pops.lock().in_transit_bytes() as u64 + self.reset_count_bytes.load(Relaxed)
     }
 
     pub fn start_settler_if_needed(&self, machine: &StateMachine) {

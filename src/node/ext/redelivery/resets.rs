@@ -21,8 +21,8 @@ const DELIVERIES_MAX: u32 = 3;
 /// A count expires, because a later job may have the same bytes.
 const COUNT_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// With this many jobs counted, all counts start again.
-const JOBS_MAX: usize = 100_000;
+/// The memory of a count apart from its key, including the spare capacity of both tables.
+const COUNT_BYTES: usize = 192;
 
 /// How many keys are looked up at a time, under the state machine's lock.
 const CHECKED_KEYS_MAX: usize = 32;
@@ -44,18 +44,46 @@ pub(super) struct ResetCounts {
     counts: HashMap<u64, (u32, Instant)>,
     /// The hash and the key of each counted job, in the order in which they will be checked.
     keys: VecDeque<(u64, Vec<u8>)>,
+    /// The total length of `keys`.
+    key_bytes: usize,
 }
 
 impl ResetCounts {
+    pub(super) fn bytes(&self) -> usize {
+        self.keys.len() * COUNT_BYTES + self.key_bytes
+    }
+
+    /// Drops counts until the rest fit, which only lets their jobs be delivered more often. The
+    /// last count stays, so that a job reaches the limit even if its key alone is too long.
+    pub(super) fn shrink_to(&mut self, bytes_max: usize) {
+        while self.bytes() > bytes_max
+            && self.keys.len() > 1
+            && let Some((job, _)) = self.pop_key()
+        {
+            self.counts.remove(&job);
+        }
+        self.counts.shrink_to(self.keys.len() * 3 / 2);
+        self.keys.shrink_to(self.keys.len() * 2);
+    }
+
+    fn push_key(&mut self, job: u64, key: Vec<u8>) {
+        self.key_bytes += key.len();
+        self.keys.push_back((job, key));
+    }
+
+    fn pop_key(&mut self) -> Option<(u64, Vec<u8>)> {
+        self.keys.pop_front().inspect(|(_, key)| self.key_bytes -= key.len())
+    }
+
     /// Ends the counts of jobs that are neither in their key nor `held`, which is from `machine`.
     pub(super) fn remove_finished(&mut self, machine: &StateMachine, held: &[HeldPops]) {
         for _ in 0..self.keys.len().min(CHECKED_KEYS_MAX) {
-            let Some((job, key)) = self.keys.pop_front() else { break };
+            let Some((job, key)) = self.pop_key() else { break };
             let is_held = |table: &HeldPops| table.iter().any(|(_, pop)| pop.key() == &key[..]);
             if !machine.has_key(&key) && !held.iter().any(is_held) {
                 self.counts.remove(&job);
             } else if self.counts.contains_key(&job) {
-                self.keys.push_back((job, key));
+                self.push_key(job, key);
             }
         }
     }
@@ -73,11 +101,8 @@ impl ResetCounts {
             pop.elements().for_each(|element| element.hash(&mut job));
         }
         let job = job.finish();
-        if self.keys.len() >= JOBS_MAX {
-            *self = ResetCounts::default();
-        }
         if !self.counts.contains_key(&job) {
-            self.keys.push_back((job, key));
+            self.push_key(job, key);
         }
         if !self.reaches_limit(job, reset.connected_at, reset.sent_at) {
             return redelivery.ledger.pops.lock().abandon(reset.number);
@@ -133,6 +158,19 @@ mod tests {
     fn the_third_delivery_is_the_last_and_an_equal_job_starts_again() {
         let reached = limits_reached(&[(0, 1), (2, 3), (4, 5), (6, 7)]);
         assert_eq!(reached, [false, false, true, false]);
+    }
+
+    #[test]
+    fn the_counts_are_limited_by_their_bytes_and_the_last_stays() {
+        let (mut counts, now) = (ResetCounts::default(), Instant::now());
+        for job in 0..100 {
+            counts.push_key(job, vec![b'k'; 10_000]);
+            counts.reaches_limit(job, now, now);
+        }
+        counts.shrink_to(55_000);
+        assert_eq!((counts.counts.len(), counts.bytes()), (5, 5 * (10_000 + COUNT_BYTES)));
+        counts.shrink_to(0);
+        assert_eq!(Vec::from_iter(counts.counts.into_keys()), [99]);
     }
 
     #[test]

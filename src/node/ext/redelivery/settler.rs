@@ -61,6 +61,9 @@ impl Settler {
         self.reset_counts.remove_finished(&machine, &held);
         drop(machine);
         resets.iter().for_each(|reset| self.reset_counts.settle(redelivery, &held, reset));
+        let in_transit_bytes = redelivery.ledger.pops.lock().in_transit_bytes();
+        self.reset_counts.shrink_to(redelivery.ledger.bytes_max.saturating_sub(in_transit_bytes));
+        redelivery.reset_count_bytes.store(self.reset_counts.bytes() as u64, Relaxed);
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
 
