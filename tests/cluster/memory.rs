@@ -80,7 +80,11 @@ fn peak_after(requests: &str, times: usize) -> (usize, usize) {
 /// stops reading.
 #[test]
 fn queued_replies_take_bounded_memory() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::prepare(1);
+    // Once the pending reply is sent, the others count as unread. By default, all 16 MB of them may
+    // then be in memory, if this client happens to read slowly.
+    cluster.limit("unread_reply_bytes = '1MiB'");
+    cluster.start_all();
     let mut client = Connection::open(&cluster.address(1));
     let before = cluster.peak_memory_kib(1);
     client.send("WAITINDEX 99999999 1500\n");
@@ -90,5 +94,5 @@ fn queued_replies_take_bounded_memory() {
         assert!(client.reply().len() > 100);
     }
     let grown = cluster.peak_memory_kib(1) - before;
-    assert!(grown < 20 * 1024, "{grown} KiB for 200 replies");
+    assert!(grown < 14 * 1024, "{grown} KiB for 200 replies");
 }
