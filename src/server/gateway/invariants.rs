@@ -22,11 +22,6 @@ impl Gateway {
         self.throttle.check_invariants();
     }
 
-    /// Whether a write that has timed out is still resent, because an older one is pending.
-    pub(crate) fn resends_abandoned_write(&self) -> bool {
-        self.writes.started.iter().any(|(_, write)| write.abandoned)
-    }
-
     fn check_totals(&self) {
         let (mut requests, mut bytes, mut large_bytes, mut growth) = (0, 0, 0, Growth::NONE);
         for (_, request) in self.clients.values().flat_map(|state| state.pending.iter()) {

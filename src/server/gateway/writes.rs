@@ -195,9 +195,8 @@ impl Writes {
         let oldest = self.started.first_key()?;
         let (sequence, _) = self.started.first_from(self.cursor)?;
         let command = &mut self.started.get_mut(sequence)?.command;
-        if oldest > self.last_abandoned
-            && encoding::low_water_mark(&command.0) <= self.last_abandoned
-        {
+        // The mark must pass the discarded writes even while a later abandoned write is kept.
+        if encoding::low_water_mark(&command.0) < oldest.min(self.last_abandoned + 1) {
             coverage::reached(Branch::LowWaterMarkRaised);
             encoding::raise_low_water_mark(&mut command.0, oldest);
         }

@@ -250,6 +250,28 @@ fn an_abandoned_write_cannot_execute_after_a_later_one() {
     assert_eq!((sequences(commands), encoding::low_water_mark(&commands[0].0)), (vec![2], 2));
 }
 
+/// Writes 1 and 3 time out together. Write 2 is pending, so only write 1 is discarded.
+#[test]
+fn the_mark_passes_a_discarded_write_while_a_later_abandoned_one_is_kept() {
+    let mut gateway = follower();
+    submit(&mut gateway, ALICE, 0, vec![increment()]);
+    submit(&mut gateway, BOB, 0, vec![count(), increment()]);
+    let question = read_request(&mut gateway);
+    ticks(&mut gateway, 1);
+    submit(&mut gateway, ALICE, 1, vec![increment()]);
+    gateway.handle_read_answer(question, Index(0));
+    assert_eq!(gateway.take_ready_reads(Index(0)).len(), 1);
+    gateway.read_executed(BOB, Slot(0), ReadResult::Reply(Reply::Integer(0)));
+    assert_eq!(forwarded_sequences(&mut gateway, LEADER), [2, 3]);
+    ticks(&mut gateway, options().deadline_ticks - 1);
+    gateway.observe_leader(Some(NEXT_LEADER), Term(2));
+    let messages = gateway.take_outgoing(NEXT_LEADER);
+    let [PeerMessage::Forward { commands, .. }] = messages.as_slice() else {
+        panic!("a forward, not {messages:?}")
+    };
+    assert_eq!((sequences(commands), encoding::low_water_mark(&commands[0].0)), (vec![2, 3], 2));
+}
+
 /// Bob's older write keeps the low-water mark from rising.
 #[test]
 fn an_abandoned_write_keeps_its_order_while_an_older_one_is_pending() {

@@ -55,15 +55,14 @@ impl Rules<'_> {
             format!("forwards {request:?} in attempt {attempt}, but not {skipped:?}")
         });
 
-        // The mark stays as it is while the gateway still resends an abandoned write.
+        // An abandoned write that the gateway still resends counts as pending.
         let is_abandoned = |sequence: &u64| {
             self.own.writes.sent.contains_key(sequence)
                 && !self.is_pending(*sequence)
                 && self.log.executed_at(&self.request(*sequence)).is_none()
         };
         let abandoned = (mark..request.serial).find(is_abandoned);
-        let is_safe = abandoned.is_none() || self.server.gateway().resends_abandoned_write();
-        self.require(is_safe, "The low-water mark passes an abandoned write", || {
+        self.require(abandoned.is_none(), "The low-water mark passes an abandoned write", || {
             format!("forwards {request:?} with the mark {mark}, after abandoning {abandoned:?}")
         });
     }
