@@ -88,6 +88,8 @@ const CLUSTER: &str = "simulated";
 pub struct World {
     plan: Plan,
     now: Micros,
+    /// The time and the step from which steps are counted to detect a livelock.
+    interval_start: (Micros, u64),
     queue: Queue,
     random: Random,
     hosts: Vec<Host>,
@@ -160,6 +162,7 @@ impl World {
         };
         let mut world = World {
             now: 0,
+            interval_start: (0, 0),
             queue,
             random: Random::stream(plan.seed, stream::WORLD),
             hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
@@ -213,7 +216,7 @@ impl World {
         self.dispatch(event)?;
         self.react()?;
         self.record_cluster();
-        Ok(())
+        self.check_time_advances()
     }
 
     pub(super) fn stats(&self) -> &Stats {

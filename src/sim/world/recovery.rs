@@ -66,6 +66,17 @@ impl World {
         self.heal_hosts()
     }
 
+    /// Call after each event, in every phase. Most phases end at a time, which must therefore come.
+    pub(super) fn check_time_advances(&mut self) -> CheckResult {
+        let (since, steps) = self.interval_start;
+        if self.now >= since + POLL_INTERVAL {
+            self.interval_start = (self.now, self.stats.steps);
+        } else if self.stats.steps - steps >= STEPS_PER_POLL_MAX {
+            return Err(liveness::not_recovered(&self.view()));
+        }
+        Ok(())
+    }
+
     pub(super) fn run_until(&mut self, time: Micros) -> CheckResult {
         while self.now < time {
             self.step()?;
@@ -80,16 +91,13 @@ impl World {
         let mut deadline =
             faults_over + liveness::recovery_time_max(&self.view()) + self.bootstrap_time_max();
         self.clients.expect_service();
-        let (mut next_poll, mut steps_at_poll) = (self.now, self.stats.steps);
+        let mut next_poll = self.now;
         loop {
             self.step()?;
             if self.now < next_poll {
-                if self.stats.steps - steps_at_poll >= STEPS_PER_POLL_MAX {
-                    return Err(liveness::not_recovered(&self.view()));
-                }
                 continue;
             }
-            (next_poll, steps_at_poll) = (self.now + POLL_INTERVAL, self.stats.steps);
+            next_poll = self.now + POLL_INTERVAL;
             self.freeze_minority_until(next_poll + POLL_INTERVAL);
             if self.clients.all_served() && !self.clients.quiet {
                 self.clients.quiet = true;
