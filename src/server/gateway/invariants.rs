@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::client::{ClientState, Stage};
-use super::{ClientId, Gateway, Slot, is_large};
+use super::{ClientId, Gateway, RequestKind, Slot, is_large};
 use crate::kv::request::Growth;
 
 impl Gateway {
@@ -102,5 +102,8 @@ fn check_client(state: &ClientState) {
     assert!(state.unreleased_reads.len() <= reads, "only a read that has started is held back");
     let is_stuck = state.queue.front().is_some_and(|(_, request)| state.may_start(request));
     assert!(!is_stuck, "a queued request starts as soon as its client's order allows it");
+    let is_write = |(_, it): &(Slot, RequestKind)| matches!(it, RequestKind::Write(_));
+    let only_writes = count(|_| true) == writes + queued && state.queue.iter().all(is_write);
+    assert!(!state.closed || only_writes, "only writes outlast a client that has hung up");
     assert!(!state.closed || !state.pending.is_empty(), "an idle client that hung up is removed");
 }

@@ -265,6 +265,11 @@ impl Gateway {
         }
     }
 
+    /// Whether any read has yet to get its read index.
+    pub(crate) fn awaits_read_index(&self) -> bool {
+        !self.reads.in_flight.is_empty() || !self.reads.unsent.is_empty()
+    }
+
     /// Whether `take_ready_reads(applied)` has reads to release.
     pub fn has_queries(&self, applied: Index) -> bool {
         let confirmed = self.reads.confirmed.first_key_value();

@@ -11,7 +11,7 @@ use crate::kv::request::encoding;
 use crate::kv::roster::{RosterChange, State};
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Entry, Payload, ServerId};
-use crate::server::bootstrap::Answer;
+use crate::server::bootstrap::{Answer, FoundingRecord, Mode, Target};
 use crate::sim::base::{CheckResult, HostId, HostSet, ensure, host_of};
 
 const VERDICT_IS_RIGHT: &str = "A majority is reported lost only if it is";
@@ -107,6 +107,25 @@ pub(crate) fn has_one_member_per_place(view: &ClusterView, replicas: HostSet) ->
     let has_member = |host| view.server(host).is_some_and(|it| is_member(it.raft().id()));
     voters.servers().count() + replicas.count_ones() as usize == view.plan.servers
         && (0..view.plan.servers as HostId).all(has_member)
+}
+
+/// Checks the round of `answers` after which the server in `place` has decided to be a founder.
+pub(crate) fn check_founding(
+    place: u32,
+    record: &FoundingRecord,
+    answers: &[(Target, Answer)],
+) -> CheckResult {
+    let has_record = |(_, answer): &(Target, Answer)| matches!(answer, Answer::Initialized(it) if it.founding.as_ref() == Some(record));
+    let agrees = |other: u32| {
+        answers.iter().any(|(_, answer)| {
+            let Answer::Empty(it) = answer else { return false };
+            it.place == other && it.mode == Mode::Bootstrap && it.seen.as_ref() == Some(record)
+        })
+    };
+    let all_agree = record.tokens.keys().all(|it| *it == place || agrees(*it));
+    ensure(all_agree || answers.iter().any(has_record), "Founders agree on their tokens", || {
+        format!("n{place} founds {record:?} after the answers {answers:?}")
+    })
 }
 
 /// Checks a leader's report that the directory with this token may start as `server`. If the entry

@@ -25,6 +25,8 @@ const SMALL_QUERY_WORK: usize = 6;
 
 impl World {
     pub(super) fn tick(&mut self, host: HostId) -> CheckResult {
+        self.rules(host).check_guards();
+        _ = coverage::take_reached(); // only copies of the server have reached these branches
         let interval = TICK * self.host(host).tick_percent / 100 + self.random.below(200);
         self.queue.push(self.now + interval, Event::Tick(host, self.host(host).incarnation));
         if self.upgrade_if_left_behind(host) || !self.maintain_journal(host)? {
@@ -41,6 +43,8 @@ impl World {
 
         let committed = process.server.last_durable_commit().index;
         self.host_mut(host).committed = self.host(host).committed.max(committed);
+        let durable_term = self.host(host).disk.durable().hard_state.current_term;
+        self.rules(host).check_recorded_commit(durable_term);
         self.rules(host).after_tick();
         self.tick_node(host)?;
         self.send_removal_notices(host)?;
@@ -131,6 +135,11 @@ impl World {
         executed: &Executed,
         events: &[store::Event],
     ) -> CheckResult {
+        for finished in &executed.finished {
+            if let Finished::Answered { client, slot, result } = finished {
+                self.rules(host).on_read_result((*client, *slot), result);
+            }
+        }
         let process = self.hosts[usize::from(host)].running();
         self.users.on_state(host, &process.state);
         for finished in &executed.finished {

@@ -11,11 +11,13 @@
 //! | `writes` | the order in which writes are sent and appended; low-water marks; retries |
 //! | `leader` | leases, transfers, and the entries that change members or versions |
 //! | `candidacy` | who gets a pre-vote, and with which log a server campaigns |
+//! | `guards` | the reaction to inputs that no run produces, such as a rolled-back leader |
 //!
 //! The first violation is reported at the end of the run, unless another check shows one of its
 //! consequences.
 
 mod candidacy;
+mod guards;
 mod leader;
 mod reads;
 mod requests;
@@ -64,6 +66,11 @@ pub(crate) struct Rules<'a> {
 }
 
 impl RuleChecker {
+    /// Takes the result of a rule that concerns no running server.
+    pub(crate) fn record(&mut self, result: CheckResult) {
+        self.violation = self.violation.take().or(result.err());
+    }
+
     pub(crate) fn verdict(&mut self) -> CheckResult {
         self.violation.take().map_or(Ok(()), Err)
     }
@@ -93,6 +100,8 @@ impl<'a> Rules<'a> {
 
     pub(crate) fn after_tick(&mut self) {
         self.check_retries();
+        self.check_hedging();
+        self.own.requests.ticks += 1;
         self.check_transfer_ends();
     }
 

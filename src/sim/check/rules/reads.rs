@@ -22,6 +22,8 @@ pub(super) struct Reads {
     heartbeat_acks: [(Term, HeartbeatSeq); HOSTS_MAX],
     /// The number of the last ReadIndex request sent.
     last_request: u64,
+    /// For how long reads have waited without a ReadIndex request or a reply.
+    stalled_ticks: u64,
     /// The lowest read index received for each request.
     read_indexes: BTreeMap<u64, Index>,
     peer_requests: BTreeMap<(ServerId, ReadRequestId), Arrival>,
@@ -84,6 +86,7 @@ impl Rules<'_> {
                 {
                     let lowest = reads.read_indexes.entry(question.serial).or_insert(read_index);
                     *lowest = read_index.min(*lowest);
+                    reads.stalled_ticks = 0;
                 }
                 _ => {}
             }
@@ -101,6 +104,7 @@ impl Rules<'_> {
             match *message {
                 PeerMessage::ReadQuestion { question } => {
                     self.own.reads.last_request = question.serial;
+                    self.own.reads.stalled_ticks = 0;
                 }
                 PeerMessage::ReadAnswer { question, .. } => {
                     let arrival = self.own.reads.peer_requests.get(&(to, question)).copied();
@@ -112,6 +116,18 @@ impl Rules<'_> {
                 _ => {}
             }
         }
+    }
+
+    pub(super) fn check_hedging(&mut self) {
+        let (raft, gateway) = (self.raft(), self.server.gateway());
+        let is_idle = raft.leader().is_some_and(|it| it != raft.id() && !gateway.has_messages(it));
+        let is_stalled = is_idle && gateway.awaits_read_index();
+        let ticks = if is_stalled { self.own.reads.stalled_ticks + 1 } else { 0 };
+        self.own.reads.stalled_ticks = ticks;
+        let ticks_max = gateway.options().resend_ticks + gateway.options().backoff_ticks;
+        self.require(ticks <= ticks_max, "A lost ReadIndex request is repeated", || {
+            format!("has not requested a read index for {ticks} ticks")
+        });
     }
 
     /// Judges a read that executes at index `applied`, possibly right after a write of its

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use super::Rules;
 use super::reads::Arrival;
+use crate::kv::ReadClock;
+use crate::kv::reply::ReadResult;
 use crate::kv::request::Growth;
 use crate::raft::types::Index;
 use crate::server::apply::Task;
@@ -19,6 +21,7 @@ pub(super) struct Requests {
     pub(super) applied: Index,
     /// After the previous step, there was no space for writes that grow the store.
     pub(super) was_full: bool,
+    pub(super) ticks: u64,
 }
 
 #[derive(Debug, Default)]
@@ -29,6 +32,15 @@ struct Unanswered {
     must_be_refused: bool,
     is_sent: bool,
     is_executed: bool,
+    submitted_at: u64,
+    /// An earlier request of its connection has failed, and may take this request with it.
+    follows_failure: bool,
+    /// It may have piggybacked on a write, whose timestamp then counts as its time.
+    follows_write: bool,
+    /// The earliest clock of any of its executions.
+    clock: Option<ReadClock>,
+    /// Its last execution lacked an entry that was due by that clock.
+    is_overdue: bool,
     /// The property that its execution has violated.
     violated: Option<&'static str>,
 }
@@ -59,6 +71,7 @@ impl Rules<'_> {
             is_write,
             arrival: matches!(request.kind, RequestKind::Read(_)).then(|| self.arrival()),
             must_be_refused: grows_store && self.own.requests.was_full && self.is_full(),
+            submitted_at: self.own.requests.ticks,
             ..Unanswered::default()
         };
         self.own.requests.unanswered.insert((client, slot), unanswered);
@@ -89,6 +102,11 @@ impl Rules<'_> {
     }
 
     fn note_read(&mut self, origin: (ClientId, Slot), after_write: Option<u64>) {
+        self.own
+            .requests
+            .unanswered
+            .entry(origin)
+            .and_modify(|it| it.follows_write = after_write.is_some());
         let requests = &self.own.requests;
         let Some(arrival) = requests.unanswered.get(&origin).and_then(|it| it.arrival) else {
             return;
@@ -102,10 +120,36 @@ impl Rules<'_> {
         }
     }
 
+    pub(crate) fn on_read_result(&mut self, origin: (ClientId, Slot), result: &ReadResult) {
+        let Some(request) = self.own.requests.unanswered.get_mut(&origin) else { return };
+        let too_old = if let ReadResult::TooOld(it) = result { Some(it) } else { None };
+        let clock = request.clock.get_or_insert(self.server.read_clock());
+        if let Some(it) = too_old {
+            clock.now_ms = clock.now_ms.min(it.clock.now_ms);
+            clock.correction_index = clock.correction_index.min(it.clock.correction_index);
+        }
+        request.is_overdue = request.arrival.is_some()
+            && !request.follows_write
+            && too_old.is_some_and(|it| !it.lacks_time_of_day && !it.suffices_at(*clock));
+    }
+
     pub(crate) fn on_answer(&mut self, answered: &Answered) {
         let Answered { client, slot, answer } = answered;
         let Some(request) = self.own.requests.unanswered.remove(&(*client, *slot)) else { return };
         let detail = || format!("returns {answered:?} for {request:?}");
+        let ticks = self.own.requests.ticks - request.submitted_at;
+        let may_give_up =
+            request.follows_failure || ticks >= self.server.gateway().options().deadline_ticks / 4;
+        let has_waited = !request.is_overdue || !answer.is_done() && may_give_up;
+        self.require(has_waited, "An overdue read waits for a newer state", detail);
+        if !answer.is_done() {
+            let later = (*client, *slot)..=(*client, Slot(u64::MAX));
+            self.own
+                .requests
+                .unanswered
+                .range_mut(later)
+                .for_each(|(_, it)| it.follows_failure = true);
+        }
         if let Answer::Refused(refusal) = answer {
             self.require(!request.is_sent, "A write that was sent is never refused", detail);
             let lacks_space =

@@ -5,7 +5,7 @@ use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, Decision, Inquiry, Profile, Target, Wait};
 use crate::server::coverage::{self, Branch};
 use crate::sim::base::{CheckResult, HostId, Micros, Violation, host_of, id_of};
-use crate::sim::check::bootstrap::{check_admitted, check_damaged_answer};
+use crate::sim::check::bootstrap::{check_admitted, check_damaged_answer, check_founding};
 use crate::sim::nemesis::{Act, Moment};
 use crate::sim::world::queue::Event;
 use crate::sim::world::{CLUSTER, World};
@@ -122,7 +122,8 @@ impl World {
         self.stats.steps += 1;
         let now_ms = self.empty_clock_ms();
         let server = self.empty_server(host).expect("the empty server is running");
-        let decision = server.rule.decide(std::mem::take(&mut server.answers), now_ms);
+        let answers = std::mem::take(&mut server.answers);
+        let decision = server.rule.decide(answers.clone(), now_ms);
         server.has_decided = matches!(decision, Decision::Found(_) | Decision::Join { .. });
         if server.last_decision.replace(decision.clone()).as_ref() != Some(&decision) {
             self.trace(|| format!("{} is empty, and decides {decision:?}", id_of(host)));
@@ -130,7 +131,10 @@ impl World {
         branch_of(&decision).into_iter().for_each(coverage::reached);
         self.notice_branches(host);
         let create = match decision {
-            Decision::Found(record) => Step::Create(id_of(host), Some(record)),
+            Decision::Found(record) => {
+                self.rules.record(check_founding(id_of(host).0, &record, &answers));
+                Step::Create(id_of(host), Some(record))
+            }
             Decision::Join { server, .. } => Step::Create(server, None),
             Decision::Ask { .. } | Decision::Wait(_) => {
                 let pause = self.run().random.between(1_000, PAUSE_MAX);
