@@ -8,7 +8,6 @@ use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::types::{Command, ServerId};
 use crate::server::coverage::{self, Branch};
-use crate::server::gateway::is_large;
 
 /// A `Forward` message that the gateway has accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +49,7 @@ impl Server {
 
         let entry = self.raft.propose(command).map_err(blocked)?;
 
-        if is_large(bytes) {
+        if self.large_writes.is_large(bytes) {
             self.large_writes.appended(entry, bytes, &self.clock); // ext::large_writes
         }
         Ok(())

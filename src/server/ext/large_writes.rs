@@ -40,6 +40,8 @@ pub(in crate::server) struct LargeWrites {
     /// The last large entry that this server has appended as leader, and the log time by which it
     /// should be on the disk.
     last: Option<(EntryId, Timestamp)>,
+    /// See [`Server::take_turns_above`].
+    threshold_bytes: Option<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +52,10 @@ pub(in crate::server) enum Turn {
 }
 
 impl LargeWrites {
+    pub(in crate::server) fn is_large(&self, bytes: usize) -> bool {
+        self.threshold_bytes.map_or(is_large(bytes), |threshold| bytes > threshold)
+    }
+
     /// Gateways send their writes again to the next leader.
     pub(super) fn observe_leader(&mut self, raft: &Raft) {
         if self.term != raft.current_term() || !raft.is_leader() {
@@ -109,6 +115,11 @@ impl LargeWrites {
 }
 
 impl Server {
+    /// Lets smaller writes take turns too, because the simulator cannot afford megabytes.
+    pub(crate) fn take_turns_above(&mut self, bytes: usize) {
+        self.large_writes.threshold_bytes = Some(bytes);
+    }
+
     /// Drops the queued writes that `forward` supersedes. Returns whether others still wait.
     pub(in crate::server) fn must_queue(&mut self, forward: &Forward) -> bool {
         let attempt = |it: &Forward| (it.incarnation, it.attempt);
@@ -128,12 +139,12 @@ impl Server {
 
     /// Whether a forwarded write that the core has refused should start a queue.
     pub(in crate::server) fn is_worth_queueing(&self, blocked: &Blocked) -> bool {
-        (is_large(blocked.bytes) || self.large_writes.has_backlog(&self.raft))
+        (self.large_writes.is_large(blocked.bytes) || self.large_writes.has_backlog(&self.raft))
             && self.will_pass(blocked)
     }
 
     pub(in crate::server) fn queue_own_if_large(&mut self, blocked: &Blocked) {
-        if is_large(blocked.bytes) && self.will_pass(blocked) {
+        if self.large_writes.is_large(blocked.bytes) && self.will_pass(blocked) {
             self.large_writes.queue.push_back(Turn::Own);
         }
     }

@@ -33,6 +33,7 @@ pub(crate) mod stream {
     pub(crate) const TYPES: u64 = 12_151_523;
 
     pub(crate) const SOCKETS: u64 = 39;
+    pub(crate) const LARGE_WRITES: u64 = 40;
 
     // One stream per feature: add its number.
     pub(crate) const FEATURES: u64 = 1_000;

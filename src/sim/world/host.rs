@@ -17,12 +17,19 @@ use crate::raft::event::Event as RaftEvent;
 use crate::raft::types::{Index, ServerId};
 use crate::server::gateway::{ClientId, Slot};
 use crate::server::{RemovalNotice, Server};
-use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, ensure, id_of};
+use crate::sim::base::{
+    CheckResult, HOSTS_MAX, HostId, Micros, PerTenThousand, Random, TICK, Violation, ensure, id_of,
+    stream,
+};
 use crate::sim::check::budget::{own_budget, own_limits};
 use crate::sim::check::identity::directory_of;
 use crate::sim::check::{Origin, ServerChecker, check_recovered_users};
 use crate::sim::nemesis::{Act, CrashKind, Moment};
 use crate::sim::plan::Plan;
+
+/// In this share of the runs, a leader treats a write above this size as large.
+const LARGE_WRITE_RUNS: PerTenThousand = 1_200;
+const LARGE_WRITE_BYTES: usize = 50;
 
 /// A simulated machine. It survives the crashes of its process.
 #[derive(Debug)]
@@ -135,6 +142,9 @@ impl World {
         );
         let version = self.rollout.start(host);
         server.support_version(version);
+        if Random::stream(self.plan.seed, stream::LARGE_WRITES).chance(LARGE_WRITE_RUNS) {
+            server.take_turns_above(LARGE_WRITE_BYTES);
+        }
         if self.plan.takes_leases(host.into()) {
             server.enable_lease_reads();
         }
