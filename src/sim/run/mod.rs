@@ -157,7 +157,7 @@ fn simulate(
     result
 }
 
-/// The phases of a run: faults, recovery, expiry, and the check of the clients' history.
+/// The phases of a run: faults, recovery, expiry, the check of the clients' history, and a dialog.
 fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
     while world.stats().steps < options.steps {
         let step = world.stats().steps;
@@ -169,5 +169,6 @@ fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
         world.run_until_keys_expire()?;
         world.run_time_trial()?;
     }
-    world.check_history()
+    world.check_history()?;
+    world.run_dialog()
 }

@@ -62,6 +62,9 @@ pub(super) struct Process {
     /// The number of each client's link, and the clients whose sockets have changed.
     pub(super) links: BTreeMap<ClientId, u32>,
     pub(super) ready_sockets: Vec<ClientId>,
+    /// The clients of a dialog, which have no link, and whether any request has failed during it.
+    pub(super) scripted: Vec<ClientId>,
+    pub(super) has_failed_request: bool,
     /// What the checkers call each request that a connection has submitted.
     pub(super) origins: BTreeMap<(ClientId, Slot), Origin>,
     /// The unanswered requests of the server itself.
@@ -179,6 +182,8 @@ impl World {
             node,
             links: BTreeMap::new(),
             ready_sockets: Vec::new(),
+            scripted: Vec::new(),
+            has_failed_request: false,
             origins: BTreeMap::new(),
             jobs: BTreeMap::new(),
             jobs_begun: 0,

@@ -88,7 +88,9 @@ impl World {
                 for it in &submitted {
                     self.on_submit(host, (client, it.slot), &it.request);
                 }
-                self.follow_requests((host, client), count, submitted);
+                if !self.process(host).scripted.contains(&client) {
+                    self.follow_requests((host, client), count, submitted);
+                }
             }
             Observation::Command(client) => self.catch_up(host, Job::LearnVersion(client)),
             Observation::Login { client, user, password } => {
@@ -106,8 +108,13 @@ impl World {
             Observation::Answers(answers) => {
                 answers.into_iter().try_for_each(|it| self.take_answer(host, it))?;
             }
+            Observation::WaitBegun(client, _) | Observation::WaitLeft(client)
+                if self.process(host).scripted.contains(&client) => {}
             Observation::WaitBegun(client, slot) => self.on_wait_begun(host, client, slot),
-            Observation::Orders(orders) => self.follow_orders(host, orders)?,
+            Observation::Orders(mut orders) => {
+                orders.retain(|(client, _)| !self.process(host).scripted.contains(client));
+                self.follow_orders(host, orders)?;
+            }
             Observation::WaitLeft(client) => self.on_wait_left(host, client),
         }
         Ok(())
@@ -123,6 +130,7 @@ impl World {
     fn take_answer(&mut self, host: HostId, answered: Answered) -> CheckResult {
         self.trace(|| format!("{} answers {answered:?}", id_of(host)));
         notice_answer(&answered.answer);
+        self.process(host).has_failed_request |= !answered.answer.is_done();
         self.rules(host).on_answer(&answered);
         self.follow_answer(host, &answered)?;
         let Answered { client, slot, answer } = &answered;

@@ -93,7 +93,11 @@ impl World {
     }
 
     /// Sends a request and runs until it is answered. `None` if it has no outcome.
-    fn call(&mut self, host: HostId, request: Request) -> Result<Option<Reply>, Violation> {
+    pub(super) fn call(
+        &mut self,
+        host: HostId,
+        request: Request,
+    ) -> Result<Option<Reply>, Violation> {
         let (slot, gives_up_at) = (Slot(self.stats.steps), self.now + self.plan.clients.timeout());
         self.advance_clock(host);
         self.server(host).end_pipeline(TRIAL_CLIENT);

@@ -9,7 +9,9 @@
 //! | `socket.rs` | TCP, with its acknowledgements and resets |
 //! | `replies.rs` | compares each reply with the gateway's answer to its request |
 //! | `listeners.rs` | checks invalidations, published messages and feeds |
+//! | `dialogs.rs` | plays a scripted dialog at the end of a run |
 
+mod dialogs;
 mod listeners;
 mod replies;
 mod socket;
