@@ -36,6 +36,7 @@ impl ClusterVersion {
     /// Redis 7.2 and its later corrections, where version 6 follows Redis 7.0.
     pub const V7: ClusterVersion = ClusterVersion(7);
     /// Keeps the store, the table of ONCE and the tombstones within the smallest member's memory.
+    /// Adds leases and locks for clients.
     pub const V8: ClusterVersion = ClusterVersion(8);
     /// The highest version that this build supports.
     pub const LATEST: ClusterVersion = ClusterVersion::V8;
@@ -87,6 +88,11 @@ pub enum Control {
     SetIndexOffset(u64),
     /// Like `RecordBudgets`, with each member's limits on the replicated state.
     RecordLimits(MemberLimits),
+    /// Advances the time of the clients' leases, and ends those that have run out.
+    LeaseTick {
+        /// The log time at which the leader was elected.
+        elected_at_ms: u64,
+    },
 }
 
 impl Control {
@@ -118,6 +124,7 @@ impl fmt::Display for Control {
             Control::SetTimeOffset(ms) => write!(out, "time of day is log time {ms:+} ms"),
             Control::SetIndexOffset(offset) => write!(out, "clients see each index + {offset}"),
             Control::TakeLease => out.write_str("lease"),
+            Control::LeaseTick { .. } => out.write_str("lease time"),
             Control::EndLease => out.write_str("end of lease"),
             Control::RecordBudgets(it) | Control::RecordLimits(MemberLimits(it)) => it.fmt(out),
             Control::Roster(changes) => {
@@ -262,7 +269,7 @@ impl ClusterState {
                 }
             }
             Control::TakeLease => self.has_had_lease |= self.version >= since::LEASES,
-            Control::EndLease => {}
+            Control::EndLease | Control::LeaseTick { .. } => {}
             Control::SetIndexOffset(_) if self.version < since::INDEX_OFFSET => {}
             Control::SetIndexOffset(offset) => self.index_offset = self.index_offset.max(offset),
             Control::RecordBudgets(_) if self.version < since::ENTRY_BUDGETS => {}

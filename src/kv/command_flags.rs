@@ -14,6 +14,8 @@ pub(crate) enum Flag {
     MovesData,
     /// It removes elements from a list or a sorted set, and only its reply has them afterwards.
     Pops,
+    /// It has the arguments of LOCK, and its client waits in a replicated queue.
+    TakesLock,
     /// It may write to a database other than the selected one.
     CrossesDatabases,
     /// The call may give a key a new deadline.
@@ -26,6 +28,8 @@ pub(crate) enum Flag {
     ReportsMemory,
 
     // What it costs.
+    /// The arguments of the subcommand bound its work, whatever the row says of the others.
+    IsQuick,
     /// It adds at most a key and a number to the store, however long its arguments are.
     AddsLittle,
     /// It writes at an offset in a string, and fills the gap before that.

@@ -11,6 +11,7 @@ use super::reply::Reply;
 use super::request::encoding::{EntryBody, Header, legacy};
 use super::request::{Action, Command, Proposal, RequestId, Statement};
 use super::scripting::ScriptLog;
+use super::store::leases::Author;
 use super::store::{
     Change, Channels, Databases, EntryContext, Event, Garbage, HeldPops, Notifications,
     ScriptTable, Store,
@@ -61,7 +62,7 @@ impl StateMachine {
         body: EntryBody,
         events: &mut Vec<Event>,
     ) -> Option<Applied> {
-        match body {
+        let applied = match body {
             EntryBody::Proposal(Header { request, low_water_mark, revision }, proposal) => {
                 let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
                 let reply = self.sessions.admit(request, low_water_mark).then(|| {
@@ -85,9 +86,25 @@ impl StateMachine {
             }
             EntryBody::Control(control) => {
                 self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
-                None
+                return None;
             }
+        };
+        self.finish_entry(events);
+        applied
+    }
+
+    #[inline]
+    fn finish_entry(&mut self, events: &mut Vec<Event>) {
+        if self.databases.leases.waiters() > 0 {
+            let (index, version) = (self.visible_index(), self.cluster.version());
+            self.databases.hand_over_locks(index, version, events); // ext::leases
         }
+    }
+
+    pub(super) fn author(&self, revision: u64) -> Author {
+        let user = self.users.author_of(revision);
+        let writes_all = user.key_patterns().iter().any(|it| it.write && *it.pattern == *b"*");
+        Author { user_id: user.id(), may_write_all_keys: writes_all }
     }
 
     /// `revision` is that of the user who has sent the proposal.
@@ -102,6 +119,9 @@ impl StateMachine {
         }
         match proposal {
             Proposal::Single(statement) if !matches!(statement.action, Action::Script(_)) => {
+                if matches!(statement.action, Action::Call(_)) {
+                    entry.author = self.author(revision); // ext::leases
+                }
                 let executed = self.execute_statement(entry, statement);
                 executed.unwrap_or_else(|exceeded| exceeded.refusal("command", entry))
             }
@@ -145,14 +165,22 @@ impl StateMachine {
         events: &mut Vec<Event>,
     ) {
         let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, events);
-        let Some(control) = control else { return };
-        if let Control::SetTimeOffset(offset_ms) = *control {
-            self.databases.set_time_offset(&mut entry, offset_ms);
+        match control {
+            Some(&Control::SetTimeOffset(offset_ms)) => {
+                self.databases.set_time_offset(&mut entry, offset_ms);
+            }
+            Some(&Control::LeaseTick { elected_at_ms }) => {
+                self.databases.tick_leases(&mut entry, elected_at_ms);
+            }
+            _ => {}
         }
-        self.cluster.apply(entry.index, control, self.sessions.iter().map(|(server, _)| server));
+        let EntryContext { index, version, .. } = entry;
+        self.finish_entry(events);
+        let Some(control) = control else { return };
+        self.cluster.apply(index, control, self.sessions.iter().map(|(server, _)| server));
         if matches!(control, Control::RecordBudgets(_) | Control::RecordLimits(_)) {
             self.adopt_limits();
-            self.once.trim(entry.version);
+            self.once.trim(version);
             self.databases.stores_mut().for_each(Store::trim_tombstones);
         }
     }
@@ -353,6 +381,7 @@ impl StateMachine {
         let (version, events) = (self.cluster.version(), &mut Vec::new());
         let mut entry = EntryContext::new(self.visible_index(), version, events);
         self.databases.return_all_pops(&mut entry);
+        self.databases.leases.reset_for_new_cluster(entry.index);
         self.sessions = Sessions::default();
         self.cluster.forget_servers();
         self.adopt_limits();

@@ -18,6 +18,7 @@
 //! | `preview` | the first few keys and values, for the dashboard |
 //! | `records` | every key as plain data, for an export |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
+//! | `lease_reports` | what a server needs to know about leases and locks |
 //! | `state_hash` | the hash by which servers compare their states |
 //! | `compound` | scripts, transactions and ONCE, as the proposal of an entry |
 //! | `machine` | [`StateMachine`]: start reading here |
@@ -63,6 +64,7 @@ mod digest;
 mod execution;
 #[doc(hidden)]
 pub mod glob;
+mod lease_reports;
 pub(crate) mod machine;
 pub(crate) mod numeral;
 mod overdue;

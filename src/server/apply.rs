@@ -115,8 +115,7 @@ pub(crate) fn run_tasks(
     let outcomes = tasks.len().min(limits.outcomes_max);
     let writes = tasks.iter().take(outcomes).filter(|task| matches!(task, Task::Apply(_))).count();
     let finished = Vec::with_capacity(outcomes);
-    let mut executed =
-        Executed { finished, restored_at: None, applied: None, cluster: None, hash: None };
+    let mut executed = Executed { finished, ..Executed::default() };
     let index_before = machine.applied_index();
     let mut events = Vec::with_capacity(writes);
     let (mut answers, mut bytes, mut events_counted) = (0, 0, 0);
@@ -185,6 +184,7 @@ pub(crate) fn run_tasks(
     }
     if machine.applied_index() != index_before || executed.restored_at.is_some() {
         executed.applied = Some((Index(machine.applied_index()), StoreStats::of(machine)));
+        executed.next_lease_tick_ms = machine.next_lease_tick_ms(); // ext::lease_time
     }
     (executed, events)
 }
@@ -209,6 +209,9 @@ fn apply(
             None
         }
     };
+    if machine.uses_leases() {
+        executed.lock_results.extend(machine.lock_results());
+    }
     if is_control {
         executed.cluster = Some(machine.cluster().clone());
     }

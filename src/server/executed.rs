@@ -6,6 +6,7 @@ use crate::kv::cluster::ClusterState;
 use crate::kv::dedup::Sessions;
 use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::{MEMORY_KEY_BYTES, RequestId};
+use crate::kv::store::leases::LockResult;
 use crate::raft::types::{Index, Timestamp};
 use crate::server::gateway::{ClientId, Slot};
 
@@ -22,6 +23,10 @@ pub(crate) struct Executed {
     pub(crate) cluster: Option<ClusterState>,
     /// The latest state hash to compare with peers, if these tasks produced one.
     pub(crate) hash: Option<StateHash>,
+    /// When lease time must next advance, in log time. It is reported together with `applied`.
+    pub(crate) next_lease_tick_ms: Option<u64>,
+    /// For the clients that wait in LOCK.
+    pub(crate) lock_results: Vec<LockResult>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -118,3 +118,5 @@ pub(crate) const STATE_LIMITS: ClusterVersion = ClusterVersion::V8;
 pub(crate) const STRING_CACHE_MISSES: ClusterVersion = ClusterVersion::V8;
 /// The payload of RESTORE may exceed `value_bytes`, which limits only the strings in it.
 pub(crate) const LARGE_PAYLOADS: ClusterVersion = ClusterVersion::V8;
+/// Clients have leases and locks, and SET has the option LEASE.
+pub(crate) const CLIENT_LEASES: ClusterVersion = ClusterVersion::V8;

@@ -219,10 +219,11 @@ impl Store {
         }
         // Renaming a key to itself changes nothing.
         if *key != new_key {
-            let moved = Detached::from(found);
+            let (moved, lease) = (Detached::from(found), self.lease_of(key));
             self.remove(entry, key);
             self.notify_replaced(entry, &new_key);
             self.put_moved(entry, new_key.clone(), moved);
+            self.keep_lease(&new_key, lease);
             entry.notify(Class::Generic, "rename_from", key);
             entry.notify(Class::Generic, "rename_to", &new_key);
         }
@@ -321,9 +322,11 @@ fn move_key(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execut
     writer.budget.process(found.value.rehashed_bytes())?;
     let moved = Detached::from(found);
     let (store, entry) = writer.select(writer.database);
+    let lease = store.lease_of(key);
     store.remove(entry, key);
     let (store, entry) = writer.select(target);
     store.put_moved(entry, key.clone(), moved);
+    store.keep_lease(key, lease);
     writer.notify(Class::Generic, "move_from", key);
     writer.select(target).1.notify(Class::Generic, "move_to", key);
     Ok(flag(true))

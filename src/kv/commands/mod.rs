@@ -8,6 +8,7 @@
 //! | `keys`, `expiry`, `scan`, `range`, `sort`, `dump` | the commands on keys of any type |
 //! | `blocking`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
 //! | `redelivery` | popped elements that are held until their client has them |
+//! | `leases` | leases and locks |
 //! | `table` | all rows, and their index by name |
 //! | `execute` | from an action to its function |
 //! | `support` | the row, the argument cursor, the budget and the errors |
@@ -36,6 +37,7 @@ mod expiry;
 mod hash;
 mod hyperloglog;
 mod keys;
+mod leases;
 mod list;
 mod range;
 mod redelivery;
@@ -56,6 +58,7 @@ pub(crate) use channels::{
 };
 pub(crate) use expiry::positive_expiry;
 pub(crate) use keys::sampled_key;
+pub(crate) use leases::{LockAttempt, LockRequest};
 pub(crate) use range::after_prefix;
 pub(crate) use redelivery::Settlement;
 pub(super) use stream::StreamRead;

@@ -16,10 +16,12 @@ use super::support::{
 };
 use crate::kv::arity::Arity;
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
+use crate::kv::cluster::since;
 use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::coalesce::COALESCED_KEYS_MAX;
-use crate::kv::request::{Action, Command, Condition, Deadline, Expiry, Query, SetReply};
+use crate::kv::request::{Action, Call, Command, Condition, Deadline, Expiry, Query, SetReply};
+use crate::kv::store::leases::LeaseId;
 use crate::kv::store::{EntryContext, Found, Store, StoredString, Value};
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
@@ -32,7 +34,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
             "GET key STALE returns this server's current value immediately, which may be stale.",
         ];
     "SET" "key value [NX|XX|IFEQ old|IFNE old|IFVER version] [GET] \
-        [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]", at_least(2),
+        [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL|LEASE id]", at_least(2),
         ParseWrite(parse_set),
         [Write String Slow] [At(0): Write],
         "sets the key to the value if the conditions hold",
@@ -45,6 +47,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
             "  EX seconds, PX milliseconds  expires after that time",
             "  EXAT seconds, PXAT milliseconds  expires at that Unix time",
             "  KEEPTTL  keeps the current expiry; without an expiry option the key never expires",
+            "  LEASE id  is deleted when this lease ends (see HELP LEASE)",
             "Example: SET lock me NX EX 10",
         ];
     "INCR" "key", exactly(1), ParseWrite(|l, a| parse_increment_by_one(l, a, 1)),
@@ -194,35 +197,66 @@ fn value_or_nothing(string: Option<StoredString<'_>>) -> Reply {
     string.map_or(Reply::Nothing, |string| Reply::Value(string.to_bytes()))
 }
 
-/// SET key value [options]. As in Redis, options may come in any order, and conflicting ones are
-/// an error.
-fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
-    let (mut condition, mut expiry) = (None, None);
-    let mut answer = SetReply::Done;
-    while let Some(option) = arguments.optional() {
-        if is(option, "GET") {
-            answer = SetReply::Old;
-        } else if let Some(found) = condition_option(option, limits, &mut arguments)? {
-            set_once(
-                &mut condition,
-                option,
-                found,
-                "SET takes only one of NX, XX, IFEQ, IFNE and IFVER",
-            )?;
-        } else if let Some(found) =
-            expiry_option(option, &mut arguments, ("KEEPTTL", Expiry::Keep))?
-        {
-            let text = "SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL";
-            set_once(&mut expiry, option, found, text)?;
-        } else {
-            let expected = "quotes around a value with spaces, or an option (NX, XX, IFEQ old, \
-                            IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or KEEPTTL)";
-            return Err(arguments.unexpected(expected, option));
+/// The options of SET.
+pub(super) struct SetOptions {
+    condition: SetIf,
+    expiry: Expiry,
+    answer: SetReply,
+    pub(super) lease: Option<LeaseId>,
+}
+
+impl SetOptions {
+    /// As in Redis, options may come in any order, and conflicting ones are an error.
+    #[inline]
+    pub(super) fn parse(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed<SetOptions> {
+        const ONE_CONDITION: &str = "SET takes only one of NX, XX, IFEQ, IFNE and IFVER";
+        const ONE_EXPIRY: &str = "SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL";
+        let (mut condition, mut expiry, mut lease) = (None, None, None);
+        let mut answer = SetReply::Done;
+        while let Some(option) = arguments.optional() {
+            if is(option, "GET") {
+                answer = SetReply::Old;
+            } else if let Some(found) = condition_option(option, limits, &mut arguments)? {
+                set_once(&mut condition, option, found, ONE_CONDITION)?;
+            } else if let Some(found) =
+                expiry_option(option, &mut arguments, ("KEEPTTL", Expiry::Keep))?
+            {
+                set_once(&mut expiry, option, found, ONE_EXPIRY)?;
+            } else if is(option, "LEASE") {
+                lease = Some(lease_option(limits, &mut arguments)?);
+            } else {
+                let expected = "quotes around a value with spaces, or an option (NX, XX, IFEQ old, \
+                                IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or KEEPTTL)";
+                return Err(arguments.unexpected(expected, option));
+            }
         }
+        if lease.is_some() && expiry.is_some() {
+            return Err(InvalidRequest::Syntax("SET takes a lease or an expiry, not both".into()));
+        }
+        let condition = condition.map_or(SetIf::Holds(Condition::Always), |(_, it)| it);
+        let expiry = expiry.map_or(Expiry::Never, |(_, expiry)| expiry);
+        Ok(SetOptions { condition, expiry, answer, lease })
     }
-    let expiry = expiry.map_or(Expiry::Never, |(_, expiry)| expiry);
-    match condition.map_or(SetIf::Holds(Condition::Always), |(_, condition)| condition) {
+}
+
+fn lease_option(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Parsed<LeaseId> {
+    if limits.cluster_version < since::CLIENT_LEASES {
+        let text = "SET: LEASE needs cluster version 8; upgrade every server";
+        return Err(InvalidRequest::Syntax(text.into()));
+    }
+    arguments.position(0).map(LeaseId)
+}
+
+/// SET key value [options]
+fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+    let words = arguments.rest();
+    let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
+    let SetOptions { condition, expiry, answer, lease } = SetOptions::parse(limits, arguments)?;
+    if lease.is_some() {
+        let call = Call::new(b"SETLEASED", words.to_vec(), 0); // ext::leases
+        return Ok(Action::Call(call.expect("the call is in the table")));
+    }
+    match condition {
         SetIf::Holds(condition) => {
             Ok(Action::Command(Command::Set { key, value, condition, expiry, answer }))
         }
@@ -375,7 +409,13 @@ impl Store {
             (SetReply::Flag, _) => Reply::Integer(i64::from(holds)),
             (SetReply::Old, _) => value_or_nothing(string_of(found)?),
         };
-        if holds {
+        if holds
+            && expiry == Expiry::Keep
+            && let Some(lease) = self.lease_of(&key)
+        {
+            self.replace_string(entry, key.clone(), value, lifetime, false);
+            self.leased.attach(&key, lease); // ext::leases
+        } else if holds {
             self.replace_string(entry, key, value, lifetime, matches!(expiry, Expiry::Set(_)));
         }
         Ok(outcome)
@@ -429,19 +469,36 @@ impl Store {
 
 /// SET key value IFNE old [GET] [expiry]
 fn set_if_different(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, value) = (arguments.word()?.clone(), arguments.word()?.clone());
+    let (key, value) = (arguments.word()?, arguments.word()?);
     arguments.require("IFNE")?;
-    let old = arguments.word()?;
+    let condition = SetIf::Differs(arguments.word()?.clone());
     let answer = if arguments.keyword("GET") { SetReply::Old } else { SetReply::Done };
-    let expiry = logged_expiry(arguments)?;
-    let current = writer.reader().string(&key)?;
-    let returned = current.filter(|_| answer == SetReply::Old).map(StoredString::joined);
-    let returned = writer.budget.optional(returned)?;
-    if current.is_some_and(|current| current.equals(old)) {
-        return Ok(returned);
-    }
+    let options = SetOptions { condition, expiry: logged_expiry(arguments)?, answer, lease: None };
+    Ok(set_with_options(writer, key, value, options)?.0)
+}
+
+/// Executes a SET that is a call, apart from its lease. Also returns whether it has set the key.
+pub(super) fn set_with_options(
+    writer: &mut Writer<'_, '_>,
+    key: &Bytes,
+    value: &Bytes,
+    SetOptions { condition, expiry, answer, .. }: SetOptions,
+) -> Result<(Reply, bool), Failure> {
+    let returns_old = answer == SetReply::Old;
+    let needs_old = returns_old || matches!(condition, SetIf::Differs(_));
+    let old = if needs_old { writer.reader().string(key)? } else { None };
+    let returned = writer.budget.optional(old.filter(|_| returns_old).map(StoredString::joined))?;
+    let condition = match condition {
+        SetIf::Holds(condition) => condition,
+        SetIf::Differs(it) if old.is_some_and(|old| old.equals(&it)) => {
+            return Ok((returned, false));
+        }
+        SetIf::Differs(_) => Condition::Always,
+    };
     let (store, entry) = writer.select(writer.database);
-    Ok(store.set(entry, key, value, &Condition::Always, expiry, answer)?)
+    let reply = store.set(entry, key.clone(), value.clone(), &condition, expiry, SetReply::Done)?;
+    let is_written = reply == Reply::Ok;
+    Ok((if returns_old && reply.as_error().is_none() { returned } else { reply }, is_written))
 }
 
 /// Reads what `expiry_words` has written.

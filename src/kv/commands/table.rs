@@ -5,13 +5,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, CommandRow, Flag, Keys, ParseLimits, Parsed, Run, Section, Spec};
 use super::{
-    bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, list, range, redelivery, scan,
-    set, settings, sort, sorted_set, stream, string,
+    bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, leases, list, range,
+    redelivery, scan, set, settings, sort, sorted_set, stream, string,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
-use crate::kv::request::{Action, Call};
+use crate::kv::request::{Action, Call, Complexity};
 
 const FILES: &[&[CommandRow]] = &[
     hash::COMMANDS,
@@ -32,6 +32,7 @@ const FILES: &[&[CommandRow]] = &[
     settings::COMMANDS,
     dump::COMMANDS,
     hyperloglog::COMMANDS,
+    leases::COMMANDS,
 ];
 
 /// Every row. A row is known by its position here, which is never stored or sent.
@@ -181,6 +182,13 @@ impl Call {
     /// Whether the call may make its client wait.
     pub(crate) fn may_block(&self) -> bool {
         self.spec().is_in(AclCategory::Blocking)
+    }
+
+    pub(crate) fn complexity(&self) -> Complexity {
+        match self.arguments.first().and_then(|first| self.spec().subcommand(first)) {
+            Some(subcommand) if subcommand.flags.contains(Flag::IsQuick) => Complexity::Arguments,
+            _ => self.spec().complexity(self.arguments.len()),
+        }
     }
 
     /// Whether the call is refused while the store is full.

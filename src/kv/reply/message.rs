@@ -58,7 +58,7 @@ impl Error {
 
 /// The codes of an [`InvalidRequest::Coded`] that are counted by name. Any other counts as ERR, so
 /// that a script cannot add counters.
-const KNOWN_CODES: [&str; 11] = [
+const KNOWN_CODES: [&str; 12] = [
     "ERR",
     "TOOBIG",
     "NOAUTH",
@@ -70,6 +70,7 @@ const KNOWN_CODES: [&str; 11] = [
     "OOM",
     "BUSYGROUP",
     "NOGROUP",
+    "NOLEASE",
 ];
 
 /// The code and the message of an [`InvalidRequest::Coded`].

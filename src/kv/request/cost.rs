@@ -299,7 +299,7 @@ impl Action {
                 }
                 _ => Complexity::Arguments,
             },
-            Action::Call(call) => call.spec().complexity(call.arguments.len()),
+            Action::Call(call) => call.complexity(),
             Action::Script(_) => Complexity::Unbounded,
         }
     }

@@ -8,6 +8,7 @@ use crate::kv::cluster::ClusterState;
 use crate::kv::collections::{Builder, Collection, Element, Form, StreamBuilder, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::rdb;
+use crate::kv::store::leases::Leases;
 use crate::kv::store::{Databases, HashedValue, LoadedValue, Loader, StoredDeadline};
 use crate::kv::validate::{Validation, ensure};
 
@@ -29,6 +30,7 @@ pub(super) struct Keys {
     database: Database,
     pub(super) store: Loader,
     pub(super) swapped_at: u64,
+    pub(super) leases: Leases,
     /// The collection whose elements are being read.
     open: Option<OpenCollection>,
     pub(super) destination: Destination,
@@ -87,10 +89,17 @@ impl Keys {
             && let Destination::Records(records) = &mut self.destination
         {
             let unix_ms = |at| self.store.clock().expire_time_ms(at, version).cast_signed();
+            // Another store has no lease to end the key, so the key expires when its lease would.
+            let (clock, leases) = (self.store.clock(), &self.leases);
+            let lease = self.store.leased().get(key).and_then(|id| leases.get(id));
+            let lease_end = lease.map(|lease| {
+                let remaining_ms = leases.remaining_ms(lease, clock.log_ms);
+                clock.unix_ms().cast_signed().saturating_add_unsigned(remaining_ms)
+            });
             records.push(rdb::Record {
                 database: self.database.number().into(),
                 key: key.to_vec(),
-                expires_at_ms: deadline.map(unix_ms),
+                expires_at_ms: deadline.map(unix_ms).into_iter().chain(lease_end).min(),
                 value: match value {
                     LoadedValue::String(it) | LoadedValue::Patched(it) => {
                         rdb::Value::String(it.to_vec())
@@ -169,6 +178,7 @@ impl Keys {
         let is_alone = self.database == Database::FIRST;
         ensure(!is_alone || self.swapped_at == 0, "a database was swapped with no other")?;
         self.finished.load(self.database, self.store.finish()?, self.swapped_at)?;
+        self.finished.leases = self.leases;
         Ok(self.finished)
     }
 }

@@ -14,8 +14,9 @@
 //!    [`ClusterState`](super::cluster::ClusterState); `Roster`, with its records in the order of
 //!    their places; `Users`, a `User` per user in name order, and a `UsersHistory` unless it is
 //!    empty; and `HasHadLease`, `IndexOffset`, `Notifications`, `ScriptTime` and `Budgets` or
-//!    `Limits`, if used.
-//! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
+//!    `Limits`, if used. From version 8 on, `Leases` records have the leases and their waiters.
+//! 3. A `Leases` record for each key that is under a lease.
+//!    A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
 //!    removed are included, because they are part of the state.
 //!    From version 6 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or
 //!    `Scored` for each of its elements, in order, or by a `Stream` for each [`StreamPart`].

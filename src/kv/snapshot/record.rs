@@ -8,6 +8,7 @@ use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets, MemberLimi
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
+use crate::kv::store::leases::LeasePart;
 use crate::kv::store::{
     HeldPop, Host, PopId, PopOrigin, Reserve, ScriptStatus, StoredDeadline, Subscription,
 };
@@ -132,6 +133,7 @@ pub(in crate::kv) enum Record<'a> {
     },
     /// In place of `Budgets`, if a member has limits.
     Limits(MemberLimits),
+    Leases(LeasePart),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

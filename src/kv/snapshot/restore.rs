@@ -220,6 +220,11 @@ impl Restore {
                 self.advance(Stage::HeldPops)?;
                 self.keys.store.held_element(origin, element)
             }
+            Record::Leases(part) => {
+                self.advance(Stage::Pairs)?;
+                ensure(self.cluster.version() >= since::CLIENT_LEASES, "a record is too new")?;
+                self.keys.store.lease_part(part, &mut self.keys.leases)
+            }
             Record::Swapped { index } => {
                 ensure(self.stage < Stage::Swapped, "a record is out of order")?;
                 self.advance(Stage::Swapped)?;

@@ -58,6 +58,7 @@ pub fn write<E>(
     if machine.databases.reserve.used_bytes != 0 {
         put(&Record::Reserve(machine.databases.reserve))?;
     }
+    machine.databases.leases.parts().try_for_each(|part| put(&Record::Leases(part)))?;
     let mut sums = Vec::new();
     for (database, store) in machine.databases() {
         if database != Database::FIRST {
@@ -105,6 +106,7 @@ fn put_keys<E>(
     store: &Store,
     put: &mut impl FnMut(&Record<'_>) -> Result<(), E>,
 ) -> Result<Sum, E> {
+    store.leased.parts().try_for_each(|part| put(&Record::Leases(part)))?;
     let mut sum = Sum::default();
     for (name, found) in store.contents() {
         let (key, version, deadline) = (ByteSlice(name), found.version, found.deadline);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
+use super::leases::Author;
 use super::{Class, Notifications, PatchedString, PopId, StoredString, SubscriptionChange, Value};
 use crate::config::limits::{ENTRY_PUBLISHED_BYTES_MAX, MESSAGE_OVERHEAD_BYTES};
 use crate::config::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
@@ -142,6 +143,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) store_limit: Option<StoreLimit>,
     /// The id under which popped elements are held, if they are.
     pub(in crate::kv) pop_id: Option<PopId>,
+    /// Who has sent the write. It is not set for a single `Command`, which uses no lease.
+    pub(in crate::kv) author: Author,
     /// The database that changes are recorded for. Set it before writing to that database.
     pub(in crate::kv) database: Database,
     /// The setting at the start of the entry.
@@ -186,6 +189,7 @@ impl<'a> EntryContext<'a> {
             budget: EntryBudget::default(),
             store_limit: None,
             pop_id: None,
+            author: Author::default(),
             database: Database::FIRST,
             notifications: Notifications(0),
             events,

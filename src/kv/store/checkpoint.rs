@@ -4,6 +4,7 @@
 //! table, with hundreds of reference counts. That takes longer than a short script. So the first
 //! few keys are saved one by one, and a clone is taken only for the writes after those.
 
+use super::leases::{LeasedKeys, Leases};
 use super::table::{Large, NewValue, RowHeader};
 use super::tombstones::Tombstones;
 use super::{Databases, Store, StoredString, Value};
@@ -18,6 +19,8 @@ const SAVED_KEYS_MAX: usize = 32;
 pub(in crate::kv) struct Checkpoint {
     /// The database of the saved keys, and its tombstones.
     database: Option<(Database, Tombstones)>,
+    /// The leases, if there are any, and the keys under them in that database.
+    leases: Option<Box<(Leases, LeasedKeys)>>,
     /// Each with its row, if it had one.
     keys: Vec<(Bytes, Option<(RowHeader, Large)>)>,
     /// The state after the writes to `keys`, and before all others.
@@ -25,7 +28,7 @@ pub(in crate::kv) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Announces a write to this key, its deadline or its tombstone.
+    /// Announces a write to this key, its deadline, its lease or its tombstone.
     pub(in crate::kv) fn save_key(&mut self, all: &Databases, database: Database, key: &Bytes) {
         if self.clone.is_some() {
             return;
@@ -38,6 +41,9 @@ impl Checkpoint {
         if self.keys.iter().all(|(saved, _)| saved != key) {
             let store = all.get(database);
             self.database.get_or_insert_with(|| (database, store.tombstones.clone()));
+            if self.keys.is_empty() && all.leases.is_used() {
+                self.leases = Some(Box::new((all.leases.clone(), store.leased.clone())));
+            }
             self.keys.push((key.clone(), store.copy_of_row(key)));
         }
     }
@@ -56,6 +62,10 @@ impl Checkpoint {
             let store = all.get_mut(database);
             store.tombstones = tombstones;
             self.keys.into_iter().for_each(|(key, row)| store.restore_row(&key, row));
+            if let Some((leases, leased)) = self.leases.map(|saved| *saved) {
+                store.leased = leased;
+                all.leases = leases;
+            }
         }
     }
 }

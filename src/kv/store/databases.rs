@@ -6,6 +6,7 @@
 
 use std::{iter, mem};
 
+use super::leases::Leases;
 use super::{Channels, EntryContext, Notifications, Reserve, ScriptTable, Store, Tally};
 use crate::config::limits::{DATABASES, SWAP_LISTED_KEYS_MAX};
 use crate::kv::cluster::{ClusterVersion, since};
@@ -32,6 +33,7 @@ pub(in crate::kv) struct Databases {
     pub(in crate::kv) scripts: ScriptTable,
     pub(in crate::kv) channels: Channels,
     pub(in crate::kv) reserve: Reserve,
+    pub(in crate::kv) leases: Leases,
     /// The limit on the memory of all tombstones, from cluster version 8 on.
     tombstone_bytes_max: Option<u64>,
 }
@@ -58,6 +60,7 @@ impl From<Store> for Databases {
             scripts: ScriptTable::default(),
             channels: Channels::default(),
             reserve: Reserve::default(),
+            leases: Leases::default(),
             tombstone_bytes_max: None,
         }
     }
@@ -92,12 +95,12 @@ impl Databases {
         self.position(database).is_ok()
     }
 
-    /// The sum of [`Store::memory_bytes`], and the memory of the scripts and the subscriptions.
+    /// The sum of [`Store::memory_bytes`], and the memory of the tables beside the stores.
     pub(in crate::kv) fn memory_bytes(&self) -> u64 {
         self.iter().map(|(_, store)| store.memory_bytes()).sum::<u64>() + self.shared_bytes()
     }
 
-    /// The memory of the scripts and the subscriptions. It is the same on all servers.
+    /// The memory of the scripts, the subscriptions and the leases. It is the same on all servers.
     fn shared_bytes(&self) -> u64 {
         let mut bytes = 0;
         if !self.scripts.by_digest.is_empty() {
@@ -105,6 +108,9 @@ impl Databases {
         }
         if !self.channels.0.is_empty() {
             bytes += self.channels.memory_bytes(); // ext::pubsub
+        }
+        if self.leases.is_used() {
+            bytes += self.lease_bytes(); // ext::leases
         }
         bytes
     }
@@ -188,6 +194,9 @@ impl Databases {
         if self.reserve.used_bytes > 0 {
             self.repay_reserve(); // ext::reserve
         }
+        if self.leases.is_used() {
+            self.leases.clear_results(); // ext::leases
+        }
     }
 
     pub(in crate::kv) fn expired_by_last_entry(&self) -> usize {
@@ -266,7 +275,8 @@ impl Databases {
         let Reserve { used_bytes, store_bytes } = self.reserve;
         let values =
             [self.notifications.bits().into(), self.script_time_us, used_bytes, store_bytes];
-        values.into_iter().filter(|value| *value != 0).fold(self.stores_hash(), with)
+        let used = values.into_iter().filter(|value| *value != 0);
+        used.chain(self.lease_hash()).fold(self.stores_hash(), with)
     }
 
     /// While only database 0 has been used, this is the hash of its store.
@@ -288,6 +298,7 @@ impl Databases {
         self.channels.recompute_sums();
         iter::zip(&mut self.used, pairs).for_each(|((_, store), sum)| store.recompute_sums(*sum));
         self.scripts.recompute_sum();
+        self.recompute_lease_sums();
     }
 
     /// Validates and adds the next database of a snapshot.

@@ -8,6 +8,7 @@
 //! memory use would creep up to many times the size of the data.
 
 use super::clock::{Clock, StoredDeadline};
+use super::leases::{LeasePart, LeasedKeys, Leases};
 use super::table::{
     Large, NewValue, RowHeader, RowNumber, collection_digest, finish_hash, pair_digest,
 };
@@ -116,6 +117,15 @@ impl Loader {
 
     pub(in crate::kv) fn clock(&self) -> Clock {
         self.store.clock
+    }
+
+    /// Validates the next part, and adds it to this store or to `leases`.
+    pub(in crate::kv) fn lease_part(&mut self, part: LeasePart, leases: &mut Leases) -> Validation {
+        leases.load(part, &mut self.store.leased, self.applied_index)
+    }
+
+    pub(in crate::kv) fn leased(&self) -> &LeasedKeys {
+        &self.store.leased
     }
 
     /// Validates and adds the next tombstone.

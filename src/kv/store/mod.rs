@@ -23,6 +23,7 @@ mod deadlines;
 mod garbage;
 mod held_pops;
 mod key;
+pub(crate) mod leases;
 mod loader;
 mod memory;
 mod notifications;
@@ -98,6 +99,7 @@ pub struct Store {
     clock: Clock,
     garbage: Garbage,
     pub(super) held_pops: HeldPops,
+    pub(super) leased: leases::LeasedKeys,
 }
 
 impl Store {
@@ -145,6 +147,7 @@ impl Store {
             && let Some(row) = row
             && let Some(Large::String(_)) = self.table.large_mut(row)
         {
+            self.leased.detach(&key); // ext::leases
             // Reuse the allocation of the old string, if possible.
             self.begin_update(entry, row, deadline);
             if let Some(Large::String(string)) = self.table.large_mut(row) {
@@ -280,7 +283,7 @@ impl Store {
         self.totals.bytes + keys * NOMINAL_KEY_BYTES + self.totals.elements * NOMINAL_ELEMENT_BYTES
     }
 
-    /// Stores a value under a key, whose row is `row` if it has one.
+    /// Stores a value under a key, whose row is `row` if it has one. The key loses its lease.
     fn write(
         &mut self,
         entry: &mut EntryContext<'_>,
@@ -291,6 +294,9 @@ impl Store {
     ) -> RowNumber {
         let header = RowHeader::of(key, &value, entry.index, deadline);
         if let Some(row) = row {
+            if !self.leased.is_empty() {
+                self.leased.detach(key); // ext::leases
+            }
             self.begin_update(entry, row, deadline);
             self.finish_update(row, header, Some(value));
             return row;

@@ -5,6 +5,7 @@ use std::mem;
 use byteview::ByteView;
 
 use super::key::Key;
+use super::leases::LeasedKeys;
 use super::table::{Large, NewValue, RowHeader, RowNumber};
 use super::tombstones::Tombstones;
 use super::{
@@ -26,16 +27,18 @@ impl EntryContext<'_> {
 }
 
 impl Store {
-    /// Replaces the string of an existing key and keeps its deadline.
+    /// Replaces the string of an existing key, and keeps its deadline and its lease.
     pub(in crate::kv) fn modify(&mut self, entry: &mut EntryContext<'_>, key: Bytes, value: Bytes) {
         let row = self.table.row_of(&key).expect("only a key that exists is changed");
         let deadline = self.table.get(row).found.deadline;
+        let lease = self.lease_of(&key);
         self.write(entry, Some(row), &key, NewValue::string(&value, || value.clone()), deadline);
+        self.keep_lease(&key, lease);
         entry.record_change(key, Some(value));
     }
 
     /// Edits the string of a key, after padding it with zeros to `length` bytes, and keeps its
-    /// deadline. An absent key starts empty. The key must not hold a collection.
+    /// deadline and its lease. An absent key starts empty. The key must not hold a collection.
     pub(in crate::kv) fn edit_string(
         &mut self,
         entry: &mut EntryContext<'_>,
@@ -43,7 +46,7 @@ impl Store {
         length: usize,
         edits: &[Edit<'_>],
     ) {
-        let found = self.find(key);
+        let (found, lease) = (self.find(key), self.lease_of(key));
         let deadline = found.and_then(|found| found.deadline);
         let old = match found.map(|found| found.value) {
             Some(Value::String(string)) => string,
@@ -51,13 +54,15 @@ impl Store {
         };
         if entry.patches(length) {
             let string = old.to_patched().edited(length, edits, entry.index);
-            return self.put_patched(entry, key.clone(), string, deadline);
+            self.put_patched(entry, key.clone(), string, deadline);
+            return self.keep_lease(key, lease);
         }
         let mut copy = ByteView::fused(&old.joined(), &vec![0; length - old.len()]);
         let mut bytes = copy.get_mut().expect("the copy is not shared yet");
         edits.iter().for_each(|(at, part)| bytes[*at..at + part.len()].copy_from_slice(part));
         drop(bytes);
         self.put(entry, key.clone(), copy.into(), deadline);
+        self.keep_lease(key, lease);
     }
 
     /// Sets a key to a patched string. The deadline must be in the future.
@@ -110,6 +115,7 @@ impl Store {
     /// that did not exist.
     pub(in crate::kv) fn clear(&mut self, entry: &mut EntryContext<'_>) {
         self.held_pops = HeldPops::default();
+        self.leased = LeasedKeys::default();
         let keys = || self.table.skip_keys(0).map(|row| self.table.get(row).key.get());
         entry.record_flush(self.table.len(), keys());
         self.flushes.0 += 1;
@@ -131,6 +137,9 @@ impl Store {
     pub(super) fn unlink(&mut self, row: RowNumber) {
         let old = self.table.get(row);
         self.totals.subtract(&old);
+        if !self.leased.is_empty() {
+            self.leased.detach(&old.key); // ext::leases
+        }
         self.expired -= usize::from(self.has_passed(old.found.deadline));
         if let Some(Large::Collection(removed)) = self.table.remove(row) {
             self.garbage.add_collection(removed);

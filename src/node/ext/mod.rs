@@ -198,7 +198,10 @@ pub fn batch_applied(
     // The state is hashed after every change to the users.
     let is_unusual = restored_at.is_some() || executed.hash.is_some();
 
-    node.blocking.update_if_any(|it| it.observe(machine, &events, restored_at.is_some()));
+    node.blocking.update_if_any(|waiters| {
+        waiters.observe_locks(&executed.lock_results);
+        waiters.observe(machine, &events, restored_at.is_some());
+    });
     if is_unusual || node.auth.has_recovered_users() {
         auth::users::publish(node, machine);
     }

@@ -56,7 +56,7 @@ const SYNTAX: &[&str] = &[
     "Escapes in double quotes: \\n \\r \\t \\0 \\\" \\\\ \\x41 (one byte each).",
     "There are three kinds of error. The first word of an error says what to do:",
     "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT",
-    "           OOM NOGROUP BUSYGROUP: not executed; correct the request",
+    "           OOM NOGROUP BUSYGROUP NOLEASE: not executed; correct the request",
     "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
     "           ERR max number of clients reached: not executed; retry here or on another server",
     "  unknown  UNKNOWN: may have been executed; read the key, or use ONCE and send it again",

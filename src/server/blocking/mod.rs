@@ -1,4 +1,5 @@
 //! The clients that wait at this server: for BLPOP and its kin, or XREAD and XREADGROUP with BLOCK.
+//! A client in LOCK has the same driver and timeouts, but takes the steps in `lock.rs`.
 //!
 //! Waiting is not replicated. Every server applies every push, so the client's own server sees when
 //! a key has something. It then makes an *attempt*: it submits the command, which in the state
@@ -35,12 +36,13 @@
 //! | when | method |
 //! |---|---|
 //! | a client's blocking command is next, and its earlier requests are answered | `join` |
-//! | tasks have been executed, before their answers are taken | `observe` |
+//! | tasks have been executed, before their answers are taken | `observe`, `observe_locks` |
 //! | the gateway has an answer for a client that is waiting | `answered` |
 //! | a tick has passed | `tick` |
 //! | CLIENT UNBLOCK; the client has disconnected | `unblock`; `leave` |
 //! | after any of these | `take_orders` |
 
+mod lock;
 mod queues;
 #[cfg(test)]
 mod tests;
@@ -56,6 +58,7 @@ use crate::kv::commands::BlockingCall;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Annotations, Call, Cost, Proposal, Query, Statement};
 use crate::kv::store::Event;
+use crate::kv::store::leases::{LeaseId, LockName, LockResult};
 use crate::server::gateway::{Answer, ClientId, Request};
 
 /// What the driver must do for a client.
@@ -88,6 +91,8 @@ pub(crate) struct Waiters {
     tickets: BTreeMap<ClientId, Ticket>,
     last_ticket: Ticket,
     queues: Queues,
+    /// The waiters in LOCK.
+    locks: BTreeSet<((LeaseId, LockName), Ticket)>,
     /// The timeouts that have not passed, in the driver's milliseconds.
     deadlines: BTreeSet<(u64, Ticket)>,
     /// The waiters that may have a next step.
@@ -157,6 +162,7 @@ impl Waiters {
         self.deadlines.extend(deadline_ms.map(|deadline_ms| (deadline_ms, ticket)));
         let mut waiter = Waiter::new(ticket, client, database, call, deadline_ms);
         let request = waiter.start(&mut self.queues);
+        self.locks.extend(waiter.lock.as_ref().map(|lock| (lock.subject(), ticket)));
         self.waiters.insert(ticket, waiter);
         request
     }
@@ -174,9 +180,24 @@ impl Waiters {
     pub(crate) fn observe(&mut self, machine: &StateMachine, events: &[Event], is_restored: bool) {
         if is_restored {
             self.queues.invalidate(|_| true);
+            let subjects = self.locks.iter().map(|(subject, _)| subject);
+            let results = subjects.filter_map(|(lease, lock)| machine.lock_result(lock, *lease));
+            self.observe_locks(&results.collect::<Vec<_>>());
         }
         self.queues.observe_events(events);
         self.queues.refresh(machine, &mut self.runnable);
+    }
+
+    /// Takes what a batch of tasks has decided about locks. Call it before `observe`.
+    pub(crate) fn observe_locks(&mut self, results: &[LockResult]) {
+        for result in results {
+            let with = |ticket| ((result.lease, result.lock.clone()), Ticket(ticket));
+            for (_, ticket) in self.locks.range(with(0)..=with(u64::MAX)) {
+                let lock = self.waiters.get_mut(ticket).and_then(|waiter| waiter.lock.as_mut());
+                lock.expect("a waiter leaves nothing behind").observe(result);
+                self.runnable.insert(*ticket);
+            }
+        }
     }
 
     /// Takes the gateway's answer to the request that the client has in flight.
@@ -224,6 +245,9 @@ impl Waiters {
         let mut waiter = self.waiters.remove(&ticket).expect("a ticket belongs to a waiter");
         if let Some(deadline_ms) = waiter.deadline_ms {
             self.deadlines.remove(&(deadline_ms, ticket));
+        }
+        if let Some(lock) = &waiter.lock {
+            self.locks.remove(&(lock.subject(), ticket));
         }
         self.runnable.remove(&ticket);
         waiter.leave(&mut self.queues, &mut self.runnable);

@@ -88,6 +88,7 @@ impl Harness {
             } else {
                 self.execute(WaiterRequest { statement: statement(line), is_stale: false });
             }
+            self.waiters.observe_locks(&self.machine.lock_results().collect::<Vec<_>>());
         }
         self.waiters.observe(&self.machine, &std::mem::take(&mut self.events), false);
         answers.into_iter().for_each(|(client, answer)| self.waiters.answered(client, answer));
@@ -275,4 +276,50 @@ fn a_read_of_the_last_entry_waits_only_while_there_is_none() {
     it.batch(&["XADD s 2-1 f w"]);
     it.join(2, "XREAD BLOCK 0 STREAMS s +");
     assert_eq!(it.settle(), ["2: s 2-1 f w"]);
+}
+
+impl Harness {
+    /// Lease 2 holds the lock `k` with token 4, and client 1 waits for 100 ms with lease 3.
+    fn waiting_for_lock() -> Harness {
+        let mut harness = Harness::blocked_in(&[]);
+        harness.batch(&["LEASE GRANT 1000", "LEASE GRANT 1000", "LOCK k a LEASE 2"]);
+        harness.join(1, "LOCK k b LEASE 3 WAIT 100");
+        assert!(harness.settle().is_empty());
+        harness
+    }
+}
+
+#[test]
+fn the_waiter_for_a_lock_learns_its_outcome_without_another_entry() {
+    let mut harness = Harness::waiting_for_lock();
+    assert_eq!(harness.after(&["UNLOCK k 4", "UNLOCK k 6"]), ["1: Integer(6)"]);
+    assert_eq!(harness.attempts, 1);
+    assert!(Harness::waiting_for_lock().after(&["LEASE REVOKE 3"])[0].starts_with("1: NOLEASE"));
+}
+
+#[test]
+fn the_timeout_of_a_lock_never_hides_a_grant() {
+    let timed_out = || {
+        let mut harness = Harness::waiting_for_lock();
+        harness.waiters.tick(101, Ok(()));
+        harness.take_orders();
+        harness
+    };
+    assert_eq!(timed_out().after(&["UNLOCK k 4", "next"]), ["1: Integer(6)"]);
+    let mut harness = timed_out();
+    assert_eq!(harness.after(&["next", "UNLOCK k 4"]), ["1: Nothing"]);
+    assert!(!harness.machine.has_key(b"k"));
+
+    let mut harness = timed_out();
+    harness.submitted.clear();
+    harness.waiters.answered(ClientId(1), Answer::Refused(Refusal::NotInTime));
+    assert_eq!(harness.settle(), ["1: Unknown"]);
+}
+
+#[test]
+fn a_lock_that_was_granted_within_a_snapshot_reaches_its_waiter() {
+    let mut harness = Harness::waiting_for_lock();
+    harness.execute(WaiterRequest { statement: statement("UNLOCK k 4"), is_stale: false });
+    harness.waiters.observe(&harness.machine, &[], true);
+    assert_eq!(harness.settle(), ["1: Integer(6)"]);
 }

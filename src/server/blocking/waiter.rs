@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use super::lock::LockWait;
 use super::queues::{Queues, Source, Ticket};
 use super::{Order, WaiterRequest};
-use crate::kv::commands::{BlockingCall, Supply};
+use crate::kv::commands::{BlockingCall, LockRequest, Supply};
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::server::Unhealthy;
@@ -12,7 +13,7 @@ use crate::server::coverage::{self, Branch};
 use crate::server::gateway::Answer;
 use crate::server::gateway::{ClientId, Refusal};
 
-const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+pub(super) const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 const GROUP_IS_GONE: &str =
     "NOGROUP the consumer group this client was blocked on no longer exists";
 
@@ -44,6 +45,8 @@ pub(super) struct Waiter {
     ticket: Ticket,
     database: Database,
     call: BlockingCall,
+    /// For LOCK. It decides the steps of such a waiter, which has no sources.
+    pub(super) lock: Option<LockWait>,
     /// One for each key of the call, once every `$` is resolved.
     sources: Vec<Source>,
     in_flight: Option<InFlight>,
@@ -78,6 +81,7 @@ impl Waiter {
             deadline_ms,
             ticket,
             database,
+            lock: LockRequest::of(call.call()).map(|request| LockWait::new(database, request)),
             call,
             sources: Vec::new(),
             in_flight: None,
@@ -124,6 +128,9 @@ impl Waiter {
 
     /// Takes the answer to the request in flight.
     pub(super) fn answered(&mut self, answer: Answer, queues: &mut Queues) {
+        if let Some(lock) = &mut self.lock {
+            return lock.answered(answer);
+        }
         let Some(request) = self.in_flight.take() else { return };
         self.release_claim(queues);
         let answer = match answer {
@@ -170,6 +177,10 @@ impl Waiter {
 
     /// Decides what happens next. Waiters must take their steps in the order of their tickets.
     pub(super) fn step(&mut self, queues: &mut Queues) -> Option<Order> {
+        if let Some(lock) = &mut self.lock {
+            let order = lock.step(self.interruption)?;
+            return if order == Order::Block { self.block() } else { Some(order) };
+        }
         if self.in_flight.is_some() {
             // A waiter that is busy with a read keeps its turn.
             self.claim(queues);
@@ -199,6 +210,10 @@ impl Waiter {
             // Elements that others have claimed are still there, so only an attempt can say null.
             return self.ending(queues).or_else(|| Some(self.attempt(queues)));
         }
+        self.block()
+    }
+
+    fn block(&mut self) -> Option<Order> {
         (!std::mem::replace(&mut self.is_blocked, true)).then_some(Order::Block)
     }
 

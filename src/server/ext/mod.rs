@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `time` | keeps log time across restarts and failovers, and replicates the time of day |
 //! | `lease` | lets a leader answer reads without a round trip |
+//! | `lease_time` | advances the time of the clients' leases while the cluster can commit |
 //! | `upgrade` | raises the cluster version, and keeps old peers out |
 //! | `budget` | keeps each entry, and the state, within what every member can afford |
 //! | `restore` | moves a restored cluster to indexes that no earlier restore has used |
@@ -30,6 +31,7 @@ pub(super) mod foreign;
 pub(super) mod health;
 pub(super) mod large_writes;
 pub(super) mod lease;
+pub(super) mod lease_time;
 mod replicas;
 pub(super) mod restore;
 pub(super) mod rollback;
@@ -50,6 +52,7 @@ impl Server {
         self.foreign.observe_leader(&self.raft);
         self.large_writes.observe_leader(&self.raft);
         self.observe_leadership();
+        self.observe_election_for_lease_time();
         self.raise_version_if_supported();
         self.leave_used_indexes();
         self.record_budgets();
@@ -68,6 +71,7 @@ impl Server {
     /// Runs after the core's tick.
     pub(super) fn tick_extensions(&mut self) {
         self.renew_lease_if_due();
+        self.propose_lease_tick_if_due();
         self.propose_timestamp_if_due();
         self.space.transfer_leadership_if_full(&mut self.raft, &self.gateway);
         self.tick_roster();
@@ -90,7 +94,8 @@ impl Server {
         }
         let until_timestamp =
             if self.raft.is_leader() { self.ms_until_timestamp() } else { u64::MAX };
-        let until_timestamp = u32::try_from(until_timestamp / tick_ms).unwrap_or(u32::MAX);
-        self.raft.ticks_until_due().min(until_timestamp).max(1)
+        let until_entry_ms = until_timestamp.min(self.ms_until_lease_tick().unwrap_or(u64::MAX));
+        let until_entry = u32::try_from(until_entry_ms / tick_ms).unwrap_or(u32::MAX);
+        self.raft.ticks_until_due().min(until_entry).max(1)
     }
 }

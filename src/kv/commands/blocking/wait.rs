@@ -5,8 +5,9 @@ use std::ops::Range;
 use super::{Demand, Pop};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
+use crate::kv::commands::leases::LockRequest;
 use crate::kv::commands::stream::StreamRead;
-use crate::kv::commands::support::{Arguments, Positions};
+use crate::kv::commands::support::{Arguments, Flag, Positions};
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call};
 
@@ -48,6 +49,10 @@ impl BlockingCall {
                 (read.keys, demands, count, timeout_ms)
             }
             None if call.spec().is_in(AclCategory::Stream) => return None,
+            // A lock has a queue of its own, so its client is in no line at the server.
+            None if call.spec().has(Flag::TakesLock) => {
+                (0..0, Vec::new(), 0, LockRequest::of(call)?.wait_ms?)
+            }
             None => {
                 let pop = Pop::parse(Arguments::new(call.spec(), call.arguments())).ok()?;
                 (pop.keys.clone(), vec![pop.demand; pop.keys.len()], pop.count, pop.timeout_ms)
@@ -66,7 +71,7 @@ impl BlockingCall {
     /// Makes an XREADGROUP run once even if it has nothing to read. That creates its consumer or
     /// resets the idle time, by which applications distinguish a waiting worker from a dead one.
     pub(crate) fn announcing_consumer(self) -> BlockingCall {
-        let announces_consumer = matches!(self.demands[0], Demand::Group(_));
+        let announces_consumer = matches!(self.demands[..], [Demand::Group(_), ..]);
         BlockingCall { announces_consumer, ..self }
     }
 
@@ -138,7 +143,8 @@ impl BlockingCall {
 
     /// The positions of the ids that follow the keys of an XREAD. Empty for any other call.
     fn ids(&self) -> Range<usize> {
-        let count = if matches!(self.demands[0], Demand::After(_)) { self.keys.len() } else { 0 };
+        let count =
+            if matches!(self.demands[..], [Demand::After(_), ..]) { self.keys.len() } else { 0 };
         self.keys.end..self.keys.end + count
     }
 }

@@ -207,11 +207,13 @@ impl<'entry> Writer<'_, 'entry> {
         store.put(entry, key.clone(), value, None);
     }
 
-    /// Sets a key that is absent or holds a string, and keeps its deadline.
+    /// Sets a key that is absent or holds a string, and keeps its deadline and its lease.
     pub(in crate::kv::commands) fn update_string(&mut self, key: &Bytes, value: Bytes) {
         let deadline = self.reader().store.find(key).and_then(|found| found.deadline);
         let (store, entry) = self.select(self.database);
+        let lease = store.lease_of(key);
         store.put(entry, key.clone(), value, deadline);
+        store.keep_lease(key, lease);
     }
 
     /// Deletes a key of any type, with the event `del`. Returns whether it existed.

@@ -31,7 +31,8 @@ const REFUSED: &str = "
     SUNIONSTORE NEW set, SDIFFSTORE NEW set, ZADD zset 1 NEW, ZINCRBY zset 1 NEW,
     ZRANGESTORE NEW zset 0 -1, ZUNIONSTORE NEW 1 zset, ZINTERSTORE NEW 1 zset,
     ZDIFFSTORE NEW 1 zset, XADD stream * f NEW, XSETID stream 99, XGROUP CREATE stream NEW 0,
-    XGROUP CREATECONSUMER stream group NEW, RESTORE NEW 0 PAYLOAD, PFADD NEW v, PFMERGE NEW";
+    XGROUP CREATECONSUMER stream group NEW, RESTORE NEW 0 PAYLOAD, PFADD NEW v, PFMERGE NEW,
+    LEASE GRANT 9000, SET NEW v LEASE 2, SETLEASED NEW v LEASE 2";
 
 /// Those that it accepts, at least in the first round.
 const ACCEPTED: &str = "
@@ -51,7 +52,8 @@ const ACCEPTED: &str = "
     XCLAIM stream g# old 0 1-0 1-1 1-2 1-3 1-4 FORCE, XGROUP SETID stream group 0,
     XGROUP DELCONSUMER stream group old, XGROUP DESTROY stream g#, PUBLISH NEW NEW,
     SPUBLISH NEW NEW, SUBSCRIPTIONS 1 1 ADD 1 # CHANNEL NEW, CONFIG SET NOTIFY-KEYSPACE-EVENTS KEA,
-    SETTLEPOPS RETURN 1 1 #";
+    SETTLEPOPS RETURN 1 1 #, LEASE RENEW 2, LEASE TTL 2, LEASE LIST, LEASE REVOKE 2,
+    LOCK NEW v LEASE 2, LOCKQUEUE # NEW LEASE 2 WAIT 0, LOCKLEAVE # 2 2, UNLOCK # 2";
 
 fn draining(limit: StoreLimit) -> Annotations {
     Annotations { hold: None, limit: Some(limit) }
@@ -91,6 +93,7 @@ struct FullStore {
 impl FullStore {
     fn new() -> FullStore {
         let mut client = Client::new();
+        client.check("LEASE GRANT 9000 => :2");
         let each = "SET # v; HSET hash # v; RPUSH list #; SADD set #; ZADD zset # #; \
                     XADD stream 1-# f v; XGROUP CREATE stream g# 0; \
                     XGROUP CREATECONSUMER stream g# old";

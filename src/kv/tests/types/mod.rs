@@ -23,6 +23,7 @@ mod full_store;
 mod hash;
 mod hostile;
 mod hyperloglog;
+mod leases;
 mod list;
 mod notifications;
 mod once;

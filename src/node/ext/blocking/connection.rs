@@ -1,4 +1,4 @@
-//! A blocking command on a [`Connection`]: BLPOP and the other blocking pops, or XREAD and
+//! A blocking command on a [`Connection`]: BLPOP and the other blocking pops, LOCK, or XREAD and
 //! XREADGROUP with BLOCK.
 //!
 //! The command begins once the earlier requests are answered, and no later one is parsed until it
@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use crate::kv::commands::BlockingCall;
+use crate::kv::commands::{BlockingCall, Flag};
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{self, Annotations, Proposal, Statement};
@@ -44,6 +44,8 @@ pub struct Wait {
     slot: Slot,
     /// The command, until the earlier requests are answered.
     command: Option<(Database, BlockingCall)>,
+    /// The command, if it is LOCK. Its attempts are other calls, but need the right to this one.
+    lock: Option<request::Action>,
     /// The client is a person or a shell script, and not a library.
     is_line_client: bool,
     /// The keys had nothing for the client.
@@ -119,8 +121,10 @@ impl Connection {
         let is_line_client = matches!(place.protocol, Protocol::Line(_));
         let (is_write, purpose) = (command.1.call().writes(), Purpose::Wait);
         let slot = self.replies.push(PendingReply { is_write, purpose, ..place });
+        let lock = Some(command.1.call()).filter(|call| call.spec().has(Flag::TakesLock));
         self.blocked = Some(Blocked::Wait(Box::new(Wait {
             slot,
+            lock: lock.cloned().map(request::Action::Call),
             command: Some(command),
             is_line_client,
             is_blocked: false,
@@ -181,8 +185,8 @@ impl Connection {
         let wait = self.wait_mut()?;
         wait.woken_at = Some(now);
         wait.is_reading = matches!(&request.action, request::Action::Call(it) if !it.writes());
-        let slot = wait.slot;
-        let authorized = self.authorize(&request.action);
+        let (slot, lock) = (wait.slot, wait.lock.clone());
+        let authorized = self.authorize(lock.as_ref().unwrap_or(&request.action));
         let admitted = authorized.and_then(|it| Ok((slot, it, self.on_attempt(slot, request)?)));
         admitted.map_err(|it| self.end_wait_with(it)).ok()
     }
@@ -240,7 +244,11 @@ impl Connection {
             self.replies.set_protocol(slot, Protocol::Silence);
         }
         self.meter().set_time(now);
-        let error = format!("UNBLOCKED {unhealthy}; nothing was taken, wait at another server");
+        let advice = match self.wait().is_some_and(|wait| wait.lock.is_some()) {
+            true => "the lease keeps its place and may get the lock, ask again at another server",
+            false => "nothing was taken, wait at another server",
+        };
+        let error = format!("UNBLOCKED {unhealthy}; {advice}");
         self.end_wait_with(Reply::error(&error));
         self.phase = Phase::Draining { then_linger: self.session.has_partial_request() };
     }
