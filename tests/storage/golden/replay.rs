@@ -157,6 +157,7 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
         "v7_pops",
         "v7_patched",
         "v8",
+        "v8_leases",
     ];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {

@@ -27,21 +27,20 @@ const RECORD_WORK: usize = 60;
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V8 in Expiry;
-    "LEASE" "GRANT milliseconds|RENEW id|REVOKE id|TTL id|LIST [FROM id] [LIMIT n]", at_least(1),
-        Grow(lease),
+    "LEASE" "GRANT|RENEW|REVOKE|TTL|LIST [argument ...]", at_least(1), Grow(lease),
         [Write Slow] [Keyless] + AddsLittle,
         "manages leases, which keep keys and locks alive while a client renews them",
         "GRANT" exactly(1) [Write Fast] + MayGrow,
         "RENEW" exactly(1) [Write Fast] + IsQuick,
         "REVOKE" exactly(1) [Write Slow],
-        "TTL" exactly(1) [Read Fast] + IsQuick,
-        "LIST" at_least(0) [Read Slow],
+        "TTL" exactly(1) [Write Fast] + IsQuick,
+        "LIST" at_least(0) [Write Slow],
         help: &[
             "  GRANT milliseconds  returns the id of a new lease with this time to live",
             "  RENEW id  starts that time again, and returns it; NOLEASE if the lease has ended",
             "  REVOKE id  ends the lease now: 1, or 0 if it has ended already",
             "  TTL id  returns the milliseconds that are left, or -2 if the lease has ended",
-            "  LIST  returns the ids of the leases, in ascending order",
+            "  LIST [FROM id] [LIMIT n]  returns the ids of the leases, in ascending order",
             "When a lease ends, all its keys are deleted at once. An outage does not count.",
             "Example: LEASE GRANT 10000, then SET services/api/host-1 10.0.0.7 LEASE id",
             "See HELP LOCK, and Coordination in the manual (src/docs/use/coordination.md).",

@@ -83,6 +83,8 @@ pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
             b"min" | b"max" => "- + [1 (1 0 1 inf",
             b"type" => "i1 u8 i64 u63 hash",
             [b'k', b'e', b'y', ..] if spec.name.starts_with('X') => STREAM_KEYS,
+            b"key" if spec.name.contains("LOCK") => "none string list lock lock lock",
+            b"token" | b"index" if spec.name.contains("LOCK") => "0 4 5",
             b"payload" => &PAYLOADS,
             b"id" => "0 1 1 2 3 > *",
             b"source" | b"destination" | [b'k', b'e', b'y', ..] => KEYS,
@@ -161,6 +163,8 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
 #[test]
 fn no_call_panics_fails_halfway_or_writes_to_a_key_that_it_does_not_name() {
     let mut client = Client::new();
+    client.check("LEASE GRANT 9000 \n LEASE GRANT 9000 \n LOCK lock 1 LEASE 2 => :4");
+    client.check("LOCKQUEUE lock 1 LEASE 3 WAIT 0 => [:5]");
     client.check(&SETUP.replace("LONG", LONG));
     client.check("RPUSH list held");
     client.pop(1, "RPOP list");

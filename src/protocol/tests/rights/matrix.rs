@@ -52,8 +52,15 @@ fn an_admin_may_run_every_command() {
         let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
-        let missing =
-            ["NOGROUP", "no such key", "key to exist", "NOSCRIPT", "NOTBUSY", "DUMP payload"];
+        let missing = [
+            "NOGROUP",
+            "NOLEASE",
+            "no such key",
+            "key to exist",
+            "NOSCRIPT",
+            "NOTBUSY",
+            "DUMP payload",
+        ];
         let is_valid = ["without MULTI", "TIME needs"].iter().any(|it| reply.contains(it))
             || line == "LATENCY GRAPH x" && reply.contains("No samples")
             || line == "CLIENT CACHING YES" && reply.contains("in tracking mode")
