@@ -146,12 +146,9 @@ impl Input {
         let bytes_max =
             client_driver::read_bytes_max(node, client, report.features.is_unauthenticated)
                 .unwrap_or(READ_BYTES);
-        match client.socket.receive(&mut self.buffer[..bytes_max]) {
+        match client.turns.receive(&client.socket, &mut self.buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
-            Ok(bytes) => {
-                client.turns.begin();
-                received.extend_from_slice(&self.buffer[..bytes]);
-            }
+            Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 self.is_checking = false;

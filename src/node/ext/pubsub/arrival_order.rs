@@ -7,12 +7,13 @@
 //!
 //! This is best effort: the wait is short, and is skipped if there are many connections.
 
-use std::sync::atomic::AtomicU64;
+use std::io;
 use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::node::client::{Client, Clients, Connection};
+use crate::node::client::{Client, ClientSocket, Clients, Connection};
 
 const CONNECTIONS_MAX: usize = 16;
 const WAIT_MAX: Duration = Duration::from_millis(50);
@@ -25,6 +26,7 @@ pub fn await_earlier_input(clients: &Clients, caller: &Client) {
     }
     let deadline = Instant::now() + WAIT_MAX;
     for other in clients.all().iter().filter(|other| other.id != caller.id) {
+        other.turns.is_watched.store(true, SeqCst);
         // A turn that is in progress may have begun before the input arrived.
         let end = other.turns.get().next_multiple_of(2) + 2;
         while is_busy(other) && other.turns.get() < end && Instant::now() < deadline {
@@ -34,7 +36,7 @@ pub fn await_earlier_input(clients: &Clients, caller: &Client) {
 }
 
 fn is_busy(client: &Client) -> bool {
-    // In this order, because a read empties the socket and then begins a turn.
+    // In this order, because a turn begins and then its read empties the socket.
     let (has_input, is_in_turn) = (client.socket.has_input(), client.turns.get() % 2 == 1);
     // Two publishers must not wait for each other.
     let is_held_up =
@@ -45,18 +47,35 @@ fn is_busy(client: &Client) -> bool {
 /// Counts a client thread's turns, for [`await_earlier_input`]. It is odd between a read and the
 /// submission of its requests.
 #[derive(Default)]
-pub struct InputTurns(AtomicU64);
+pub struct InputTurns {
+    count: AtomicU64,
+    /// Another connection has published.
+    is_watched: AtomicBool,
+}
 
 impl InputTurns {
-    pub fn begin(&self) {
-        self.0.fetch_or(1, SeqCst);
+    /// Blocks for input, and begins a turn.
+    ///
+    /// Between the read and the turn, a publisher would see neither. Beginning the turn first takes
+    /// another system call, so it is done only once somebody publishes. It is not done with TLS,
+    /// where the read may go on blocking for the rest of a record.
+    pub fn receive(&self, socket: &ClientSocket, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.is_watched.load(SeqCst) && socket.tls().is_none() {
+            socket.tcp().peek(&mut [0])?;
+            self.begin();
+        }
+        socket.receive(buffer).inspect(|_| self.begin())
+    }
+
+    fn begin(&self) {
+        self.count.fetch_or(1, SeqCst);
     }
 
     pub fn end(&self) {
-        self.0.store(self.get().next_multiple_of(2), SeqCst);
+        self.count.store(self.get().next_multiple_of(2), SeqCst);
     }
 
     fn get(&self) -> u64 {
-        self.0.load(SeqCst)
+        self.count.load(SeqCst)
     }
 }
