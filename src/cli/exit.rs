@@ -35,6 +35,7 @@ pub const DENIED: i32 = 9;
 pub const REFUSED: i32 = 10;
 /// The condition being tested or awaited is false.
 pub const FALSE: i32 = 12;
+pub const LOCK_LOST: i32 = 13;
 
 /// For `--help`.
 pub const TABLE: &str = "\
@@ -51,7 +52,8 @@ Exit codes:
    9  denied: TLS or authentication failed, or the user lacks a right
   10  refused, not executed: try again
   11  reserved: no command returns it
-  12  not found, or the condition is false";
+  12  not found, or the condition is false
+  13  a lock was lost while its command ran";
 
 /// A one-line error message and its exit code.
 #[derive(Debug, thiserror::Error)]

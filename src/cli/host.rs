@@ -16,7 +16,7 @@ pub fn place(file: &ClusterConfig) -> Result<u32, Failure> {
 }
 
 /// Container platforms set `HOSTNAME`.
-fn name() -> String {
+pub fn name() -> String {
     let variable = env::var("HOSTNAME").ok().filter(|name| !name.is_empty());
     variable.unwrap_or_else(|| rustix::system::uname().nodename().to_string_lossy().into_owned())
 }

@@ -17,6 +17,7 @@ mod generate;
 mod host;
 mod journal;
 mod lab;
+mod lock;
 mod log_format;
 mod member;
 mod memory_watch;
@@ -147,6 +148,10 @@ enum Command {
     Member(member::MemberArguments),
     /// Transfer leadership
     Leader(member::LeaderArguments),
+    /// Wait for a lock, and run a command while holding it
+    Lock(lock::LockArguments),
+    #[command(hide = true)]
+    LockWatchdog,
     /// Benchmark a cluster: throughput, latency, errors, outages
     Bench(bench::command::BenchArguments),
     /// Simulate clusters under injected faults, and check safety and liveness
@@ -206,6 +211,8 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Status(arguments)) => status::run(&arguments),
         Some(Command::Member(arguments)) => member::run(&arguments),
         Some(Command::Leader(arguments)) => member::run_leader(&arguments),
+        Some(Command::Lock(arguments)) => lock::run(&arguments),
+        Some(Command::LockWatchdog) => Ok(lock::watchdog::run()),
         Some(Command::Bench(arguments)) => bench::command::run(&arguments),
         Some(Command::Sim(arguments)) => sim::run(&arguments),
         Some(Command::Lab(command)) => lab::run(&command),

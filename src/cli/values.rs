@@ -35,7 +35,8 @@ fn within(number: u64, max: u64, unit: &str) -> Result<u64, String> {
 /// otherwise pass for an address or a file name.
 pub fn check_dashes(arguments: impl Iterator<Item = OsString>) -> Result<(), Failure> {
     let is_dash = |it| matches!(it, '\u{2010}'..='\u{2015}' | '\u{2212}');
-    for argument in arguments.filter_map(|argument| argument.into_string().ok()) {
+    let own = arguments.take_while(|argument| argument != "--");
+    for argument in own.filter_map(|argument| argument.into_string().ok()) {
         if argument.trim_start_matches('-').starts_with(is_dash) && !Path::new(&argument).exists() {
             let text = format!("{argument} starts with a typographic dash: type - or -- instead");
             return Err(Failure::usage(text));

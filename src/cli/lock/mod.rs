@@ -1,0 +1,204 @@
+//! `lock`: runs a command while it holds a lock.
+//!
+//! A lease never ends early, so the lock is certain for one TTL from when the last successful
+//! renewal was *sent*. The command must be dead by then. So the thread that stops the command does
+//! no I/O that can block, and prints nothing until the command has ended.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `failover.rs` | sends a request to one server after another, until one answers |
+//! | `holder.rs` | the thread that takes the lock, and then keeps confirming it |
+//! | `job.rs` | the command's process group, and the signals for it |
+//! | `watchdog.rs` | a second process, which kills the group if this process is killed or stopped |
+
+mod failover;
+mod holder;
+mod job;
+pub mod watchdog;
+
+use std::ffi::OsString;
+use std::process::{self, Command};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
+use std::time::Duration;
+
+use crate::config::parse_duration;
+use clap::Args;
+use rustix::process::Signal;
+
+use self::failover::Client;
+use self::holder::Holder;
+use self::job::Job;
+use self::watchdog::{CLOCK_CHECK_INTERVAL, Watchdog, uptime};
+use super::connection::ConnectionArguments;
+use super::exit::{FAILED, Failure, LOCK_LOST};
+use super::{host, output};
+
+const AFTER_HELP: &str = "\
+The command gets RAFT_LOCK_TOKEN, RAFT_LOCK_NAME and RAFT_LOCK_LEASE in its environment. It runs in
+its own process group, so it cannot read from the terminal. If the lock is lost or cannot be renewed
+in time, the group gets SIGTERM and then SIGKILL. A paused host can still outlive its lock: only the
+token protects an outside resource. See Coordination in the manual (src/docs/use/coordination.md).
+
+Exit codes: the command's own, or 128 + N after signal N; 1 no server answers, or another failure,
+2 usage error, 3 unusable configuration, 9 TLS or authentication failed, or the user lacks a right,
+12 the lock is taken, 13 the lock was lost, 126 the command cannot be run, 127 it was not found.";
+
+const REVOKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct LockArguments {
+    /// The key of the lock
+    name: String,
+    /// The program to run, and its arguments
+    #[arg(last = true, required = true)]
+    command: Vec<OsString>,
+    /// How long the lock outlives a crash of this host. The command survives an outage of the
+    /// cluster for half as long
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
+    ttl: Duration,
+    /// Give up if the lock is still taken after this time [default: no limit]
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    wait: Option<Duration>,
+    /// Give up at once if the lock is taken
+    #[arg(long, conflicts_with = "wait")]
+    no_wait: bool,
+    /// What GET shows while this process holds the lock [default: HOST:PID]
+    #[arg(long, value_name = "TEXT")]
+    value: Option<String>,
+    /// The client addresses of all servers, separated by commas [default: from cluster.toml]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    server: Vec<String>,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+fn seconds(text: &str) -> Result<Duration, String> {
+    const YEAR_S: u64 = 365 * 24 * 3600;
+    match parse_duration(text, Duration::from_secs(1))? {
+        seconds @ 1..=YEAR_S => Ok(Duration::from_secs(seconds)),
+        _ => Err("it must be from a second to a year".to_owned()),
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Timing {
+    ttl: Duration,
+    /// For how long a renewal is relied on. The rest of the TTL is for clock drift and scheduling.
+    validity: Duration,
+    /// From SIGTERM to SIGKILL.
+    grace: Duration,
+    /// It also bounds how long a deleted lock goes unnoticed.
+    renewal_interval: Duration,
+    attempt_timeout: Duration,
+}
+
+impl Timing {
+    fn of(ttl: Duration) -> Timing {
+        Timing {
+            ttl,
+            validity: ttl * 9 / 10,
+            grace: (ttl / 5).min(Duration::from_secs(5)),
+            renewal_interval: (ttl / 10).min(Duration::from_secs(1)),
+            attempt_timeout: (ttl / 20).min(Duration::from_millis(500)),
+        }
+    }
+}
+
+/// What the other threads report to the main thread.
+enum Event {
+    LeaseGranted(String),
+    /// The lock has this token, and its lease lasts at least until this [`uptime`].
+    Confirmed {
+        token: i64,
+        until: Duration,
+    },
+    Failed(Failure),
+    Signal(Signal),
+    ChildChanged,
+}
+
+pub fn run(arguments: &LockArguments) -> Result<i32, Failure> {
+    let target = arguments.connection.target(&arguments.server, "--server")?;
+    let (timing, (sender, events)) = (Timing::of(arguments.ttl), channel());
+    let cannot_start = |error| Failure::new(FAILED, format!("cannot supervise a command: {error}"));
+    let watchdog = Watchdog::start().map_err(cannot_start)?;
+    job::report_signals(sender.clone()).map_err(cannot_start)?;
+    let wait =
+        if arguments.no_wait { Duration::ZERO } else { arguments.wait.unwrap_or(Duration::MAX) };
+    let default_value = || format!("{}:{}", host::name(), process::id());
+    let holder = Holder {
+        client: Client::new(&target, timing.attempt_timeout),
+        name: arguments.name.clone(),
+        value: arguments.value.clone().unwrap_or_else(default_value),
+        timing,
+        wait_until: uptime().saturating_add(wait),
+        events: sender,
+    };
+    thread::spawn(|| holder.run());
+
+    let mut lease = None;
+    let result = run_when_held(arguments, events, watchdog, &mut lease);
+    let mut client = Client::new(&target, timing.attempt_timeout);
+    if let Some(lease) = lease
+        && let Err(error) = client.call(&["LEASE", "REVOKE", &lease], REVOKE_TIMEOUT)
+    {
+        output::warn(&format!("lease {lease} may last until it runs out: {error}"));
+    }
+    result
+}
+
+/// It drops `events`, which keeps the holder from asking for the lock with another lease.
+fn run_when_held(
+    arguments: &LockArguments,
+    events: Receiver<Event>,
+    watchdog: Watchdog,
+    lease: &mut Option<String>,
+) -> Result<i32, Failure> {
+    let grace = Timing::of(arguments.ttl).grace;
+    let (token, until) = loop {
+        match events.recv().expect("the thread for signals never ends") {
+            Event::LeaseGranted(id) => *lease = Some(id),
+            Event::Confirmed { token, until } if uptime() + grace < until => break (token, until),
+            Event::Failed(failure) => return Err(failure),
+            Event::Signal(signal) => return Ok(job::exit_code_after(signal.as_raw())),
+            Event::Confirmed { .. } | Event::ChildChanged => {}
+        }
+    };
+    let mut command = Command::new(&arguments.command[0]);
+    command.args(&arguments.command[1..]).env("RAFT_LOCK_NAME", &arguments.name);
+    command.env("RAFT_LOCK_TOKEN", token.to_string());
+    command.envs(lease.iter().map(|id| ("RAFT_LOCK_LEASE", id)));
+    let mut job = Job::start(command, watchdog, until)?;
+    let result = supervise(&mut job, &events, grace);
+    job.stop(grace);
+    result
+}
+
+/// Returns when the command has exited, or must be stopped.
+fn supervise(job: &mut Job, events: &Receiver<Event>, grace: Duration) -> Result<i32, Failure> {
+    loop {
+        let event = events.recv_timeout(CLOCK_CHECK_INTERVAL);
+        // This comes first, because after a pause the watchdog may have killed the command.
+        if uptime() + grace >= job.deadline() {
+            return Err(lost("its lease could not be renewed in time"));
+        }
+        match event {
+            Ok(Event::Confirmed { until, .. }) => job.set_deadline(until),
+            Ok(Event::Failed(failure)) => return Err(failure),
+            Ok(Event::Signal(signal)) => job.signal(signal),
+            Ok(Event::LeaseGranted(_) | Event::ChildChanged) | Err(_) => {}
+        }
+        if let Some(result) = job.reap() {
+            return result;
+        }
+    }
+}
+
+fn lost(reason: &str) -> Failure {
+    Failure::new(
+        LOCK_LOST,
+        format!("lost the lock, so the command may not have finished: {reason}"),
+    )
+}
