@@ -10,8 +10,10 @@ use super::request::encoding::{self, EntryBody};
 use super::request::{Action, Proposal, ScriptAction, Statement};
 
 /// Commands that the log holds under another name, and that name. Pipelined SETs become an MSET.
-const LOGGED_AS: [(&[&str], &str); 9] = [
+const LOGGED_AS: [(&[&str], &str); 11] = [
     (&["SET"], "MSET"),
+    (&["SET"], "SETLEASED"),
+    (&["LOCK"], "LOCKQUEUE"),
     (&["SETEX", "PSETEX", "SETNX", "GETSET"], "SET"),
     (&["INCR", "DECR", "DECRBY"], "INCRBY"),
     (&["UNLINK"], "DEL"),
