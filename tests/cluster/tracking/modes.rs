@@ -88,6 +88,20 @@ fn noloop_leaves_out_own_writes_but_not_expiry() {
 }
 
 #[test]
+fn noloop_does_not_hide_that_a_released_lock_has_a_new_holder() {
+    let (cluster, mut waiter) = single_server();
+    let mut holder = Client::tracking(&cluster, 1, "NOLOOP");
+    let [first, second] = [(); 2].map(|()| waiter.call("LEASE GRANT 3600000"));
+    holder.run(&format!("LOCK job a LEASE {first}; GET job"));
+    waiter.send(&format!("LOCK job b LEASE {second} WAIT 0"));
+    wait_for("the waiter has a place", REPLY_TIMEOUT, || {
+        holder.call("INFO clients").contains("blocked_clients:1").then_some(())
+    });
+    holder.send("DEL job");
+    assert!([holder.read(), holder.read()].contains(&invalidations("job")));
+}
+
+#[test]
 fn a_broadcast_names_only_keys_that_match_a_prefix_and_that_the_user_may_read() {
     let (cluster, mut writer) = single_server();
     let mut listener = Client::tracking(&cluster, 1, "BCAST PREFIX a");

@@ -157,6 +157,10 @@ impl<O: Observer> Observer for TrackingObserver<'_, '_, O> {
             users::publish(self.node, machine);
         }
         if machine.flushes() == flushes_before {
+            // A handover writes the lock's key for another client, so NOLOOP must not hide it.
+            if machine.uses_leases() && machine.lock_results().next().is_some() {
+                self.requester = None;
+            }
             self.invalidate_changes(events, machine.expired_by_last_entry());
         } else {
             self.invalidator.invalidate_all();
