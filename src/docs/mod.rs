@@ -27,7 +27,7 @@ chapters! {
 
     commands = "use/commands.md",
     command_reference = "use/command-reference.md",
-    locks = "use/locks.md",
+    coordination = "use/coordination.md",
     types = "use/types.md",
     clocks = "use/clocks.md",
     scripts = "use/scripts.md",
