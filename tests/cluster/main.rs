@@ -13,6 +13,7 @@ mod bench;
 mod cluster_version;
 mod compaction;
 mod connections;
+mod coordination;
 mod dashboard;
 mod data_model;
 mod drivers;
@@ -23,6 +24,7 @@ mod failover;
 #[cfg(target_os = "linux")]
 mod fatal_entry;
 mod fault_injection;
+mod feed_initial;
 mod feeds;
 mod full_disk;
 mod identity;

@@ -1,0 +1,100 @@
+//! When a lease ends, and who may use it.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::{HOUR_MS, grant, wait_until};
+use crate::support::{Cluster, Connection};
+
+/// Grants a lease, and puts a key under it in the same entry.
+fn register(cluster: &Cluster, key: &str, ttl: Duration) -> i64 {
+    let script = "local id = redis.call('LEASE', 'GRANT', ARGV[1]) \
+                  redis.call('SET', KEYS[1], 'up', 'LEASE', id) return id";
+    let request = format!("EVAL \"{script}\" 1 {key} {}", ttl.as_millis());
+    super::number(&cluster.client(1).retry(&request))
+}
+
+#[test]
+fn an_outage_longer_than_the_ttl_keeps_the_registry() {
+    const TTL: Duration = Duration::from_secs(3);
+    let cluster = &Cluster::start(3);
+    let leader = cluster.leader();
+    let followers = || (1..=3).filter(|id| *id != leader);
+    let mut client = cluster.client(leader);
+    let [alive, _dead] = ["api/alive", "api/dead"].map(|key| register(cluster, key, TTL));
+    assert_eq!(client.retry(&format!("SET expiring up PX {}", TTL.as_millis())), "+OK");
+    followers().for_each(|id| cluster.pause(id));
+    thread::sleep(TTL + TTL / 4);
+    followers().for_each(|id| cluster.resume(id));
+
+    wait_until("log time has passed the TTL", || client.retry("GET expiring") == "_");
+    assert_eq!(client.retry("EXISTS api/alive api/dead"), ":2");
+    wait_until("the member that does not renew is removed", || {
+        assert_eq!(client.retry(&format!("LEASE RENEW {alive}")), ":3000");
+        client.retry("PREFIX api/") == "*2\n+api/alive\n+up"
+    });
+}
+
+#[test]
+fn repeated_elections_do_not_keep_a_dead_lease_alive() {
+    const TTL: Duration = Duration::from_secs(3);
+    let cluster = &Cluster::start(3);
+    let (start, mut transfers) = (Instant::now(), 0);
+    register(cluster, "dead", TTL);
+    wait_until("the lease ends", || {
+        // Each term is far shorter than the TTL.
+        thread::sleep(TTL / 10);
+        let leader = cluster.leader();
+        cluster.client(leader).request(&format!("RAFT TRANSFER {}", leader % 3 + 1));
+        transfers += usize::from(cluster.leader() != leader);
+        cluster.client(leader).retry("GET dead") == "_"
+    });
+    assert!(start.elapsed() >= TTL && transfers >= 2, "{transfers} in {:?}", start.elapsed());
+}
+
+/// The last line of the reply to a command: alone, in a transaction, and in a script.
+fn in_every_form(client: &mut Connection, command: &str) -> [String; 3] {
+    let script = format!("EVAL 'return redis.pcall(unpack(ARGV))' 0 {command}");
+    [vec![command], vec!["MULTI", command, "EXEC"], vec![&*script]].map(|lines| {
+        let mut replies = Vec::from_iter(lines.iter().flat_map(|line| client.request(line)));
+        replies.pop().expect("a reply")
+    })
+}
+
+#[test]
+fn a_lease_is_open_only_to_its_user_and_to_users_who_may_write_all_keys() {
+    let cluster = &Cluster::prepare(1);
+    cluster.enable_password("");
+    cluster.start_all();
+    let set_user = |name: &str, rules: &str| {
+        let request = format!("ACL SETUSER {name} on nopass {rules}");
+        assert_eq!(cluster.client(1).retry(&request), "+OK");
+        cluster.connect_as(1, name, "any")
+    };
+    let mut owner = set_user("owner", "~app/* +lease +lock +set +multi +exec");
+    let mut other = set_user("other", "~app/* %R~* +@all");
+    let mut writer = set_user("writer", "~* +@all");
+    let foreign = grant(cluster, 1, HOUR_MS);
+    let id = owner.integer(&format!("LEASE GRANT {HOUR_MS}"));
+    // A change of rights does not make it another user.
+    set_user("owner", "+eval");
+    assert_eq!(owner.request("LEASE LIST").join(" "), format!("*1 :{id}"));
+    assert_eq!(other.call("LEASE LIST"), "*0");
+    assert_eq!(writer.request("LEASE LIST").join(" "), format!("*2 :{foreign} :{id}"));
+    for command in [format!("SET k v LEASE {id}"), format!("LOCK k v LEASE {id} WAIT 0")] {
+        assert!(owner.call(&command).starts_with("-NOPERM"), "{command}");
+    }
+
+    let denial = format!("-NOPERM lease {id} belongs to another user");
+    assert_eq!(other.call(&format!("ONCE c 1 LEASE REVOKE {id}")), denial);
+    let commands = "LEASE TTL,LEASE RENEW,SET app/k v LEASE,LOCK app/l v LEASE,\
+                    LOCK app/w v WAIT 0 LEASE,LEASE REVOKE";
+    for command in commands.split(',').map(|start| format!("{start} {id}")) {
+        assert_eq!(in_every_form(&mut other, &command), [denial.as_str(); 3], "{command}");
+        for client in [&mut owner, &mut writer] {
+            let replies = in_every_form(client, &command);
+            assert!(replies.iter().all(|it| it.starts_with([':', '+'])), "{command}: {replies:?}");
+        }
+    }
+    assert_eq!(writer.call("DBSIZE"), ":0");
+}

@@ -1,0 +1,211 @@
+//! `raft-server lock`.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::thread;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{TIMEOUT, blocked_clients, hold, number, wait_until};
+use crate::support::{BINARY, Cluster, output_within, text, wait_for};
+
+/// Only SIGKILL ends this shell and its child before a test times out.
+const STUBBORN: &str = "trap '' TERM USR1; sleep 60 & trap 'echo term' TERM; \
+    trap 'echo usr1' USR1; echo $RAFT_LOCK_LEASE; until wait; do :; done";
+
+fn lock(cluster: &Cluster, options: &str) -> Command {
+    let mut command = Command::new(BINARY);
+    command.args(["lock", "job"]).args(options.split_whitespace()).current_dir(cluster.path());
+    command
+}
+
+/// A process of `lock` that runs a shell script.
+struct Wrapper {
+    child: Child,
+    lines: Receiver<String>,
+}
+
+impl Wrapper {
+    fn start(cluster: &Cluster, options: &str, script: &str) -> Wrapper {
+        let mut command = lock(cluster, options);
+        command.args(["--", "sh", "-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.spawn().expect("start the binary");
+        let (sender, lines) = channel();
+        let output = BufReader::new(child.stdout.take().expect("a pipe"));
+        thread::spawn(move || {
+            output.lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
+        });
+        Wrapper { child, lines }
+    }
+
+    /// Returns, with the lease, once the wrapper supervises [`STUBBORN`].
+    fn start_stubborn(cluster: &Cluster, options: &str) -> (Wrapper, String) {
+        let wrapper = Wrapper::start(cluster, options, STUBBORN);
+        let lease = wrapper.line();
+        wrapper.signal(Signal::USR1);
+        assert_eq!(wrapper.line(), "usr1");
+        (wrapper, lease)
+    }
+
+    fn line(&self) -> String {
+        self.lines.recv_timeout(TIMEOUT).expect("a line from the command")
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("signal the child");
+    }
+
+    /// The pipe closes only when every process of the command has ended.
+    fn exit_code(mut self) -> Option<i32> {
+        assert_eq!(self.lines.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected));
+        self.child.wait().expect("wait for the child").code()
+    }
+}
+
+impl Drop for Wrapper {
+    fn drop(&mut self) {
+        drop(self.child.kill().and_then(|()| self.child.wait()));
+    }
+}
+
+#[test]
+fn the_command_gets_the_token_and_leaves_neither_a_process_nor_a_lease() {
+    let cluster = &Cluster::prepare(1);
+    cluster.enable_tls("");
+    cluster.enable_password("");
+    cluster.start_all();
+    let script = "trap '' TERM; sleep 60 & echo $RAFT_LOCK_NAME $RAFT_LOCK_TOKEN; read n; exit $n";
+    let mut wrapper = Wrapper::start(cluster, "--value me", script);
+    let (line, mut client) = (wrapper.line(), cluster.client(1));
+    assert_eq!(client.retry("GETV job"), line.replace("job ", "*2\n+me\n:"));
+    writeln!(wrapper.child.stdin.as_mut().expect("a pipe"), "42").expect("write to the command");
+    assert_eq!(wrapper.exit_code(), Some(42));
+    assert_eq!(client.retry("GET job"), "_");
+}
+
+#[test]
+fn each_outcome_has_its_exit_code() {
+    let cluster = &Cluster::start(1);
+    let expect = |options: &str, code: i32| {
+        let output = output_within(lock(cluster, options), TIMEOUT);
+        assert_eq!(output.status.code(), Some(code), "{options}: {}", text(&output));
+    };
+    expect("--no-wait -- true -a —dash", 0);
+    expect("--ttl 0 -- true", 2);
+    expect("-- ./cluster.toml", 126);
+    expect("-- ./missing", 127);
+    assert_eq!(Wrapper::start(cluster, "", "kill -TTIN $$").exit_code(), Some(1));
+    let running = Wrapper::start(cluster, "", "echo; exec sleep 60");
+    running.line();
+    let waiting = Wrapper::start(cluster, "", "echo started");
+    wait_until("the second one waits", || blocked_clients(cluster, 1) == 1);
+    expect("--no-wait -- true", 12);
+    expect("--wait 1 -- true", 12);
+    for wrapper in [waiting, running] {
+        wrapper.signal(Signal::TERM);
+        assert_eq!(wrapper.exit_code(), Some(143));
+    }
+    assert_eq!(cluster.client(1).retry("LEASE LIST"), "*0");
+}
+
+#[test]
+fn the_command_is_stopped_when_its_lock_is_taken_away() {
+    let cluster = &Cluster::start(1);
+    for request in ["DEL job", "LEASE REVOKE id", "SET job other"] {
+        let (wrapper, lease) = Wrapper::start_stubborn(cluster, "--ttl 4");
+        cluster.client(1).retry(&request.replace("id", &lease));
+        assert_eq!(wrapper.line(), "term");
+        assert_eq!(wrapper.exit_code(), Some(13), "{request}");
+    }
+    assert_eq!(cluster.client(1).retry("GET job"), "+other");
+}
+
+/// Disturbs a wrapper that knows only one follower. Its command must be dead when the next holder
+/// gets the lock. Returns the wrapper's exit code.
+#[cfg(target_os = "linux")]
+fn exit_code_after(disturb: impl FnOnce(&Cluster, usize, &Wrapper)) -> Option<i32> {
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let options = format!("--ttl 5 --config cluster.toml --server {}", cluster.address(follower));
+    let script = "trap '' TERM USR1; sleep 60 & trap 'echo usr1' USR1; echo $!; wait; wait";
+    let wrapper = Wrapper::start(cluster, &options, script);
+    let stat = format!("/proc/{}/stat", wrapper.line());
+    let is_alive = || std::fs::read_to_string(&stat).is_ok_and(|it| !it.contains(") Z "));
+    wrapper.signal(Signal::USR1);
+    assert!(wrapper.line() == "usr1" && is_alive());
+
+    disturb(cluster, follower, &wrapper);
+    let lease = super::grant(cluster, leader, super::HOUR_MS);
+    number(&cluster.client(leader).retry(&format!("LOCK job next LEASE {lease} WAIT 0")));
+    assert!(!is_alive(), "the command has outlived its lock");
+    cluster.resume(follower);
+    wrapper.signal(Signal::CONT);
+    wrapper.exit_code()
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_command_dies_before_its_lease_if_no_server_answers() {
+    assert_eq!(exit_code_after(|cluster, server, _| cluster.pause(server)), Some(13));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_command_dies_before_its_lease_if_the_wrapper_is_stopped() {
+    assert_eq!(exit_code_after(|_, _, wrapper| wrapper.signal(Signal::STOP)), Some(13));
+}
+
+#[test]
+fn the_command_dies_with_a_killed_wrapper() {
+    let cluster = &Cluster::start(1);
+    let (wrapper, _) = Wrapper::start_stubborn(cluster, "--ttl 1h");
+    wrapper.signal(Signal::KILL);
+    assert_eq!(wrapper.exit_code(), None);
+}
+
+#[test]
+fn the_holder_and_the_waiter_outlast_a_frozen_and_a_killed_server() {
+    let cluster = &Cluster::start(3);
+    let mut holder = Wrapper::start(cluster, "--ttl 6", "echo $RAFT_LOCK_TOKEN; cat");
+    let token = holder.line();
+    let waiter = Wrapper::start(cluster, "--ttl 6", "echo $RAFT_LOCK_LEASE");
+    let server_of_waiter = |except: usize| {
+        wait_for("the waiter has asked", TIMEOUT, || {
+            (1..=3).find(|id| *id != except && blocked_clients(cluster, *id) > 0)
+        })
+    };
+    let frozen = server_of_waiter(0);
+    let unrenewed = super::grant(cluster, frozen, 6000);
+    cluster.pause(frozen);
+    let killed = server_of_waiter(frozen);
+    cluster.resume(frozen);
+    cluster.wait_until_settled();
+    cluster.kill(killed);
+
+    let mut client = cluster.client(frozen);
+    wait_until("a TTL has passed", || client.retry(&format!("LEASE TTL {unrenewed}")) == ":-2");
+    assert_eq!(number(&client.retry("OBJECT VERSION job")).to_string(), token);
+    drop(holder.child.stdin.take());
+    assert_eq!(holder.exit_code(), Some(0));
+    assert!(waiter.line().parse::<i64>().expect("a lease") < unrenewed, "it has a new lease");
+    assert_eq!(waiter.exit_code(), Some(0));
+}
+
+#[test]
+fn a_waiter_whose_lock_has_passed_during_a_pause_waits_again() {
+    let cluster = &Cluster::start(1);
+    let mut client = cluster.client(1);
+    hold(cluster, 1);
+    let waiter = Wrapper::start(cluster, "--ttl 3", "echo $RAFT_LOCK_TOKEN");
+    wait_until("it waits", || blocked_clients(cluster, 1) == 1);
+    waiter.signal(Signal::STOP);
+    client.retry("DEL job");
+    wait_until("its lease has ended", || client.retry("GET job") == "_");
+    let (_, token) = hold(cluster, 1);
+    waiter.signal(Signal::CONT);
+    wait_until("it waits again", || blocked_clients(cluster, 1) == 1);
+    client.retry("DEL job");
+    assert!(waiter.line().parse::<i64>().expect("a token") > token);
+    assert_eq!(waiter.exit_code(), Some(0));
+}

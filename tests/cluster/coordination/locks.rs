@@ -1,0 +1,100 @@
+//! The queue of a lock, its tokens, and how other features see it.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use super::{HOUR_MS, TIMEOUT, blocked_clients, connect, grant, hold, number, wait_until};
+use crate::support::{BINARY, Cluster, Connection, output_within, text};
+
+/// Returns once the lease has a place in the queue of `job`.
+fn enqueue(cluster: &Cluster, id: usize, lease: i64) -> Connection {
+    let (mut waiter, before) = (connect(cluster, id), blocked_clients(cluster, id));
+    waiter.send(&format!("LOCK job {lease} LEASE {lease} WAIT 0\n"));
+    wait_until("the waiter has a place", || blocked_clients(cluster, id) > before);
+    waiter
+}
+
+fn run_tool(cluster: &Cluster, line: &str) -> String {
+    let mut command = Command::new(BINARY);
+    command.args(line.split(' ')).current_dir(cluster.path());
+    let output = output_within(command, TIMEOUT);
+    assert!(output.status.success(), "{line}: {}", text(&output));
+    text(&output)
+}
+
+#[test]
+fn waiters_are_served_in_order_and_keep_their_places_when_their_server_dies() {
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let (leader, dying) = (cluster.leader(), cluster.follower());
+    let other = 6 - leader - dying;
+    let (_, mut token) = hold(cluster, leader);
+    let mut waiters = [other, dying, leader, dying, other].map(|id| {
+        let lease = grant(cluster, id, HOUR_MS);
+        (lease, enqueue(cluster, id, lease))
+    });
+    cluster.kill(dying);
+    for at in [3, 1] {
+        waiters[at].1 = enqueue(cluster, leader, waiters[at].0);
+    }
+    let mut client = connect(cluster, other);
+    for (lease, mut waiter) in waiters {
+        assert_eq!(client.call(&format!("UNLOCK job {token}")), ":1");
+        assert_eq!(client.call("GET job"), format!("+{lease}"));
+        let previous = std::mem::replace(&mut token, waiter.read_integer());
+        assert!(token > previous);
+        assert_eq!(client.integer(&format!("LOCK job again LEASE {lease} WAIT 0")), token);
+    }
+}
+
+#[test]
+fn a_waiter_leaves_the_queue_at_its_timeout_and_when_its_lease_ends() {
+    let cluster = &Cluster::start(1);
+    let (mut client, (_, token)) = (connect(cluster, 1), hold(cluster, 1));
+    let (lease, start) = (grant(cluster, 1, HOUR_MS), Instant::now());
+    assert_eq!(client.call(&format!("LOCK job b LEASE {lease} WAIT 200")), "_");
+    assert!(start.elapsed() >= Duration::from_millis(200));
+    let reply = client.call(&format!("LOCK job c LEASE {} WAIT 0", grant(cluster, 1, 200)));
+    assert!(reply.starts_with("-NOLEASE"), "{reply}");
+    assert_eq!(client.call(&format!("UNLOCK job {token}")), ":1");
+    assert_eq!(client.call("GET job"), "_");
+}
+
+#[test]
+fn tokens_rise_across_a_restore() {
+    let cluster = &Cluster::start(1);
+    let (saved, token) = hold(cluster, 1);
+    let mut waiter = enqueue(cluster, 1, grant(cluster, 1, HOUR_MS));
+    run_tool(cluster, "backup --to backup");
+    assert_eq!(cluster.client(1).retry(&format!("UNLOCK job {token}")), ":1");
+    let (lost_token, lost_lease) = (waiter.read_integer(), grant(cluster, 1, HOUR_MS));
+    cluster.kill(1);
+    run_tool(cluster, "restore backup --replace --id 1 --data data-1");
+    cluster.serve(1);
+
+    let mut client = cluster.client(1);
+    assert_eq!(client.retry("GET job"), "+first");
+    let token = number(&client.retry(&format!("LOCK job first LEASE {saved}")));
+    assert!(token > lost_token);
+    assert_eq!(client.retry(&format!("LEASE REVOKE {saved}")), ":1");
+    let (next_lease, next_token) = hold(cluster, 1);
+    assert!(next_lease > lost_lease && next_token > token);
+}
+
+#[test]
+fn the_monitor_and_the_log_search_know_the_commands_that_clients_send() {
+    let cluster = &Cluster::start(1);
+    let (mut client, mut monitor) = (connect(cluster, 1), connect(cluster, 1));
+    let lease = client.integer(&format!("ONCE c 1 LEASE GRANT {HOUR_MS}"));
+    assert_eq!(client.integer(&format!("ONCE c 1 LEASE GRANT {HOUR_MS}")), lease);
+    assert_eq!(monitor.call("MONITOR"), "+OK");
+    for (name, rest) in [("SET", "member v"), ("LOCK", "job v WAIT 0")] {
+        client.call(&format!("{name} {rest} LEASE {lease}"));
+        let line = monitor.line();
+        assert!(line.contains(&format!("\"{name}\"")) && line.contains("LEASE"), "{line}");
+    }
+    cluster.kill(1);
+    for (name, key) in [("SET", "member"), ("LOCK", "job")] {
+        let found = run_tool(cluster, &format!("log dump data-1 --command {name}"));
+        assert!(found.contains(key), "{found}");
+    }
+}
