@@ -56,7 +56,7 @@ pub struct Node {
     pub dashboard: dashboard::Records,
     pub disk: disk::Scrub,
     pub faults: Arc<faults::Faults>,
-    pub feed: Arc<feed::ChangeBuffer>,
+    pub feed: feed::Feeds,
     pub http: http::HttpPort,
     pub membership: RealOnly<membership::Discovery>,
     pub memory: memory::Memory,

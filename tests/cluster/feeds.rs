@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
 
 /// Feeds end after 1.5 s of trouble, which is three election timeouts.
-fn cluster_with_faults() -> Cluster {
+pub fn cluster_with_faults() -> Cluster {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
     cluster.limit("request_deadline_ms = 1500");
@@ -14,7 +14,7 @@ fn cluster_with_faults() -> Cluster {
 }
 
 /// Repeats `request` until the server accepts it.
-fn watch(cluster: &Cluster, id: usize, request: &str) -> Connection {
+pub fn watch(cluster: &Cluster, id: usize, request: &str) -> Connection {
     let mut watcher = Connection::open(&cluster.address(id));
     wait_for(request, REPLY_TIMEOUT, || {
         let reply = watcher.call(request);
@@ -25,7 +25,7 @@ fn watch(cluster: &Cluster, id: usize, request: &str) -> Connection {
 }
 
 /// Splits `>15 SET a 1` into 15 and the rest.
-fn push(line: &str) -> (i64, &str) {
+pub fn push(line: &str) -> (i64, &str) {
     let parts = line.strip_prefix('>').and_then(|rest| rest.split_once(' '));
     let (index, text) = parts.unwrap_or_else(|| panic!("expected a push, got {line:?}"));
     (index.parse().expect("an index"), text)
@@ -39,7 +39,7 @@ fn expect_end(watcher: &mut Connection, reason: &str) -> i64 {
     last.rsplit(' ').next().and_then(|index| index.parse().ok()).expect("an index")
 }
 
-fn fault(cluster: &Cluster, id: usize, fault: &str) {
+pub fn fault(cluster: &Cluster, id: usize, fault: &str) {
     let reply = Connection::open(&cluster.address(id)).request(&format!("FAULT {fault}"));
     assert!(!reply[0].starts_with('-'), "{reply:?}");
 }

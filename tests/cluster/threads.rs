@@ -7,11 +7,12 @@ use rustix::process::{Resource, Rlimit, prlimit};
 use crate::support::{Cluster, Connection, REPLY_TIMEOUT, thread_names, wait_for};
 
 /// The threads that start when they are first needed, as far as Linux keeps their names.
-const LAZY: [&str; 9] = [
+const LAZY: [&str; 10] = [
     "authenticator",
     "client-memory",
     "client-poller",
     "client-timer",
+    "feed-views",
     "default-passwor",
     "password-hasher",
     "pop-settler",

@@ -10,7 +10,7 @@ use crate::protocol::acl::{AclCommand, KeyFilter, Secret};
 use crate::protocol::commands::{Invocation, SessionCommand};
 use crate::protocol::session::queueing::{is_local_step, not_queueable};
 use crate::protocol::session::{self, Session};
-use crate::protocol::types::request::{self, ServerCommand};
+use crate::protocol::types::request::{self, FeedStart, ServerCommand};
 use crate::protocol::types::{AdminCommand, Introspection, InvalidRequest, Reply};
 use crate::protocol::wire::{CloseReason, Framing, Protocol};
 
@@ -152,6 +152,10 @@ impl Session {
             Invocation::Session(SessionCommand::Track(_)) => {
                 return Err(InvalidRequest::Other("CLIENT TRACKING needs a server".to_owned()));
             }
+            Invocation::Request(request::ClientRequest::Server(ServerCommand::Feed {
+                from: FeedStart::Initial,
+                ..
+            })) => return Err(InvalidRequest::Other("FEED INITIAL needs a server".to_owned())),
             _ if !is_queued => return Ok(invocation),
             Invocation::Session(Select(database)) if database == self.database() => Reply::Ok,
             Invocation::Session(SetLibraryName(_) | SetLibraryVersion(_))
@@ -203,6 +207,11 @@ impl From<request::ClientRequest> for ClientRequest {
             New::Server(ServerCommand::Admin(command)) => Self::Admin(command),
             New::Server(ServerCommand::Acl(command)) => Self::Acl(command),
             New::Server(ServerCommand::Feed { database, prefix, from, progress_ms }) => {
+                let from = match from {
+                    FeedStart::Now => None,
+                    FeedStart::Index(index) => Some(index),
+                    FeedStart::Initial => unreachable!("`without_server` refuses it"),
+                };
                 Self::Feed { database, prefix, from, progress_ms }
             }
             New::Server(ServerCommand::LearnVersion) => Self::LearnVersion,

@@ -380,7 +380,7 @@ impl<'a> EntryContext<'a> {
     }
 }
 
-fn effect_of(value: Value<'_>) -> Effect {
+pub(super) fn effect_of(value: Value<'_>) -> Effect {
     match value {
         Value::String(StoredString::Patched(string)) => Effect::Patched(Some(string.clone())),
         Value::String(string) => Effect::String(string.to_bytes()),

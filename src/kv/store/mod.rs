@@ -24,6 +24,7 @@ mod garbage;
 mod held_pops;
 mod key;
 pub(crate) mod leases;
+mod listing;
 mod loader;
 mod memory;
 mod notifications;

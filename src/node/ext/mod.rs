@@ -127,7 +127,7 @@ pub fn socket_failed(client: &Client, kind: ErrorKind) {
 /// The driver and the gateway are done with the client. Returns whether a feature still needs its
 /// socket, and will remove it from the table of clients later.
 pub fn connection_closed(node: &Node, client: &Arc<Client>) -> bool {
-    node.feed.unsubscribe(client.id);
+    node.feed.buffer.unsubscribe(client.id);
     node.tracking.update(|table| table.leave(client.id));
     pubsub::connection_closed(node, client);
     backups::commands::connection_closed(node, client);
@@ -216,7 +216,7 @@ pub fn batch_applied(
     }
     // After the users, so that nobody gets a message or a change that follows a revocation.
     node.pubsub.batch_applied(machine, &mut events, restored_at);
-    feed::batch_applied(&node.feed, applied, events, offset)
+    feed::batch_applied(&node.feed.buffer, applied, events, offset)
 }
 
 /// Gives each answer to its connection. Returns the clients whose drivers must be woken.
@@ -309,7 +309,7 @@ pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::Poo
         Pool::Process => 0,
         Pool::Connections => node.clients.count() as u64 * memory::pressure::CONNECTION_BYTES,
         Pool::Log => server.log_bytes,
-        Pool::Changes => node.feed.bytes() as u64,
+        Pool::Changes => node.feed.buffer.bytes() as u64,
         Pool::SlowReads => gauge.reserved_bytes.load(Relaxed),
         Pool::Garbage => gauge.garbage_bytes.load(Relaxed),
         Pool::Pops => node.redelivery.used_bytes(),

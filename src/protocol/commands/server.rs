@@ -7,6 +7,7 @@ use crate::kv::bytes::parse_integer;
 use crate::kv::commands::{Arguments, CommandRow, Flag, Secrets, commands, is};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Query};
+use crate::protocol::types::request::FeedStart;
 use crate::protocol::types::{
     AclCommand, AdminCommand, ClientRequest, Introspection, InvalidRequest, Reply, Route,
     ServerCommand, excerpt,
@@ -14,12 +15,14 @@ use crate::protocol::types::{
 
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Scan;
-    "FEED" "prefix [FROM index] [PROGRESS ms]", between(1, 5), Server(feed),
+    "FEED" "prefix [FROM index|INITIAL] [PROGRESS ms]", between(1, 5), Server(feed),
         [Keyspace Read Slow] [Range],
         "streams every change to keys that start with the prefix",
         help: &[
             "Replies, then sends one line per change: >15 SET color blue, >16 DEL color. The",
             "number is the log index. For a transaction it sends the final state of each key.",
+            "INITIAL first sends every current key with its version, and then >14 READY. If the",
+            "connection breaks before READY, start again with INITIAL.",
             "After a disconnect, resume with FEED prefix FROM 16, using the last index you saw,",
             "because several changes can share an index. LASTINDEX during a feed returns a newer",
             "index to resume from, and PROGRESS 1000 sends one every second: >17 PROGRESS.",
@@ -258,22 +261,32 @@ fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
     }
 }
 
-/// FEED prefix [FROM index] [PROGRESS ms]
+/// FEED prefix [FROM index|INITIAL] [PROGRESS ms]
 fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let prefix = arguments.key(context.parse_limits())?;
-    let (mut from, mut progress_ms) = (None, None);
+    let (mut from, mut is_initial, mut progress_ms) = (None, false, None);
     while let Some(word) = arguments.optional() {
         let has_argument = !arguments.is_empty();
         if is(word, "FROM") && has_argument && from.is_none() {
             from = Some(arguments.position(1)?);
+        } else if is(word, "INITIAL") && !is_initial {
+            is_initial = true;
         } else if is(word, "PROGRESS") && has_argument && progress_ms.is_none() {
             progress_ms = Some(arguments.position(0)?);
         } else {
             let expected =
-                if is(word, "FROM") { "FROM index" } else { "FROM index or PROGRESS ms" };
+                if is(word, "FROM") { "FROM index" } else { "FROM index, INITIAL or PROGRESS ms" };
             return Err(arguments.unexpected(expected, word));
         }
     }
+    let from = match (from, is_initial) {
+        (None, false) => FeedStart::Now,
+        (None, true) => FeedStart::Initial,
+        (Some(index), false) => FeedStart::Index(index),
+        (Some(_), true) => {
+            return Err(InvalidRequest::Other("FEED: use either FROM or INITIAL".to_owned()));
+        }
+    };
     if progress_ms.is_some_and(|ms| !FEED_PROGRESS_MS.contains(&ms)) {
         let (min, max) = FEED_PROGRESS_MS.into_inner();
         return Err(InvalidRequest::Other(format!("FEED: PROGRESS takes from {min} to {max} ms")));

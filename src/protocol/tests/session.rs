@@ -298,7 +298,7 @@ fn after_feed_only_ping_and_quit_are_accepted() {
     let feed = ServerCommand::Feed {
         database: Database::FIRST,
         prefix: bytes("x"),
-        from: None,
+        from: crate::protocol::types::request::FeedStart::Now,
         progress_ms: None,
     };
     let result = steps([words("HELLO 3"), words("FEED x")].concat());

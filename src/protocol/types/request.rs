@@ -54,14 +54,24 @@ pub(crate) enum ServerCommand {
     Admin(AdminCommand),
     /// A subcommand of ACL.
     Acl(AclCommand),
-    /// FEED prefix [FROM index] [PROGRESS ms]: subscribes to the changes of keys. Without `from`,
-    /// only future changes are sent.
-    Feed { database: Database, prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
+    /// FEED prefix [FROM index|INITIAL] [PROGRESS ms]: subscribes to the changes of keys.
+    Feed { database: Database, prefix: Bytes, from: FeedStart, progress_ms: Option<u64> },
     /// CLIENT TRACKING ON with these options, or OFF.
     Track(Option<TrackingOptions>),
     /// Brings the server's cluster version up to date, because the next request depends on it. The
     /// session adds this command itself, and the client gets no reply to it.
     LearnVersion,
+}
+
+/// What a feed sends first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FeedStart {
+    /// The next change.
+    Now,
+    /// The changes from this log index on.
+    Index(u64),
+    /// The current keys.
+    Initial,
 }
 
 /// A request for a server's own state.
@@ -289,6 +299,7 @@ impl ServerCommand {
                 | AdminCommand::Save { waits: true }
                 | AdminCommand::Failover { .. },
             )
+            | Self::Feed { from: FeedStart::Initial, .. }
             | Self::LearnVersion => true,
             Self::Introspect(Replicas { wait_ms, .. }) => *wait_ms > 0,
             Self::Introspect(ConfigGet { patterns }) => matches_replicated_setting(patterns),

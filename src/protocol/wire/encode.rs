@@ -213,16 +213,16 @@ impl Protocol {
         }
     }
 
-    /// Appends a feed's progress message: `>17 PROGRESS`, or in RESP `progress` and the index.
-    pub(crate) fn encode_progress(self, resume_from: u64, out: &mut Vec<u8>) {
+    /// Appends a feed's `progress` or `ready`: `>17 READY`, or in RESP the name and the index.
+    pub(crate) fn encode_mark(self, name: &str, resume_from: u64, out: &mut Vec<u8>) {
         match self {
             Protocol::Line(end) => {
-                out.extend_from_slice(format!(">{resume_from} PROGRESS").as_bytes());
+                out.extend_from_slice(format!(">{resume_from} {}", name.to_uppercase()).as_bytes());
                 out.extend_from_slice(end.bytes());
             }
             Protocol::Resp2 | Protocol::Resp3 => {
                 let kind = if self == Protocol::Resp3 { '>' } else { '*' };
-                let message = format!("{kind}2\r\n$8\r\nprogress\r\n:{resume_from}\r\n");
+                let message = format!("{kind}2\r\n${}\r\n{name}\r\n:{resume_from}\r\n", name.len());
                 out.extend_from_slice(message.as_bytes());
             }
             Protocol::Silence => {}

@@ -6,15 +6,15 @@ use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::node::ext::blocking::connection::Wait;
-use crate::protocol::types::request::ServerCommand;
+use crate::protocol::types::request::{FeedStart, ServerCommand};
 use crate::server::gateway::Slot;
 
 /// Why the next request cannot be parsed yet.
 pub enum Blocked {
     /// The transaction that follows a WATCH depends on what the WATCH has found.
     Watch,
-    /// The command must see the effects of all earlier requests. FEED does not wait, so
-    /// that the feed includes those effects.
+    /// The command must see the effects of all earlier requests. FEED without INITIAL does not
+    /// wait, so that the feed includes those effects.
     EarlierReplies(Slot, Box<ServerCommand>),
     /// The command is being executed.
     Command(Slot),
@@ -47,7 +47,8 @@ impl Connection {
         }
         let is_ready = |blocked: &mut Blocked| match blocked {
             Blocked::EarlierReplies(slot, command) => {
-                self.replies.has_reached(*slot) || matches!(**command, ServerCommand::Feed { .. })
+                self.replies.has_reached(*slot)
+                    || matches!(**command, ServerCommand::Feed { from, .. } if from != FeedStart::Initial)
             }
             _ => false,
         };

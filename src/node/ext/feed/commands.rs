@@ -1,37 +1,73 @@
 //! FEED.
 
+use super::Feeds;
+use super::initial::InitialKeys;
 use crate::config::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::kv::database::Database;
 use crate::kv::reply::{Reply, integer};
 use crate::node::client::Client;
-use crate::node::client::answer::refuse_listener;
+use crate::node::client::answer::{refuse_listener, to_reply};
 use crate::node::context::Node;
+use crate::protocol::types::request::FeedStart;
+use crate::server::gateway::ClientId;
+use crate::server::gateway::answer::Answer;
 
 /// FEED: replies with the first index that the feed covers.
 pub fn subscribe(
     node: &Node,
     client: &Client,
     keys: (Database, &[u8]),
-    from: Option<u64>,
+    start: FeedStart,
     progress_ms: Option<u64>,
 ) -> Reply {
-    if let Err(unhealthy) = node.feed.health() {
-        return refuse_listener(unhealthy);
-    }
-    if let Some(refusal) = from.and_then(|from| refuse_foreign_index(node, from)) {
-        return refusal;
-    }
-    let Some(from) = from.or_else(|| next_uncommitted_index(node)) else {
-        return Reply::busy("this server does not know yet what is committed; try again");
-    };
     let progress_ticks = progress_ms.map(|ms| ms.div_ceil(TICK_MS));
-    match node.feed.subscribe(client.id, keys, from, progress_ticks) {
-        Ok(()) => {
-            client.with_connection(|connection| connection.read_changes_from(&node.feed));
+    match open(node, client.id, keys, start, progress_ticks) {
+        Ok((from, initial)) => {
+            client.with_connection(|it| it.read_changes_from(&node.feed.buffer, initial));
             integer(from)
         }
-        Err(gone) => Reply::err(gone.to_string()),
+        Err(refusal) => refusal,
     }
+}
+
+fn open(
+    node: &Node,
+    client: ClientId,
+    keys: (Database, &[u8]),
+    start: FeedStart,
+    progress_ticks: Option<u64>,
+) -> Result<(u64, Option<InitialKeys>), Reply> {
+    let Feeds { buffer, views } = &node.feed;
+    buffer.health().map_err(refuse_listener)?;
+    let (from, machine) = match start {
+        FeedStart::Now => (next_uncommitted_index(node).ok_or_else(commit_unknown)?, None),
+        FeedStart::Index(from) => (refuse_foreign_index(node, from).map_or(Ok(from), Err)?, None),
+        FeedStart::Initial if !views.thread.start() => {
+            return Err(Reply::busy("the system allows no more threads"));
+        }
+        FeedStart::Initial => {
+            catch_up(node)?;
+            // While it is locked, no entry can come between the view and the subscription.
+            let machine = node.state_machine.lock();
+            (machine.visible_index() + 1, Some(machine))
+        }
+    };
+    let subscribed = buffer.subscribe(client, keys, from, progress_ticks);
+    subscribed.map_err(|gone| Reply::err(gone.to_string()))?;
+    Ok((from, machine.map(|machine| views.open(machine.database(keys.0), keys, from))))
+}
+
+/// Blocks until this server has applied every write that has been acknowledged.
+fn catch_up(node: &Node) -> Result<(), Reply> {
+    match node.catch_up(node.gateway_timeout()) {
+        Answer::Done(_) | Answer::Deferred(_) => Ok(()),
+        Answer::Unknown => Err(commit_unknown()),
+        refused @ Answer::Refused(_) => Err(to_reply(refused)),
+    }
+}
+
+fn commit_unknown() -> Reply {
+    Reply::busy("this server does not know yet what is committed; try again")
 }
 
 /// `None` until this server knows the leader's commit index. A restarted server would otherwise
@@ -58,6 +94,6 @@ fn refuse_foreign_index(node: &Node, from: u64) -> Option<Reply> {
             "index {from} is not from this cluster, whose log has reached {next}; read the keys, \
              then FEED again"
         )),
-        _ => Reply::busy("this server does not know yet what is committed; try again"),
+        _ => commit_unknown(),
     })
 }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::change_buffer::{ChangeBuffer, Gone, Page};
+use super::initial::InitialKeys;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{InvalidRequest, Reply, integer};
 use crate::kv::store::{Change, Effect, Event};
@@ -23,6 +24,8 @@ const UNSENT_BYTES_MAX: usize = 256 * 1024;
 pub struct Feed {
     /// Set once the subscription has succeeded.
     buffer: Option<Arc<ChangeBuffer>>,
+    /// They are sent before anything is read from the change buffer.
+    initial: Option<Box<InitialKeys>>,
     prefix: Bytes,
     protocol: Protocol,
     /// The slot after the FEED request. Changes are sent only after that request's reply.
@@ -43,6 +46,7 @@ impl Feed {
     pub fn new(prefix: Bytes, protocol: Protocol, request_slot: Slot) -> Feed {
         Feed {
             buffer: None,
+            initial: None,
             prefix,
             protocol,
             start_slot: Slot(request_slot.0 + 1),
@@ -61,21 +65,46 @@ impl Connection {
         self.ext.feed.is_some() && self.is_feed_ready()
     }
 
-    /// Reads the next page of changes, if there is memory for it.
+    /// Reads the next page of keys or changes, if there is memory for it.
     pub fn pull_changes(&mut self) {
+        match self.ext.feed.as_mut().and_then(|feed| feed.initial.take()) {
+            Some(keys) => self.pull_initial_keys(keys),
+            None => self.pull_from_buffer(),
+        }
+        self.release_reservation();
+        self.charge_memory();
+    }
+
+    fn pull_initial_keys(&mut self, mut keys: Box<InitialKeys>) {
+        let Some(page) = keys.read_if(|bytes| self.may_grow(bytes)) else {
+            log::warn!("closing client {}: no memory for its feed's keys", self.session.peer());
+            let why = "the server has no memory to keep the unread keys";
+            return self.end_feed(format!("has ended: {why}; start again with INITIAL"));
+        };
+        self.push_changes(Ok(page));
+        let Some(feed) = &mut self.ext.feed else { return };
+        match keys.ready_index() {
+            Some(index) => feed.protocol.encode_mark("ready", index, self.replies.output.buffer()),
+            None => feed.initial = Some(keys),
+        }
+    }
+
+    fn pull_from_buffer(&mut self) {
         let Some(buffer) = self.ext.feed.as_ref().and_then(|it| it.buffer.clone()) else { return };
         let page = buffer.read_if(self.id, |bytes| self.may_grow(bytes));
         if page.is_err() {
             log::warn!("closing client {}: it has fallen behind its feed", self.session.peer());
         }
         self.push_changes(page);
-        self.release_reservation();
-        self.charge_memory();
     }
 
-    pub(super) fn read_changes_from(&mut self, buffer: &Arc<ChangeBuffer>) {
+    pub(super) fn read_changes_from(
+        &mut self,
+        buffer: &Arc<ChangeBuffer>,
+        initial: Option<InitialKeys>,
+    ) {
         if let Some(feed) = &mut self.ext.feed {
-            feed.buffer = Some(Arc::clone(buffer));
+            (feed.buffer, feed.initial) = (Some(Arc::clone(buffer)), initial.map(Box::new));
         }
     }
 
@@ -133,7 +162,7 @@ impl Connection {
             feed.protocol.encode_into(&change, output);
         }
         if is_progress_due {
-            feed.protocol.encode_progress(resume_from, output.buffer());
+            feed.protocol.encode_mark("progress", resume_from, output.buffer());
         }
         while let Some((slot, _)) = feed.held_replies.pop_front_if(|(_, read)| *read < resume_from)
         {
@@ -199,7 +228,7 @@ impl Connection {
         for (slot, _) in feed.held_replies.drain(..) {
             self.replies.fill(slot, error.clone());
         }
-        feed.end = Some(error.clone());
+        (feed.end, feed.initial) = (Some(error.clone()), None);
         self.replies.push(PendingReply::new(feed.protocol, 0, Some(Response::Reply(error))));
         self.phase = Phase::Draining { then_linger: false };
     }

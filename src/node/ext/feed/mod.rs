@@ -4,12 +4,13 @@
 //! applier ──▶ [ change buffer ] ◀── each connection pulls as fast as its client reads
 //! ```
 //!
-//! The feature has no thread. The [`change_buffer`] keeps the recent changes whether or not anyone
-//! listens, because a client may ask for them later.
+//! The [`change_buffer`] keeps the recent changes whether or not anyone listens, because a client
+//! may ask for them later. With INITIAL, a feed first sends the current keys (`initial`).
 
 pub mod change_buffer;
 pub mod commands;
 pub(crate) mod connection;
+mod initial;
 pub(crate) mod prefix_map;
 
 use std::sync::Arc;
@@ -22,9 +23,15 @@ use crate::node::context::{Node, Setup};
 use crate::node::ext::Applied;
 use crate::server::gateway::ClientId;
 
-pub fn start(setup: &Setup) -> Arc<ChangeBuffer> {
+pub struct Feeds {
+    pub buffer: Arc<ChangeBuffer>,
+    views: initial::Views,
+}
+
+pub fn start(setup: &Setup) -> Feeds {
     let bytes_max = setup.config.limits.feed_history_bytes;
-    Arc::new(ChangeBuffer::new(setup.machine.visible_index(), bytes_max))
+    let buffer = Arc::new(ChangeBuffer::new(setup.machine.visible_index(), bytes_max));
+    Feeds { buffer, views: initial::Views::new(setup) }
 }
 
 /// `offset` turns a log index into the index that clients see. Returns the feeds that have
@@ -52,8 +59,8 @@ pub fn batch_applied(
 /// Returns the feeds that must end or report their progress.
 pub fn tick(node: &Node) -> Vec<ClientId> {
     let compacted = node.server.read(|server| server.raft().log().base().index);
-    node.feed.drop_compacted(compacted.0 + node.settings.index_offset.load(Relaxed));
-    node.feed.tick(node.health())
+    node.feed.buffer.drop_compacted(compacted.0 + node.settings.index_offset.load(Relaxed));
+    node.feed.buffer.tick(node.health())
 }
 
 /// Notifies the connections of these feeds. Returns their clients, whose drivers must be woken.

@@ -439,7 +439,7 @@ fn for_each_concerned(
 }
 
 /// What a change with a key and value of this size counts against the limits.
-fn weight(bytes: usize) -> usize {
+pub(super) fn weight(bytes: usize) -> usize {
     OVERHEAD_BYTES + bytes
 }
 
