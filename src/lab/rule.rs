@@ -77,4 +77,7 @@ rules! {
     ConfirmationIsRepeated RestartReturnsPops LeaderReturnsPopsOfSilentServer HeldPopsTimeOut
     PopsAreUndoneInReverse StoreLimitCountsAbsentVoters
     BudgetWaitsForPeer LimitsWaitForPeer
+    HeldLockIsNotGranted UnlockNeedsToken TokenIsIndexOfGrant LockWaiterKeepsItsPlace
+    PlaceBelongsToLastRequest EndedLeaseLeavesQueues LeaseEndsWithAllKeys LockTimeoutIsCommitted
+    RenewalCountsFromItsEntry LeaseTimeStopsInOutage OutageEarnsGrace GraceIsBounded
 }

@@ -35,7 +35,7 @@ const CODE_LINES_MAX: [(&str, usize); 17] = [
     ("protocol", 8_800),
     ("raft", 4_100),
     ("server", 7_600),
-    ("sim", 16_900),
+    ("sim", 17_300),
     ("storage", 6_500),
     ("transport", 3_800),
 ];

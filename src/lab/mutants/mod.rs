@@ -30,6 +30,7 @@ const FILES: &[(&str, &str)] = &[
     ("jobs/groups.diff", include_str!("jobs/groups.diff")),
     ("jobs/blocking.diff", include_str!("jobs/blocking.diff")),
     ("jobs/redelivery.diff", include_str!("jobs/redelivery.diff")),
+    ("locks.diff", include_str!("locks.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];
 

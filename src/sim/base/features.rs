@@ -56,6 +56,8 @@ features! {
     // These two are shares of the runs that start from empty disks.
     ReadReplicas 7_000: "a read replica answers a read",
     Repair 6_000: "a damaged server joins again",
+    // A feature's position selects its random stream, so add new features here.
+    Locks 1_700: "a client gets a lock",
 }
 
 impl Feature {

@@ -31,6 +31,7 @@ pub(crate) mod stream {
     pub(crate) const DAMAGE: u64 = 4_113_475;
     pub(crate) const USERS: u64 = 107_115;
     pub(crate) const TYPES: u64 = 12_151_523;
+    pub(crate) const LOCKS: u64 = 8_600;
 
     pub(crate) const SOCKETS: u64 = 39;
     pub(crate) const LARGE_WRITES: u64 = 40;

@@ -9,6 +9,7 @@
 //! - `waits` checks the order in which a server serves its blocked clients, and their timeouts.
 //! - `deliveries` checks that a held pop is confirmed only if received, and returned only after a
 //!   failure.
+//! - `locks` checks who holds each lock, and when each client's lease ends.
 //! - `true_time` compares every timestamp with the world's time.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
@@ -30,6 +31,7 @@ mod expiry;
 mod history;
 pub(super) mod identity;
 pub(super) mod liveness;
+mod locks;
 mod membership;
 mod outcomes;
 mod read_index;
@@ -48,6 +50,7 @@ pub use durable::DurableState;
 pub(super) use expiry::ExpiryChecker;
 pub use history::ReferenceModel;
 pub(super) use history::{HistoryChecker, Offender, Origin, Origins};
+pub(super) use locks::{DEAD_LEASE_ENDS, LockChecker};
 pub(super) use membership::MembershipChecker;
 pub(super) use outcomes::OutcomeChecker;
 pub(super) use read_index::{ReadIndexChecker, check_read};

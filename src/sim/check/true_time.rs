@@ -123,6 +123,10 @@ impl TrueTimeChecker {
         self.tick_percents
     }
 
+    pub(super) fn appended_at(&self, id: EntryId) -> Micros {
+        self.appended[&id].at
+    }
+
     pub(crate) fn on_wipe(&mut self, host: HostId) {
         let host = usize::from(host);
         (self.records[host], self.recovered[host], self.starts[host]) = (None, None, None);

@@ -166,6 +166,7 @@ fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
     }
     world.recover()?;
     if !world.has_lost_majority() {
+        world.run_until_leases_end()?;
         world.run_until_keys_expire()?;
         world.run_time_trial()?;
     }

@@ -9,7 +9,7 @@
 //! those are `typed`: they work on collections. Those from the command `table` have no model.
 //! Some runs also have `users`, whose requests are
 //! checked in the log and are not part of the history. Neither are blocking pops, which the world
-//! sends on connections of their own.
+//! sends on connections of their own, nor the requests for leases and `locks`.
 //!
 //! Invariant: a request's position in the history is its *operation id*. A checker finds a write in
 //! the log by the request id that its gateway has given it. Most writes also have the operation id
@@ -17,7 +17,7 @@
 
 mod clients;
 mod history;
-
+mod locks;
 mod plain;
 mod profile;
 mod stateful;
@@ -30,9 +30,10 @@ pub(crate) use clients::{ClientAction, Clients};
 pub use history::Counts;
 pub(crate) use history::{ClientRequest, HistoryEntry, Outcome};
 pub(super) use history::{is_not_executed, parse_call};
+pub(super) use locks::{LEASED_KEYS, LOCKS, LockClient, LockReply, TTL_MS_MAX, lock_database};
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;
-pub(super) use table::{PAGED_OFFSET, is_for_table};
+pub(super) use table::{PAGED_OFFSET, is_for_table, is_outside_model};
 pub(super) use typed::{BlockingPop, Emphasis, GROUPS, Script, TypedProfile, client_of, wait_of};
 pub(super) use users::{Claim, Rights, UserRequests, password_hash};
 pub(super) use words::{line_of, words_of};

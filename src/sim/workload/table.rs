@@ -6,8 +6,8 @@
 
 use std::sync::LazyLock;
 
-use super::ClientRequest;
 use super::words::words_of;
+use super::{ClientRequest, lock_database};
 use crate::config::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
@@ -28,17 +28,27 @@ const TYPES: [Section; 8] = {
 /// An edit beyond this offset makes a string one of pages.
 pub(crate) const PAGED_OFFSET: u64 = 8_500;
 
+/// Leases belong to no database, and a random id would name none. `locks.rs` sends these commands,
+/// and this option of SET.
+const LEASE_COMMANDS: [&str; 3] = ["LEASE", "LOCK", "UNLOCK"];
+const LEASE_OPTION: &str = "|LEASE id";
+
 /// The commands that use nothing outside those databases.
 static COMMANDS: LazyLock<Vec<&Spec>> = LazyLock::new(|| {
     let is_local =
         |it: &&Spec| !it.is_in(AclCategory::PubSub) && !matches!(it.name, "FLUSHALL" | "TIME");
     let sent = TABLE.iter().map(|row| &row.spec).filter(|it| it.section != Section::Log);
-    sent.filter(is_local).collect()
+    sent.filter(is_local).filter(|it| !LEASE_COMMANDS.contains(&it.name)).collect()
 });
 
 /// Whether the database belongs to the requests from the command table.
 pub(crate) fn is_for_table(database: Database) -> bool {
     DATABASES.contains(&database.number().into())
+}
+
+/// Whether the reference model does not know the commands of this database.
+pub(crate) fn is_outside_model(database: Database) -> bool {
+    is_for_table(database) || database == lock_database()
 }
 
 #[derive(Clone, Debug)]
@@ -120,8 +130,9 @@ fn parse(line: &str) -> Option<Action> {
 
 /// A random line that follows the command's usage.
 fn line_of(spec: &Spec, random: &mut Random) -> String {
+    let usage = spec.usage.replace(LEASE_OPTION, "");
     let mut parts = Vec::new();
-    expand(spec.usage, random, &mut parts);
+    expand(&usage, random, &mut parts);
     let is_key = |part: &&&str| part.contains("key") || **part == "destination";
     let mut words = vec![spec.name.to_owned()];
     for (position, part) in parts.iter().enumerate() {

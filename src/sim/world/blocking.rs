@@ -5,6 +5,7 @@
 
 use super::World;
 use super::links::{Leaving, Purpose, Role};
+use super::locks::LockWait;
 use crate::kv::cluster::since;
 use crate::kv::commands::BlockingCall;
 use crate::kv::reply::Reply;
@@ -105,6 +106,9 @@ impl World {
         let number = self.link_at(host, client).expect("a link outlasts its connection");
         let (wait, now_ms) = (self.waits.all().len(), self.process(host).clock / 1000);
         let link = self.links.all.get_mut(&number).expect("the link exists");
+        if let Role::Locker(wait) = &mut link.role {
+            return *wait = Some(LockWait::Requesting);
+        }
         let purpose = link.awaited.back_mut().map(|it| &mut it.purpose);
         let Some(Purpose::Wait(pop, sent_at, begun)) = purpose else {
             unreachable!("it has sent a pop")
@@ -128,7 +132,9 @@ impl World {
 
     pub(super) fn on_wait_left(&mut self, host: HostId, client: ClientId) {
         let number = self.link_at(host, client).expect("a link outlasts its connection");
-        if let Role::Consumer(Some(wait)) =
+        if let Role::Locker(wait) = &mut self.link(number).role {
+            *wait = None;
+        } else if let Role::Consumer(Some(wait)) =
             std::mem::replace(&mut self.link(number).role, Role::Consumer(None))
         {
             self.waits.on_leave(wait);
@@ -145,6 +151,9 @@ impl World {
         let mut numbered = Vec::new();
         for (client, order) in orders {
             let number = self.link_at(host, client).expect("a link outlasts its connection");
+            if let Role::Locker(wait @ Some(_)) = &mut self.link(number).role {
+                *wait = LockWait::after(&order);
+            }
             let Role::Consumer(Some(wait)) = self.link(number).role else { continue };
             self.trace(|| format!("for waiter {wait}: {order:?}"));
             if let Order::Finish(answer) = &order {

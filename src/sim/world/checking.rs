@@ -110,6 +110,9 @@ impl World {
                 lost.unwrap_or(self.hosts[usize::from(host_of(server))].disk.durable()).contains(id)
             };
             self.safety.after_commit((host, self.stats.steps), raft, is_on_disk)?;
+            if let Some(run) = &mut self.locks {
+                run.checker.after_commit(self.now, &self.safety, &self.true_time)?;
+            }
         }
         self.memberships.after_step(host, machine.incarnation, raft)?;
         self.stats.mix(raft.commit_index().0 ^ raft.current_term().0 << 32);

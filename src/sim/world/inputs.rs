@@ -54,6 +54,7 @@ impl World {
         self.run_users(host)?;
         self.run_listeners(host)?;
         self.run_consumers(host, now_ms)?;
+        self.run_lock_clients(host)?;
         self.run_redelivery(host)?;
         self.finish_step(host)
     }

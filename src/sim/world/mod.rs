@@ -26,6 +26,7 @@ mod inputs;
 mod interruption;
 mod leases;
 mod links;
+mod locks;
 mod log_writer;
 mod moments;
 mod network;
@@ -76,6 +77,7 @@ use blocking::Consumers;
 use bootstrap::BootstrapRun;
 use host::{Host, Process};
 use links::Links;
+use locks::LockRun;
 use moments::Occurrence;
 
 use rollout::Rollout;
@@ -97,6 +99,7 @@ pub struct World {
     clients: Clients,
     user_requests: UserRequests,
     consumers: Consumers,
+    locks: Option<LockRun>,
     links: Links,
     /// How many commands from the table have run, and how the users' writes have ended.
     table_commands: u64,
@@ -168,6 +171,7 @@ impl World {
             hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
             network: Network::new(servers, plan.seed),
             consumers: Consumers::new(plan.seed, clients.typed.emphasis),
+            locks: LockRun::new(plan.seed, servers),
             links: Links::new(plan.seed, !plan.faults.is_empty()),
             table_commands: 0,
             user_writes: [false; 2],

@@ -28,7 +28,7 @@ use crate::kv::request::{Action, DeadlineFormat, Proposal, Query, Statement, enc
 use crate::raft::types::{Command, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
 use crate::sim::check::{OutcomeChecker, TrueTimeChecker, UsersChecker, WaitChecker};
-use crate::sim::workload::{ClientRequest, HistoryEntry, is_for_table, wait_of};
+use crate::sim::workload::{ClientRequest, HistoryEntry, is_for_table, is_outside_model, wait_of};
 
 /// The results of executing the committed log on the model.
 pub(super) struct Replay {
@@ -204,7 +204,7 @@ impl Replay {
             self.model.begin_hold(request, hold);
         }
         let write = encoding::decode_untagged(bytes).expect("the servers decoded it");
-        let outcome = match write.statements().iter().any(|it| is_for_table(it.database)) {
+        let outcome = match write.statements().iter().any(|it| is_outside_model(it.database)) {
             true => expected.expect("the model has admitted it too"),
             false => self.model.execute_like(&write, seen.unwrap_or(&Reply::Nothing)),
         };

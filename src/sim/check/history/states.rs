@@ -11,7 +11,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::HeldPops;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
-use crate::sim::workload::{GROUPS, is_for_table, parse_call};
+use crate::sim::workload::{GROUPS, is_outside_model, parse_call};
 
 pub(super) fn check_state(
     model: &ReferenceModel,
@@ -28,7 +28,7 @@ pub(super) fn check_state(
     ensure(index < model.index() || held == model.held_ids(), "No popped element is lost", || {
         format!("{id} holds {held:?}\n    expected {:?}", model.held_ids())
     })?;
-    for database in (0..).map_while(Database::new).filter(|it| !is_for_table(*it)) {
+    for database in (0..).map_while(Database::new).filter(|it| !is_outside_model(*it)) {
         let mut compare = |action| {
             let statement = Statement { database, action };
             let found = state.read_as_is(&statement, 0, usize::MAX).into_reply();

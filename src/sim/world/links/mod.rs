@@ -24,6 +24,7 @@ use self::listeners::{Cache, Listener};
 pub(super) use self::socket::Leaving;
 use self::socket::Socket;
 use super::World;
+use super::locks::{LockCall, LockWait};
 use super::queue::Event;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
@@ -88,6 +89,8 @@ pub(super) enum Role {
     Client(ClientId),
     /// It sends blocking pops, one at a time. This is the number of its unfinished wait.
     Consumer(Option<usize>),
+    /// It sends requests for leases and locks, one at a time.
+    Locker(Option<LockWait>),
     User(Claim),
     Listener(Listener),
 }
@@ -110,6 +113,7 @@ pub(super) enum Purpose {
     Operation(usize, Slot),
     /// A blocking pop, the step at which it was sent, and its number once it has begun.
     Wait(Box<BlockingPop>, u64, Option<usize>),
+    Lock(LockCall),
     Login,
     /// A user's read of this key, sent when this many entries were committed.
     UserRead(Bytes, u64),

@@ -89,6 +89,9 @@ impl World {
             wait.into_iter().for_each(|wait| self.on_answer_for_wait(wait, answer));
             return Ok(());
         }
+        if matches!(link.role, Role::Locker(_)) && !link.in_gateway.contains_key(slot) {
+            return Ok(()); // the server has made this request for a waiter
+        }
         let Some((_, is_write)) = link.in_gateway.remove(slot) else {
             return ensure(false, "A request is answered once", || format!("{it:?}"));
         };
@@ -128,7 +131,8 @@ impl World {
                 })?;
             } else if is_server_idle && link.socket.lock().is_idle() {
                 // Nothing is left that could make the server send anything.
-                let is_waiting = matches!(link.role, Role::Consumer(Some(_)));
+                let is_waiting =
+                    matches!(link.role, Role::Consumer(Some(_)) | Role::Locker(Some(_)));
                 ensure(link.awaited.is_empty() || is_waiting, IS_ANSWERED, || {
                     format!("{} has forgotten {:?}", id_of(host), link.awaited)
                 })?;
@@ -194,6 +198,7 @@ impl World {
                 link.cache_result(&self.clients.history[op_id].asked, &outcome);
                 self.finish_operation(host, op_id, outcome);
             }
+            Purpose::Lock(call) => return self.finish_lock_call(&call, bytes),
             Purpose::Login if !is_success => return self.leave_link(number, Leaving::Closes),
             Purpose::UserRead(key, since) if is_success => {
                 self.finish_user_read(number, key, since)
@@ -233,7 +238,8 @@ impl Link {
         let is_too_new = ["cluster version", "only database 0", "DB index", "NOSCRIPT"]
             .iter()
             .any(|reason| String::from_utf8_lossy(bytes).contains(reason));
-        let may_fail = matches!(self.role, Role::User(_) | Role::Listener(_));
+        let may_fail = matches!(self.role, Role::User(_) | Role::Listener(_))
+            || matches!(awaited.purpose, Purpose::Lock(_)) && !has_code("ERR");
         ensure(is_too_new || self.has_failed || may_fail, "A valid request gets no error", text)?;
         Ok(Outcome::Rejected)
     }
