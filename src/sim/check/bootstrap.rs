@@ -115,7 +115,10 @@ pub(crate) fn check_founding(
     record: &FoundingRecord,
     answers: &[(Target, Answer)],
 ) -> CheckResult {
-    let has_record = |(_, answer): &(Target, Answer)| matches!(answer, Answer::Initialized(it) if it.founding.as_ref() == Some(record));
+    let has_record = |(_, answer): &(Target, Answer)| match answer {
+        Answer::Initialized(it) => it.founding.as_ref() == Some(record),
+        _ => false,
+    };
     let agrees = |other: u32| {
         answers.iter().any(|(_, answer)| {
             let Answer::Empty(it) = answer else { return false };
