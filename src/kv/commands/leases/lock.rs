@@ -101,6 +101,10 @@ fn acquire(writer: &mut Writer<'_, '_>, request: &LockRequest) -> Result<Option<
     require(writer, lease)?;
     writer.reader().string(&lock.key)?;
     if let Some(token) = writer.databases.token_of(&lock, lease) {
+        // This entry has written the key itself, and may yet give the same token to a waiter.
+        if token == writer.entry.index && writer.databases.leases.has_queue(&lock) {
+            return Ok(None);
+        }
         writer.databases.leases.conclude(&lock, lease, LockOutcome::Granted { token });
         return Ok(Some(token));
     }

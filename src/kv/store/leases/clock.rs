@@ -17,11 +17,11 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The usual interval between ticks. An outage can begin at any moment within one, so this is also
-/// the most that it can take from a lease.
+/// The usual interval between ticks.
 pub(crate) const LEASE_TICK_MS: u64 = 250;
 
-/// A longer interval between ticks is an outage.
+/// A longer interval between ticks is an outage. A shorter pause of the same leader goes unnoticed,
+/// and counts against the leases.
 pub(crate) const LEASE_STALL_MS: u64 = 2 * LEASE_TICK_MS;
 
 /// The time that a holder has to reconnect after an outage.

@@ -122,6 +122,10 @@ impl Leases {
         self.queues.places.get(&(lock.clone(), *position))
     }
 
+    pub(in crate::kv) fn has_queue(&self, lock: &LockName) -> bool {
+        self.queues.first(lock).is_some()
+    }
+
     /// Puts a lease at the end of a queue, unless it has a position there already.
     pub(in crate::kv) fn join_queue(&mut self, lock: &LockName, place: Place) {
         let position = self.queues.remove(lock, place.lease).unwrap_or(place.requested_index);
@@ -192,7 +196,7 @@ impl Databases {
     /// entry grants each lock only once, or two holders would have the same token.
     pub(in crate::kv) fn may_grant(&self, index: u64, lock: &LockName, lease: LeaseId) -> bool {
         let store = self.get(lock.database);
-        let is_free = store.find(&lock.key).is_none() && self.leases.queues.first(lock).is_none();
+        let is_free = store.find(&lock.key).is_none() && !self.leases.has_queue(lock);
         (is_free || store.lease_of(&lock.key) == Some(lease))
             && !self.leases.has_issued(lock, index)
     }
