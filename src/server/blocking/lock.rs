@@ -82,7 +82,10 @@ impl LockWait {
             (Stage::Reading | Stage::Queueing | Stage::Leaving(_), _) => return None,
             (Stage::Ready, _) => self.submit(Stage::Queueing, self.request.queueing_call()),
             (&Stage::Queued(index), _) if let Some(reply) = self.reply_since(index) => {
-                Order::Finish(Answer::Done(reply))
+                // A late request of the same lease, or a snapshot, has taken the place away. A
+                // client that waits without a limit does not expect null, and must ask again.
+                let is_lost = reply == Reply::Nothing && self.request.wait_ms == Some(0);
+                Order::Finish(if is_lost { Answer::Unknown } else { Answer::Done(reply) })
             }
             (Stage::Queued(_), None) => Order::Block,
             (Stage::Queued(_), Some(Interruption::Unhealthy(why))) => Order::Dismiss(why),

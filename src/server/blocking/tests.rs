@@ -323,3 +323,12 @@ fn a_lock_that_was_granted_within_a_snapshot_reaches_its_waiter() {
     harness.waiters.observe(&harness.machine, &[], true);
     assert_eq!(harness.settle(), ["1: Integer(6)"]);
 }
+
+#[test]
+fn a_wait_for_a_lock_without_a_limit_never_ends_in_null() {
+    let mut harness = Harness::waiting_for_lock();
+    harness.join(2, "LOCK k b LEASE 3 WAIT 0");
+    assert!(harness.settle().is_empty());
+    let late_request = ["LOCKQUEUE k b LEASE 3 WAIT 1", "LOCKLEAVE k 3 7"];
+    assert_eq!(harness.after(&late_request), ["1: Nothing", "2: Unknown"]);
+}
