@@ -216,12 +216,16 @@ impl Server {
 
     /// Reports the results of tasks from `take_apply_tasks`, in order.
     pub(crate) fn report_executed(&mut self, executed: Executed) {
-        let Executed { finished, applied, cluster, hash, next_lease_tick_ms, .. } = executed;
+        let Executed { finished, applied, cluster, hash, next_lease_tick_ms, lock_results, .. } =
+            executed;
         if let Some((index, store)) = applied {
             assert!(index >= self.executed_index(), "the applier reports its results in order");
             self.observe_applied(index);
             self.store = store;
             self.lease_time.next_tick_ms = next_lease_tick_ms; // ext::lease_time
+            if !lock_results.is_empty() {
+                self.announce_lock_results(index); // ext::lease_time
+            }
             self.gateway.set_store_bytes(self.store_memory_bytes());
         }
         if let Some(cluster) = &cluster {

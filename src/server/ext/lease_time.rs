@@ -26,6 +26,14 @@ impl Server {
         }
     }
 
+    /// The entries up to `index` have decided a request for a lock, whose client may wait at any
+    /// server. Without this, a follower would learn that only at the leader's next tick.
+    pub(in crate::server) fn announce_lock_results(&mut self, index: Index) {
+        for peer in self.raft.peers().collect::<Vec<_>>() {
+            self.raft.await_commit(peer, index);
+        }
+    }
+
     /// `None` unless this server leads and there is a lease. The first tick of a term is due at
     /// once, because lease time stands still until then.
     pub(super) fn ms_until_lease_tick(&self) -> Option<u64> {
