@@ -4,6 +4,12 @@
 #[path = "../raft/mod.rs"]
 pub mod raft;
 
+/// For the simulator, which checks that a new term resets this private field.
+#[doc(hidden)]
+pub fn verified_index(raft: &raft::Raft) -> raft::types::Index {
+    raft.verified_index()
+}
+
 /// The product adds the names of its earlier releases to the core. These programs need none.
 mod compat {
     pub mod raft {

@@ -6,14 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_mini::raft::message::{AppendEntries, AppendEntriesReply, Message, RequestVote};
+use raft_mini::raft::message::{AppendEntries, AppendEntriesReply, Message};
+use raft_mini::raft::message::{RequestVote, RequestVoteReply};
 use raft_mini::raft::types::{Entry, EntryId, Index, Payload, ServerId};
-use raft_mini::raft::{ReadOutcome, RoleName};
+use raft_mini::raft::{Raft, ReadOutcome, RoleName};
+use raft_mini::verified_index;
 
 use crate::cluster::{self, Action, BATCH_BYTES_MAX, ELECTION_TICKS, Packet, Server, Step, View};
 use crate::properties::{BOUNDED, Check, ensure, is_majority};
 
 const TERMS: &str = "A server adopts a higher term";
+const RESETS: &str = "A new term resets what was valid only in the old term";
 const WAITS: &str = "An election waits for its timeout";
 const CAMPAIGNS: &str = "A server without a leader campaigns";
 const VOTES: &str = "A vote goes to the first candidate that is up-to-date";
@@ -95,6 +98,13 @@ fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
             blame "become_follower enter_term", "{id} takes its old vote along into {term}");
         ensure!(!old.is_leader() || new.has_new_timeout(), WAITS, blame "become_follower",
             "{id} stops leading, but does not restart its election timer");
+        // This message may have verified entries again, so a copy gets a message that cannot.
+        if verified_index(&server.raft) > Index::ZERO {
+            let mut copy = server.raft.clone();
+            let refusal = RequestVoteReply { term: term.next(), granted: false };
+            copy.step(*from, Message::RequestVoteReply(refusal));
+            check_reset(&copy, "become_follower")?;
+        }
     }
     let handler = match message {
         Message::AppendEntries(_) => Some("handle_append_entries"),
@@ -124,6 +134,13 @@ fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
         }
         _ => {}
     }
+    Ok(())
+}
+
+/// A server in Figure 2 replies at once, so the figure has no such state to reset.
+fn check_reset(raft: &Raft, function: &str) -> Check {
+    ensure!(verified_index(raft) == Index::ZERO, RESETS, blame format!("{function} enter_term"),
+        "{} keeps its `verified_index` in a new term; `enter_term` resets it", raft.id());
     Ok(())
 }
 
@@ -170,6 +187,7 @@ fn check_election(server: &Server, &Input { step, old, new, .. }: &Input) -> Che
             blame "become_candidate", "{id} campaigns without a new term and its own vote");
         ensure!(new.has_new_timeout(), WAITS, blame "become_candidate",
             "{id} campaigns without restarting its election timer");
+        check_reset(&server.raft, "become_candidate")?;
     } else if old.role == RoleName::Candidate && old.term == term && step.action != Action::Install
     {
         let members = server.raft.membership();

@@ -41,7 +41,16 @@ fn a_refused_vote_is_sent_at_once() {
     assert_eq!(voter.sent(N3), [no_vote(term(1))]);
 }
 
-/// Until then no request is sent, the vote does not count, and the election timer does not run.
+/// [C1] §5.2: "vote for self" sets `voted_for`, but does not count the vote yet, because a crash
+/// could still erase it. `count_own_vote` adds it to `granted` once it is on disk.
+#[test]
+fn a_new_candidate_does_not_count_its_own_vote_yet() {
+    let mut candidate = server(1).candidate();
+    candidate.step(N2, vote(term(1)));
+    assert_eq!(candidate.role_name(), RoleName::Candidate);
+}
+
+/// [C2] diss. §3.8: until its vote is on disk, a candidate does not send, win or time out.
 #[test]
 fn vote_requests_wait_for_the_candidates_own_vote_to_be_on_disk() {
     let mut candidate = server(1).candidate();

@@ -14,6 +14,7 @@ const MEANINGS: &[(&str, &str)] = &[
     (ASSERTION, "the core has panicked, or found one of its own invariants broken."),
     ("A leader has a majority of votes", "with fewer, another server can win the same term."),
     ("A server adopts a higher term", "that is how a deposed leader learns of its successor."),
+    ("A new term resets what was valid only in the old term", "the next leader has another log."),
     ("A server without a leader campaigns", "otherwise a failed leader is never replaced."),
     ("An election waits for its timeout", "an early one deposes a leader that works."),
     ("Heartbeats are acknowledged immediately", "the leader counts the acks to stay in office."),
