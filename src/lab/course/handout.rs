@@ -164,7 +164,8 @@ fn without_compat(source: &str) -> String {
 /// What the grader knows about the exercise. A hidden mutant can be in any exercise's function.
 fn description(exercise: &Exercise) -> String {
     let is_included = |it: &&Exercise| exercise.name == DEBUG || it.name == exercise.name;
-    let mut lines = vec![format!("{}\n", exercise.name)];
+    let parts = exercise.parts().map(|part| format!("\t{} {}", part.name, part.functions().len()));
+    let mut lines = vec![format!("{}{}\n", exercise.name, String::from_iter(parts))];
     for (function, _) in Exercise::ALL.iter().filter(is_included).flat_map(Exercise::functions) {
         if !lines.contains(&function.to_line()) {
             lines.push(function.to_line());

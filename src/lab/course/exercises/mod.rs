@@ -94,8 +94,11 @@ impl Exercise {
 
     /// Its own text, and then those of its parts.
     fn texts(&self) -> impl Iterator<Item = &'static str> {
-        let parts = self.parts.iter().map(|name| Exercise::named(name).expect("a part exists"));
-        [self.text].into_iter().chain(parts.map(|part| part.text))
+        [self.text].into_iter().chain(self.parts().map(|part| part.text))
+    }
+
+    pub(super) fn parts(&self) -> impl Iterator<Item = &'static Exercise> {
+        self.parts.iter().map(|name| Exercise::named(name).expect("a part exists"))
     }
 }
 

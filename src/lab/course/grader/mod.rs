@@ -13,14 +13,16 @@
 //! | `process.rs` | runs programs in parallel, with limits on time and memory |
 //! | `simulator.rs`, `suite.rs` | the two stages |
 //! | `report.rs` | explains a failure by its property and its rules |
+//! | `parts.rs` | a verdict for each part of `consensus` |
 //! | `properties.rs` | what each property means |
 
 mod cargo;
 mod function;
+mod parts;
 mod process;
 mod properties;
 mod report;
-mod simulator;
+pub(crate) mod simulator;
 mod suite;
 
 use std::io::{self, Write};
@@ -29,7 +31,7 @@ use std::{fmt, fs};
 
 pub(crate) use self::cargo::TARGET_DIRECTORY;
 pub(crate) use self::function::{Body, Function};
-use self::report::Report;
+pub(crate) use self::report::Report;
 pub(crate) use self::simulator::RECORDING_ELEMENT;
 use self::simulator::Seeds;
 use self::suite::Suite;
@@ -42,7 +44,8 @@ pub const DEBUG: &str = "debug";
 /// The name of the exercise that extends the small server.
 pub(crate) const FORWARDING: &str = "forwarding";
 
-/// A copy's exercise: its name, and then a line for each function. A checkout has no such file.
+/// A copy's exercise: a line with its name and its parts, and then a line for each function. A
+/// checkout has no such file.
 pub(crate) const DESCRIPTION: &str = "tests/course/exercise.txt";
 
 /// A copy's replay page, without a recording.
@@ -88,12 +91,14 @@ pub enum Scope {
 }
 
 /// A student's copy.
-struct Submission<'a> {
+pub(crate) struct Submission<'a> {
     directory: &'a Path,
     /// The exercise hides a mutant, so the report must not say where to look.
     is_debug: bool,
     /// The functions to write. With a hidden mutant, those of all exercises.
     functions: Vec<Function>,
+    /// The name of each part, and how many of the functions it has, in their order.
+    parts: Vec<(&'a str, usize)>,
     /// The command line that grades this copy.
     command: &'a str,
     source_hash: u64,
@@ -122,8 +127,11 @@ pub fn grade(
     }
     let directory =
         &directory.canonicalize().map_err(|it| CourseError::io("read", directory, &it))?;
-    let (is_debug, source_hash) = (name == DEBUG, cargo::source_hash(directory)?);
-    let submission = &Submission { directory, is_debug, functions, command, source_hash };
+    let (name, parts) = name.split_once('\t').unwrap_or((name, ""));
+    let parts = parts.split('\t').filter_map(|part| part.split_once(' '));
+    let parts = parts.filter_map(|(name, count)| Some((name, count.parse().ok()?))).collect();
+    let copy = Submission::new(directory, command)?;
+    let submission = &Submission { is_debug: name == DEBUG, functions, parts, ..copy };
     let suite = if name == FORWARDING { &suite::CLUSTER } else { &suite::PAPER };
 
     let mut report = Report::new(submission, output);
@@ -136,7 +144,9 @@ pub fn grade(
                 "this exercise has no simulator, and so no seeds".into(),
             ));
         }
-        Scope::Seed(seed) => simulator::run(submission, Seeds::Traced(*seed), &mut report)?,
+        Scope::Seed(seed) => {
+            simulator::run(submission, Seeds::Traced(*seed), &mut report)?.is_none()
+        }
         Scope::Seeds(count) => run_stages(submission, suite, *count, &mut report)?,
         Scope::Usual => run_stages(submission, suite, GRADER_SEEDS, &mut report)?,
     };
@@ -173,12 +183,14 @@ fn run_stages(
     } else {
         (seed_count == 0).then_some("--seeds is 0")
     };
-    let has_passed =
-        obstacle.is_some() || simulator::run(submission, Seeds::First(seed_count), report)?;
+    let failure = match obstacle {
+        Some(_) => None,
+        None => simulator::run(submission, Seeds::First(seed_count), report)?,
+    };
     tests.summarize(report);
     // After a failed simulation, a second and weaker guess at the cause would only confuse. And the
     // name of a failed test would say where a hidden mutant is.
-    if has_passed {
+    if failure.is_none() {
         tests.explain(submission, report);
     } else if !submission.is_debug {
         tests.list_failures(submission, report);
@@ -186,10 +198,20 @@ fn run_stages(
     if let Some(obstacle) = obstacle {
         report.heading(&format!("Simulator: not run, because {obstacle}"));
     }
-    Ok(has_passed && unwritten.is_empty() && tests.have_passed())
+    let has_passed = failure.is_none() && unwritten.is_empty() && tests.have_passed();
+    let suspect = failure.and_then(|it| it.suspect);
+    let suspects = suspect.map_or_else(|| tests.suspects(submission), |it| vec![it]);
+    parts::report(submission, &tests, &suspects, has_passed, report);
+    Ok(has_passed)
 }
 
-impl Submission<'_> {
+impl<'a> Submission<'a> {
+    /// A copy without functions to write.
+    pub(crate) fn new(directory: &'a Path, command: &'a str) -> Result<Self, CourseError> {
+        let (functions, parts, source_hash) = (vec![], vec![], cargo::source_hash(directory)?);
+        Ok(Submission { directory, is_debug: false, functions, parts, command, source_hash })
+    }
+
     /// Looks at the student's version of a function. `None` if the student has removed it.
     fn inspect<T>(&self, function: &Function, look: impl Fn(Body) -> T) -> Option<T> {
         let text = fs::read_to_string(self.directory.join(&function.file)).ok()?;

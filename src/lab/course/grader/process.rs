@@ -171,9 +171,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = &directory.path().join("sh");
         std::os::unix::fs::symlink("/bin/sh", path).expect("a link");
-        let (directory, functions) = (directory.path(), Vec::new());
-        let submission =
-            &Submission { directory, is_debug: false, functions, command: "", source_hash: 0 };
+        let submission = &Submission::new(directory.path(), "").expect("a submission");
         let program = Program { path, submission, seconds_max: 1, output: Output::Hidden };
         let run = |script| program.run(&["-c", script]).expect("the shell starts");
         assert!(matches!(run("true"), Outcome::Passed));

@@ -8,7 +8,7 @@ use crate::config::limits::{GRADER_MESSAGE_LINES_MAX, GRADER_SUSPECTS_SHOWN_MAX}
 /// With a field's label, a line then fits into 100 columns.
 const TEXT_COLUMNS: usize = 86;
 
-pub(super) struct Report<'a> {
+pub(crate) struct Report<'a> {
     submission: &'a Submission<'a>,
     output: &'a mut dyn Write,
     /// The first failed write.
@@ -16,11 +16,11 @@ pub(super) struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
-    pub(super) fn new(submission: &'a Submission<'a>, output: &'a mut dyn Write) -> Report<'a> {
+    pub(crate) fn new(submission: &'a Submission<'a>, output: &'a mut dyn Write) -> Report<'a> {
         Report { submission, output, result: Ok(()) }
     }
 
-    pub(super) fn finish(self) -> Result<(), CourseError> {
+    pub(crate) fn finish(self) -> Result<(), CourseError> {
         self.result.map_err(|error| CourseError::Failed(format!("cannot write to stdout: {error}")))
     }
 

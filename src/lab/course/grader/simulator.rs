@@ -20,7 +20,7 @@ pub(crate) const RECORDING_ELEMENT: &str = r#"<script type="application/json" id
 
 /// Which runs to simulate.
 #[derive(Clone, Copy)]
-pub(super) enum Seeds {
+pub(crate) enum Seeds {
     /// This many from 1 on, until one fails.
     First(u64),
     /// One, whose trace is printed.
@@ -41,13 +41,39 @@ impl Verdict {
     }
 }
 
-/// Simulates the seeds, reports the result, and returns whether they have passed.
-pub(super) fn run(
-    submission: &Submission,
+/// What is known about a failed simulation.
+#[derive(Default)]
+pub(crate) struct Failure<'a> {
+    pub suspect: Option<&'a Function>,
+    /// The seed, and its shortest failing run as JSON.
+    pub recording: Option<(u64, String)>,
+}
+
+/// Like `search`, and writes the replay page of a failure.
+pub(super) fn run<'a>(
+    submission: &'a Submission,
     seeds: Seeds,
     report: &mut Report,
-) -> Result<bool, CourseError> {
-    let Some(path) = &cargo::build(submission, &SIMULATOR, report)? else { return Ok(false) };
+) -> Result<Option<Failure<'a>>, CourseError> {
+    let failure = search(submission, seeds, report)?;
+    if let Some(Failure { recording: Some((seed, json)), .. }) = &failure {
+        let page = submission.directory.join(format!("target/replay-{seed}.html"));
+        write_page(submission, json, &page)?;
+        report.field("page", &page.to_string_lossy());
+    }
+    Ok(failure)
+}
+
+/// Simulates the seeds, and reports the result. `None` if they have passed.
+pub(crate) fn search<'a>(
+    submission: &'a Submission,
+    seeds: Seeds,
+    report: &mut Report,
+) -> Result<Option<Failure<'a>>, CourseError> {
+    let mut failure = Failure::default();
+    let Some(path) = &cargo::build(submission, &SIMULATOR, report)? else {
+        return Ok(Some(failure));
+    };
     let recording = path.with_file_name(format!("recording-{}.json", std::process::id()));
     let (outcome, verdict) = simulate(submission, path, seeds, &recording, report)?;
     let json = fs::read_to_string(&recording).ok();
@@ -56,11 +82,11 @@ pub(super) fn run(
     let stderr = match (&outcome, seeds) {
         (Outcome::Passed, Seeds::First(count)) => {
             report.heading(&format!("Simulator: all {count} seeds pass"));
-            return Ok(true);
+            return Ok(None);
         }
         (Outcome::Passed, Seeds::Traced(seed)) => {
             report.heading(&format!("Simulator: seed {seed} passes"));
-            return Ok(true);
+            return Ok(None);
         }
         (Outcome::Failed(stderr) | Outcome::Endless(_, stderr), _) => stderr,
     };
@@ -73,16 +99,12 @@ pub(super) fn run(
     match &outcome {
         Outcome::Endless(why, _) => report.endless(why),
         _ if verdict.get("property").is_empty() => report.message(stderr, ""),
-        _ => explain(submission, &verdict, report),
+        _ => failure.suspect = explain(submission, &verdict, report),
     }
-    let Some(seed) = seed else { return Ok(false) };
-    report.field("replay", &format!("{} --seed {seed}", submission.command));
-    if let Some(json) = json {
-        let page = submission.directory.join(format!("target/replay-{seed}.html"));
-        write_page(submission, &json, &page)?;
-        report.field("page", &page.to_string_lossy());
+    if let Some(seed) = seed {
+        report.field("replay", &format!("{} --seed {seed}", submission.command));
     }
-    Ok(false)
+    Ok(Some(Failure { recording: seed.zip(json), ..failure }))
 }
 
 fn simulate(
@@ -121,14 +143,20 @@ fn simulate(
     Ok((outcome, verdict))
 }
 
-fn explain(submission: &Submission, verdict: &Verdict, report: &mut Report) {
+/// Returns the most likely cause.
+fn explain<'a>(
+    submission: &'a Submission,
+    verdict: &Verdict,
+    report: &mut Report,
+) -> Option<&'a Function> {
     let detail = verdict.get("detail");
     let property = properties::violated(verdict.get("property"), detail);
+    let suspects = suspects(submission, verdict, property);
     report.property(property);
     if submission.is_debug {
         report.citations(&upholders(submission, property));
     } else {
-        report.suspects(&suspects(submission, verdict, property));
+        report.suspects(&suspects);
     }
     report.message(detail, verdict.get("location"));
 
@@ -142,6 +170,7 @@ fn explain(submission: &Submission, verdict: &Verdict, report: &mut Report) {
     for (number, step) in (1..).zip(steps).skip(first) {
         report.paragraph(&format!("{number:>8}"), step);
     }
+    suspects.first().copied()
 }
 
 /// The student's functions that may be at fault, the most likely first.
@@ -167,7 +196,11 @@ fn upholders<'a>(submission: &'a Submission, property: &str) -> Vec<&'a Function
 }
 
 /// Writes the copy's replay player with this recording in it.
-fn write_page(submission: &Submission, json: &str, page: &Path) -> Result<(), CourseError> {
+pub(crate) fn write_page(
+    submission: &Submission,
+    json: &str,
+    page: &Path,
+) -> Result<(), CourseError> {
     let path = submission.directory.join(PLAYER);
     let player = fs::read_to_string(&path).map_err(|it| CourseError::io("read", &path, &it))?;
     // No text may end the script element.

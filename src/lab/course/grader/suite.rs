@@ -7,7 +7,7 @@ use std::process::Command;
 
 use super::cargo::{self, Target};
 use super::process::{self, Outcome, Output, Program};
-use super::{CourseError, Function, Report, Submission};
+use super::{CourseError, Function, Report, Submission, properties};
 use crate::config::limits::{
     GRADER_CLUSTER_TEST_SECONDS_MAX, GRADER_FAILURES_SHOWN_MAX, GRADER_TEST_SECONDS_MAX,
 };
@@ -55,7 +55,8 @@ pub(super) const CLUSTER: Suite = Suite {
 /// The results of the tests.
 pub(super) struct Results<'a> {
     suite: &'a Suite,
-    total: usize,
+    /// In the order in which they start.
+    names: Vec<String>,
     passed: u64,
     /// The tests that have reached a `todo!()`.
     waiting: Vec<String>,
@@ -77,10 +78,9 @@ impl Suite {
             self.run_test(submission, program, &names[number as usize], Output::Hidden)
         };
         let (failures, passed) = process::run_all(names.len() as u64, self.is_parallel, &run)?;
-        let mut results =
-            Results { suite: self, total: names.len(), passed, waiting: vec![], failed: vec![] };
+        let mut results = Results { suite: self, names, passed, waiting: vec![], failed: vec![] };
         for (number, outcome) in failures {
-            let name = names[number as usize].clone();
+            let name = results.names[number as usize].clone();
             match &outcome {
                 Outcome::Failed(text) if text.contains(UNWRITTEN) => results.waiting.push(name),
                 _ => results.failed.push((name, outcome)),
@@ -163,11 +163,7 @@ impl Suite {
             Outcome::Endless(why, _) => report.endless(why),
             Outcome::Failed(text) => {
                 let (location, message) = panic_of(text);
-                let mut functions = tagged_functions(submission, &claim);
-                if let Some(function) = submission.function_at(location) {
-                    functions.retain(|other| *other != function);
-                    functions.insert(0, function);
-                }
+                let functions = suspects(submission, &claim, text);
                 if let Some(function) = functions.first() {
                     report.property(&function.properties[0]);
                 }
@@ -199,7 +195,7 @@ impl Suite {
 
 impl Results<'_> {
     pub(super) fn have_passed(&self) -> bool {
-        self.passed == self.total as u64
+        self.passed == self.names.len() as u64
     }
 
     pub(super) fn has_endless_test(&self) -> bool {
@@ -208,8 +204,9 @@ impl Results<'_> {
 
     pub(super) fn summarize(&self, report: &mut Report) {
         let (waiting, failed) = (self.waiting.len(), self.failed.len());
-        let not_run = self.total - self.passed as usize - waiting - failed;
-        let mut line = format!("{}: {} of {} pass", self.suite.title, self.passed, self.total);
+        let total = self.names.len();
+        let not_run = total - self.passed as usize - waiting - failed;
+        let mut line = format!("{}: {} of {total} pass", self.suite.title, self.passed);
         for (count, what) in
             [(failed, "failed"), (waiting, "stopped at a todo!()"), (not_run, "not run")]
         {
@@ -218,6 +215,26 @@ impl Results<'_> {
             }
         }
         report.heading(&line);
+    }
+
+    /// How many tests of these functions' rules pass, and how many there are.
+    pub(super) fn score(&self, submission: &Submission, functions: &[&Function]) -> (usize, usize) {
+        let is_relevant = |name: &&String| {
+            let tagged = tagged_functions(submission, &self.suite.claim(submission, name));
+            tagged.first().is_some_and(|it| functions.contains(it))
+        };
+        let others = Vec::from_iter(self.failed.iter().map(|(name, _)| name).chain(&self.waiting));
+        let passed = self.names.iter().filter(|it| !others.contains(it)).take(self.passed as usize);
+        (passed.filter(is_relevant).count(), self.names.iter().filter(is_relevant).count())
+    }
+
+    /// The most likely cause of each failure.
+    pub(super) fn suspects<'a>(&self, submission: &'a Submission) -> Vec<&'a Function> {
+        let suspect = |(name, outcome): &(String, Outcome)| {
+            let Outcome::Failed(text) = outcome else { return None };
+            suspects(submission, &self.suite.claim(submission, name), text).first().copied()
+        };
+        self.failed.iter().filter_map(suspect).collect()
     }
 
     /// The commands that run the first failed tests.
@@ -263,6 +280,22 @@ fn panic_of(stderr: &str) -> (&str, &str) {
         if stderr.trim().is_empty() { "no panic, but the test expects one" } else { stderr };
     let (location, rest) = panic.unwrap_or(("", other));
     (location, rest.split("\nnote: run with").next().unwrap_or(rest))
+}
+
+/// The functions that may have failed the test of `claim`, the most likely first.
+fn suspects<'a>(submission: &'a Submission, claim: &str, stderr: &str) -> Vec<&'a Function> {
+    let (location, message) = panic_of(stderr);
+    let mut functions = tagged_functions(submission, claim);
+    // An assertion that names a property was handed out, and detects an earlier mistake.
+    let is_given = properties::violated(properties::ASSERTION, message) != properties::ASSERTION;
+    match submission.function_at(location) {
+        Some(function) if !is_given || functions.is_empty() => {
+            functions.retain(|other| *other != function);
+            functions.insert(0, function);
+        }
+        _ => {}
+    }
+    functions
 }
 
 /// The exercise's functions that implement the rule whose tag starts `claim`. Those that share the
