@@ -104,7 +104,7 @@ pub fn grade(arguments: &GradeArguments) -> Result<i32, Failure> {
     Ok(if has_passed { OK } else { FAILED })
 }
 
-fn core_mutant(name: &str) -> Result<Rule, Failure> {
+pub(super) fn core_mutant(name: &str) -> Result<Rule, Failure> {
     let is_in_core = |rule: &Rule| {
         let diff = rule.diff();
         diff.lines()

@@ -1,7 +1,9 @@
 //! `raft-server lab`: run the simulator with a deliberate bug and see what breaks.
 //!
-//! The mutants are defined in `crate::lab`. They exist only in a binary built with the `lab`
-//! feature, and run only in the simulator.
+//! The mutants are defined in `crate::lab`. A binary built with the `lab` feature runs them all
+//! in the full simulator. Any other binary runs the mutants of the core in the small simulator.
+
+use std::io::{self, Write};
 
 use clap::{Args, Subcommand};
 
@@ -9,6 +11,7 @@ use super::course;
 #[cfg(not(feature = "lab"))]
 use super::exit::Failure;
 use super::replay::ReplayArguments;
+use crate::lab::Rule;
 
 /// The subcommands of `lab`.
 #[derive(Subcommand)]
@@ -21,6 +24,10 @@ pub enum LabCommand {
         name: String,
     },
     /// Simulate a mutant until a property fails, and show the events that led there
+    ///
+    /// A binary without the feature "lab" runs only the mutants of the Raft core. It builds the
+    /// small simulator for them, so it needs Cargo and a checkout. There, --seeds counts from 1,
+    /// --seed runs one seed and prints every event, and only a failure is written to --html.
     Run(RunArguments),
     /// Measure how many seeds it takes to detect each mutant
     Measure(MeasureArguments),
@@ -35,12 +42,12 @@ pub enum LabCommand {
 pub struct RunArguments {
     /// The mutant, as named by `lab list`
     name: String,
-    /// How many seeds to try
-    #[arg(long, default_value_t = SEEDS_MAX)]
-    seeds: u64,
-    /// The first seed
-    #[arg(long, default_value_t = 0)]
-    seed: u64,
+    /// How many seeds to try [default: 20000, or 200 in the small simulator]
+    #[arg(long)]
+    seeds: Option<u64>,
+    /// The first seed [default: 0]
+    #[arg(long)]
+    seed: Option<u64>,
     /// Steps of fault injection in each run
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
@@ -70,19 +77,71 @@ const SEEDS_MAX: u64 = 20_000;
 /// The run length for which the seeds in `tests/lab_seeds.txt` were found.
 const STEPS: u64 = 15_000;
 
+fn describe(output: &mut impl Write, rule: Rule) -> io::Result<()> {
+    let lesson = rule.lesson();
+    writeln!(output, "{}", lesson.name)?;
+    writeln!(output, "    rule    {}", lesson.rule)?;
+    writeln!(output, "    why     {}", lesson.source)?;
+    writeln!(output, "    breaks  {}", lesson.properties.join(", or "))?;
+    rule.diff().lines().try_for_each(|line| writeln!(output, "    {line}"))?;
+    writeln!(output)
+}
+
 /// Without the `lab` feature, only the course works. The rest explains how to enable it.
 #[cfg(not(feature = "lab"))]
 pub fn run(command: &LabCommand) -> Result<i32, Failure> {
     match command {
         LabCommand::Exercise(arguments) => course::exercise(arguments),
         LabCommand::Grade(arguments) => course::grade(arguments),
+        LabCommand::Run(arguments) => small::run(arguments),
         _ => Err(Failure::usage(HOW_TO_BUILD)),
     }
 }
 
 #[cfg(not(feature = "lab"))]
-const HOW_TO_BUILD: &str = "this binary cannot run mutants. Build one that can: \
+const HOW_TO_BUILD: &str = "this needs a binary with all mutants compiled in. Build one: \
                             cargo run --profile lab --features lab -- lab list";
+
+#[cfg(not(feature = "lab"))]
+mod small {
+    use super::super::exit::{FAILED, FALSE, Failure, OK};
+    use super::super::output::{self, Stdout};
+    use super::{HOW_TO_BUILD, Rule, RunArguments, STEPS, course, describe};
+    use crate::config::limits::GRADER_SEEDS;
+    use crate::lab::course::mutant::{self, Seeds};
+
+    /// Runs a mutant of the core in the small simulator.
+    pub fn run(arguments: &RunArguments) -> Result<i32, Failure> {
+        let RunArguments { name, seeds, seed, steps, replay } = arguments;
+        let unsupported = |what: &str| Failure::usage(format!("{what}: {HOW_TO_BUILD}"));
+        let rule = course::core_mutant(name).map_err(|unknown| match Rule::named(name) {
+            Some(_) => unsupported("a mutant outside the core"),
+            None => unknown,
+        })?;
+        if *steps != STEPS || replay.html_from.is_some() {
+            return Err(unsupported("--steps or --html-from"));
+        }
+        let seeds = match (*seed, *seeds) {
+            (_, Some(0)) => return Err(Failure::usage("--seeds must be at least 1")),
+            (Some(seed), None | Some(1)) => Seeds::Traced(seed),
+            (Some(_), Some(_)) => return Err(unsupported("--seed with --seeds")),
+            (None, count) => Seeds::First(count.unwrap_or(GRADER_SEEDS)),
+        };
+        replay.check()?;
+        let here = std::env::current_dir()
+            .map_err(|error| Failure::new(FAILED, format!("no current directory: {error}")))?;
+        let mut stdout = Stdout::default();
+        describe(&mut stdout, rule)?;
+        if !mutant::run(rule, seeds, &here, replay.html.as_deref(), &mut stdout)? {
+            output::confirm("nothing broke. Try more --seeds, or a build with --features lab");
+            return Ok(FALSE);
+        }
+        if let Some(page) = &replay.html {
+            output::confirm(&format!("wrote the replay to {}", page.display()));
+        }
+        Ok(OK)
+    }
+}
 
 #[cfg(feature = "lab")]
 pub use enabled::{refuse_to_serve, run};
@@ -100,7 +159,7 @@ mod enabled {
 
     use super::super::exit::{FAILED, FALSE, Failure, OK};
     use super::super::output::Stdout;
-    use super::{LabCommand, MeasureArguments, RunArguments};
+    use super::{LabCommand, MeasureArguments, RunArguments, SEEDS_MAX, describe};
 
     const MEASURE_THREADS: usize = 2;
 
@@ -145,16 +204,6 @@ mod enabled {
         Ok(OK)
     }
 
-    fn describe(output: &mut impl Write, rule: Rule) -> io::Result<()> {
-        let lesson = rule.lesson();
-        writeln!(output, "{}", lesson.name)?;
-        writeln!(output, "    rule    {}", lesson.rule)?;
-        writeln!(output, "    why     {}", lesson.source)?;
-        writeln!(output, "    breaks  {}", lesson.properties.join(", or "))?;
-        rule.diff().lines().try_for_each(|line| writeln!(output, "    {line}"))?;
-        writeln!(output)
-    }
-
     fn rule(name: &str) -> Result<Rule, Failure> {
         let unknown = || Failure::usage(format!("no mutant is named {name:?}: see `lab list`"));
         Rule::named(name).ok_or_else(unknown)
@@ -163,8 +212,8 @@ mod enabled {
     fn run_one(arguments: &RunArguments) -> Result<i32, Failure> {
         let rule = rule(&arguments.name)?;
         let options = Options {
-            seeds: arguments.seeds,
-            first_seed: arguments.seed,
+            seeds: arguments.seeds.unwrap_or(SEEDS_MAX),
+            first_seed: arguments.seed.unwrap_or(0),
             steps: arguments.steps,
             ..Options::default()
         };

@@ -15,11 +15,11 @@ pub struct ReplayArguments {
     /// Write a replay as one self-contained page: of the first seed that fails, or else of the
     /// first seed
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    html: Option<PathBuf>,
+    pub(super) html: Option<PathBuf>,
     /// The step at which the replay of a long run starts [default: so that it ends with the
     /// violation, or else 0]
     #[arg(long, value_name = "STEP", requires = "html")]
-    html_from: Option<u64>,
+    pub(super) html_from: Option<u64>,
 }
 
 impl ReplayArguments {

@@ -165,3 +165,21 @@ fn without_a_name_the_exercises_are_listed() {
     assert_eq!(names, NAMES);
     assert_eq!(code, Some(0));
 }
+
+#[cfg(not(feature = "lab"))]
+#[test]
+fn lab_run_refuses_what_the_small_simulator_cannot_do() {
+    let outside = tempfile::tempdir().expect("a directory");
+    for (arguments, message) in [
+        ("run vote-thrice", "has no mutant"),
+        ("run lease-on-slow-clock", "--features lab"),
+        ("run vote-twice --steps 5", "--features lab"),
+        ("run vote-twice --seed 1 --seeds 2", "--features lab"),
+        ("run vote-twice --seeds 0", "at least 1"),
+        ("run vote-twice --html missing/page.html", "cannot write the replay"),
+        ("run vote-twice", "not in a checkout"),
+    ] {
+        let (code, _, stderr) = lab(outside.path(), &Vec::from_iter(arguments.split(' ')));
+        assert!(code == Some(2) && stderr.contains(message), "{arguments}: {code:?} {stderr}");
+    }
+}

@@ -42,8 +42,8 @@ pub(super) fn find(start: &Path) -> Result<PathBuf, CourseError> {
     let is_root = |it: &&Path| it.join("Cargo.toml").is_file() && it.join("src/raft").is_dir();
     let Some(root) = start.ancestors().find(is_root) else {
         return Err(CourseError::Usage(format!(
-            "{start:?} is not in a checkout of raft-server. An exercise is a copy of the source, \
-             so run this command in one"
+            "{start:?} is not in a checkout of raft-server. This command copies the source, so \
+             run it in a checkout"
         )));
     };
     if root.join(DESCRIPTION).exists() {

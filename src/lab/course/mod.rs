@@ -12,6 +12,7 @@
 //! | `handout.rs` | what a copy contains |
 //! | `package.rs` | the copy's Cargo workspace |
 //! | `merge.rs` | merges the extensions into one file of the copy, and the grader into another |
+//! | `mutant.rs` | `lab run` on the small simulator |
 //! | `grader/` | builds the copy, runs the simulator and the tests, and explains a failure |
 
 mod checkout;
@@ -19,6 +20,8 @@ mod exercises;
 mod grader;
 mod handout;
 mod merge;
+#[cfg(not(feature = "lab"))]
+pub(crate) mod mutant;
 mod package;
 mod source;
 #[cfg(test)]
