@@ -220,7 +220,8 @@ impl Log {
         &self.entry_at(index).expect("the index is within the log").payload
     }
 
-    /// The last entry at or before `id.index` whose term is not above `id.term`.
+    /// The last entry at or before `id.index` whose term is not above `id.term`. If the log holds
+    /// no such entry, the result is the base, even if the base is after `id` or has a higher term.
     ///
     /// Both sides use this to back up quickly (§5.3). Suppose the follower's terms are 1 1 2 2, the
     /// leader's are 1 1 3 3, and `prev` is 4@T3. The follower's result is 4@T2. The leader's result
