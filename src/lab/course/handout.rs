@@ -12,11 +12,12 @@ use crate::dashboard::Recording;
 use crate::lab::Rule;
 
 /// What a copy is made from.
-pub(super) const SOURCES: [&str; 13] = [
+pub(super) const SOURCES: [&str; 14] = [
     ".gitignore",
     ".rustfmt.toml",
     "Cargo.lock",
     "Cargo.toml",
+    "src/lab/course/engine",
     "src/lab/course/grader",
     "src/lab/tokens.rs",
     "src/config/limits/course.rs",
@@ -175,7 +176,7 @@ fn description(exercise: &Exercise) -> String {
 }
 
 /// The dashboard's replay page without a recording, as one line.
-fn player() -> Result<String, String> {
+pub(super) fn player() -> Result<String, String> {
     let mut recording = Recording::default();
     recording.title = "Replay".to_owned();
     let page = recording.to_html();

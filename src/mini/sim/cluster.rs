@@ -11,9 +11,10 @@ use raft_mini::raft::types::{Bytes, EntryId, HardState, Index, ServerId, Snapsho
 use raft_mini::raft::{Apply, ConnectionId, Options, PeerStatus, Raft, ReadId, Recovered, Status};
 use raft_mini::raft::{SnapshotOptions, SnapshotTransferId, SnapshotWork};
 
+pub use crate::engine::{Action, Step};
 use crate::properties::{BOUNDED, Check, History, INTACT, MATCHING, ensure};
 use crate::rules::{self, Observer};
-use crate::{replay, run};
+use crate::{engine, replay, run};
 
 /// Three entries. The limits are this low so that short runs reach them.
 pub const BATCH_BYTES_MAX: usize = 160;
@@ -26,44 +27,7 @@ const ROUNDS_MAX: u32 = 100;
 const SNAPSHOT: &[u8] = b"ab";
 const POSSIBLE: &str = "only possible steps are executed";
 
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Step {
-    /// Stays the same when earlier steps are removed, so that `Receive` can refer to it.
-    pub number: u32,
-    pub server: ServerId,
-    pub action: Action,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Action {
-    Tick,
-    /// Ticks until the election timer expires, or on a leader until the next heartbeat.
-    Timeout,
-    /// Receives the packet with this sender, kind and serial, or else the closest one of its kind.
-    Receive(ServerId, &'static str, (u32, u32)),
-    /// The write in flight reaches the disk.
-    Sync,
-    /// Crashes, which loses the write in flight, and recovers from the disk.
-    Restart,
-    Propose,
-    /// A read on behalf of this server.
-    Read(ServerId),
-    Snapshot,
-    /// Installs the snapshot that has been received.
-    Install,
-    Remove(ServerId),
-    Add(ServerId),
-}
-
-#[derive(Clone, Debug)]
-pub struct Packet {
-    pub from: ServerId,
-    pub to: ServerId,
-    pub kind: &'static str,
-    /// The number of the step that sent it, and its position among that step's messages.
-    pub serial: (u32, u32),
-    pub message: Message,
-}
+pub type Packet = engine::Packet<Message>;
 
 /// What survives a crash.
 #[derive(Default)]
@@ -238,7 +202,7 @@ impl Cluster {
 
     /// Executes a step and checks it. A step that is impossible in this state is skipped.
     pub fn execute(&mut self, step: Step) -> Check {
-        let packet = self.find_packet(step);
+        let packet = step.find_packet(&self.network);
         if !self.is_possible(step, packet.is_some()) {
             return Ok(());
         }
@@ -267,20 +231,6 @@ impl Cluster {
         let (server, sent) = (&mut self.servers[slot], &self.network[sent_from..]);
         run::check_rules(|| rules::check_output(server, &input, sent));
         Ok(())
-    }
-
-    fn find_packet(&self, step: Step) -> Option<usize> {
-        let Action::Receive(from, kind, serial) = step.action else { return None };
-        let mut closest = None;
-        for (position, packet) in self.network.iter().enumerate().rev() {
-            if packet.to.0 == step.server.0 && packet.from.0 == from.0 && packet.kind == kind {
-                closest = Some(position);
-                if packet.serial <= serial {
-                    break;
-                }
-            }
-        }
-        closest
     }
 
     fn is_possible(&self, step: Step, has_packet: bool) -> bool {

@@ -6,14 +6,17 @@
 //!
 //! | file | subject |
 //! |---|---|
+//! | `engine` | steps, faults and shrinking, shared with the exercise `scratch` |
 //! | `cluster` | servers, disks and the network; how the core is driven |
 //! | `schedule` | which step comes next; Liveness |
 //! | `properties` | what Raft promises (Figure 3) |
 //! | `rules` | what each server must do in each step (Figure 2) |
-//! | `run` | panics and shrinking |
+//! | `run` | panics, and what a failure needs |
 //! | `replay` | a run in words and as JSON |
 
 mod cluster;
+#[path = "../../lab/course/engine/mod.rs"]
+mod engine;
 mod properties;
 mod replay;
 mod rules;
@@ -24,7 +27,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
 
-use raft_mini::raft::types::EntryId;
+use raft_mini::raft::types::{EntryId, ServerId};
 
 use crate::properties::ASSERTION;
 use crate::replay::Frame;

@@ -6,6 +6,7 @@ use raft_mini::raft::types::{EntryId, Index, Payload, ServerId};
 
 use crate::Report;
 use crate::cluster::{Action, Cluster, Packet, Step};
+use crate::engine::recording::{Label, Recording, Scene, array, object, optional, quote};
 
 /// One step, for a reader.
 pub struct Frame {
@@ -135,85 +136,33 @@ fn arguments(message: &Message) -> String {
     }
 }
 
-/// A JSON object. Each value is displayed as it is, so text goes through `quote` first.
-macro_rules! object {
-    ($($name:ident: $value:expr),* $(,)?) => {
-        format!("{{{}}}", [$(format!("\"{}\":{}", stringify!($name), $value)),*].join(","))
-    };
-}
-
-fn array(items: impl IntoIterator<Item = impl ToString>) -> String {
-    format!("[{}]", items.into_iter().map(|it| it.to_string()).collect::<Vec<_>>().join(","))
-}
-
-fn optional(value: Option<impl ToString>) -> String {
-    value.map_or("null".to_owned(), |it| it.to_string())
-}
-
-fn quote(text: &str) -> String {
-    let escape = |it: char| match it {
-        '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", u32::from(it)),
-        _ => it.to_string(),
-    };
-    format!("\"{}\"", text.chars().map(escape).collect::<String>())
-}
-
-/// The format is described in `src/dashboard/web/replay/recording.js`. Step 0 is the start.
 pub fn recording(report: &Report) -> String {
-    let (frames, marked) = (&report.frames, report.entry);
-    let step = |number: usize, servers: String, events: Vec<String>| {
-        object! { time_us: number, servers: servers, events: array(events) }
+    let scene = |frame: &Frame| Scene {
+        server: frame.raft.id(),
+        topic: frame.topic,
+        sentence: frame.sentence(),
+        state: server(&frame.raft, report.entry),
+        received: frame.received,
+        sent: frame.sent.iter().map(|it| it.with(label(&it.message))).collect(),
     };
-    let start = array(Cluster::new(report.size).servers.iter().map(|it| server(&it.raft, marked)));
-    let mut steps = vec![step(0, start, Vec::new())];
-    for (number, frame) in (1..).zip(frames) {
-        let event = |topic, text: &str| {
-            let (id, topic, text) = (frame.raft.id().0, quote(topic), quote(text));
-            object! { server: id, topic: topic, text: text, tag: "null", section: "null" }
-        };
-        let mut events = vec![event(frame.topic, &frame.sentence())];
-        if let Some((text, _)) = report.mistake.as_ref().filter(|(_, step)| *step == number) {
-            events.push(event("violation", &format!("The first mistake: {text}.")));
-        }
-        steps.push(step(number, array([server(&frame.raft, marked)]), events));
-    }
-    let violation = object! {
-        step: frames.len(), property: quote(report.property), detail: quote(&report.detail),
-        rule: "null", source: optional(report.location.as_deref().map(quote)), diff: "null",
+    let servers = Cluster::new(report.size).servers;
+    let recording = Recording {
+        seed: report.seed,
+        start: servers.iter().map(|it| server(&it.raft, report.entry)).collect(),
+        scenes: &Vec::from_iter(report.frames.iter().map(scene)),
+        property: report.property,
+        detail: &report.detail,
+        location: report.location.as_deref(),
+        mistake: report.mistake.as_ref(),
     };
-    let crashes = frames.iter().filter(|it| it.topic == "fault").map(Frame::sentence);
-    let network = "Messages are lost, delayed or duplicated as the diagram shows.".to_owned();
-    let faults = array(crashes.chain([network]).map(|it| quote(&it)));
-    object! {
-        title: quote(&format!("Simulation of seed {}", report.seed)), command: "null",
-        summary: quote("The shortest failing run that the simulator has found."), has_clock: false,
-        server_ids: array(1..=report.size), steps: array(steps), messages: array(messages(frames)),
-        violation: violation, faults: faults, omitted: "null",
-    }
+    recording.to_json()
 }
 
-/// A message appears once for each step that receives it. If there is none, it is lost.
-fn messages(frames: &[Frame]) -> Vec<String> {
-    let sent = (1..).zip(frames).flat_map(|(step, it)| it.sent.iter().map(move |it| (step, it)));
-    let mut messages = Vec::new();
-    for (position, (sent_step, Packet { from, to, kind, message, .. })) in sent.enumerate() {
-        let receipts = (1..).zip(frames).filter(|(_, it)| it.received == Some(position));
-        let mut ends: Vec<_> = receipts.map(|(step, _)| (Some(step), false)).collect();
-        if ends.is_empty() {
-            let is_lost = sent_step < frames.len();
-            ends.push((is_lost.then_some(sent_step + 1), is_lost));
-        }
-        let text = arguments(message);
-        let entries = if let Message::AppendEntries(it) = message { it.entries.len() } else { 0 };
-        messages.extend(ends.into_iter().map(|(ended_step, is_lost)| {
-            object! {
-                from: from.0, to: to.0, sent_step: sent_step, ended_step: optional(ended_step),
-                is_lost: is_lost, kind: quote(kind), term: message.term().0, entries: entries,
-                is_refusal: text == "refused" || text.starts_with("mismatch"), text: quote(&text),
-            }
-        }));
-    }
-    messages
+fn label(message: &Message) -> Label {
+    let text = arguments(message);
+    let entries = if let Message::AppendEntries(it) = message { it.entries.len() } else { 0 };
+    let is_refusal = text == "refused" || text.starts_with("mismatch");
+    Label { term: Some(message.term().0), entries, is_refusal, text }
 }
 
 fn server(raft: &Raft, marked: Option<EntryId>) -> String {

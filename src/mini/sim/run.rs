@@ -13,22 +13,18 @@ use std::thread;
 use raft_mini::raft::Raft;
 
 use crate::cluster::{Action, Cluster, Packet, Step};
+use crate::engine::scheduler::Scheduler;
+use crate::engine::shrink;
 use crate::properties::{ASSERTION, Check, LIVENESS, Violation};
 use crate::replay::Frame;
-use crate::schedule::{self, Scheduler};
-
-/// The steps that all attempts to shrink one run may execute together. A budget in steps, unlike
-/// one in seconds, gives the same result on every machine.
-const SHRINK_STEPS_MAX: usize = 40_000;
-/// An attempt counts as at least this many steps, which bounds the blocked threads.
-const ATTEMPT_STEPS_MIN: usize = 20;
+use crate::schedule::{self, FAULTY_STEPS};
 
 /// The core's assertions fire after the mistake, so these words of their messages say more about
 /// the cause than the call stack does.
 const ASSERTIONS: [(&str, &str); 15] = [
     ("a vote given in", "check_candidate become_candidate"),
     ("a leader voted for itself", "become_candidate"),
-    ("own vote is on disk", "count_own_vote count_votes"),
+    ("own vote is on disk", "become_candidate count_own_vote count_votes"),
     ("no-op is in its log", "become_leader append_as_leader"),
     ("would be replaced", "merge_entries"),
     ("replaces its own entry", "merge_entries"),
@@ -137,7 +133,7 @@ fn execute(plan: Plan) -> Check {
             let mut scheduler = Scheduler::new(seed);
             OUTCOME.with_borrow_mut(|it| it.size = scheduler.size);
             cluster = Cluster::new(scheduler.size);
-            scheduler.run_with_faults(&mut cluster)?;
+            scheduler.run_with_faults(&mut cluster, FAULTY_STEPS)?;
             recovers = OUTCOME.with_borrow(|it| it.mistake.is_none());
         }
         Plan::Steps(size, steps, is_wanted) => {
@@ -215,72 +211,16 @@ impl Outcome {
     }
 }
 
-/// Removes steps for as long as the run still fails in the same way (delta debugging).
-pub fn shrink(outcome: Outcome) -> Outcome {
-    let mut shrinker = Shrinker { best: outcome, budget: SHRINK_STEPS_MAX };
-    let mut length = usize::MAX;
-    while std::mem::replace(&mut length, shrinker.steps().len()) > length {
-        for size in 3..shrinker.best.size {
-            shrinker.attempt(size, shrinker.steps().to_vec());
+/// The shortest run that still fails in the same way.
+pub fn shrink(mut best: Outcome) -> Outcome {
+    shrink::shrink(best.size, best.needed_steps().to_vec(), &mut |size, steps| {
+        let outcome = run(best.plan(size, steps), Mode::Quiet);
+        let executed = outcome.steps.len();
+        if outcome.signature() != best.signature() {
+            return (executed, None);
         }
-        for id in 1..=shrinker.best.size {
-            shrinker.remove(|_, step| step.server.0 == id);
-        }
-        let mut chunk = length.next_power_of_two();
-        while chunk > 0 {
-            for start in (0..shrinker.steps().len()).step_by(chunk).rev() {
-                shrinker.remove(|at, _| (start..start + chunk).contains(&at));
-            }
-            chunk /= 2;
-        }
-        if shrinker.steps().len() == length {
-            shrinker.escape();
-        }
-    }
-    shrinker.best
-}
-
-struct Shrinker {
-    best: Outcome,
-    budget: usize,
-}
-
-impl Shrinker {
-    fn steps(&self) -> &[Step] {
-        self.best.needed_steps()
-    }
-
-    fn remove(&mut self, is_removed: impl Fn(usize, &Step) -> bool) {
-        let kept = self.steps().iter().enumerate().filter(|(at, step)| !is_removed(*at, step));
-        let steps: Vec<Step> = kept.map(|(_, step)| *step).collect();
-        if steps.len() < self.steps().len() {
-            self.attempt(self.best.size, steps);
-        }
-    }
-
-    /// Tries what removing neighbours cannot do: one timeout for many ticks, and distant pairs.
-    fn escape(&mut self) {
-        for at in (0..self.steps().len()).rev() {
-            let mut steps = self.steps().to_vec();
-            if let Some(step) = steps.get_mut(at).filter(|it| it.action == Action::Tick) {
-                step.action = Action::Timeout;
-                self.attempt(self.best.size, steps);
-            }
-        }
-        for distance in 1..self.steps().len() {
-            for first in 0..self.steps().len().saturating_sub(distance) {
-                self.remove(|at, _| at == first || at == first + distance);
-            }
-        }
-    }
-
-    fn attempt(&mut self, size: u32, steps: Vec<Step>) {
-        if self.budget > 0 {
-            let outcome = run(self.best.plan(size, steps), Mode::Quiet);
-            self.budget = self.budget.saturating_sub(outcome.steps.len().max(ATTEMPT_STEPS_MIN));
-            if outcome.signature() == self.best.signature() {
-                self.best = outcome;
-            }
-        }
-    }
+        best = outcome;
+        (executed, Some(best.needed_steps().to_vec()))
+    });
+    best
 }
