@@ -26,10 +26,7 @@ pub(super) fn report(
             _ if has_passed => "passed".to_owned(),
             _ if missing > 0 => format!("unfinished: {missing} of {count} functions to write"),
             Some(suspect) => format!("failed: look at {}", suspect.name),
-            None => {
-                let (passed, total) = tests.score(submission, &functions);
-                format!("undecided: no suspect here, and {passed} of its {total} tests pass")
-            }
+            None => format!("undecided: {}", tests.score(submission, &functions)),
         };
         report.line(&format!("  {name:<13}{verdict}"));
     }

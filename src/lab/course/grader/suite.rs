@@ -58,8 +58,8 @@ pub(super) struct Results<'a> {
     /// In the order in which they start.
     names: Vec<String>,
     passed: u64,
-    /// The tests that have reached a `todo!()`.
-    waiting: Vec<String>,
+    /// The tests that have reached a `todo!()`, each with its location.
+    waiting: Vec<(String, String)>,
     failed: Vec<(String, Outcome)>,
 }
 
@@ -82,7 +82,9 @@ impl Suite {
         for (number, outcome) in failures {
             let name = results.names[number as usize].clone();
             match &outcome {
-                Outcome::Failed(text) if text.contains(UNWRITTEN) => results.waiting.push(name),
+                Outcome::Failed(text) if text.contains(UNWRITTEN) => {
+                    results.waiting.push((name, panic_of(text).0.to_owned()));
+                }
                 _ => results.failed.push((name, outcome)),
             }
         }
@@ -217,15 +219,22 @@ impl Results<'_> {
         report.heading(&line);
     }
 
-    /// How many tests of these functions' rules pass, and how many there are.
-    pub(super) fn score(&self, submission: &Submission, functions: &[&Function]) -> (usize, usize) {
+    /// How many tests of these functions' rules pass, and what the others wait for.
+    pub(super) fn score(&self, submission: &Submission, functions: &[&Function]) -> String {
         let is_relevant = |name: &&String| {
             let tagged = tagged_functions(submission, &self.suite.claim(submission, name));
             tagged.first().is_some_and(|it| functions.contains(it))
         };
-        let others = Vec::from_iter(self.failed.iter().map(|(name, _)| name).chain(&self.waiting));
+        let failed = self.failed.iter().map(|(name, _)| name);
+        let others = Vec::from_iter(failed.chain(self.waiting.iter().map(|(name, _)| name)));
         let passed = self.names.iter().filter(|it| !others.contains(it)).take(self.passed as usize);
-        (passed.filter(is_relevant).count(), self.names.iter().filter(is_relevant).count())
+        let total = self.names.iter().filter(is_relevant).count();
+        let score = format!("{} of its {total} tests pass", passed.filter(is_relevant).count());
+        let mut waiting = self.waiting.iter().filter(|(name, _)| is_relevant(&name));
+        match waiting.find_map(|(_, location)| submission.function_at(location)) {
+            Some(function) => format!("{score}, and the next needs {}", function.name),
+            None => score,
+        }
     }
 
     /// The most likely cause of each failure.
@@ -262,7 +271,7 @@ impl Results<'_> {
         for (name, outcome) in failed.into_iter().take(shown) {
             self.suite.explain(submission, name, outcome, report);
         }
-        if let Some(name) = self.waiting.first().filter(|_| self.failed.is_empty()) {
+        if let Some((name, _)) = self.waiting.first().filter(|_| self.failed.is_empty()) {
             report.field("replay", &replay_command(submission, name));
         }
     }
