@@ -13,7 +13,7 @@
 //! in the last record, or that destroys every header from some record to the end of the file.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
 const HEADER_BYTES: usize = 12;
@@ -34,13 +34,14 @@ impl LogFile {
 
     /// Opens a file and returns its records, of which there is at least one. All are durable.
     pub fn open(path: &Path) -> io::Result<(LogFile, Vec<Vec<u8>>)> {
-        let mut file = File::options().read(true).append(true).open(path)?;
+        let mut file = File::options().read(true).write(true).open(path)?;
         file.try_lock().map_err(|_| io::Error::other("another server is using this file"))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
 
-        let (mut records, mut length) = (Vec::new(), 0);
+        let (mut records, mut last_offset, mut length) = (Vec::new(), 0, 0);
         while let Some(body) = record_at(&bytes, length) {
+            last_offset = length;
             length += HEADER_BYTES + body.len();
             records.push(body.to_vec());
         }
@@ -52,9 +53,14 @@ impl LogFile {
             log::warn!("removing a torn write of {} bytes", bytes.len() - length);
             file.set_len(length as u64)?;
         }
-        // After `kill -9`, the last record may be only in the kernel's cache. And a file's name is
-        // durable only once its directory is synced.
+        // Reading the last record does not prove that it is on the disk: it may be only in the
+        // kernel's cache. Nor is a sync enough. After a failed sync, Linux keeps the pages but
+        // marks them clean, so later syncs skip them, and a power loss would leave a hole in the
+        // log. Writing the same bytes again makes the pages dirty.
+        file.seek(SeekFrom::Start(last_offset as u64))?;
+        file.write_all(&bytes[last_offset..length])?;
         file.sync_all()?;
+        // A file's name is durable only once its directory is synced.
         File::open(path.canonicalize()?.parent().expect("a file is in a directory"))?.sync_all()?;
         Ok((LogFile { file, length }, records))
     }

@@ -35,7 +35,7 @@ pub fn run<M: StateMachine>(node: &Node<M>, mut file: LogFile) {
         let record = postcard::to_stdvec(&batch).expect("a batch can be serialized");
         if let Err(error) = file.append_and_sync(&record) {
             // After a failed fsync the kernel may have dropped the data, and a second fsync could
-            // succeed without writing it. Only recovery can find out what is on the disk.
+            // succeed without writing it. Recovery writes the record again, or removes it.
             log::error!("cannot write {}: {error}", node.config.log.display());
             process::exit(1);
         }
