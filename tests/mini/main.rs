@@ -1,29 +1,75 @@
 //! The small server and `tests/core` are packages of their own. This makes `cargo test` run their
 //! tests too.
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod failed_sync;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Mutex;
 
 const LINES_MAX: usize = 1500;
 
-#[test]
-fn the_tests_of_the_packages_that_include_the_core_pass() {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("the target directory");
-    let output = Command::new(env!("CARGO"))
-        .args(["test", "--package", "raft-mini", "--package", "core-tests"])
-        .args(["--profile", "mini", "--target-dir"])
-        .arg(target)
-        .output()
-        .expect("run cargo");
+/// A build may replace the small server's binary while another test is about to start it.
+static BUILDS: Mutex<()> = Mutex::new(());
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+fn target() -> &'static Path {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("the target directory")
+}
+
+/// All builds share one profile and one directory, so that they share their dependencies.
+fn cargo(subcommand: &str) -> Command {
+    let mut command = Command::new(env!("CARGO"));
+    command.args([subcommand, "--profile", "mini", "--target-dir"]).arg(target());
+    command
+}
+
+fn succeed(command: &mut Command) {
+    let output = command.output().expect("start the program");
     let text = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&text));
 }
 
 #[test]
+fn the_tests_of_the_packages_that_include_the_core_pass() {
+    let _builds = BUILDS.lock();
+    succeed(cargo("test").args(["--package", "raft-mini", "--package", "core-tests"]));
+}
+
+#[test]
+fn another_crate_depends_on_the_core_alone_as_the_manual_shows() {
+    const MANIFEST: &str = r#"
+        package = { name = "uses-the-core", edition = "2024" }
+        profile.mini = { inherits = "dev", debug = false }
+        [workspace]
+    "#;
+    let page = include_str!("../../src/docs/learn/state-machine.md");
+    let (_, section) = page.split_once("## The core in your own crate").expect("the section");
+    let block = |start| section.split(start).nth(1).and_then(|it| it.split("```").next());
+    let dependency = block("```toml").expect("the dependency");
+    let dependency = dependency.replace("../raft-server", env!("CARGO_MANIFEST_DIR"));
+
+    let directory = &Path::new(env!("CARGO_TARGET_TMPDIR")).join("uses-the-core");
+    fs::create_dir_all(directory.join("src")).expect("a directory");
+    fs::write(directory.join("Cargo.toml"), MANIFEST.to_owned() + &dependency).expect("write");
+    let program = block("```rust,ignore").expect("the program");
+    fs::write(directory.join("src/main.rs"), program).expect("write");
+    fs::copy(root().join("Cargo.lock"), directory.join("Cargo.lock")).expect("copy");
+    succeed(cargo("run").arg("--offline").current_dir(directory));
+
+    let packages = fs::read_to_string(directory.join("Cargo.lock")).expect("read");
+    assert!(!packages.contains("raft-server"), "the crate depends on the full server");
+}
+
+#[test]
 fn the_small_server_can_be_read_in_an_evening() {
     let mut lines = 0;
-    let mut directories = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src/mini")];
+    let mut directories = vec![root().join("src/mini")];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(directory).expect("list the directory") {
             let path = entry.expect("a directory entry").path();
