@@ -60,6 +60,7 @@ pub const FILES: &[(&str, &str)] = files! {
     "picture/icons.js"
     "picture/keys.js"
     "picture/logs/card.js"
+    "picture/logs/folds.js"
     "picture/logs/row.js"
     "picture/logs/window.js"
     "picture/roles.js"

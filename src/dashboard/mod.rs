@@ -26,4 +26,5 @@ mod tests;
 pub use self::message::MessageSummary;
 pub use self::narration::Narration;
 pub use self::recording::{Condition, LinkView, MessageId, RecordedViolation, Recorder, Recording};
+pub(crate) use self::state::is_clock_entry;
 pub use self::state::{EntrySummary, ServerState};

@@ -167,7 +167,8 @@ impl Recorder {
         // By Log Matching, the entries before one that is known are known too.
         let indexes = (log.base().index.0 + 1..=log.last_index().0).rev().take_while(is_new);
         let entries = indexes.take(REPLAY_ENTRIES_MAX).filter_map(|it| log.entry_at(Index(it)));
-        let mut entries: Vec<_> = entries.map(|entry| EntrySummary::of(entry, describe)).collect();
+        let mut entries: Vec<_> =
+            entries.map(|it| EntrySummary::in_log(log, it, describe)).collect();
         entries.reverse();
         self.new_entries.insert(id, entries);
         self.show(id, Server { condition, state: Some(state), notes });

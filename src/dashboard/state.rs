@@ -40,6 +40,9 @@ pub struct ServerState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct EntrySummary {
     index: u64,
+    /// Where the run starts, if this stands for a run of time entries that ends at `index`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first: Option<u64>,
     kind: &'static str,
     text: String,
 }
@@ -130,8 +133,28 @@ impl EntrySummary {
             Payload::Membership(members) => ("membership", format!("members {members}")),
             Payload::Command(command) => ("command", describe(&command.0)),
         };
-        EntrySummary { index: entry.id.index.0, kind, text }
+        EntrySummary { index: entry.id.index.0, first: None, kind, text }
     }
+
+    /// Like [`of`](Self::of), but distinguishes a clock entry from a new leader's no-op.
+    pub(crate) fn in_log(log: &Log, entry: &Entry, describe: &dyn Fn(&[u8]) -> String) -> Self {
+        let summary = EntrySummary::of(entry, describe);
+        match is_clock_entry(log, entry) {
+            true => EntrySummary { kind: "time", text: "clock".to_owned(), ..summary },
+            false => summary,
+        }
+    }
+
+    /// Consecutive entries that only advance the time.
+    pub(crate) fn of_time_run(first: Index, last: Index, text: &str) -> EntrySummary {
+        EntrySummary { index: last.0, first: Some(first.0), kind: "time", text: text.to_owned() }
+    }
+}
+
+/// Whether this entry of `log` only advances log time. It is stored like the no-op of the paper,
+/// but that no-op is always the first entry of its term.
+pub(crate) fn is_clock_entry(log: &Log, entry: &Entry) -> bool {
+    entry.payload == Payload::Noop && log.term_at(entry.id.index.previous()) == Some(entry.id.term)
 }
 
 impl Transfer {

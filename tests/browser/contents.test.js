@@ -76,3 +76,13 @@ test('a server that is cut off keeps its old value, and values stay text', async
   assert.equal(await page.locator('.keys [data-differs], .keys img').count(), 0);
   assert.deepEqual(browser.errors, []);
 });
+
+test('clock entries are folded, so the last write stays in view even on a phone', async () => {
+  await page.setViewportSize({ width: 390, height: 844 });
+  await write('SET lock me EX 600');
+  await waitFor('the write, and a run that is longer than the row', async () => {
+    const texts = (await cells('[data-stage]')).map((it) => it.text).join(' ');
+    return Number(/"SET lock me.*"clock ×(\d+)"/.exec(texts)?.[1]) >= 5;
+  });
+  assert.deepEqual(browser.errors, []);
+});

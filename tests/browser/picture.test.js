@@ -135,7 +135,7 @@ test('under load a column holds many entries, until the lag has stayed small', (
 
 test('a cell is committed only if all its entries are', () => {
   const { state } = server(1, 35, { first_index: 14, commit_index: 25, durable_index: 31 });
-  const cells = times(5, (i) => cellAt({ start: 0, scale: 10 }, state, i + 1));
+  const cells = times(5, (i) => cellAt({ start: 0, folds: [], scale: 10 }, state, i + 1));
   assert.deepEqual(cells.map((it) => it && [it.first, it.last, it.stage]),
     [null, [14, 20, 'committed'], [21, 30, 'uncommitted'], [31, 35, 'not durable'], null]);
 });

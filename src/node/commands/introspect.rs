@@ -3,6 +3,7 @@
 use super::status::{status, status_lines};
 use super::why::Facts;
 use super::{replicas, saving, settings};
+use crate::dashboard::is_clock_entry;
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::node::client::Client;
@@ -56,13 +57,20 @@ fn log_lines(node: &Node, from: u64, count: usize) -> Vec<String> {
         let first = log.base().index.next().max(Index(from));
         let last = log.last_index().min(Index(first.0.saturating_add(count as u64 - 1)));
         let entries = (first <= last).then(|| log.slice_up_to(first, last, usize::MAX));
-        (entries.unwrap_or_default(), server.raft().commit_index())
+        let entries = entries.into_iter().flatten().map(|it| (is_clock_entry(log, &it), it));
+        (Vec::from_iter(entries), server.raft().commit_index())
     });
     let mut decoded_bytes = 0;
-    entries.iter().map(|entry| log_line(entry, commit_index, &mut decoded_bytes)).collect()
+    let line = |(is_clock, entry)| log_line(&entry, is_clock, commit_index, &mut decoded_bytes);
+    entries.into_iter().map(line).collect()
 }
 
-fn log_line(entry: &Entry, commit_index: Index, decoded_bytes: &mut usize) -> String {
+fn log_line(
+    entry: &Entry,
+    is_clock: bool,
+    commit_index: Index,
+    decoded_bytes: &mut usize,
+) -> String {
     let is_decoded = *decoded_bytes < LOG_BYTES_MAX;
     if let Payload::Command(command) = &entry.payload {
         *decoded_bytes += command.len();
@@ -71,6 +79,7 @@ fn log_line(entry: &Entry, commit_index: Index, decoded_bytes: &mut usize) -> St
         Payload::Command(command) if !is_decoded => {
             format!("(a command of {} bytes: see LOG {})", command.len(), entry.id.index)
         }
+        Payload::Noop if is_clock => "(clock)".to_owned(),
         Payload::Noop => "(no-op)".to_owned(),
         Payload::Membership(members) => format!("(members {members})"),
         Payload::Command(command) if let Some(control) = encoding::decode_control(&command.0) => {

@@ -60,7 +60,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
         "shows entries of the replicated log, starting at this index",
         help: &[
             "Returns one line per entry (10 by default, at most 100): index, term, log time and",
-            "command. A (no-op) starts a leader's term, or only advances the log time.",
+            "command. A (no-op) starts a leader's term. A (clock) only advances the log time.",
         ];
     "LASTINDEX" "", exactly(0), Server(|_, _| Ok(request(Action::Query(Query::AppliedIndex)))),
         [Read Fast] [Keyless],

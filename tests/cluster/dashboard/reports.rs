@@ -89,6 +89,19 @@ fn start(cluster: Cluster) -> Cluster {
 }
 
 #[test]
+fn clock_entries_have_their_own_name_and_are_reported_as_one_run() {
+    let cluster = start(Cluster::prepare_open(1));
+    assert_eq!(cluster.client(1).retry("SET lock me EX 600"), "+OK");
+    let server = Viewer::new(cluster.api(1)).until(1, "has a run of clock entries", |server| {
+        let is_run = |it: &Value| it["first"].is_u64() && it["first"] != it["index"];
+        items(&server["report"]["state"]["entries"]).iter().any(is_run)
+    });
+    assert!(has_entry(&server, "clock") && has_entry(&server, "SET lock me"), "{server}");
+    let log = Connection::open(&cluster.address(1)).request("LOG 1 100").join("\n");
+    assert!(log.matches("(no-op)").count() == 1 && log.matches("(clock)").count() >= 2, "{log}");
+}
+
+#[test]
 fn one_server_reports_on_all_through_writes_and_failures() {
     let cluster = start(Cluster::prepare_open(3));
     assert_eq!(cluster.client(2).retry("SET early 1"), "+OK");

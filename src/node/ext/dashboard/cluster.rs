@@ -154,17 +154,24 @@ fn entry(node: &Node, member: Member, report: Result<Option<Report>, Failure>) -
 /// with the same index and term are the same (Log Matching, §5.3).
 fn share_contents(own: &Value, peer: &mut Value) {
     if items(&peer["entries"]).is_empty() {
-        let is_shared = |entry: &&Value| {
-            let index = entry["index"].as_u64();
-            term_at(own, index).is_some_and(|term| term_at(peer, index) == Some(term))
+        let shared = |entry: &Value| {
+            let last = entry["index"].as_u64()?;
+            let first = entry["first"].as_u64().unwrap_or(last);
+            let term = &term_range_at(own, last)?["term"];
+            let range = items(&peer["terms"]).iter().find(|it| it["term"] == *term)?;
+            // The peer may have only a part of a run of time entries.
+            let last = last.min(range["last"].as_u64()?);
+            let mut entry = entry.clone();
+            entry["index"] = last.into();
+            (first.max(range["first"].as_u64()?) <= last).then_some(entry)
         };
-        peer["entries"] = items(&own["entries"]).iter().filter(is_shared).cloned().collect();
+        peer["entries"] = items(&own["entries"]).iter().filter_map(shared).collect();
     }
 }
 
-fn term_at(state: &Value, index: Option<u64>) -> Option<u64> {
-    let has_index = |it: &&Value| (it["first"].as_u64()..=it["last"].as_u64()).contains(&index);
-    items(&state["terms"]).iter().find(has_index)?["term"].as_u64()
+fn term_range_at(state: &Value, index: u64) -> Option<&Value> {
+    let indexes = |range: &Value| range["first"].as_u64()..=range["last"].as_u64();
+    items(&state["terms"]).iter().find(|range| indexes(range).contains(&Some(index)))
 }
 
 fn items(list: &Value) -> &[Value] {
@@ -187,5 +194,10 @@ mod tests {
         let mut peer = json!({"terms": [range(1, 1, 2)], "entries": []});
         share_contents(&own, &mut peer);
         assert_eq!(peer["entries"], json!([{"index": 1}]));
+
+        let own = json!({"terms": [range(1, 1, 9)], "entries": [{"first": 2, "index": 9}]});
+        let mut peer = json!({"terms": [range(1, 1, 4), range(2, 5, 9)], "entries": []});
+        share_contents(&own, &mut peer);
+        assert_eq!(peer["entries"], json!([{"first": 2, "index": 4}]));
     }
 }

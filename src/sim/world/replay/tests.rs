@@ -74,7 +74,7 @@ fn the_steps_add_up_to_the_last_state_of_the_run() {
             }
             let last = (1..=raft.log().last_index().0).rev().take(20);
             for entry in last.filter_map(|index| raft.log().entry_at(Index(index))) {
-                let expected = json!(EntrySummary::of(entry, &sentences::command));
+                let expected = json!(EntrySummary::in_log(raft.log(), entry, &sentences::command));
                 assert_eq!(shown["contents"][entry.id.index.to_string()], expected, "seed {seed}");
                 entries += 1;
             }

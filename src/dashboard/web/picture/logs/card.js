@@ -5,7 +5,7 @@ import { formatCount } from '../../shared/format.js';
 import { onResize, reconcile, setVariables } from '../elements.js';
 import { highestLeader, statusOf } from '../roles.js';
 import { createRow, isInternal, shortText } from './row.js';
-import { chooseWindow, including } from './window.js';
+import { chooseWindow, including, lastIndexOf } from './window.js';
 
 /** @import {ServerState, ServerView} from '../../shared/types.js' */
 /** @import {LogWindow} from './window.js' */
@@ -18,6 +18,8 @@ const WIDE_CELL_REM = 3.4;
 const TWO_LINE_CELL_REM = 4.6;
 /** The characters of a command that fit into a narrow cell, and into a wide one. */
 const CHARACTERS = { narrow: 4, wide: 7 };
+/** In a row below this width, a lesson leaves out the roles, so that all of Figure 7 fits. */
+const TIGHT_REM = { row: 27, name: 2, term: 1.25, command: 3 };
 
 /** @param {boolean} isReplay The same frame must then look the same, whichever came before it. */
 export function createLogs(isReplay) {
@@ -39,7 +41,8 @@ export function createLogs(isReplay) {
   let [width_rem, drawn] = [50, ''];
 
   function draw() {
-    const { columns, ...widths } = measure(servers, width_rem);
+    const isTight = isReplay && width_rem < TIGHT_REM.row;
+    const { columns, ...widths } = measure(servers, width_rem, isTight);
     const previous = isReplay ? null : shown;
     const newest = chooseWindow(servers, columns, previous, performance.now());
     const entries = servers.flatMap(({ state }) => state?.entries ?? []);
@@ -55,6 +58,7 @@ export function createLogs(isReplay) {
     const sizes = Object.entries(widths).map(([name, rem]) => [name, `${rem}rem`]);
     setVariables(element, { columns, ...Object.fromEntries(sizes) });
     setAttributes(element, {
+      'data-tight': isTight,
       'data-numbers': widths.numbers > 0,
       'data-two-lines': longestCommand(servers) > CHARACTERS.wide,
     });
@@ -122,23 +126,27 @@ function fingerprint({ id, state }) {
  * leader's numbers if there is space for them.
  * @param {ServerView[]} servers
  * @param {number} width_rem
+ * @param {boolean} isTight
  */
-function measure(servers, width_rem) {
+function measure(servers, width_rem, isTight) {
   const states = servers.flatMap(({ state }) => state ?? []);
   const longest = formatCount(Math.max(999, ...states.map((state) => state.last_index + 1)));
   const number = DIGIT_REM * longest.length;
   const termDigits = String(Math.max(0, ...states.map((state) => state.term))).length;
   const gutter = states.some((state) => state.snapshot) ? Math.max(5.2, number + 2.3) : 2.2;
   const numbers = width_rem > 44 && servers.length > 1 ? number + 3.6 : 0;
-  const available = width_rem - NAME_REM - gutter - numbers;
+  const name = isTight ? TIGHT_REM.name : NAME_REM;
+  const available = width_rem - name - gutter - numbers;
   const isShort = states.every((state) => (state.last_index + 1) * WIDE_CELL_REM <= available);
-  const narrow = Math.max(width_rem > 44 ? 2.4 : 2.1, 0.6 * termDigits + 0.7);
   const characters = longestCommand(servers);
+  const tight = characters > 0 ? TIGHT_REM.command : TIGHT_REM.term;
+  const usual = width_rem > 44 ? 2.4 : 2.1;
+  const narrow = Math.max(isTight ? tight : usual, 0.6 * termDigits + 0.7);
   const isWide = isShort || characters > CHARACTERS.narrow;
   const wanted = characters > CHARACTERS.wide ? TWO_LINE_CELL_REM : WIDE_CELL_REM;
   const cellMin = isWide ? Math.max(narrow, wanted) : narrow;
   const columns = Math.max(3, Math.floor(available / cellMin));
-  return { columns, name: NAME_REM, gutter, numbers, cell: available / columns };
+  return { columns, name, gutter, numbers, cell: available / columns };
 }
 
 /**
@@ -148,7 +156,9 @@ function measure(servers, width_rem) {
 function longestCommand(servers) {
   const entries = servers.flatMap(({ state }) => state?.entries ?? []);
   const commands = entries.filter((entry) => entry.kind === 'command' && !isInternal(entry));
-  return Math.max(0, ...commands.map((entry) => shortText(entry).length));
+  // The label of a run, such as "clock ×12", takes two lines.
+  const forRuns = entries.some((entry) => entry.first) ? CHARACTERS.wide + 1 : 0;
+  return Math.max(forRuns, ...commands.map((entry) => shortText(entry).length));
 }
 
 /**
@@ -158,13 +168,15 @@ function longestCommand(servers) {
  * @param {number} cell_rem
  * @returns {void}
  */
-function drawRuler(ruler, { start, scale, columns }, cell_rem) {
-  const label_rem = DIGIT_REM * formatCount(start + columns * scale).length + 0.5;
+function drawRuler(ruler, window, cell_rem) {
+  const { start, scale, columns } = window;
+  const label_rem = DIGIT_REM * formatCount(lastIndexOf(window, columns)).length + 0.5;
   const every = [1, 2, 5].find((count) => count * cell_rem >= label_rem) ?? 10;
   const labels = [html('span', { class: 'log-ruler-name' }, 'index')];
   for (let column = 1; column <= columns; column += 1) {
     if ((start / scale + column) % every !== 0) continue;
-    const label = html('span', { 'data-sparse': every > 1 }, formatCount(start + column * scale));
+    const index = formatCount(lastIndexOf(window, column));
+    const label = html('span', { 'data-sparse': every > 1 }, index);
     setVariables(label, { column });
     labels.push(label);
   }

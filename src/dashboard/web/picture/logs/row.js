@@ -73,9 +73,12 @@ function createCells() {
     const shown = state?.entries.filter((entry) => entry.index > window.start) ?? [];
     reconcile(element, views, columns, create).forEach(({ element: box }, i) => {
       const cell = state && cellAt(window, state, i + 1);
-      const entry = cell?.first === cell?.last && shown.find((it) => it.index === cell?.last);
+      const entry = cell
+        && shown.find((it) => (it.first ?? it.index) <= cell.first && cell.last <= it.index);
+      const count = entry ? cell.last - cell.first + 1 : 0;
+      const times = count > 1 ? ` ×${formatCount(count)}` : '';
       const isOffending = entry && entry.is_offending;
-      const contents = entry ? `${entry.text}${isOffending ? '\nThe offending entry' : ''}` : '';
+      const contents = entry ? `${entry.text}${times}${remarkOn(entry)}` : '';
       const text = cell && describeCell(cell, state, contents);
       setAttributes(box, {
         hidden: !cell || (i >= free && !isOffending),
@@ -84,7 +87,8 @@ function createCells() {
         'data-kind': entry && entry.kind,
         'data-internal': entry && !isOffending && isInternal(entry),
         'data-offending': isOffending,
-        'data-text': (entry && shortText(entry)) || null,
+        'data-text': (entry && shortText(entry) + times) || null,
+        'data-folded': count > 1,
         'data-tip': text,
         'aria-label': text,
       });
@@ -217,6 +221,7 @@ function drawNote(note, state, follower, window) {
  */
 export function shortText({ kind, text }) {
   if (kind === 'membership') return 'members';
+  if (kind === 'time') return text === 'clock' ? text : 'time';
   if (text.startsWith('(a command of')) return 'large';
   // The server describes the entries that it writes for itself in parentheses.
   return text.startsWith('(') ? 'internal' : text.replace(/ \(user revision \d+\)$/, '');
@@ -227,7 +232,17 @@ export function shortText({ kind, text }) {
  * @returns {boolean} No client or operator has asked for it.
  */
 export function isInternal({ kind, text }) {
-  return kind === 'no-op' || (text.startsWith('(') && !text.startsWith('(a command of'));
+  if (kind === 'no-op' || kind === 'time') return true;
+  return text.startsWith('(') && !text.startsWith('(a command of');
+}
+
+/**
+ * @param {EntrySummary} entry
+ * @returns {string} The last line of its tooltip.
+ */
+function remarkOn({ kind, is_offending }) {
+  if (is_offending) return '\nThe offending entry';
+  return kind === 'time' ? '\nThe leader logs the time, so that all servers agree on expiry.' : '';
 }
 
 /**

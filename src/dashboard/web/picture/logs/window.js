@@ -4,8 +4,10 @@
 // 10, 100 or more entries, so that the lag is visible as a distance.
 
 import { currentLeader } from '../roles.js';
+import { findFolds, lastIndexAt, positionOf } from './folds.js';
 
 /** @import {ServerState, ServerView} from '../../shared/types.js' */
+/** @import {Fold} from './folds.js' */
 
 /** Columns left empty when the window moves, so that it does not move at every write. */
 const SPARE_COLUMNS = 3;
@@ -16,6 +18,7 @@ const SCALE_HOLD_MS = 2000;
  * @typedef {object} LogWindow
  * @property {number} start The index before the first column. It is a multiple of `scale`.
  * @property {number} scale Entries per column.
+ * @property {Fold[]} folds Each takes one column. There are none unless `scale` is 1.
  * @property {number} columns
  * @property {number} head The last index of the longest log that the window follows.
  * @property {number} scaled_at_ms When this scale was last needed.
@@ -41,19 +44,22 @@ export function chooseWindow(servers, columns, previous, now_ms) {
   const commits = followed.map((state) => state.commit_index).sort((a, b) => b - a);
   const median = commits[Math.floor((commits.length - 1) / 2)] ?? 0;
   const back = Math.min(median, currentLeader(servers)?.commit_index ?? median);
-  const needed = scaleFor(front - back, columns);
+  const runs = findFolds(known);
+  const needed = scaleFor(positionOf(runs, front) - positionOf(runs, back), columns);
   const isHeld = previous !== null && needed < previous.scale && head >= previous.head
     && now_ms - previous.scaled_at_ms < SCALE_HOLD_MS;
   const [scale, scaled_at_ms] = isHeld ? [previous.scale, previous.scaled_at_ms] : [needed, now_ms];
 
-  const headColumn = Math.ceil(head / scale);
+  const folds = scale === 1 ? runs : [];
+  const headColumn = Math.ceil(positionOf(folds, head) / scale);
   const spare = Math.min(SPARE_COLUMNS, Math.floor(columns / 4)) || 1;
   let start = headColumn < columns ? 0 : (headColumn + spare - columns) * scale;
   if (start > 0 && scale === 1 && previous?.scale === 1) {
-    const empty = previous.start + columns - head;
-    if (empty >= 1 && empty <= columns / 2) start = previous.start;
+    const kept = positionOf(folds, previous.start);
+    const empty = kept + columns - headColumn;
+    if (empty >= 1 && empty <= columns / 2) start = kept;
   }
-  return { start, scale, columns, head, scaled_at_ms };
+  return { start: lastIndexAt(folds, start), scale, folds, columns, head, scaled_at_ms };
 }
 
 /**
@@ -87,8 +93,18 @@ function scaleFor(lag, columns) {
  * @param {number} index
  * @returns {number}
  */
-export function columnOf({ start, scale, columns }, index) {
-  return Math.max(0, Math.min(Math.ceil((index - start) / scale), columns + 1));
+export function columnOf({ start, scale, folds, columns }, index) {
+  const distance = positionOf(folds, index) - positionOf(folds, start);
+  return Math.max(0, Math.min(Math.ceil(distance / scale), columns + 1));
+}
+
+/**
+ * @param {LogWindow} window
+ * @param {number} column
+ * @returns {number}
+ */
+export function lastIndexOf({ start, scale, folds }, column) {
+  return lastIndexAt(folds, positionOf(folds, start) + column * scale);
 }
 
 /**
@@ -106,9 +122,9 @@ export function columnOf({ start, scale, columns }, index) {
  * @param {number} column
  * @returns {Cell | null}
  */
-export function cellAt({ start, scale }, state, column) {
-  const first = Math.max(start + (column - 1) * scale + 1, state.first_index);
-  const last = Math.min(start + column * scale, state.last_index);
+export function cellAt(window, state, column) {
+  const first = Math.max(lastIndexOf(window, column - 1) + 1, state.first_index);
+  const last = Math.min(lastIndexOf(window, column), state.last_index);
   if (first > last) return null;
   const term = state.terms.find((it) => it.first <= last && last <= it.last)?.term ?? null;
   if (last <= state.commit_index) return { first, last, term, stage: 'committed' };

@@ -10,13 +10,11 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use super::tail::{self, Item};
 use crate::dashboard::{EntrySummary, ServerState};
 use crate::kv::request::encoding;
-use crate::raft::types::{Entry, EntryId, Index};
+use crate::raft::types::{Entry, EntryId};
 use crate::server::Server;
-
-/// The last entries of a log whose contents a report shows.
-const REPORT_ENTRIES_MAX: u64 = 48;
 
 /// The characters of one entry's contents.
 const REPORT_ENTRY_CHARS_MAX: usize = 160;
@@ -31,7 +29,7 @@ const REPORT_DECODED_BYTES_MAX: usize = 256 * 1024;
 pub struct Capture {
     at: Instant,
     state: ServerState,
-    entries: Vec<Entry>,
+    entries: Vec<Item>,
 }
 
 /// A capture, ready to be reported.
@@ -50,9 +48,7 @@ pub struct Captures {
 
 impl Capture {
     pub fn of(server: &Server) -> Capture {
-        let log = server.raft().log();
-        let before = log.base().index.0.max(log.last_index().0.saturating_sub(REPORT_ENTRIES_MAX));
-        let entries = log.slice(Index(before).next(), usize::MAX);
+        let entries = tail::newest_first(server.raft().log());
         Capture { at: Instant::now(), state: ServerState::of(server.raft()), entries }
     }
 }
@@ -73,7 +69,7 @@ impl Captures {
     }
 
     /// Decodes the newest entries first.
-    fn summarize(&self, entries: &[Entry]) -> Vec<EntrySummary> {
+    fn summarize(&self, entries: &[Item]) -> Vec<EntrySummary> {
         let mut known = self.summaries.lock();
         let (mut earlier, mut decoded_bytes) = (std::mem::take(&mut *known), 0);
         let mut summarize = |entry: &Entry| {
@@ -90,7 +86,10 @@ impl Captures {
             known.insert(entry.id, summary.clone());
             summary
         };
-        let mut summaries: Vec<EntrySummary> = entries.iter().rev().map(&mut summarize).collect();
+        let mut summaries = Vec::from_iter(entries.iter().map(|item| match item {
+            Item::Entry(entry) => summarize(entry),
+            Item::TimeRun { first, last, name } => EntrySummary::of_time_run(*first, *last, name),
+        }));
         summaries.reverse();
         summaries
     }

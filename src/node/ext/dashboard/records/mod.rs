@@ -5,6 +5,7 @@
 //! | `report.rs` | a server's report, and a viewer's position in it |
 //! | `timeline.rs` | the recent events and messages |
 //! | `capture.rs` | the latest copy of the Raft state |
+//! | `tail.rs` | which entries of the log that copy includes |
 //! | `store.rs` | the latest copy of the first keys and values |
 //! | `mirror.rs` | what is known of a peer's report |
 
@@ -12,6 +13,7 @@ pub mod capture;
 pub mod mirror;
 pub mod report;
 pub mod store;
+mod tail;
 pub mod timeline;
 
 use std::collections::{BTreeMap, VecDeque};
