@@ -9,6 +9,9 @@ const FOLDER: &str = "src/dashboard/web";
 /// The name of SVG's namespace, which is never fetched.
 const NAMESPACE: &str = "http://www.w3.org/2000/svg";
 
+/// The first lesson's link to the paper, which only the reader's click follows.
+const PAPER_LINK: &str = "href: 'https://raft.github.io/raft.pdf', target: '_blank'";
+
 #[test]
 fn the_list_of_assets_equals_the_folder() {
     let paths = files(FOLDER, "").into_iter().map(|(path, _)| path);
@@ -24,7 +27,7 @@ fn the_list_of_assets_equals_the_folder() {
 
 /// Whether `line` has `//` and a host name, after a scheme, a quote or a parenthesis.
 fn names_a_host(line: &str) -> bool {
-    let line = line.replace(NAMESPACE, "");
+    let line = line.replace(NAMESPACE, "").replace(PAPER_LINK, "");
     line.match_indices("//").any(|(at, _)| {
         line[..at].ends_with([':', '"', '\'', '`', '('])
             && line[at + 2..].starts_with(|it: char| it.is_ascii_alphanumeric())

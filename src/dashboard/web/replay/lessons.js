@@ -5,6 +5,8 @@ import { createPlayer } from './player.js';
 
 /** @import {Recording} from './recording.js' */
 
+const PAPER = { href: 'https://raft.github.io/raft.pdf', target: '_blank', rel: 'noreferrer' };
+
 /**
  * An item of `lessons/index.json`.
  * @typedef {{name: string, title: string, section: string, summary: string}} Lesson
@@ -58,6 +60,8 @@ export function createLessons(container) {
     if (mine !== generation) return;
     if (recording) player = createPlayer(root, recording, { links: linksFrom(lessons, name) });
     else root.append(list(lessons, name));
+    // On a phone, a lesson needs the whole screen.
+    if (recording) root.scrollIntoView();
   }
 
   return { show, hide };
@@ -103,7 +107,8 @@ function linksFrom(lessons, name) {
   const next = lessons[lessons.findIndex((lesson) => lesson.name === name) + 1];
   const all = html('a', { href: '#lessons' }, 'All lessons');
   if (!next) return [all];
-  return [all, html('a', { href: `#lessons/${next.name}`, title: next.title }, 'Next lesson')];
+  const onward = html('a', { href: `#lessons/${next.name}`, title: next.title }, 'Next lesson');
+  return [name === lessons[0].name ? html('a', PAPER, 'Raft paper') : all, onward];
 }
 
 /**
