@@ -158,6 +158,38 @@ test('no labels overlap in any step of any lesson', async () => {
   }
 });
 
+test('the first lesson links to the paper, and explains linearizability', async () => {
+  await open('basics');
+  const link = page.getByRole('link', { name: 'Raft paper' });
+  assert.equal(await link.getAttribute('href'), 'https://raft.github.io/raft.pdf');
+  assert.ok(played.get('basics').some((stop) => stop.caption.includes('called linearizable')));
+});
+
+/** Those of `selectors` whose element is displayed, but partly off the screen or covered. */
+const outOfView = (selectors) => page.evaluate((all) => all.filter((selector) => {
+  const element = document.querySelector(selector);
+  const { x, width, top, bottom } = element.getBoundingClientRect();
+  const isSeen = (y) => element.contains(document.elementFromPoint(x + width / 2, y));
+  return width > 0 && !(isSeen(top + 2) && isSeen(bottom - 2));
+}), selectors);
+
+test('a phone shows each caption together with the cluster, the logs and the keys', async () => {
+  await page.setViewportSize({ width: 390, height: 750 });
+  for (const [name, stops] of played) {
+    await open(name);
+    for (const { step } of stops) {
+      await seek(step);
+      const hidden = await outOfView(['.commentary', PARTS.cluster, PARTS.logs, PARTS.keys]);
+      assert.deepEqual(hidden, [], `${name}, step ${step}`);
+    }
+    await page.locator(PARTS.diagram).evaluate((it) => it.scrollIntoView(false));
+    assert.deepEqual(await outOfView(['.commentary', PARTS.diagram]), [], name);
+  }
+  await open('log-repair');
+  await seek(0);
+  assert.equal(await page.locator('[data-log="5"] .log-cell[data-stage]').count(), 12);
+});
+
 test('an unknown lesson shows the list, and nothing has logged an error', async () => {
   await page.goto(`${cluster.url(1)}#lessons/nothing`);
   await page.getByRole('alert').filter({ hasText: 'There is no lesson' }).waitFor();
