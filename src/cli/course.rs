@@ -3,11 +3,13 @@
 use std::path::PathBuf;
 
 use crate::lab::Rule;
+use crate::lab::course::scratch::{self, Language};
 use crate::lab::course::{self, CourseError, DEBUG, Exercise, Scope};
 use clap::Args;
 
 use super::exit::{FAILED, Failure, OK};
 use super::output::{self, Stdout, shell_word};
+use super::scratch::ScratchArguments;
 
 /// A random seed stays below this, so that it is easy to write down.
 const RANDOM_SEEDS: u64 = 1_000_000;
@@ -32,6 +34,9 @@ pub struct ExerciseArguments {
     /// For debug: print the mutant that --seed hides, and write nothing
     #[arg(long, requires = "seed", conflicts_with_all = ["directory", "mutant"])]
     answer: bool,
+    /// For scratch: the language of the skeleton [default: python]
+    #[arg(long)]
+    language: Option<Language>,
 }
 
 /// The arguments of `lab grade`.
@@ -50,6 +55,8 @@ pub struct GradeArguments {
     /// Simulate this many seeds from 1 on, instead of the usual ones
     #[arg(long, group = "scope")]
     seeds: Option<u64>,
+    #[command(flatten)]
+    scratch: ScratchArguments,
 }
 
 /// Writes an exercise, or lists them.
@@ -58,12 +65,22 @@ pub fn exercise(arguments: &ExerciseArguments) -> Result<i32, Failure> {
     if name != Some(DEBUG) && (arguments.seed.is_some() || arguments.mutant.is_some()) {
         return Err(Failure::usage("--seed and --mutant are only for `lab exercise debug`"));
     }
+    if name == Some(scratch::NAME) {
+        if arguments.hints {
+            return Err(Failure::usage("the exercise scratch has no hints"));
+        }
+        return super::scratch::exercise(arguments.language, arguments.directory.as_deref());
+    } else if arguments.language.is_some() {
+        return Err(Failure::usage("--language is only for `lab exercise scratch`"));
+    }
+    let listed = Exercise::ALL.iter().map(|it| (it.name, it.summary()));
+    let listed = listed.chain([(scratch::NAME, scratch::SUMMARY.to_owned())]);
     let Some(name) = name else {
-        let row = |exercise: &Exercise| format!("{:<13}{}", exercise.name, exercise.summary());
-        return super::print(&Vec::from_iter(Exercise::ALL.iter().map(row)));
+        let rows = listed.map(|(name, summary)| format!("{name:<13}{summary}"));
+        return super::print(&Vec::from_iter(rows));
     };
     let Some(exercise) = Exercise::named(name) else {
-        let names = Vec::from_iter(Exercise::ALL.iter().map(|it| it.name)).join(", ");
+        let names = Vec::from_iter(listed.map(|(name, _)| name)).join(", ");
         return Err(Failure::usage(format!("no exercise is named {name:?}. There are: {names}")));
     };
     let seed = arguments.seed.unwrap_or_else(|| fastrand::u64(..RANDOM_SEEDS));
@@ -100,6 +117,9 @@ pub fn grade(arguments: &GradeArguments) -> Result<i32, Failure> {
         .or(arguments.seeds.map(Scope::Seeds))
         .unwrap_or(Scope::Usual);
     let command = format!("raft-server lab grade {}", shell_word(&arguments.directory));
+    if arguments.scratch.apply_to(&arguments.directory) {
+        return arguments.scratch.grade(&arguments.directory, &scope, &command);
+    }
     let has_passed = course::grade(&arguments.directory, &scope, &command, &mut Stdout::default())?;
     Ok(if has_passed { OK } else { FAILED })
 }

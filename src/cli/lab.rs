@@ -31,10 +31,12 @@ pub enum LabCommand {
     Run(RunArguments),
     /// Measure how many seeds it takes to detect each mutant
     Measure(MeasureArguments),
-    /// Write a copy of the core and the small server with functions to write, or a hidden mutant
+    /// Write an exercise: the core with functions to write or a hidden mutant, or a bare skeleton
     Exercise(course::ExerciseArguments),
     /// Grade an exercise with the paper's tests and the simulator
     Grade(course::GradeArguments),
+    /// Run a solution of the exercise scratch as a real cluster on this machine
+    Cluster(super::scratch::ClusterArguments),
 }
 
 /// The arguments of `lab run`.
@@ -93,6 +95,7 @@ pub fn run(command: &LabCommand) -> Result<i32, Failure> {
     match command {
         LabCommand::Exercise(arguments) => course::exercise(arguments),
         LabCommand::Grade(arguments) => course::grade(arguments),
+        LabCommand::Cluster(arguments) => super::scratch::cluster(arguments),
         LabCommand::Run(arguments) => small::run(arguments),
         _ => Err(Failure::usage(HOW_TO_BUILD)),
     }
@@ -178,6 +181,7 @@ mod enabled {
             LabCommand::Measure(arguments) => measure(arguments),
             LabCommand::Exercise(arguments) => super::course::exercise(arguments),
             LabCommand::Grade(arguments) => super::course::grade(arguments),
+            LabCommand::Cluster(arguments) => super::super::scratch::cluster(arguments),
         }
     }
 

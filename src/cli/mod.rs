@@ -26,6 +26,7 @@ mod output;
 mod replay;
 mod reset_password;
 mod restore;
+mod scratch;
 mod serve;
 mod sim;
 mod skip_entry;

@@ -162,7 +162,7 @@ fn a_wrong_request_is_refused_and_writes_nothing() {
 fn without_a_name_the_exercises_are_listed() {
     let (code, stdout, _) = lab(Path::new("/"), &["exercise"]);
     let names = Vec::from_iter(stdout.lines().filter_map(|line| line.split(' ').next())).join(" ");
-    assert_eq!(names, NAMES);
+    assert_eq!(names, format!("{NAMES} scratch"));
     assert_eq!(code, Some(0));
 }
 

@@ -11,7 +11,7 @@ const LAYERS: [(&str, &[&str]); 32] = [
     ("config::naming", &[]),
     ("docs", &[]),
     ("server::coverage", &[]),
-    ("lab", &["dashboard::Recording", "config::real_path"]),
+    ("lab", &["dashboard::Recording", "config::real_path", "raft::types::ServerId"]),
     ("raft", &[]),
     ("kv::numeral", &[]),
     ("kv::scripting::lua", &["kv::numeral"]),

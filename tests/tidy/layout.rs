@@ -21,16 +21,16 @@ const TOP_LEVEL: [&str; 9] = [
 /// The most lines of code in each entry of `src`, without tests, comments and blank lines. Each is
 /// just above the module's size. To raise one, say in the commit why the module must grow.
 const CODE_LINES_MAX: [(&str, usize); 17] = [
-    ("cli", 14_000),
+    ("cli", 14_100),
     ("compat", 3_700),
     ("config", 2_600),
     ("dashboard", 900),
     ("docs", 70),
     ("kv", 30_900),
-    ("lab", 2_100),
+    ("lab", 4_000),
     ("lib", 40),
     ("main", 50),
-    ("mini", 2_800),
+    ("mini", 2_600),
     ("node", 26_400),
     ("protocol", 8_800),
     ("raft", 4_100),

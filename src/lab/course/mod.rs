@@ -14,8 +14,12 @@
 //! | `merge.rs` | merges the extensions into one file of the copy, and the grader into another |
 //! | `mutant.rs` | `lab run` on the small simulator |
 //! | `grader/` | builds the copy, runs the simulator and the tests, and explains a failure |
+//! | `engine/` | the small simulator's steps, schedules, shrinking and recordings |
+//! | `scratch/` | the exercise that is no copy: a student's own program, in any language |
 
 mod checkout;
+#[allow(dead_code, reason = "only the simulator of the core has snapshots and membership changes")]
+mod engine;
 mod exercises;
 mod grader;
 mod handout;
@@ -23,6 +27,7 @@ mod merge;
 #[cfg(not(feature = "lab"))]
 pub(crate) mod mutant;
 mod package;
+pub(crate) mod scratch;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -32,6 +37,7 @@ use std::path::Path;
 pub use self::exercises::{Exercise, hidden_mutant};
 pub use self::grader::{CourseError, DEBUG, Scope, grade};
 use super::{Rule, tokens};
+use crate::raft::types::ServerId;
 
 /// Writes `exercise` to the new or empty `directory`, with `mutant` applied. The source is that of
 /// the checkout which contains `start`.

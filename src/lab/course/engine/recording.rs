@@ -40,6 +40,7 @@ macro_rules! object {
         format!("{{{}}}", [$(format!("\"{}\":{}", stringify!($name), $value)),*].join(","))
     };
 }
+#[allow(unused_imports, reason = "only the simulator of the core imports it")]
 pub(crate) use object;
 
 pub fn array(items: impl IntoIterator<Item = impl ToString>) -> String {

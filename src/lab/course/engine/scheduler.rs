@@ -62,7 +62,7 @@ pub struct Scheduler {
     pub restarts: usize,
     pub duplicates: usize,
     // Chances in percent.
-    loss: usize,
+    pub loss: usize,
     reordering: usize,
     pub strikes: usize,
     /// The messages in flight, as positions in `Simulated::network`.

@@ -1,0 +1,230 @@
+//! Simulated servers that are a student's processes, with their disks and their network.
+//!
+//! As for the core, a step gives one server one input, and the network keeps every message forever.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde_json::Value;
+
+use super::program::{Echo, Exchange, Process, Program};
+use super::properties::{Check, History, VALID_ANSWER, Violation};
+use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
+use super::replay;
+use crate::config::limits::{
+    SCRATCH_RUN_BYTES_MAX, SCRATCH_RUN_MESSAGES_MAX, SCRATCH_TIMEOUT_TICKS_MAX,
+};
+use crate::lab::course::engine::recording::Scene;
+use crate::lab::course::engine::scheduler::Rng;
+use crate::lab::course::engine::{Action, Packet, Step};
+use crate::raft::types::ServerId;
+
+/// Ends the `Timeout` of a leader that sends nothing, because it has no peer or waits for its disk.
+const LEADER_TICKS_MAX: u32 = 20;
+
+/// The processes outlive a run, because starting an interpreter takes as long as a whole run.
+pub struct Pool<'a> {
+    pub program: &'a Program,
+    pub echo: Echo,
+    pub processes: BTreeMap<ServerId, Process>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Mode {
+    Quiet,
+    /// Keeps a `Scene` of each step, except for ticks without an effect.
+    Record,
+}
+
+#[derive(Default)]
+pub struct Server {
+    pub role: Role,
+    pub term: u64,
+    pub state: Value,
+    /// The log in `state` when no write was last pending.
+    pub durable_log: Value,
+    /// The sets that it has applied since it started.
+    pub applied: usize,
+    disk: Vec<Value>,
+    /// The records of each answer that are not yet durable.
+    pub writes: VecDeque<Vec<Value>>,
+    /// Positions in `Cluster::network`.
+    pub received: Vec<usize>,
+    pub has_just_started: bool,
+    /// The sets that it has been sent in its term.
+    pub proposals: usize,
+    /// The sets that it has been the first to apply in its term.
+    pub commits: usize,
+}
+
+/// What has happened in a run.
+#[derive(Default)]
+pub struct Trace {
+    pub steps: Vec<Step>,
+    /// The same steps with one `Timeout` for the ticks that lead up to each reaction.
+    pub condensed: Vec<Step>,
+    pub exchanges: Vec<Exchange>,
+    pub scenes: Vec<Scene>,
+}
+
+pub struct Cluster<'a, 'b> {
+    pool: &'a mut Pool<'b>,
+    mode: Mode,
+    pub seed: u64,
+    pub servers: BTreeMap<ServerId, Server>,
+    pub network: Vec<Packet<Value>>,
+    pub history: History,
+    pub trace: Trace,
+    /// The number of the current step.
+    pub now: u32,
+    answer_bytes: usize,
+    /// What the current step has done, in words.
+    effects: Vec<String>,
+}
+
+impl<'a, 'b> Cluster<'a, 'b> {
+    pub fn new(pool: &'a mut Pool<'b>, mode: Mode, seed: u64, size: u32) -> Self {
+        let servers = (1..=size).map(|id| (ServerId(id), Server::default())).collect();
+        let (network, history, trace, effects, now, answer_bytes) = Default::default();
+        Cluster { pool, mode, seed, servers, network, history, trace, now, answer_bytes, effects }
+    }
+
+    pub fn ids(&self) -> Vec<ServerId> {
+        self.servers.keys().copied().collect()
+    }
+
+    /// Starts the servers. That is part of every run, so shrinking does not see these steps.
+    pub fn start(&mut self) -> Check {
+        let start = |server| Step { number: 0, server, action: Action::Restart };
+        let result = self.ids().into_iter().try_for_each(|id| self.execute(start(id)));
+        (self.trace.steps, self.trace.condensed) = Default::default();
+        result
+    }
+
+    /// Random numbers for this step and server, which stay the same when other steps are removed.
+    pub fn rng(&self, id: ServerId) -> Rng {
+        Rng(self.seed.rotate_left(32) ^ u64::from(self.now * 8 + id.0))
+    }
+
+    /// Executes a step and checks it. A step that is impossible in this state is skipped.
+    pub fn execute(&mut self, step: Step) -> Check {
+        let (id, received) = (step.server, step.find_packet(&self.network));
+        let Some(event) = self.begin(step, received) else { return Ok(()) };
+        self.now = step.number;
+        let look = |it: &Self| (it.servers[&id].role, it.servers[&id].term, it.network.len());
+        let before @ (role, _, sent_from) = look(self);
+        // The timers are hidden, so a `Timeout` ticks until the server reacts.
+        let count_max = match step.action {
+            Action::Timeout if role == Role::Leader => LEADER_TICKS_MAX,
+            Action::Timeout => SCRATCH_TIMEOUT_TICKS_MAX,
+            _ => 1,
+        };
+        let (mut rng, mut count, mut result) = (self.rng(id), 0, Ok(()));
+        while count < count_max && result.is_ok() && look(self) == before {
+            result = self.exchange(id, &event, &mut rng).and_then(|it| self.perform(id, it));
+            count += 1;
+        }
+        self.trace.steps.push(step);
+        match step.action {
+            Action::Tick if look(self) == before && self.effects.is_empty() && result.is_ok() => {
+                return Ok(());
+            }
+            Action::Tick => self.trace.condensed.push(Step { action: Action::Timeout, ..step }),
+            _ => self.trace.condensed.push(step),
+        }
+        if self.mode == Mode::Record {
+            let sentence = replay::sentence(step, &event, count, std::mem::take(&mut self.effects));
+            let state = replay::picture(id, &self.servers[&id], self.servers.len() as u32);
+            let sent =
+                self.network[sent_from..].iter().map(|it| it.with(replay::label(&it.message)));
+            let (topic, sent) = (replay::topic(step), sent.collect());
+            self.trace.scenes.push(Scene { server: id, topic, sentence, state, received, sent });
+        }
+        result
+    }
+
+    /// Does what happens outside the program, and returns the event that the program gets.
+    fn begin(&mut self, step: Step, received: Option<usize>) -> Option<Event> {
+        let size = self.servers.len() as u32;
+        let server = self.servers.get_mut(&step.server)?;
+        let (id, key) = (step.number.into(), if step.number % 8 == 7 { "y" } else { "x" });
+        let mut request = |request: Request| {
+            self.history.requests.insert(id, (request.clone(), self.history.applied.len()));
+            Event::Request { request }
+        };
+        server.has_just_started = step.action == Action::Restart;
+        Some(match step.action {
+            Action::Tick | Action::Timeout => Event::Tick,
+            Action::Receive(from, ..) => {
+                server.received.push(received?);
+                Event::Message { from, message: self.network[received?].message.clone() }
+            }
+            Action::Sync => {
+                server.disk.extend(server.writes.pop_front()?);
+                if step.number.is_multiple_of(2) {
+                    server.disk.extend(server.writes.drain(..).flatten());
+                }
+                Event::Durable { count: server.disk.len() }
+            }
+            Action::Restart => {
+                if self.mode == Mode::Record && !server.writes.is_empty() {
+                    self.effects.push("loses the records that were not durable".into());
+                }
+                (server.writes, server.applied, server.state) = Default::default();
+                let (disk, picture) = (server.disk.clone(), self.mode == Mode::Record);
+                Event::Start { id: step.server, servers: (1..=size).collect(), disk, picture }
+            }
+            Action::Propose => {
+                server.proposals += 1;
+                request(Request::Set { id, key: key.into(), value: format!("v{id}") })
+            }
+            Action::Read(_) => request(Request::Get { id, key: key.into() }),
+            Action::Snapshot | Action::Install | Action::Remove(_) | Action::Add(_) => return None,
+        })
+    }
+
+    fn exchange(&mut self, id: ServerId, event: &Event, rng: &mut Rng) -> Check<Answer> {
+        let Pool { program, echo, processes } = self.pool;
+        let mut process = processes.remove(&id).map_or_else(|| program.spawn(*echo), Ok)?;
+        let (seq, random) = (self.trace.exchanges.len() + 1, rng.below(RANDOM_BOUND));
+        let (answer, exchange) = process.exchange(&Input { seq, random, event })?;
+        processes.insert(id, process);
+        self.answer_bytes += exchange.answer.len();
+        self.trace.exchanges.push(exchange);
+        if self.answer_bytes > SCRATCH_RUN_BYTES_MAX
+            || self.network.len() > SCRATCH_RUN_MESSAGES_MAX
+        {
+            let detail = "the answers of one run exceed 32 MiB or 100,000 messages";
+            return Err(Violation::new(VALID_ANSWER, detail.into()));
+        }
+        Ok(answer)
+    }
+
+    fn perform(&mut self, id: ServerId, answer: Answer) -> Check {
+        let server = self.servers.get_mut(&id).expect("the server has answered");
+        if self.mode == Mode::Record {
+            self.effects.extend(replay::effects(server, &answer));
+        }
+        if answer.term != server.term {
+            (server.proposals, server.commits) = (0, 0);
+        }
+        (server.role, server.term) = (answer.role, answer.term);
+        server.state = answer.state.unwrap_or(server.state.take());
+        server.writes.extend(answer.write.filter(|it| !it.is_empty()));
+        if server.writes.is_empty() {
+            server.durable_log = server.state["log"].clone();
+        }
+        for (position, Outgoing { to, message }) in (0..).zip(answer.send.unwrap_or_default()) {
+            let (kind, serial) = (replay::kind(&message), (self.now, position));
+            self.network.push(Packet { from: id, to, kind, serial, message });
+        }
+        if server.role == Role::Leader {
+            self.history.check_leader(id, server.term)?;
+        }
+        let known = self.history.applied.len();
+        for request in answer.apply.unwrap_or_default() {
+            self.history.check_apply(id, &mut server.applied, request)?;
+        }
+        server.commits += self.history.applied.len() - known;
+        answer.reply.iter().flatten().try_for_each(|it| self.history.check_reply(id, it))
+    }
+}

@@ -1,0 +1,122 @@
+//! Gives each stage its verdict: with an explanation for a student, or as JSON for a teacher.
+
+use std::fs;
+use std::io::{self, Write};
+
+use clap::ValueEnum;
+use serde_json::json;
+
+use super::cluster::{Pool, Server};
+use super::program::{Echo, Program};
+use super::properties::Violation;
+use super::replay;
+use super::schedule::Stage;
+use super::search::{Outcome, run_seed};
+use crate::config::limits::{GRADER_STEPS_SHOWN_MAX, SCRATCH_SEEDS};
+use crate::lab::course::engine::recording::Recording;
+use crate::lab::course::grader::RECORDING_ELEMENT;
+use crate::lab::course::handout;
+use crate::raft::types::ServerId;
+
+/// The steps that a report shows of a recovery that fails.
+const RECOVERY_STEPS_SHOWN: usize = 30;
+
+pub struct Grading<'a> {
+    pub program: &'a Program,
+    pub stage: Option<Stage>,
+    /// Run only this seed, and show its lines.
+    pub seed: Option<u64>,
+    pub seed_count: Option<u64>,
+    pub is_json: bool,
+    /// The command line that the report names for replays.
+    pub command: &'a str,
+}
+
+/// Prints the report, and returns whether all chosen stages have passed.
+pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
+    let pool = |echo| Pool { program: grading.program, echo, processes: Default::default() };
+    let stages = grading.stage.as_ref().map_or(Stage::value_variants(), std::slice::from_ref);
+    let (mut verdicts, mut score, mut quiet) = (Vec::new(), 0, pool(Echo::Nothing));
+    for &stage in stages {
+        let name = format!("{stage:?}").to_lowercase();
+        let mut outcome = run_seed(&mut quiet, stage, grading.seed.unwrap_or(1));
+        let seed_count = grading.seed_count.unwrap_or(SCRATCH_SEEDS);
+        while grading.seed.is_none() && outcome.result.is_ok() && outcome.seed < seed_count {
+            outcome = run_seed(&mut quiet, stage, outcome.seed + 1);
+        }
+        let (seed, has_passed) = (outcome.seed, outcome.result.is_ok());
+        // Later stages mostly fail for the same reason as the first.
+        let is_first_failure = !has_passed && score == verdicts.len();
+        let failure = outcome
+            .result
+            .as_ref()
+            .err()
+            .map(|it| json!({ "seed": seed, "property": it.property, "detail": it.detail }));
+        verdicts.push(json!({ "name": name, "passed": has_passed, "failure": failure }));
+        score += usize::from(has_passed);
+        match outcome.property() {
+            _ if grading.is_json => continue,
+            Some(property) => writeln!(output, "{name:<12} FAILED  seed {seed}: {property}")?,
+            None if grading.seed.is_some() => writeln!(output, "{name:<12} passed  seed {seed}")?,
+            None => writeln!(output, "{name:<12} passed  {seed_count} seeds")?,
+        }
+        output.flush()?;
+        if is_first_failure && outcome.is_repeatable() {
+            outcome.shrink(&mut quiet);
+            outcome =
+                Some(outcome.record(&mut quiet)).filter(|it| it.result.is_err()).unwrap_or(outcome);
+        }
+        if grading.seed.is_some() {
+            outcome.record(&mut pool(Echo::StderrAndLines));
+        }
+        if is_first_failure {
+            explain(grading, &name, outcome, output)?;
+        }
+    }
+    let (count, has_passed) = (stages.len(), score == stages.len());
+    if grading.is_json {
+        let scores =
+            json!({ "passed": has_passed, "score": score, "score_max": count, "stages": verdicts });
+        writeln!(output, "{scores}")?;
+    } else {
+        writeln!(output, "\n{}", if has_passed { "PASSED" } else { "FAILED" })?;
+    }
+    output.flush().map(|()| has_passed)
+}
+
+fn explain(
+    grading: &Grading,
+    stage: &str,
+    mut outcome: Outcome,
+    output: &mut dyn Write,
+) -> io::Result<()> {
+    let Err(Violation { property, mut detail }) = outcome.result.clone() else { return Ok(()) };
+    if outcome.is_stuck() {
+        let faulty = outcome.faulty_scenes;
+        outcome.trace.scenes.truncate(faulty + RECOVERY_STEPS_SHOWN);
+        detail += &format!(".\nThe recovery follows step {faulty}. Only its start is shown");
+    }
+    writeln!(output, "\n  {}\n", detail.replace('\n', "\n  "))?;
+    let (seed, size, scenes) = (outcome.seed, outcome.size, &outcome.trace.scenes);
+    let first = scenes.len().saturating_sub(GRADER_STEPS_SHOWN_MAX);
+    for (number, scene) in (1..).zip(scenes).skip(first) {
+        writeln!(output, "{number:>6}  {}", scene.sentence)?;
+    }
+    if !scenes.is_empty() {
+        let blank = |id| replay::picture(ServerId(id), &Server::default(), size);
+        let (start, detail) = ((1..=size).map(blank).collect(), &detail);
+        let recording =
+            Recording { seed, start, scenes, property, detail, location: None, mistake: None };
+        // No text may end the script element.
+        let element = RECORDING_ELEMENT.to_owned() + &recording.to_json().replace('<', "\\u003c");
+        let html =
+            handout::player().map_err(io::Error::other)?.replacen(RECORDING_ELEMENT, &element, 1);
+        let directory = grading.program.directory.join("target");
+        let page = directory.join(format!("replay-{stage}-{seed}.html"));
+        match fs::create_dir_all(directory).and_then(|()| fs::write(&page, html)) {
+            Ok(()) => writeln!(output, "\n  page    {}", page.display())?,
+            Err(error) => writeln!(output, "\n  cannot write the page {page:?}: {error}")?,
+        }
+    }
+    writeln!(output, "  replay  {} --stage {stage} --seed {seed}\n", grading.command)
+}

@@ -1,0 +1,33 @@
+//! The exercise `scratch`: a student's own Raft, as a program in any language.
+//!
+//! The program reads events and prints actions, as `handout/EXERCISE.md` specifies. It has no
+//! clock, socket or file, so the same program runs in the small simulator and in a real cluster.
+//! The grader may assume only what that specification states.
+//!
+//! | file | job |
+//! |---|---|
+//! | `handout/` | the specification and the skeletons |
+//! | `protocol.rs`, `program.rs` | the events and answers, and the process that exchanges them |
+//! | `cluster.rs` | simulated servers, disks and the network |
+//! | `schedule.rs` | which steps are likely; Liveness |
+//! | `properties.rs` | the safety properties that can be seen from outside |
+//! | `replay.rs` | a step in words and as a picture |
+//! | `search.rs`, `grade.rs` | finds and shrinks a failing run; reports on the stages |
+//! | `live/` | the real cluster |
+
+mod cluster;
+mod grade;
+mod handout;
+mod live;
+mod program;
+mod properties;
+mod protocol;
+mod replay;
+mod schedule;
+mod search;
+
+pub(crate) use self::grade::{Grading, grade};
+pub(crate) use self::handout::{Language, NAME, SUMMARY, write};
+pub(crate) use self::live::run_cluster;
+pub(crate) use self::program::Program;
+pub(crate) use self::schedule::Stage;

@@ -1,0 +1,93 @@
+//! The lines that a student's program reads and prints. `handout/EXERCISE.md` defines each field.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::raft::types::ServerId;
+
+/// Every language has an integer type for the numbers below this.
+pub const RANDOM_BOUND: usize = 1 << 31;
+
+#[derive(Serialize)]
+pub struct Input<'a> {
+    pub seq: usize,
+    pub random: usize,
+    #[serde(flatten)]
+    pub event: &'a Event,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "event", rename_all = "lowercase")]
+pub enum Event {
+    Start { id: ServerId, servers: Vec<u32>, disk: Vec<Value>, picture: bool },
+    Tick,
+    Message { from: ServerId, message: Value },
+    Request { request: Request },
+    Durable { count: usize },
+}
+
+#[derive(Clone, Serialize)]
+#[serde(tag = "op", rename_all = "lowercase")]
+pub enum Request {
+    Set { id: u64, key: String, value: String },
+    Get { id: u64, key: String },
+}
+
+/// Each list may also be `null`, which is how Go encodes an empty slice.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with seq, role and term")]
+pub struct Answer {
+    pub seq: usize,
+    pub role: Role,
+    pub term: u64,
+    pub send: Option<Vec<Outgoing>>,
+    pub write: Option<Vec<Value>>,
+    pub apply: Option<Vec<u64>>,
+    pub reply: Option<Vec<Reply>>,
+    pub state: Option<Value>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    #[default]
+    Follower,
+    Candidate,
+    Leader,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with to and message")]
+pub struct Outgoing {
+    pub to: ServerId,
+    pub message: Value,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with an id")]
+pub struct Reply {
+    pub id: u64,
+    pub value: Option<String>,
+    pub error: Option<String>,
+}
+
+impl Answer {
+    /// Parses the answer to the event `seq` in a cluster of `size` servers.
+    pub fn parse(line: &str, seq: usize, size: u32) -> Result<Answer, String> {
+        let answer: Answer = serde_json::from_str(line)
+            .map_err(|it| format!("{it}. Only answers may go to standard output"))?;
+        if answer.seq != seq {
+            return Err(format!("its seq must be {seq}. Print exactly one line per event"));
+        }
+        match answer.send.iter().flatten().find(|it| !(1..=size).contains(&it.to.0)) {
+            Some(it) => Err(format!("there is no server {}", it.to.0)),
+            None => Ok(answer),
+        }
+    }
+}
+
+impl Role {
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}

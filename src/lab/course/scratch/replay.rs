@@ -1,0 +1,115 @@
+//! Puts a step into words, and a server into the picture of the replay page.
+//!
+//! Messages and states have the shape that the student has chosen, so every field may be missing.
+
+use std::cell::RefCell;
+
+use serde_json::{Value, json};
+
+use super::cluster::Server;
+use super::properties::shorten;
+use super::protocol::{Answer, Event, Request};
+use crate::config::limits::SCRATCH_KINDS_MAX;
+use crate::lab::course::engine::recording::Label;
+use crate::lab::course::engine::{Action, Step};
+use crate::raft::types::ServerId;
+
+const KIND_BYTES_MAX: usize = 40;
+const TEXT_BYTES_MAX: usize = 240;
+
+/// A message's type. Steps name it by a static string, so each type is allocated once.
+pub fn kind(message: &Value) -> &'static str {
+    thread_local!(static KINDS: RefCell<Vec<&'static str>> = RefCell::default());
+    let name = shorten(message["type"].as_str().unwrap_or("message"), KIND_BYTES_MAX);
+    KINDS.with_borrow_mut(|kinds| {
+        if !kinds.contains(&name.as_str()) && kinds.len() < SCRATCH_KINDS_MAX {
+            kinds.push(name.clone().leak());
+        }
+        kinds.iter().copied().find(|it| *it == name).unwrap_or("message")
+    })
+}
+
+pub fn label(message: &Value) -> Label {
+    let text = message.as_object().map_or(message.to_string(), |fields| {
+        let fields = fields.iter().filter(|(name, _)| *name != "type");
+        let mut fields = Vec::from_iter(fields.map(|(name, value)| format!("{name}={value}")));
+        // The longest field is the one to cut.
+        fields.sort_by_key(|it| it.len() > KIND_BYTES_MAX);
+        fields.join(" ")
+    });
+    let (term, entries) =
+        (message["term"].as_u64(), message["entries"].as_array().map_or(0, Vec::len));
+    Label { term, entries, is_refusal: false, text: shorten(&text, TEXT_BYTES_MAX) }
+}
+
+pub fn effects(before: &Server, answer: &Answer) -> Vec<String> {
+    let mut effects = Vec::new();
+    if (before.role, before.term) != (answer.role, answer.term) {
+        effects.push(format!("becomes {} in term {}", answer.role.name(), answer.term));
+    }
+    effects.extend(answer.write.iter().flatten().take(1).map(|_| "begins a write".into()));
+    let sent = answer.send.iter().flatten();
+    effects.extend(sent.map(|it| format!("sends {} to {}", kind(&it.message), it.to)));
+    effects.extend(answer.apply.iter().flatten().map(|id| format!("applies request {id}")));
+    effects.extend(answer.reply.iter().flatten().map(|it| match it.error {
+        Some(_) => format!("refuses request {}", it.id),
+        None => format!("answers request {}", it.id),
+    }));
+    effects
+}
+
+/// Describes a step that has sent `event` to its server `count` times.
+pub fn sentence(step: Step, event: &Event, count: u32, effects: Vec<String>) -> String {
+    let name = step.server;
+    let cause = match event {
+        Event::Start { .. } if step.number == 0 => format!("{name} starts"),
+        Event::Start { .. } => format!("{name} crashes, and restarts from its disk"),
+        Event::Tick if count == 1 => format!("A tick passes at {name}"),
+        Event::Tick => format!("{count} ticks pass at {name}"),
+        Event::Message { from, message } => {
+            format!("{name} receives {} from {from} ({})", kind(message), label(message).text)
+        }
+        Event::Request { request: Request::Set { id, key, value } } => {
+            format!("A client sends {name} request {id}: set {key} to {value}")
+        }
+        Event::Request { request: Request::Get { id, key } } => {
+            format!("A client sends {name} request {id}: get {key}")
+        }
+        Event::Durable { count } => format!("The disk of {name} is durable up to record {count}"),
+    };
+    match shorten(&effects.join(", "), TEXT_BYTES_MAX).as_str() {
+        "" => format!("{cause}."),
+        effects => format!("{cause}; {name} {effects}."),
+    }
+}
+
+pub fn topic(step: Step) -> &'static str {
+    match step.action {
+        Action::Restart if step.number > 0 => "fault",
+        Action::Propose | Action::Read(_) => "client",
+        Action::Receive(_, kind, _) if kind.to_lowercase().contains("vote") => "election",
+        _ => "replication",
+    }
+}
+
+/// A `ServerChange` of `src/dashboard/web/replay/recording.js`.
+pub fn picture(id: ServerId, server: &Server, size: u32) -> String {
+    let log = server.state["log"].as_array().map_or(&[][..], Vec::as_slice);
+    let (mut terms, mut last) = (Vec::new(), 0);
+    for run in log.chunk_by(PartialEq::eq) {
+        let (term, first) = (run[0].as_u64().unwrap_or_default(), last + 1);
+        last += run.len() as u64;
+        terms.push(json!({ "term": term, "first": first, "last": last }));
+    }
+    let durable =
+        log.iter().enumerate().take_while(|(at, it)| server.durable_log[at] == **it).count();
+    let commit = server.state["commit_index"].as_u64().unwrap_or_default().min(last);
+    let state = json!({
+        "id": id, "role": server.role.name(), "term": server.term, "leader": null,
+        "voted_for": server.state["voted_for"].as_u64(), "voters": Vec::from_iter(1..=size),
+        "learner": null, "timer": null, "snapshot": null, "receiving": null, "first_index": 1,
+        "last_index": last, "durable_index": durable, "commit_index": commit,
+        "applied_index": commit, "terms": terms, "entries": [], "followers": [],
+    });
+    json!({ "id": id, "condition": "up", "state": state, "notes": [] }).to_string()
+}

@@ -1,0 +1,248 @@
+//! Which steps are likely in each stage, and the recovery that follows the faults.
+//!
+//! For the core, a rule catches a mistake in the step that makes it. Here only the damage shows, so
+//! the faults aim at the moments in which a mistake does damage. They know only roles and terms,
+//! what is applied, and which writes are pending, so they favor no design.
+
+use serde_json::Value;
+
+use super::cluster::{Cluster, Server};
+use super::properties::{Check, LIVENESS, Violation};
+use super::protocol::Role;
+use crate::config::limits::{SCRATCH_RECOVERY_TICKS_MAX, SCRATCH_SETTLE_EVENTS_MAX};
+use crate::lab::course::engine::scheduler::{Rng, Scheduler, Simulated};
+use crate::lab::course::engine::{Action, Packet, Step};
+use crate::raft::types::ServerId;
+
+/// Longer than any election timeout, so that a leader lasts only if its heartbeats work.
+const STABLE_TICKS: u32 = 120;
+
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd, clap::ValueEnum)]
+pub enum Stage {
+    Election,
+    Replication,
+    Persistence,
+    Reads,
+}
+
+impl Stage {
+    pub(super) fn scheduler(self, seed: u64) -> Scheduler {
+        let seed = seed ^ (self as u64) << 32;
+        let (mut mix, mut rng) = (Scheduler::new(seed), Rng(!seed));
+        mix.strikes = rng.pick(&[30, 60, 90]);
+        mix.proposals *= usize::from(self >= Stage::Replication);
+        (mix.restarts, mix.reads) = match self {
+            Stage::Election => {
+                mix.size = rng.pick(&[mix.size, mix.size, 4, 5]);
+                // Otherwise the first candidate would get nearly every vote.
+                mix.loss = rng.pick(&[0, 30, 30]);
+                (0, 0)
+            }
+            Stage::Replication => (0, 0),
+            Stage::Persistence => (rng.pick(&[1, 2]), 0),
+            Stage::Reads => (rng.pick(&[0, 0, 1]), rng.pick(&[10, 30])),
+        };
+        mix
+    }
+
+    /// The first seeds have no faults, so a basic mistake gets a plain run. Their servers also
+    /// start in lockstep, which only random timeouts break.
+    pub(super) fn faulty_steps(self, seed: u64, size: u32) -> u32 {
+        match self {
+            _ if seed <= 3 => 0,
+            _ if size < 3 => 20 * size,
+            Stage::Election => 150,
+            _ => 300,
+        }
+    }
+}
+
+impl Simulated for Cluster<'_, '_> {
+    type Message = Value;
+    type Violation = Violation;
+
+    fn network(&self) -> &[Packet<Value>] {
+        &self.network
+    }
+
+    fn step(&mut self, step: Step) -> Check {
+        self.execute(step)
+    }
+
+    /// Figure 8 needs leaders that fail after their first entry or their first commit. With a
+    /// no-op, the first entry comes with the election.
+    fn growth(&self, id: ServerId) -> u64 {
+        let Server { role: Role::Leader, term, proposals, commits, .. } = self.servers[&id] else {
+            return 0;
+        };
+        let mut rng = Rng(self.seed.rotate_left(32) ^ term);
+        let has_appended = proposals >= rng.pick(&[0, 1, 1, 2, usize::MAX]);
+        u64::from(has_appended) + commits as u64
+    }
+
+    fn choices(&self, mix: &Scheduler, id: ServerId, other: ServerId) -> Vec<(usize, Action)> {
+        let (server, peer) = (&self.servers[&id], &self.servers[&other]);
+        let only = |holds: bool, weight: usize| if holds { weight } else { 0 };
+        let is_near = |it| mix.is_cut_off(it) == mix.is_cut_off(id);
+        let (leads, follows) = (server.role == Role::Leader, server.role == Role::Follower);
+        let is_led = self
+            .servers
+            .iter()
+            .any(|(&at, it)| it.role == Role::Leader && it.term >= server.term && is_near(at));
+        let loser = self.loser();
+        let is_swing_voter =
+            follows && loser.is_some_and(|it| server.term <= self.servers[&it].term);
+        let can_compete =
+            peer.role == Role::Candidate && peer.term.checked_sub(1) == Some(server.term);
+        let is_writing = !server.writes.is_empty();
+        // This server may have been counted towards a commit whose leader is now unreachable.
+        let holds_commit = peer.commits > 0 && mix.is_cut_off(other) && peer.term == server.term;
+        let timeouts = match server.role {
+            _ if is_writing => 1,
+            Role::Leader => {
+                if mix.is_cut_off(id) {
+                    2
+                } else {
+                    8
+                }
+            }
+            _ if can_compete && (mix.proposals == 0 || self.seed % 5 < 2) => 250,
+            _ if is_led || mix.is_cut_off(id) => 1,
+            _ => 8,
+        };
+        let is_fragile = !server.has_just_started && (is_swing_voter || holds_commit && is_writing);
+        let repeats = if loser == Some(id) { 100 } else { only(!is_near(other), mix.duplicates) };
+        let syncs = if mix.restarts == 2 { 40 } else { 200 };
+        let mut choices = vec![
+            (timeouts, Action::Timeout),
+            (only(mix.restarts > 0, if is_fragile { 120 } else { 1 }), Action::Restart),
+            (only(is_writing && !mix.is_stalled(id), syncs), Action::Sync),
+            (only(leads && server.proposals < server.commits + 3, mix.proposals), Action::Propose),
+            (
+                only(leads, if mix.is_cut_off(id) { mix.reads / 5 } else { mix.reads }),
+                Action::Read(id),
+            ),
+            (only(other == id && mix.proposals > 0, 1), Action::Propose),
+            (only(other == id && mix.reads > 0, 2), Action::Read(id)),
+        ];
+        choices.extend(self.duplicate(id, other).map(|it| (repeats, it)));
+        choices
+    }
+
+    /// A candidate that has lost asks each voter again whenever something else has happened there.
+    fn urgent_packet(&self, id: ServerId) -> Option<usize> {
+        let (server, loser) = (&self.servers[&id], self.loser()?);
+        let is_voter =
+            |it: &Server| it.role == Role::Follower && it.term <= self.servers[&loser].term;
+        let is_relevant = |it: &Packet<Value>| match id == loser {
+            true => is_voter(&self.servers[&it.from]),
+            false => it.from == loser && is_voter(server),
+        };
+        let newest = self.network.iter().rposition(|it| it.to == id && is_relevant(it))?;
+        (server.has_just_started || server.received.last() != Some(&newest)).then_some(newest)
+    }
+}
+
+impl Cluster<'_, '_> {
+    /// A candidate whose term has a leader. With more votes, it would become a second one.
+    fn loser(&self) -> Option<ServerId> {
+        let has_lost =
+            |it: &Server| it.role == Role::Candidate && self.history.leaders.contains_key(&it.term);
+        self.servers.iter().find(|(_, it)| has_lost(it)).map(|(&id, _)| id)
+    }
+
+    /// Receives a message from `sender` once more, usually a recent one.
+    fn duplicate(&self, id: ServerId, sender: ServerId) -> Option<Action> {
+        let mut rng = self.rng(id);
+        let age_max = rng.pick(&[1, 4, 12]);
+        let received = self.servers[&id].received.iter().rev().map(|&at| &self.network[at]);
+        let packet = received.filter(|it| it.from == sender).take(1 + rng.below(age_max)).last()?;
+        Some(packet.receive().1)
+    }
+
+    /// Ends the faults, and checks Liveness. The messages that were in flight are lost.
+    pub fn recover(&mut self, stage: Stage) -> Check {
+        let (mut ids, mut rng) = (self.ids(), Rng(self.seed));
+        if stage >= Stage::Persistence && rng.percent(40) {
+            ids.iter().try_for_each(|&id| self.next((id, Action::Restart)))?;
+        }
+        if self.seed > 3 && rng.percent(40) {
+            // The majority that knows the least must still have everything that was applied.
+            ids.sort_by_key(|id| (self.servers[id].applied, self.servers[id].role == Role::Leader));
+            self.check_progress(stage, &ids[..ids.len() / 2 + 1])?;
+        }
+        self.check_progress(stage, &self.ids())
+    }
+
+    fn check_progress(&mut self, stage: Stage, ids: &[ServerId]) -> Check {
+        let operations: &[&str] = match stage {
+            Stage::Election => &[],
+            Stage::Replication | Stage::Persistence => &["set"],
+            Stage::Reads => &["get", "set", "get"],
+        };
+        let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
+        let (mut delivered, mut missing) =
+            (self.network.len(), "they agree on no leader".to_owned());
+        let (mut reign, mut since, mut done, mut pending) = (None, 0, 0, None);
+        for tick in 0..SCRATCH_RECOVERY_TICKS_MAX {
+            ids.iter().try_for_each(|&id| self.next((id, Action::Tick)))?;
+            self.settle(ids, &mut delivered)?;
+            let Some((leader, term)) = self.agreed_leader(ids) else { continue };
+            if reign.replace(term) != reign {
+                (since, done, pending) = (tick, 0, None);
+            } else if let Some(&is_done) = pending.and_then(|id| self.history.replies.get(&id)) {
+                (done, pending) = (done + usize::from(is_done), None);
+            }
+            let is_behind = |id: &&ServerId| self.servers[id].applied < self.history.applied.len();
+            missing = if tick < since + stable_ticks {
+                format!("no leader lasts for {stable_ticks} ticks")
+            } else if let Some(&operation) = operations.get(done) {
+                if pending.is_none() {
+                    let is_set = operation == "set";
+                    self.next((
+                        leader,
+                        if is_set { Action::Propose } else { Action::Read(leader) },
+                    ))?;
+                    pending = Some(self.now.into());
+                }
+                format!("the leader {leader} does not serve a {operation}")
+            } else if let Some(id) = ids.iter().find(is_behind) {
+                format!("{id} does not apply all sets")
+            } else {
+                return Ok(());
+            };
+        }
+        let names = Vec::from_iter(ids.iter().map(ServerId::to_string)).join(", ");
+        let period = format!("{SCRATCH_RECOVERY_TICKS_MAX} ticks pass without faults");
+        Err(Violation::new(LIVENESS, format!("{period} among {names}, but {missing}")))
+    }
+
+    fn agreed_leader(&self, ids: &[ServerId]) -> Option<(ServerId, u64)> {
+        let leader = ids.iter().find(|id| self.servers[id].role == Role::Leader)?;
+        let term = self.servers[leader].term;
+        let agrees = |it: &Server| it.term == term && it.role != Role::Candidate;
+        ids.iter().all(|id| agrees(&self.servers[id])).then_some((*leader, term))
+    }
+
+    /// Completes all writes and delivers all messages among these servers.
+    fn settle(&mut self, ids: &[ServerId], delivered: &mut usize) -> Check {
+        let is_lost = |it: &&Packet<Value>| !ids.contains(&it.from) || !ids.contains(&it.to);
+        for _ in 0..=SCRATCH_SETTLE_EVENTS_MAX {
+            *delivered += self.network[*delivered..].iter().take_while(is_lost).count();
+            if let Some(&id) = ids.iter().find(|id| !self.servers[id].writes.is_empty()) {
+                self.next((id, Action::Sync))?;
+            } else if let Some(packet) = self.network.get(*delivered) {
+                *delivered += 1;
+                self.next(packet.receive())?;
+            } else {
+                return Ok(());
+            }
+        }
+        let detail = "the servers write or send without end, although no time passes";
+        Err(Violation::new(LIVENESS, detail.into()))
+    }
+
+    fn next(&mut self, (server, action): (ServerId, Action)) -> Check {
+        self.execute(Step { number: self.now + 1, server, action })
+    }
+}

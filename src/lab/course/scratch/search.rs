@@ -1,0 +1,127 @@
+//! Runs the seeds of a stage, makes sure that they repeat, and shrinks a run that fails.
+
+use serde_json::Value;
+
+use super::cluster::{Cluster, Mode, Pool, Trace};
+use super::properties::{Check, DETERMINISM, LIVENESS, NO_HANG, Violation};
+use super::schedule::Stage;
+use crate::lab::course::engine::{Step, shrink};
+
+/// Besides the first seed and a failing seed, one in this many runs twice.
+const REPEAT_INTERVAL: u64 = 200;
+
+pub struct Outcome {
+    stage: Stage,
+    pub seed: u64,
+    pub size: u32,
+    pub trace: Trace,
+    /// How many steps and scenes precede the recovery.
+    faulty_steps: usize,
+    pub faulty_scenes: usize,
+    pub result: Check,
+}
+
+pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
+    let run = |pool: &mut Pool| {
+        let mut scheduler = stage.scheduler(seed);
+        let cluster = Cluster::new(pool, Mode::Quiet, seed, scheduler.size);
+        let steps = stage.faulty_steps(seed, scheduler.size);
+        run(cluster, stage, true, |it| scheduler.run_with_faults(it, steps))
+    };
+    let is_fresh = pool.processes.is_empty();
+    let mut outcome = run(pool);
+    if outcome.is_repeatable()
+        && (is_fresh || outcome.result.is_err() || seed % REPEAT_INTERVAL == 5)
+    {
+        // One run gets new processes and one gets used ones, to reveal state that survives a start.
+        if !is_fresh {
+            pool.processes.clear();
+        }
+        outcome.result = check_same(&outcome, &run(pool));
+    }
+    outcome
+}
+
+fn run(
+    mut cluster: Cluster,
+    stage: Stage,
+    recovers: bool,
+    faults: impl FnOnce(&mut Cluster) -> Check,
+) -> Outcome {
+    let result = cluster.start().and_then(|()| faults(&mut cluster));
+    let (faulty_steps, faulty_scenes) = (cluster.trace.steps.len(), cluster.trace.scenes.len());
+    let result = result.and_then(|()| if recovers { cluster.recover(stage) } else { Ok(()) });
+    let (seed, size) = (cluster.seed, cluster.servers.len() as u32);
+    Outcome { stage, seed, size, trace: cluster.trace, faulty_steps, faulty_scenes, result }
+}
+
+/// The result of two runs of one seed.
+fn check_same(first: &Outcome, second: &Outcome) -> Check {
+    // The fields of an object may come in any order.
+    let parse = |line| serde_json::from_str::<Value>(line).ok();
+    let mut pairs = first.trace.exchanges.iter().zip(&second.trace.exchanges);
+    let difference =
+        pairs.find(|(a, b)| a.answer != b.answer && parse(&a.answer) != parse(&b.answer));
+    let Some((old, new)) = difference else {
+        return first.result.clone().and(second.result.clone());
+    };
+    let detail = "the same events lead to different answers. Look for a clock, random numbers of \
+                  your own, the order of a hash table, or a variable that survives a start event";
+    let violation = Violation::new(DETERMINISM, detail.into()).quoting("event", &old.event);
+    Err(violation.quoting("first answer", &old.answer).quoting("second answer", &new.answer))
+}
+
+impl Outcome {
+    pub fn property(&self) -> Option<&'static str> {
+        self.result.as_ref().err().map(|it| it.property)
+    }
+
+    /// Whether running it again would give the same result, and soon.
+    pub fn is_repeatable(&self) -> bool {
+        !matches!(self.property(), Some(NO_HANG | DETERMINISM))
+    }
+
+    pub fn is_stuck(&self) -> bool {
+        self.property() == Some(LIVENESS)
+    }
+
+    fn needed_steps(&self) -> Vec<Step> {
+        let count = if self.is_stuck() { self.faulty_steps } else { self.trace.steps.len() };
+        self.trace.steps[..count].to_vec()
+    }
+
+    fn vary(&self, pool: &mut Pool, mode: Mode, size: u32, steps: &[Step]) -> Outcome {
+        let faults = |it: &mut Cluster| steps.iter().try_for_each(|&step| it.execute(step));
+        run(Cluster::new(pool, mode, self.seed, size), self.stage, self.is_stuck(), faults)
+    }
+
+    /// The same run with its scenes.
+    pub fn record(&self, pool: &mut Pool) -> Outcome {
+        self.vary(pool, Mode::Record, self.size, &self.needed_steps())
+    }
+
+    pub fn shrink(&mut self, pool: &mut Pool) {
+        if !self.is_stuck() {
+            self.attempt(pool, self.size, &self.trace.condensed.clone());
+        }
+        shrink::shrink(self.size, self.needed_steps(), &mut |size, it| {
+            self.attempt(pool, size, &it)
+        });
+    }
+
+    fn attempt(
+        &mut self,
+        pool: &mut Pool,
+        size: u32,
+        steps: &[Step],
+    ) -> (usize, Option<Vec<Step>>) {
+        let outcome = self.vary(pool, Mode::Quiet, size, steps);
+        // One hang takes longer than all other attempts together.
+        let cost = if outcome.is_repeatable() { outcome.trace.steps.len() } else { usize::MAX };
+        if outcome.property() != self.property() {
+            return (cost, None);
+        }
+        *self = outcome;
+        (cost, Some(self.needed_steps()))
+    }
+}
