@@ -10,5 +10,6 @@ mod json_logger;
 mod logger;
 mod replay;
 mod run_cluster;
+mod scratch;
 mod secure_cluster;
 mod support;

@@ -1,0 +1,159 @@
+"""Tests the exercise `scratch` with Python programs. Build first, or set RAFT_CLUSTER_BINARY.
+
+The argument `Quick` or `Soak` selects one class of tests. `Soak` takes several minutes.
+"""
+
+import contextlib
+import json
+import os
+import random
+import re
+import shlex
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from variants import MISTAKES, STYLE_MISTAKES, STYLES, source
+
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).resolve().parents[3] / "target"))
+BINARY = Path(os.environ.get("RAFT_CLUSTER_BINARY", TARGET / "debug/raft-server")).resolve()
+RUN = ["--run", f"exec {shlex.quote(sys.executable)} -S server.py"]
+
+
+def free_ports():
+    """Three consecutive ports below the ephemeral range."""
+    while True:
+        first = random.randrange(8000, 9990)
+        with contextlib.suppress(OSError):
+            for port in range(first, first + 3):
+                socket.create_server(("127.0.0.1", port)).close()
+            return list(range(first, first + 3))
+
+
+def ask(ports, line, expected):
+    """Sends the line to each server in turn until one gives the reply, and returns its port."""
+    deadline, reply = time.monotonic() + 60, None
+    while time.monotonic() < deadline:
+        for port in ports:
+            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)) as it:
+                it.settimeout(20)
+                it.sendall(line + b"\n")
+                with it.makefile() as replies:
+                    if (reply := replies.readline()).startswith(expected):
+                        return port
+        time.sleep(0.05)
+    raise AssertionError(f"{line} got {reply!r}, and never {expected!r}")
+
+
+class Exercise(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.directory = Path(directory.name)
+
+    def lab(self, code, *arguments):
+        command = [BINARY, "lab", *arguments]
+        result = subprocess.run(command, cwd=self.directory, capture_output=True, text=True)
+        self.assertEqual(result.returncode, code, result.stdout + result.stderr)
+        return result
+
+    def write(self, edits):
+        (self.directory / "server.py").write_text(source(edits))
+
+    def scores(self, code, edits, *options):
+        self.write(edits)
+        return json.loads(self.lab(code, "grade", ".", *RUN, "--json", *options).stdout)
+
+    def check_mistake(self, style, name):
+        stage, *edits = (MISTAKES | STYLE_MISTAKES[style])[name]
+        with self.subTest(style=style, mistake=name):
+            failure = self.scores(1, STYLES[style] + edits, "--stage", stage)["stages"][0][
+                "failure"
+            ]
+            print(f"{style}, {name}: seed {failure['seed']}, {failure['property']}")
+            # An edit that merely broke the program would prove nothing.
+            self.assertNotIn("The program", failure["property"], failure["detail"])
+
+    def check_skeleton(self, language):
+        self.lab(0, "exercise", "scratch", ".", "--language", language)
+        self.assertIn("agree on no leader", self.lab(1, "grade", ".", "--stage", "election").stdout)
+
+
+class Quick(Exercise):
+    def test_the_python_skeleton_lacks_only_raft(self):
+        self.check_skeleton("python")
+
+    def test_figure_8_and_a_vote_before_fsync_are_caught(self):
+        self.check_mistake("solution", "figure-8")
+        self.check_mistake("solution", "vote-before-fsync")
+
+    def test_each_stage_has_its_own_verdict(self):
+        scores = self.scores(1, MISTAKES["follower-reads"][1:], "--seeds", "20")
+        self.assertEqual([it["passed"] for it in scores["stages"]], [True, True, True, False])
+        self.assertEqual((scores["score"], scores["score_max"]), (3, 4))
+
+    def test_a_failure_is_shrunk_and_its_seed_repeats_it(self):
+        self.write(
+            [*MISTAKES["vote-twice"][1:], ("granted=granted", 'granted=granted, x="</script>"')]
+        )
+        options = ["grade", ".", *RUN, "--stage", "election"]
+        report = self.lab(1, *options).stdout
+        again = self.lab(1, *options, "--seed", re.search(r"--seed (\d+)", report)[1])
+        self.assertEqual(again.stdout, report)
+        self.assertIn('n1 > {"seq":1,', again.stderr)
+        page = (self.directory / re.search(r"page +(.*)", report)[1]).read_text()
+        recording = json.loads(re.search(r'id="recording">(.*?)</script>', page)[1])
+        self.assertEqual(recording["violation"]["property"], "Election Safety")
+        self.assertLess(len(recording["steps"]), 30)
+
+    @contextlib.contextmanager
+    def cluster(self, ports, *options):
+        command = [BINARY, "lab", "cluster", ".", *RUN, "--port", str(ports[0]), *options]
+        with subprocess.Popen(command, cwd=self.directory, stdout=subprocess.DEVNULL) as process:
+            try:
+                yield
+            finally:
+                process.kill()
+
+    def test_a_real_cluster_survives_crashes_and_a_torn_write(self):
+        self.write([])
+        ports = free_ports()
+        with self.cluster(ports):
+            leader = ask(ports, b"SET color light blue", "OK")
+            for line in [b"", b"GET", b"\xff", b"SET x " + b"y" * 2000, b"PEER 9 {}\nHELP"]:
+                ask([leader], line, "ERROR")
+            ask([leader], b"CRASH", "OK")
+            ask(set(ports) - {leader}, b"GET color", '"light blue"')
+            ask([leader], b"GET color", ("ERROR not the leader", '"light blue"'))
+        for path in self.directory.glob("data/*"):
+            path.write_text(path.read_text() + '[{"term":')
+        with self.cluster(ports, "--id", "1"), self.cluster(ports, "--id", "3"):
+            ask(ports, b"get color", '"light blue"')
+            ask(ports, b"GET other", "null")
+
+
+class Soak(Exercise):
+    def test_the_rust_skeleton_lacks_only_raft(self):
+        self.check_skeleton("rust")
+
+    def test_every_style_passes(self):
+        for style, edits in STYLES.items():
+            with self.subTest(style=style):
+                start = sum(os.times()[2:4])
+                self.assertEqual(self.scores(0, edits)["score"], 4)
+                seconds = sum(os.times()[2:4]) - start
+                print(f"{style}: {seconds:.0f} s of processor time")
+                self.assertLess(seconds, 60)
+
+    def test_every_mistake_is_caught(self):
+        for style, mistakes in STYLE_MISTAKES.items():
+            for name in MISTAKES | mistakes:
+                self.check_mistake(style, name)
+
+
+if __name__ == "__main__":
+    unittest.main()
