@@ -23,6 +23,7 @@ chapters! {
     lab = "learn/lab.md",
     dashboard = "learn/dashboard.md",
     course = "learn/course.md",
+    scratch = "learn/scratch.md",
     state_machine = "learn/state-machine.md",
 
     commands = "use/commands.md",
