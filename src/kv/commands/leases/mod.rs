@@ -46,6 +46,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
             "See HELP LOCK, and Coordination in the manual (src/docs/use/coordination.md).",
         ];
 
+    // For a client that waits, its server proposes LOCKQUEUE instead: see `lock.rs`.
     since V8 in Transactions;
     "LOCK" "key value LEASE id [WAIT milliseconds]", between(4, 6), Grow(lock::try_lock),
         [Write String Slow Blocking] [At(0): ReadAndWrite] Arguments + MovesData + TakesLock,

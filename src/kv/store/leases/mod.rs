@@ -68,7 +68,8 @@ pub(in crate::kv) struct Lease {
     renewed_index: u64,
     /// The lease time of that entry plus `ttl_ms`.
     deadline_ms: u64,
-    /// The same, unless an outage has postponed it.
+    /// The lease time at which a tick next looks at the lease. It is `deadline_ms`, unless the tick
+    /// at that time has granted the grace period of an outage.
     due_ms: u64,
 }
 
