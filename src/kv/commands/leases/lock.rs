@@ -1,7 +1,8 @@
 //! LOCK and UNLOCK.
 //!
 //! In the state machine LOCK never waits, which is also what it does in a transaction or a script.
-//! For a client that does wait, its server proposes LOCKQUEUE instead, and LOCKLEAVE at the timeout.
+//! For a client that does wait, its server proposes LOCKQUEUE instead, and LOCKLEAVE at the
+//! timeout.
 
 use super::{no_lease, require, reserve_key, too_big};
 use crate::kv::bytes::Bytes;

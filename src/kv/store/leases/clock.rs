@@ -6,8 +6,8 @@
 //!
 //! While there is a lease, the leader appends *ticks*, each once the previous one has been applied.
 //! Two ticks in quick succession by the same leader prove that the cluster could commit in between,
-//! and lease time advances by the difference of their timestamps. Any other interval is an *outage*.
-//! Only a tick ends a lease that has run out.
+//! and lease time advances by the difference of their timestamps. Any other interval is an
+//! *outage*. Only a tick ends a lease that has run out.
 //!
 //! **A lease never ends early.** Both timestamps of an interval that counts come from one monotonic
 //! clock, so lease time never runs faster than real time, whatever the wall clocks do.

@@ -1,5 +1,5 @@
-//! Leases and locks in the state machine. The id of a lease and the token of a lock are the index of
-//! their entry, and the first command of a test is at index 2.
+//! Leases and locks in the state machine. The id of a lease and the token of a lock are the index
+//! of their entry, and the first command of a test is at index 2.
 
 use super::full_store::parsed;
 use super::{Client, render};

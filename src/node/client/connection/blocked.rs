@@ -46,10 +46,10 @@ impl Connection {
             return Some(DriverAction::EndPipeline);
         }
         let is_ready = |blocked: &mut Blocked| match blocked {
-            Blocked::EarlierReplies(slot, command) => {
-                self.replies.has_reached(*slot)
-                    || matches!(**command, ServerCommand::Feed { from, .. } if from != FeedStart::Initial)
-            }
+            Blocked::EarlierReplies(slot, command) => match **command {
+                ServerCommand::Feed { from, .. } if from != FeedStart::Initial => true,
+                _ => self.replies.has_reached(*slot),
+            },
             _ => false,
         };
         if let Some(Blocked::EarlierReplies(slot, command)) = self.blocked.take_if(is_ready) {

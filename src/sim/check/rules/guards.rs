@@ -4,7 +4,7 @@
 //! check here gives such an input to a *copy* of the server, in whatever state the run has reached.
 
 use super::Rules;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
 use crate::kv::restore_index::Backup;
 use crate::kv::roster::{Addresses, RosterChange};
@@ -35,7 +35,7 @@ impl Rules<'_> {
                 format!("would send {peer} {batch:?}")
             });
         }
-        if raft.is_leader() && self.server.cluster().version() == ClusterVersion::LATEST {
+        if raft.is_leader() && self.server.cluster().version().is_latest() {
             self.check_used_id();
             self.check_restore();
         }
