@@ -271,3 +271,8 @@ fn fast_paths_are_on_unless_the_file_turns_them_off() {
     }
     assert!(problem(&with("tuning.fast_path = false")).contains("did you mean `fast_paths`?"));
 }
+
+#[test]
+fn the_number_of_client_threads_has_a_limit() {
+    assert!(problem(&with("tuning.client_threads = 65")).contains("between 0 and 64"));
+}

@@ -29,6 +29,7 @@ impl ClusterConfig {
             .and_then(|()| self.check_timings())
             .and_then(|()| self.check_limits())
             .and_then(|()| self.check_storage())
+            .and_then(|()| self.check_tuning())
             .and_then(|()| self.check_servers())
             .and_then(|()| self.check_security())
             .and_then(|()| self.check_operations())
@@ -107,6 +108,11 @@ impl ClusterConfig {
             at_least("[limits] client_memory_bytes", memory, one_request, "one full request")?;
         }
         self.check_request_limits().and_then(|()| self.check_entry_budget())
+    }
+
+    fn check_tuning(&self) -> Result<(), String> {
+        let threads = self.tuning.client_threads as u64;
+        within("[tuning] client_threads", threads, 0..=super::Tuning::CLIENT_THREADS_MAX as u64)
     }
 
     fn check_entry_budget(&self) -> Result<(), String> {

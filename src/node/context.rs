@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use super::client::{Clients, PollQueue, RuntimeSettings};
+use super::client::{Clients, Pollers, RuntimeSettings};
 use super::ext::{
     auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
     monitor, problems, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats,
@@ -41,8 +41,7 @@ pub struct Node {
     pub clients: Clients,
     /// Limits the log lines about misbehaving clients.
     pub client_warnings: LogSampler,
-    /// The channel to the polling thread; `None` without fast paths.
-    pub poller: Option<Arc<PollQueue>>,
+    pub pollers: Pollers,
     pub peers: RealOnly<Arc<Peers>>,
     pub links: Arc<Links>,
     pub snapshot_files: SnapshotFiles,

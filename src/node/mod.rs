@@ -29,7 +29,7 @@
 //!
 //! A line outside `ext/` that reaches a feature is marked `// ext::name`, and a reader can skip it.
 //!
-//! There are two departures from the diagram: those shortcuts, and a polling thread that replaces
+//! There are two departures from the diagram: those shortcuts, and polling threads that replace
 //! the client threads and writers while many connections are open. `[tuning] fast_paths = false`
 //! turns both off. The [architecture](crate::docs::architecture) page describes threads and locks.
 

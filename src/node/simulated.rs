@@ -101,10 +101,9 @@ impl SimulatedNode {
         };
         let node = assemble(&setup, CONNECTIONS_MAX, Default::default(), None);
         let node = Arc::new(node.expect("it opens no file and starts no thread"));
-        let (poller, events) = Poller::new(None);
-        let thread = setup.threads.lazy("client-poller", |_| ());
-        let poll_queue = PollQueue { events, waker: None, may_sleep: Arc::default(), thread };
-        let (poll_queue, publisher) = (Arc::new(poll_queue), Publisher::new(&node)); // ext::pubsub
+        let poll_queue = PollQueue::new(None, setup.threads.lazy("client-poller", |_| ()));
+        let poller = Poller::new(None, Arc::clone(&poll_queue));
+        let publisher = Publisher::new(&node); // ext::pubsub
         clock::SIMULATED.set(None);
         let (execution, settler) = Default::default();
 

@@ -78,13 +78,14 @@ pub fn start_threads(
     })?;
     threads.spawn("snapshotter", move |node| snapshotter::run(node, snapshots, &snapshot_work))?;
     threads.spawn("sampler", |node| sampler::run(node))?;
-    let poller = config.tuning.fast_paths.then(|| client_poller::prepare(threads)).transpose()?;
+    let pollers = client_poller::prepare(threads, config.tuning.polling_threads())?;
 
     // What they share.
     let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.tls.as_ref());
-    let node = assemble(setup, budget.clients, snapshot_urgency, inputs.password)?;
+    let mut node = assemble(setup, budget.clients, snapshot_urgency, inputs.password)?;
+    node.clients.leaves_answers = pollers.are_several();
     let node = Node {
-        poller,
+        pollers,
         snapshot_files: SnapshotFiles::new(snapshot),
         // ext::*
         faults,
@@ -118,7 +119,7 @@ pub fn assemble(
         settings: RuntimeSettings::new(machine),
         clients: Clients::new(connections_max, ids, memory.slow_reads.clone()),
         client_warnings: Default::default(),
-        poller: None,
+        pollers: Default::default(),
         peers: RealOnly(None),
         links: Arc::clone(&server.channels.links),
         snapshot_files: SnapshotFiles::default(),

@@ -1,8 +1,8 @@
 //! A connection moves from its own threads to the polling thread when many others are opened.
 
 use crate::support::{
-    Cluster, Connection, REPLY_TIMEOUT, open_idle_connections, reader_threads, wait_for,
-    wait_until_all_are_polled,
+    Cluster, Connection, REPLY_TIMEOUT, open_idle_connections, reader_threads, thread_names,
+    wait_for, wait_until_all_are_polled,
 };
 
 /// S75: at the move, the socket is full of unread replies, writes are waiting for the disk, and a
@@ -52,4 +52,49 @@ fn replies_stay_in_order_across_the_move_to_the_polling_thread() {
     }
     assert_eq!(client.read_integer(), 2 * WRITES + 1);
     assert_eq!(client.call("GET n"), format!("+{}", 2 * WRITES + 1));
+}
+
+/// One server with four polling threads, whatever the environment says, and idle clients on each.
+fn with_four_pollers() -> (Cluster, Vec<Connection>) {
+    let cluster = Cluster::prepare(1);
+    let text = std::fs::read_to_string(cluster.config()).expect("cluster.toml");
+    let mut config: toml::Table = text.parse().expect("TOML");
+    config.insert("tuning".into(), toml::toml! { client_threads = 4 }.into());
+    std::fs::write(cluster.config(), config.to_string()).expect("a writable directory");
+    cluster.start_all();
+    let idle = open_idle_connections(&cluster, 1);
+    (cluster, idle)
+}
+
+#[test]
+fn the_clients_of_several_polling_threads_get_their_replies_in_order() {
+    let (cluster, mut clients) = with_four_pollers();
+    for round in 1..=50 {
+        for (key, client) in clients.iter_mut().enumerate() {
+            client.send(&format!("INCR {key}\nPING\nGET {key}\n"));
+        }
+        for client in &mut clients {
+            let replies = [(); 3].map(|()| client.reply().concat());
+            assert_eq!(replies, [format!(":{round}"), "+PONG".into(), format!("+{round}")]);
+        }
+    }
+    let names = thread_names(&cluster, 1).expect("Linux has /proc");
+    assert_eq!(names.iter().filter(|name| *name == "client-poller").count(), 4);
+}
+
+#[test]
+#[ignore = "depends on the scheduling of threads"]
+fn a_publish_follows_an_unconfirmed_subscribe_on_another_polling_thread() {
+    let (_cluster, mut clients) = with_four_pollers();
+    let (writer, subscribers) = clients.split_first_mut().expect("a client");
+    assert_eq!(writer.integer("PUBLISH nobody m"), 0);
+    let mut overtaken = 0;
+    for round in 0..300 {
+        let subscriber = &mut subscribers[round % 4];
+        subscriber.send(&format!("SUBSCRIBE c{round}\n"));
+        let receivers = writer.integer(&format!("PUBLISH c{round} m"));
+        (0..=receivers).for_each(|_| drop(subscriber.reply()));
+        overtaken += 1 - receivers;
+    }
+    assert!(overtaken <= 6, "{overtaken}");
 }

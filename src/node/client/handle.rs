@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::node::clock;
@@ -23,6 +23,9 @@ const WRITE_BYTES_MAX: usize = 256 * 1024;
 
 /// A write that blocks or encrypts keeps a buffer, so it is this short unless memory is plentiful.
 const SHORT_WRITE_BYTES_MAX: usize = 16 * 1024;
+
+/// A longer reply is encoded at once, because its memory is not charged until then.
+const LEFT_REPLY_BYTES_MAX: usize = 16 * 1024;
 
 pub struct Client {
     /// Never reused while the process runs.
@@ -42,12 +45,23 @@ pub struct Client {
 struct State {
     connection: Connection,
     driver: Driver,
+    /// An answer that the connection has yet to take, and when it arrived.
+    left_answer: Option<(Slot, Answer, Instant)>,
     /// A thread is writing output to the socket, outside the lock.
     is_writing: bool,
     /// Since when every write has found the socket full, whichever thread tried.
     full_since: Option<Instant>,
     /// Like `full_since`, but it starts again while the client is still sending.
     stalled_since: Option<Instant>,
+}
+
+impl State {
+    fn take_left_answer(&mut self, address: SocketAddr) {
+        let Some((slot, answer, arrived_at)) = self.left_answer.take() else { return };
+        self.connection.meter().set_time(arrived_at);
+        self.connection.accept_answer(slot, answer);
+        self.connection.publish(address);
+    }
 }
 
 /// The threads that serve the socket.
@@ -80,6 +94,7 @@ impl Client {
         let state = Mutex::new(State {
             connection,
             driver: Driver::None,
+            left_answer: None,
             is_writing: false,
             full_since: None,
             stalled_since: None,
@@ -88,9 +103,34 @@ impl Client {
         Client { id, address, is_local, socket, opened, turns, stats, state }
     }
 
+    /// Locks the state for access to the connection. That first takes the answer that was left for
+    /// it, so no thread can tell that the answer has waited.
+    fn lock(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        if state.left_answer.is_some() {
+            state.take_left_answer(self.address);
+        }
+        state
+    }
+
+    /// Leaves a short reply for the client's polling thread to encode, which takes that work from
+    /// the applier. The caller then wakes the driver. Returns any other answer.
+    pub fn leave_answer(&self, slot: Slot, answer: Answer, now: Instant) -> Option<(Slot, Answer)> {
+        let is_short =
+            matches!(&answer, Answer::Done(it) if it.heap_bytes() <= LEFT_REPLY_BYTES_MAX);
+        let mut state = self.lock();
+        let is_polled = matches!(state.driver, Driver::Polling { .. });
+        // ext::memory
+        if !(is_short && is_polled && state.connection.is_memory_plentiful()) {
+            return Some((slot, answer));
+        }
+        state.left_answer = Some((slot, answer, now));
+        None
+    }
+
     /// Locks the connection. `access` must not lock the server or do I/O.
     pub fn with_connection<R>(&self, access: impl FnOnce(&mut Connection) -> R) -> R {
-        let connection = &mut self.state.lock().connection;
+        let connection = &mut self.lock().connection;
         let result = access(connection);
         connection.publish(self.address);
         result
@@ -102,7 +142,7 @@ impl Client {
         &self,
         access: impl FnOnce(&mut Connection, Option<Instant>) -> R,
     ) -> R {
-        let State { connection, full_since, .. } = &mut *self.state.lock();
+        let State { connection, full_since, .. } = &mut *self.lock();
         let result = access(connection, *full_since);
         connection.charge_memory(); // ext::memory
         result
@@ -114,7 +154,7 @@ impl Client {
         &self,
         access: impl FnOnce(&mut Connection, bool) -> R,
     ) -> R {
-        let State { connection, is_writing, .. } = &mut *self.state.lock();
+        let State { connection, is_writing, .. } = &mut *self.lock();
         access(connection, *is_writing)
     }
 
@@ -156,7 +196,7 @@ impl Client {
         buffer: &mut Vec<u8>,
         write: impl FnOnce(&ClientSocket, &[u8]) -> io::Result<usize>,
     ) -> Flushed {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         if state.is_writing {
             return Flushed::Done; // that thread will see the new output
         }
@@ -189,15 +229,15 @@ impl Client {
 
     /// For how long the socket has accepted no output, and the client has sent next to nothing.
     pub fn stalled_for(&self) -> Duration {
-        self.state.lock().stalled_since.map_or(Duration::ZERO, clock::since)
+        self.lock().stalled_since.map_or(Duration::ZERO, clock::since)
     }
 
     pub fn is_writing(&self) -> bool {
-        self.state.lock().is_writing
+        self.lock().is_writing
     }
 
     fn finish_write(&self, written: io::Result<usize>) -> Flushed {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         state.is_writing = false;
         let connection = &mut state.connection;
         let written = written.map_err(|error| error.kind());
@@ -268,9 +308,10 @@ impl Client {
         self.state.lock().driver = Driver::Blocking { reader, writer };
     }
 
-    /// From now on the polling thread serves the client. A writer thread ends.
+    /// From now on this polling thread serves the client. A writer thread ends.
     pub fn use_polling_driver(self: &Arc<Self>, queue: &Arc<PollQueue>) {
         self.state.lock().driver = Driver::Polling { queue: Arc::clone(queue), is_scheduled: true };
+        queue.clients.fetch_add(1, Relaxed);
         queue.push(PollEvent::Register(Arc::clone(self)));
         queue.wake();
     }
@@ -280,7 +321,7 @@ impl Client {
         self.state.lock().driver = Driver::None;
     }
 
-    /// Whether the polling thread serves the client.
+    /// Whether a polling thread serves the client.
     pub fn is_polled(&self) -> bool {
         matches!(self.state.lock().driver, Driver::Polling { .. })
     }
@@ -315,9 +356,9 @@ impl Client {
     }
 }
 
-/// Like [`Client::wake`] for each client, but interrupts the polling thread only once.
+/// Like [`Client::wake`] for each client, but interrupts each polling thread only once.
 pub fn wake_all<'a>(clients: impl IntoIterator<Item = &'a Client>) {
-    let mut poller = None;
+    let mut pollers: Vec<Arc<PollQueue>> = Vec::new();
     for client in clients {
         let mut state = client.state.lock();
         let State { connection, driver, is_writing, .. } = &mut *state;
@@ -331,12 +372,12 @@ pub fn wake_all<'a>(clients: impl IntoIterator<Item = &'a Client>) {
             Driver::Polling { queue, is_scheduled: is_scheduled @ false } => {
                 *is_scheduled = true;
                 queue.push(PollEvent::Ready(client.id));
-                poller.get_or_insert_with(|| Arc::clone(queue));
+                if !pollers.iter().any(|known| Arc::ptr_eq(known, queue)) {
+                    pollers.push(Arc::clone(queue));
+                }
             }
             Driver::Polling { .. } | Driver::None => {}
         }
     }
-    if let Some(poller) = poller {
-        poller.wake();
-    }
+    pollers.iter().for_each(|poller| poller.wake());
 }

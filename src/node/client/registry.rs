@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use parking_lot::RwLock;
 
@@ -11,8 +12,8 @@ use super::{Client, ClientIds};
 use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::node::clock;
 use crate::node::ext::memory::slow_reads::SlowReads;
-use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::{Answer, Answered};
+use crate::server::gateway::{ClientId, Slot};
 
 pub struct Clients {
     /// It may be lower than `limits.connections`, for lack of descriptors.
@@ -20,6 +21,9 @@ pub struct Clients {
     /// The connections that have been accepted since the start.
     pub accepted: AtomicU64,
     pub own_requests: Callers<Answer>,
+    /// There are several polling threads, so they encode the replies. A single one is busier than
+    /// the applier.
+    pub leaves_answers: bool,
     ids: ClientIds,
     slow_reads: Arc<SlowReads>,
     table: RwLock<Table>,
@@ -40,8 +44,9 @@ impl Table {
 
 impl Clients {
     pub fn new(connections_max: usize, ids: ClientIds, slow_reads: Arc<SlowReads>) -> Clients {
-        let (accepted, table) = Default::default();
-        Clients { connections_max, accepted, own_requests: Callers::new(), ids, slow_reads, table }
+        let (accepted, leaves_answers, table) = Default::default();
+        let own_requests = Callers::new();
+        Clients { connections_max, accepted, own_requests, leaves_answers, ids, slow_reads, table }
     }
 
     pub fn next_id(&self) -> ClientId {
@@ -93,7 +98,7 @@ impl Clients {
             let consecutive = std::iter::from_fn(|| answers.next_if(|next| next.client == id));
             match self.get(id) {
                 Some(client) => {
-                    if client.deliver_answers(consecutive.map(|it| (it.slot, it.answer)), now) {
+                    if self.deliver(&client, consecutive.map(|it| (it.slot, it.answer)), now) {
                         self.slow_reads.submit(&client); // ext::memory
                     }
                     clients.push(client);
@@ -102,6 +107,27 @@ impl Clients {
             }
         }
         clients
+    }
+
+    /// See [`Client::deliver_answers`]. Only a single answer is left to the polling thread, but
+    /// that covers pipelined GETs or SETs, which are merged.
+    fn deliver(
+        &self,
+        client: &Client,
+        answers: impl Iterator<Item = (Slot, Answer)>,
+        now: Instant,
+    ) -> bool {
+        if !self.leaves_answers {
+            return client.deliver_answers(answers, now);
+        }
+        let mut answers = answers.peekable();
+        let first = match answers.next() {
+            Some((slot, answer)) if answers.peek().is_none() => {
+                client.leave_answer(slot, answer, now)
+            }
+            first => first,
+        };
+        first.is_some() && client.deliver_answers(first.into_iter().chain(answers), now)
     }
 
     /// The client with this id, unless it has been closed.

@@ -27,6 +27,9 @@ const FOR_HTTP: usize = 3;
 /// With a Sentinel port: its listener and spare, and a connection beyond the limit.
 const FOR_SENTINEL: u64 = 3;
 
+/// For each polling thread after the first.
+const FOR_POLLER: u64 = 2;
+
 /// However low the limit, a scrape must leave connections for the probes.
 const HTTP_CONNECTIONS_MIN: usize = 4;
 
@@ -66,7 +69,8 @@ impl Budget {
         let (http_connections, rest) =
             if config.http_listen.is_some() { set_aside_for_http(limit) } else { (0, limit) };
         let for_sentinel = if config.sentinel_listen.is_some() { FOR_SENTINEL } else { 0 };
-        let rest = rest.map(|rest| rest.saturating_sub(for_sentinel));
+        let for_pollers = FOR_POLLER * config.tuning.polling_threads().saturating_sub(1) as u64;
+        let rest = rest.map(|rest| rest.saturating_sub(for_sentinel + for_pollers));
         let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, rest);
         Budget { http_connections, ..budget }
     }

@@ -19,8 +19,8 @@ use crate::node::{commands, fast_path};
 use crate::protocol::types::request::ServerCommand;
 use crate::server::Server;
 
-/// With more open connections than this, the polling thread serves them. It submits the requests of
-/// many clients together, which threads of their own cannot.
+/// With more open connections than this, the polling threads serve them. They submit the requests
+/// of many clients together, which threads of their own cannot.
 const BLOCKING_CONNECTIONS_MAX: usize = 8;
 
 /// What a driver does next. The connection's other actions are handled by [`advance`].
@@ -35,12 +35,11 @@ pub enum Next {
     Close,
 }
 
-/// The polling thread, if it should take over connections now. A pause blocks that thread, so a
+/// The polling thread that should take over a connection now. A pause blocks that thread, so a
 /// connection that may bring FAULT RESUME keeps its own.
 pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
-    let is_busy = || node.clients.count() > BLOCKING_CONNECTIONS_MAX;
-    // ext::faults
-    node.poller.as_ref().filter(|it| is_busy() && !node.faults.is_paused() && it.thread.start())
+    let is_busy = node.config.tuning.fast_paths && node.clients.count() > BLOCKING_CONNECTIONS_MAX;
+    (is_busy && !node.faults.is_paused()).then(|| node.pollers.least_loaded())? // ext::faults
 }
 
 /// A limit on the size of the next read from this client, while memory is scarce or the client

@@ -1,8 +1,9 @@
-//! The polling thread: serves all clients while many connections are open.
+//! A polling thread: serves its share of the clients while many connections are open.
 //!
 //! This is the one departure from blocking sockets. Each round reads from every socket that is
 //! ready and submits all requests together. The clients therefore share one lock, one frame to each
-//! peer and one ReadIndex request. An idle client costs no thread.
+//! peer and one ReadIndex request. An idle client costs no thread. [`Pollers`] keeps that so
+//! when there are several such threads.
 //!
 //! Readiness is edge-triggered: the system reports a socket once, and the poller must remember that
 //! it may hold more. Input that waits inside TLS is never reported at all.
@@ -12,24 +13,23 @@ use std::io::{self, ErrorKind};
 use std::mem;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Sender, unbounded};
 use foldhash::HashMap;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client_driver::{self, Next};
 use crate::node::client::{
-    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Submission,
+    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Pollers, Submission,
 };
-use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::ext::memory::read_ahead::ReadAheadStatus;
+use crate::node::ext::pubsub::arrival_order::await_other_pollers;
 use crate::node::spawner::Spawner;
+use crate::node::{clock, fast_path};
 use crate::server::gateway::ClientId;
 
 const READ_BYTES: usize = 64 * 1024;
@@ -43,19 +43,19 @@ const REQUESTS_MAX: usize = 1024;
 /// Client ids start at 1.
 const WAKER: Token = Token(0);
 
-/// The state of the polling thread.
+/// The state of a polling thread.
 pub struct Poller {
     /// `None` in the simulator, which reports the events of its sockets itself.
     poll: Option<Poll>,
-    queue: Receiver<PollEvent>,
-    /// See [`PollQueue::may_sleep`].
-    may_sleep: Arc<AtomicBool>,
+    queue: Arc<PollQueue>,
     entries: HashMap<ClientId, Entry>,
     /// Clients to be served in the next round without waiting for an event.
     runnable: Vec<ClientId>,
     /// Each entry's `deadline`, ordered.
     deadlines: BTreeSet<(Instant, ClientId)>,
     requests: Vec<Submission>,
+    /// One of `requests` publishes a message.
+    has_message: bool,
     received: Vec<u8>,
     read_buffer: Vec<u8>,
     write_buffer: Vec<u8>,
@@ -152,44 +152,48 @@ impl Entry {
     }
 }
 
-pub fn prepare(threads: &Spawner<Node>) -> Result<Arc<PollQueue>, ServeError> {
+pub fn prepare(threads: &Spawner<Node>, count: usize) -> Result<Pollers, ServeError> {
+    let prepare_one = |number| {
+        let poll = Poll::new()?;
+        let waker = Waker::new(poll.registry(), WAKER)?;
+        let thread = threads.lazy("client-poller", move |node| {
+            Poller::new(Some(poll), node.pollers.get(number)).run(node)
+        });
+        Ok(PollQueue::new(Some(waker), thread))
+    };
+    let queues: io::Result<_> = (0..count).map(prepare_one).collect();
     let failure = |source| ServeError::System { doing: "creating the poller", source };
-    let poll = Poll::new().map_err(failure)?;
-    let waker = Waker::new(poll.registry(), WAKER).map_err(failure)?;
-    let (poller, events) = Poller::new(Some(poll));
-    let may_sleep = Arc::clone(&poller.may_sleep);
-    let thread = threads.lazy("client-poller", |node| poller.run(node));
-    Ok(Arc::new(PollQueue { events, waker: Some(waker), may_sleep, thread }))
+    queues.map(Pollers::new).map_err(failure)
 }
 
 impl Poller {
-    pub fn new(poll: Option<Poll>) -> (Poller, Sender<PollEvent>) {
-        let (events, queue) = unbounded();
-        let poller = Poller {
+    pub fn new(poll: Option<Poll>, queue: Arc<PollQueue>) -> Poller {
+        Poller {
             poll,
             queue,
-            may_sleep: Arc::default(),
             entries: HashMap::default(),
             runnable: Vec::new(),
             deadlines: BTreeSet::new(),
             requests: Vec::new(),
+            has_message: false,
             received: Vec::new(),
             read_buffer: vec![0; READ_BYTES],
             write_buffer: Vec::new(),
-        };
-        (poller, events)
+        }
     }
 
     fn run(mut self, node: &Arc<Node>) {
         let mut events = Events::with_capacity(EVENTS_MAX);
         loop {
-            self.wait(&mut events);
+            let turn = self.queue.turns.begin(); // ext::pubsub
+            self.wait(node, &mut events);
             for event in &events {
                 let id = ClientId(event.token().0 as u64);
                 let is_read_closed = event.is_read_closed() || event.is_error();
                 self.take_socket_event(id, event.is_readable(), is_read_closed);
             }
             self.run_round(node);
+            self.queue.turns.end(turn); // ext::pubsub
         }
     }
 
@@ -197,6 +201,9 @@ impl Poller {
         let now = clock::now();
         self.take_expired(now);
         self.serve_runnable(node, now);
+        if node.pollers.must_send_after_round(&self.queue) {
+            fast_path::send_held(node);
+        }
         // Replies go out second, so that the new requests are replicated in the meantime.
         self.take_queue_events();
         self.serve_runnable(node, now);
@@ -204,23 +211,26 @@ impl Poller {
 
     /// Whether a round would have work even without an event of a socket or a deadline.
     pub fn is_busy(&self) -> bool {
-        !self.runnable.is_empty() || !self.queue.is_empty()
+        !self.runnable.is_empty() || !self.queue.events.is_empty() || self.queue.turns.is_wanted()
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    fn wait(&mut self, events: &mut Events) {
+    fn wait(&mut self, node: &Node, events: &mut Events) {
         let until = |at: Instant| at.saturating_duration_since(clock::now());
         // In this order, so that a sender sees the flag or this thread sees the event.
-        self.may_sleep.store(true, SeqCst);
+        self.queue.may_sleep.store(true, SeqCst);
+        if node.pollers.must_send_before_sleep(&self.queue) {
+            fast_path::send_held(node);
+        }
         let timeout =
             if self.is_busy() { Some(Duration::ZERO) } else { self.next_deadline().map(until) };
         if let Some(Err(error)) = self.poll.as_mut().map(|poll| poll.poll(events, timeout)) {
             assert_eq!(error.kind(), ErrorKind::Interrupted, "cannot poll the clients: {error}");
         }
-        self.may_sleep.store(false, SeqCst);
+        self.queue.may_sleep.store(false, SeqCst);
     }
 
     pub fn take_socket_event(&mut self, id: ClientId, is_readable: bool, is_read_closed: bool) {
@@ -242,8 +252,8 @@ impl Poller {
 
     fn take_queue_events(&mut self) {
         // Only what is queued now: other threads may keep adding.
-        for _ in 0..self.queue.len() {
-            let id = match self.queue.try_recv() {
+        for _ in 0..self.queue.events.len() {
+            let id = match self.queue.events.try_recv() {
                 Ok(PollEvent::Register(client)) => self.register(client),
                 Ok(PollEvent::Ready(id)) => id,
                 Err(_) => return,
@@ -284,10 +294,20 @@ impl Poller {
         for id in mem::take(&mut self.runnable) {
             self.serve(node, id, now);
             if self.requests.len() >= REQUESTS_MAX {
-                client_driver::submit(node, &mut self.requests);
+                self.submit(node);
             }
         }
-        client_driver::submit(node, &mut self.requests);
+        self.submit(node);
+    }
+
+    fn submit(&mut self, node: &Node) {
+        if self.requests.is_empty() || !node.pollers.are_several() {
+            return client_driver::submit(node, &mut self.requests);
+        }
+        if mem::take(&mut self.has_message) {
+            await_other_pollers(&node.pollers, &self.queue); // ext::pubsub
+        }
+        fast_path::submit_and_hold(node, |server| server.submit_requests(self.requests.drain(..)));
     }
 
     /// One client's turn: at most one read and one write, unless it reads ahead.
@@ -301,6 +321,7 @@ impl Poller {
         entry.read(node, received, &mut self.read_buffer, now);
         let (next, report) = client_driver::advance(node, &entry.client, received, now, requests);
         (entry.next, entry.is_unauthenticated) = (next, report.features.is_unauthenticated);
+        self.has_message |= report.features.is_publishing; // ext::pubsub
         if entry.next == Next::Close {
             return self.close(node, id);
         }
@@ -318,6 +339,7 @@ impl Poller {
             let _never_registered =
                 poll.registry().deregister(&mut SourceFd(&client.socket.tcp().as_raw_fd()));
         }
+        self.queue.clients.fetch_sub(1, Relaxed);
         client_driver::close(node, &client);
     }
 }

@@ -132,6 +132,8 @@ impl Cluster {
         let mut text = format!("[cluster]\nid = \"{id}\"\n");
         if !fast_paths() {
             text += "\n[tuning]\nfast_paths = false\n";
+        } else if let Ok(threads) = std::env::var("RAFT_TEST_CLIENT_THREADS") {
+            text += &format!("\n[tuning]\nclient_threads = {threads}\n");
         }
         let mut servers = Vec::new();
         for (i, (client_address, peer_address, namespace)) in places.into_iter().enumerate() {

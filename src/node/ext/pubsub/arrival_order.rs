@@ -1,11 +1,12 @@
 //! Lets a PUBLISH follow the requests that other connections have sent before it.
 //!
 //! Many programs send SUBSCRIBE or UNSUBSCRIBE, do not wait for the confirmation, and publish on
-//! another connection. That works with Redis, and with the polling thread, because one thread reads
-//! the sockets in the order of arrival. With a thread for each connection the two would race. So a
-//! thread that has read a PUBLISH first lets the others submit the input that they already have.
+//! another connection. That works with Redis, because one thread reads the sockets in the order of
+//! arrival. Two threads would race. So a thread that has read a PUBLISH first lets the others
+//! submit the input that they already have.
 //!
-//! This is best effort: the wait is short, and is skipped if there are many connections.
+//! This is best effort: the wait is short, and is skipped if many connections have their own
+//! thread.
 
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;
@@ -13,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::node::client::{Client, ClientSocket, Clients, Connection};
+use crate::node::client::{Client, ClientSocket, Clients, Connection, PollQueue, Pollers};
 
 const CONNECTIONS_MAX: usize = 16;
 const WAIT_MAX: Duration = Duration::from_millis(50);
@@ -32,6 +33,49 @@ pub fn await_earlier_input(clients: &Clients, caller: &Client) {
         while is_busy(other) && other.turns.get() < end && Instant::now() < deadline {
             thread::sleep(CHECK_INTERVAL);
         }
+    }
+}
+
+/// Blocks until each other polling thread has looked at its sockets, and submitted their input.
+pub fn await_other_pollers(pollers: &Pollers, caller: &PollQueue) {
+    let deadline = Instant::now() + WAIT_MAX;
+    caller.turns.is_publishing.store(true, SeqCst);
+    let requests = pollers.besides(caller).map(|other| {
+        let turn = other.turns.wanted.fetch_add(1, SeqCst) + 1;
+        other.wake();
+        (&other.turns, turn)
+    });
+    for (turns, turn) in requests.collect::<Vec<_>>() {
+        // Two publishers must not wait for each other.
+        let is_pending = || turns.ended.load(SeqCst) < turn && !turns.is_publishing.load(SeqCst);
+        while is_pending() && Instant::now() < deadline {
+            thread::sleep(CHECK_INTERVAL);
+        }
+    }
+    caller.turns.is_publishing.store(false, SeqCst);
+}
+
+/// The rounds that publishers want of a polling thread, for [`await_other_pollers`].
+#[derive(Default)]
+pub struct PollTurns {
+    wanted: AtomicU64,
+    /// What `wanted` was when the last finished round began.
+    ended: AtomicU64,
+    is_publishing: AtomicBool,
+}
+
+impl PollTurns {
+    /// Call it before polling, and pass the result to `end` after submitting.
+    pub fn begin(&self) -> u64 {
+        self.wanted.load(SeqCst)
+    }
+
+    pub fn end(&self, turn: u64) {
+        self.ended.store(turn, SeqCst);
+    }
+
+    pub fn is_wanted(&self) -> bool {
+        self.ended.load(SeqCst) < self.wanted.load(SeqCst)
     }
 }
 
