@@ -16,6 +16,7 @@ STYLES = {
     "figure-2": [
         NO_NOOP,
         LOG_READS,
+        ("self.replicate(sender)\n        self.serve_reads()", "self.replicate(sender)"),
         WHOLE_STATE,
         WHOLE_SUFFIX,
         ("ELECTION_TICKS = 10", "ELECTION_TICKS = 15"),
@@ -87,6 +88,7 @@ SOLUTION_MISTAKES = {
     ),
     "leader-counts-memory": ("persistence", (HOLD, HOLD[:-1] + " and to != self.me:")),
     "read-without-round": ("reads", (" and self.reads[0][0] <= confirmed", "")),
+    "read-with-old-round": ("reads", ("append((self.round,", "append((self.round - 1,")),
     "read-before-noop": ("reads", ('self.log[self.commit_index]["term"] != self.term', "False")),
     "read-waits-forever": ("reads", NO_NOOP),
 }

@@ -49,6 +49,8 @@ pub struct Server {
     pub writes: VecDeque<Vec<Value>>,
     /// Positions in `Cluster::network`.
     pub received: Vec<usize>,
+    /// The packets that it has first received as a candidate. Its votes are among them.
+    pub ballots: Vec<usize>,
     pub has_just_started: bool,
     /// The sets that it has been sent in its term.
     pub proposals: usize,
@@ -155,6 +157,9 @@ impl<'a, 'b> Cluster<'a, 'b> {
         Some(match step.action {
             Action::Tick | Action::Timeout => Event::Tick,
             Action::Receive(from, ..) => {
+                if server.role == Role::Candidate && !server.received.contains(&received?) {
+                    server.ballots.push(received?);
+                }
                 server.received.push(received?);
                 Event::Message { from, message: self.network[received?].message.clone() }
             }

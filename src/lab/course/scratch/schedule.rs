@@ -85,6 +85,11 @@ impl Simulated for Cluster<'_, '_> {
         let only = |holds: bool, weight: usize| if holds { weight } else { 0 };
         let is_near = |it| mix.is_cut_off(it) == mix.is_cut_off(id);
         let (leads, follows) = (server.role == Role::Leader, server.role == Role::Follower);
+        if leads && mix.reads > 0 && mix.is_cut_off(id) && mix.size > 2 {
+            // The leader pauses until its keys are stale, and so still trusts its last heartbeat.
+            let is_stale = server.applied < self.history.applied.len();
+            return vec![(only(is_stale, 2 * mix.reads), Action::Read(id)), (1, Action::Tick)];
+        }
         let is_led = self
             .servers
             .iter()
@@ -99,13 +104,8 @@ impl Simulated for Cluster<'_, '_> {
         let holds_commit = peer.commits > 0 && mix.is_cut_off(other) && peer.term == server.term;
         let timeouts = match server.role {
             _ if is_writing => 1,
-            Role::Leader => {
-                if mix.is_cut_off(id) {
-                    2
-                } else {
-                    8
-                }
-            }
+            Role::Leader if mix.is_cut_off(id) => 2,
+            Role::Leader => 8,
             _ if can_compete && (mix.proposals == 0 || self.seed % 5 < 2) => 250,
             _ if is_led || mix.is_cut_off(id) => 1,
             _ => 8,
@@ -118,14 +118,15 @@ impl Simulated for Cluster<'_, '_> {
             (only(mix.restarts > 0, if is_fragile { 120 } else { 1 }), Action::Restart),
             (only(is_writing && !mix.is_stalled(id), syncs), Action::Sync),
             (only(leads && server.proposals < server.commits + 3, mix.proposals), Action::Propose),
-            (
-                only(leads, if mix.is_cut_off(id) { mix.reads / 5 } else { mix.reads }),
-                Action::Read(id),
-            ),
+            (only(leads, mix.reads), Action::Read(id)),
             (only(other == id && mix.proposals > 0, 1), Action::Propose),
             (only(other == id && mix.reads > 0, 2), Action::Read(id)),
         ];
         choices.extend(self.duplicate(id, other).map(|it| (repeats, it)));
+        if mix.proposals == 0 && server.role == Role::Candidate && !server.ballots.is_empty() {
+            let ballot = &self.network[self.rng(other).pick(&server.ballots)];
+            choices.push((if loser == Some(id) { 300 } else { 40 }, ballot.receive().1));
+        }
         choices
     }
 
