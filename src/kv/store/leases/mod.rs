@@ -29,8 +29,10 @@ mod parts;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+#[cfg(test)]
+pub(crate) use self::clock::LEASE_TICK_MS;
 use self::clock::LeaseClock;
-pub(crate) use self::clock::{LEASE_GRACE_MS, LEASE_STALL_MS, LEASE_TICK_MS};
+pub(crate) use self::clock::{LEASE_GRACE_MS, LEASE_STALL_MS};
 pub(super) use self::keys::LeasedKeys;
 pub(in crate::kv) use self::locks::Place;
 pub(crate) use self::locks::{LockName, LockOutcome, LockResult};
