@@ -42,7 +42,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
             "  TTL id  returns the milliseconds that are left, or -2 if the lease has ended",
             "  LIST [FROM id] [LIMIT n]  returns the ids of the leases, in ascending order",
             "When a lease ends, all its keys are deleted at once. An outage does not count.",
-            "Example: LEASE GRANT 10000, then SET services/api/host-1 10.0.0.7 LEASE id",
+            "Example: LEASE GRANT 10000, then SET services/api/host-1 10.0.0.7 LEASE 41",
             "See HELP LOCK, and Coordination in the manual (src/docs/use/coordination.md).",
         ];
 
@@ -56,7 +56,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
             "With WAIT, clients get the lock in the order of their requests. WAIT 0 has no limit.",
             "Sending it again with the same lease keeps the place, or returns the same token.",
             "A paused holder can outlive its lock. Only the token protects an outside resource.",
-            "Example: LEASE GRANT 10000, then LOCK jobs/nightly host-1 LEASE id WAIT 60000",
+            "Example: LEASE GRANT 10000, then LOCK jobs/nightly host-1 LEASE 41 WAIT 60000",
             "See HELP LEASE, and Coordination in the manual (src/docs/use/coordination.md).",
         ];
     "UNLOCK" "key token", exactly(2), Shrink(lock::unlock),

@@ -65,7 +65,8 @@ fn cases(list: &str) -> impl Iterator<Item = &str> {
 
 fn in_round(case: &str, round: usize) -> String {
     let case = case.replace("PAYLOAD", super::dump::STRING);
-    case.replace('#', &round.to_string()).replace("NEW", &"n".repeat(1 + round * 100))
+    let name = "n".repeat(1 + round * 100);
+    case.replace('#', &round.to_string()).replace(" NEW", &format!(" {name}"))
 }
 
 fn words(line: &str) -> Vec<Bytes> {
