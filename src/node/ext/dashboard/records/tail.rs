@@ -4,6 +4,7 @@
 //! only advance the time. A run of them counts as one item, so that it displaces no client's write.
 
 use crate::dashboard::is_clock_entry;
+use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
 use crate::raft::log::Log;
 use crate::raft::types::{Entry, Index, Payload};
@@ -44,7 +45,7 @@ fn time_entry_name(log: &Log, entry: &Entry) -> Option<&'static str> {
     match &entry.payload {
         Payload::Command(command) => {
             let control = encoding::decode_control(&command.0)?;
-            (control.to_string() == "lease time").then_some("lease time")
+            matches!(control, Control::LeaseTick { .. }).then_some("lease time")
         }
         _ => is_clock_entry(log, entry).then_some("clock"),
     }
@@ -56,7 +57,7 @@ mod tests {
 
     use super::*;
     use crate::raft::quorum::Membership;
-    use crate::raft::types::{EntryId, ServerId, SnapshotId, Term, Timestamp};
+    use crate::raft::types::{Command, EntryId, ServerId, SnapshotId, Term, Timestamp};
 
     /// The items of a log whose entries have these terms and payloads.
     fn items(entries: impl IntoIterator<Item = (u64, Payload)>) -> Vec<String> {
@@ -85,6 +86,17 @@ mod tests {
         assert_eq!(
             items(log),
             ["203-301 clock", "202", "102-201 clock", "101", "2-100 clock", "1"]
+        );
+    }
+
+    #[test]
+    fn lease_ticks_and_clock_entries_form_one_run() {
+        let control = |it| Payload::Command(Command(encoding::encode_control(&it)));
+        let tick = || control(Control::LeaseTick { elected_at_ms: 0 });
+        let log = [tick(), tick(), control(Control::EndLease), tick(), Payload::Noop, tick()];
+        assert_eq!(
+            items(log.map(|it| (1, it))),
+            ["4-6 clock and lease time", "3", "1-2 lease time"]
         );
     }
 
