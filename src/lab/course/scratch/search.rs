@@ -7,7 +7,7 @@ use super::properties::{Check, DETERMINISM, LIVENESS, NO_HANG, Violation};
 use super::schedule::Stage;
 use crate::lab::course::engine::{Step, shrink};
 
-/// Besides the first seed and a failing seed, one in this many runs twice.
+/// Besides the first seed and a failing seed, one in this many runs again.
 const REPEAT_INTERVAL: u64 = 200;
 
 pub struct Outcome {
@@ -30,13 +30,13 @@ pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
     };
     let is_fresh = pool.processes.is_empty();
     let mut outcome = run(pool);
-    if outcome.is_repeatable()
-        && (is_fresh || outcome.result.is_err() || seed % REPEAT_INTERVAL == 5)
-    {
-        // One run gets new processes and one gets used ones, to reveal state that survives a start.
-        if !is_fresh {
-            pool.processes.clear();
-        }
+    // Used processes reveal state that survives a start, and new ones what differs by process.
+    if is_fresh && outcome.is_repeatable() {
+        outcome.result = check_same(&outcome, &run(pool));
+    }
+    let is_due = is_fresh || outcome.result.is_err() || seed % REPEAT_INTERVAL == 5;
+    if is_due && outcome.is_repeatable() {
+        pool.processes.clear();
         outcome.result = check_same(&outcome, &run(pool));
     }
     outcome
@@ -115,6 +115,9 @@ impl Outcome {
         size: u32,
         steps: &[Step],
     ) -> (usize, Option<Vec<Step>>) {
+        if size > self.size {
+            return (0, None);
+        }
         let outcome = self.vary(pool, Mode::Quiet, size, steps);
         // One hang takes longer than all other attempts together.
         let cost = if outcome.is_repeatable() { outcome.trace.steps.len() } else { usize::MAX };
