@@ -13,13 +13,13 @@ use crate::raft::types::ServerId;
 
 const ELECTION_SAFETY: &str = "Election Safety";
 const STATE_MACHINE_SAFETY: &str = "State Machine Safety";
-const ACKNOWLEDGED: &str = "An acknowledged set is applied";
+const ACKNOWLEDGED: &str = "An acknowledged set must be applied";
 const LINEARIZABILITY: &str = "Linearizability";
 pub const LIVENESS: &str = "Liveness";
-pub const DETERMINISM: &str = "The program is deterministic";
-pub const NO_CRASH: &str = "The program does not crash";
-pub const NO_HANG: &str = "The program does not hang";
-pub const VALID_ANSWER: &str = "The program prints valid answers";
+pub const DETERMINISM: &str = "The program must be deterministic";
+pub const NO_CRASH: &str = "The program must not crash";
+pub const NO_HANG: &str = "The program must not hang";
+pub const VALID_ANSWER: &str = "The program must print valid answers";
 
 #[derive(Clone, Debug)]
 pub struct Violation {
