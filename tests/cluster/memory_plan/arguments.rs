@@ -120,7 +120,9 @@ impl Draw<'_> {
     }
 
     fn value(&mut self, name: &str) {
+        let is_lease = matches!(self.words.last(), Some(Word::Fixed(it)) if it == b"LEASE");
         let word = match name {
+            "id" if is_lease => Word::fixed(&self.dataset.lease),
             "value" | "message" | "new" => self.data(self.dataset.scale_bytes / 128),
             "element" | "member" | "field" | "argument" => self.data(LONG_ELEMENT_BYTES),
             "payload" => Word::Fixed(self.dataset.payload.clone()),

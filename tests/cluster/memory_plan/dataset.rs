@@ -61,12 +61,15 @@ pub struct Dataset<'a> {
     pub scale_bytes: usize,
     /// The DUMP of a large value.
     pub payload: Vec<u8>,
+    /// The id of a lease that outlasts the test.
+    pub lease: String,
     fillers: usize,
 }
 
 impl<'a> Dataset<'a> {
     pub fn create(servers: &'a Servers, scale_bytes: usize) -> Dataset<'a> {
-        let mut dataset = Dataset { servers, scale_bytes, payload: Vec::new(), fillers: 0 };
+        let lease = servers.call(1, "LEASE GRANT 86400000").number().to_string();
+        let mut dataset = Dataset { servers, scale_bytes, payload: Vec::new(), lease, fillers: 0 };
         dataset.repair(&[]);
         dataset.payload = servers.call(1, "DUMP hash:tiny").bytes().to_vec();
         dataset
