@@ -149,6 +149,11 @@ class Soak(Exercise):
                 print(f"{style}: {seconds:.0f} s of processor time")
                 self.assertLess(seconds, 60)
 
+    def test_a_solution_that_was_written_from_the_handout_alone_passes(self):
+        solution = Path(__file__).with_name("independent.py")
+        (self.directory / "server.py").write_text(solution.read_text())
+        self.assertEqual(json.loads(self.lab(0, "grade", ".", *RUN, "--json").stdout)["score"], 4)
+
     def test_every_mistake_is_caught(self):
         for style, mistakes in STYLE_MISTAKES.items():
             for name in MISTAKES | mistakes:
