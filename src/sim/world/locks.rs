@@ -120,12 +120,14 @@ impl World {
     }
 
     /// Runs the recovered cluster until it has no lease. Random faults rarely outlast a lease, so
-    /// some runs add a long outage or a series of elections.
+    /// some runs with faults add a long outage or a series of elections.
     pub(in crate::sim) fn run_until_leases_end(&mut self) -> CheckResult {
         let Some(run) = self.locks.as_mut().filter(|it| it.checker.has_leases()) else {
             return Ok(());
         };
-        let (has_outage, has_elections) = (run.random.chance(4_000), run.random.chance(5_000));
+        let has_faults = !self.plan.faults.is_empty();
+        let [has_outage, has_elections] =
+            [4_000, 5_000].map(|it| run.random.chance(it) && has_faults);
         if has_outage {
             self.trace(|| "TRIAL: all servers freeze for longer than any lease".to_owned());
             self.hosts.iter_mut().for_each(|host| host.frozen_until = self.now + LIFETIME_MAX);
