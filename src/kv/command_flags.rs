@@ -30,6 +30,8 @@ pub(crate) enum Flag {
     // What it costs.
     /// The arguments of the subcommand bound its work, whatever the row says of the others.
     IsQuick,
+    /// The subcommand renews a lease. It may wait a moment, to share an fsync with others.
+    IsRenewal,
     /// It adds at most a key and a number to the store, however long its arguments are.
     AddsLittle,
     /// It writes at an offset in a string, and fills the gap before that.

@@ -53,18 +53,6 @@ pub fn submit(node: &Node, input: impl FnOnce(&mut Server)) {
     perform(node, outputs);
 }
 
-/// [`submit`] for one of several polling threads. Neither the peers nor the log writer learn of the
-/// requests until [`send_held`], or until the server's next input.
-pub fn submit_and_hold(node: &Node, input: impl FnOnce(&mut Server)) {
-    let ((), outputs) = node.server.update_and_collect(input);
-    node.pollers.hold();
-    perform(node, Outputs { write: false, send: Vec::new(), ..outputs });
-}
-
-pub fn send_held(node: &Node) {
-    submit(node, |_| ());
-}
-
 fn perform(node: &Node, mut outputs: Outputs) {
     let peers = std::mem::take(&mut outputs.send);
     let small_batch = outputs.apply.take_if(|batch| is_small(batch) && !ext::must_wait(node, true));

@@ -184,10 +184,15 @@ impl Call {
         self.spec().is_in(AclCategory::Blocking)
     }
 
+    pub(crate) fn subcommand_has(&self, flag: Flag) -> bool {
+        let subcommand = self.arguments.first().and_then(|first| self.spec().subcommand(first));
+        subcommand.is_some_and(|it| it.flags.contains(flag))
+    }
+
     pub(crate) fn complexity(&self) -> Complexity {
-        match self.arguments.first().and_then(|first| self.spec().subcommand(first)) {
-            Some(subcommand) if subcommand.flags.contains(Flag::IsQuick) => Complexity::Arguments,
-            _ => self.spec().complexity(self.arguments.len()),
+        match self.subcommand_has(Flag::IsQuick) {
+            true => Complexity::Arguments,
+            false => self.spec().complexity(self.arguments.len()),
         }
     }
 

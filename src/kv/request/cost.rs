@@ -62,6 +62,8 @@ pub(crate) struct Cost {
     pub(crate) values_returned: usize,
     /// The kind of its work, if its size does not bound its time.
     pub(crate) kind: WorkKind,
+    /// It only renews a lease.
+    pub(crate) is_renewal: bool,
 }
 
 impl Cost {
@@ -97,7 +99,17 @@ impl Cost {
             _ if action.complexity() <= Complexity::Element => WorkKind::NONE,
             _ => WorkKind::of(action),
         };
-        Cost { bytes, growth, since, memory_bytes, values_derived, values_returned, kind }
+        let is_renewal = matches!(action, Action::Call(it) if it.subcommand_has(Flag::IsRenewal));
+        Cost {
+            bytes,
+            growth,
+            since,
+            memory_bytes,
+            values_derived,
+            values_returned,
+            kind,
+            is_renewal,
+        }
     }
 
     /// Whether the request may grow the store. One that cannot is accepted when space is short.

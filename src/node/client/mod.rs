@@ -29,7 +29,7 @@ pub use self::connection::{Connection, DriverAction, Submission, TurnReport};
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::ids::ClientIds;
 pub use self::poll_queue::{PollEvent, PollQueue};
-pub use self::pollers::Pollers;
+pub use self::pollers::{Pollers, REQUESTS_MAX};
 pub use self::registry::Clients;
 pub use self::settings::RuntimeSettings;
 pub use self::socket::{ClientHost, ClientSocket};

@@ -1,28 +1,50 @@
-//! The polling threads together: which of them gets a new client, and when their requests are sent.
+//! The polling threads together: which of them gets a new client, and when requests are submitted.
 //!
 //! One thread submits the requests of all ready clients at once, so they share a frame and an
-//! fsync. Several threads would each cause their own. So a thread that has submitted leaves the
-//! sending to another thread that is awake, whose requests then join the same batch. The last
-//! thread to go to sleep sends, and threads that never sleep send once each of them has had about
-//! one round.
+//! fsync. Several threads would each cause their own. So they collect their requests in one batch,
+//! which the last thread that is awake submits.
+//!
+//! The renewals of leases wait in that batch too, even with one thread. They arrive evenly spread,
+//! so each would take an fsync, and no client needs the reply at once.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::time::{Duration, Instant};
 
-use super::PollQueue;
+use parking_lot::Mutex;
+
+use super::{PollQueue, Submission};
+use crate::server::Server;
+
+/// A batch of this many requests is submitted at once, which bounds their memory.
+pub const REQUESTS_MAX: usize = 1024;
+
+/// For how long a request waits for those of the threads that are awake.
+const BATCH_DELAY_MAX: Duration = Duration::from_micros(500);
+
+/// For how long renewals wait, unless another request joins them.
+const RENEWAL_DELAY: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 pub struct Pollers {
     /// Empty without fast paths.
     queues: Vec<Arc<PollQueue>>,
-    /// While requests are held back: one more than the number of rounds that have ended since.
-    held_rounds: AtomicUsize,
+    /// No other lock is taken under this one.
+    batch: Mutex<Option<Batch>>,
+    /// Whether there is a batch, for threads that do not take its lock.
+    has_batch: AtomicBool,
+}
+
+struct Batch {
+    requests: Vec<Submission>,
+    due_at: Instant,
+    has_only_renewals: bool,
 }
 
 impl Pollers {
     pub fn new(queues: Vec<Arc<PollQueue>>) -> Pollers {
-        Pollers { queues, held_rounds: AtomicUsize::new(0) }
+        Pollers { queues, ..Pollers::default() }
     }
 
     pub fn get(&self, number: usize) -> Arc<PollQueue> {
@@ -48,61 +70,82 @@ impl Pollers {
         self.queues.iter().filter(|it| it.thread.is_started())
     }
 
-    /// A thread has submitted requests without sending them.
-    pub fn hold(&self) {
-        self.held_rounds.fetch_max(1, SeqCst);
+    /// Moves the requests to the batch, unless the caller should submit them itself.
+    pub fn collect(&self, requests: &mut Vec<Submission>, now: Instant) {
+        let are_renewals = requests.iter().all(|(_, _, request)| request.cost.is_renewal);
+        let should_wait = self.are_several() || are_renewals || self.has_batch.load(SeqCst);
+        if requests.is_empty() || self.queues.is_empty() || !should_wait {
+            return;
+        }
+        let due_at = now + if are_renewals { RENEWAL_DELAY } else { BATCH_DELAY_MAX };
+        let mut batch = self.batch.lock();
+        let batch =
+            batch.get_or_insert(Batch { requests: Vec::new(), due_at, has_only_renewals: true });
+        batch.requests.append(requests);
+        batch.due_at = batch.due_at.min(due_at);
+        batch.has_only_renewals &= are_renewals;
+        self.has_batch.store(true, SeqCst);
     }
 
-    /// Whether this thread, which has submitted the requests of a round, must send all held ones.
-    pub fn must_send_after_round(&self, own: &PollQueue) -> bool {
-        let count = |rounds| (rounds > 0).then_some(rounds + 1);
-        let Ok(rounds) = self.held_rounds.fetch_update(SeqCst, SeqCst, count) else { return false };
-        (rounds >= self.queues.len() || self.is_alone(own)) && self.take_held()
+    /// When this thread must submit the batch, if there is one.
+    ///
+    /// A thread announces its sleep before it calls this. So of two threads that go to sleep at
+    /// once, at least one finds that it is the last.
+    pub fn batch_due_in(&self, own: &PollQueue, now: impl Fn() -> Instant) -> Option<Duration> {
+        let batch = self.has_batch.load(SeqCst).then(|| self.batch.lock())?;
+        let Batch { requests, due_at, has_only_renewals } = batch.as_ref()?;
+        let is_last_awake = self.besides(own).all(|other| other.may_sleep.load(SeqCst));
+        Some(match requests.len() >= REQUESTS_MAX || is_last_awake && !has_only_renewals {
+            true => Duration::ZERO,
+            false => due_at.saturating_duration_since(now()),
+        })
     }
 
-    /// The same for a thread that has announced its sleep. Of two threads that do so at once, at
-    /// least one sees the other's announcement.
-    pub fn must_send_before_sleep(&self, own: &PollQueue) -> bool {
-        self.held_rounds.load(SeqCst) > 0 && self.is_alone(own) && self.take_held()
-    }
-
-    fn is_alone(&self, own: &PollQueue) -> bool {
-        self.besides(own).all(|other| other.may_sleep.load(SeqCst))
-    }
-
-    fn take_held(&self) -> bool {
-        self.held_rounds.swap(0, SeqCst) > 0
+    /// Call it also before any other input about a client, which must follow the client's requests.
+    /// The batch is taken under the server's mutex, so no batch overtakes another.
+    pub fn submit_batch(&self, server: &mut Server) {
+        let mut slot = self.batch.lock();
+        let Some(batch) = slot.take() else { return };
+        self.has_batch.store(false, SeqCst);
+        drop(slot);
+        server.submit_requests(batch.requests);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kv::request::{Action, Call, Proposal, Statement};
     use crate::node::spawner::Spawner;
+    use crate::server::gateway::{ClientId, Request, Slot};
 
-    /// Three threads that are awake, of which the first has just submitted.
-    fn holding() -> (Pollers, [Arc<PollQueue>; 3]) {
+    fn awake(threads: usize) -> Pollers {
         let thread = || Spawner::<()>::simulated().lazy("client-poller", |_| ());
-        let queues = [(); 3].map(|()| PollQueue::new(None, thread()));
-        let pollers = Pollers::new(queues.to_vec());
-        pollers.hold();
-        (pollers, queues)
+        Pollers::new((0..threads).map(|_| PollQueue::new(None, thread())).collect())
+    }
+
+    /// Offers LEASE with this subcommand on the first thread. Returns when the batch is then due.
+    fn offer(pollers: &Pollers, subcommand: &str, now: Instant) -> Option<Duration> {
+        let call = Call::new(b"LEASE", vec![subcommand.into(), "1".into()], 0).expect("a call");
+        let request = Request::write(&Proposal::Single(Statement::in_first(Action::Call(call))), 0);
+        pollers.collect(&mut vec![(ClientId(1), Slot(0), request)], now);
+        pollers.batch_due_in(&pollers.get(0), || now)
     }
 
     #[test]
-    fn the_last_thread_to_sleep_sends_the_held_requests() {
-        let (pollers, queues) = holding();
-        let sleep = |queue: Arc<PollQueue>| {
-            queue.may_sleep.store(true, SeqCst);
-            pollers.must_send_before_sleep(&queue)
-        };
-        assert_eq!(queues.map(sleep), [false, false, true]);
+    fn a_batch_waits_only_for_threads_that_are_awake_and_not_for_long() {
+        let (pollers, now) = (awake(2), Instant::now());
+        assert_eq!(offer(&pollers, "GRANT", now), Some(BATCH_DELAY_MAX));
+        assert_eq!(offer(&pollers, "GRANT", now + BATCH_DELAY_MAX), Some(Duration::ZERO));
+        pollers.get(0).may_sleep.store(true, SeqCst);
+        assert_eq!(pollers.batch_due_in(&pollers.get(1), || now), Some(Duration::ZERO));
     }
 
     #[test]
-    fn threads_that_never_sleep_send_once_for_a_round_of_each() {
-        let (pollers, queues) = holding();
-        let sends = [0, 1, 2, 0].map(|at| pollers.must_send_after_round(&queues[at]));
-        assert_eq!(sends, [false, false, true, false]);
+    fn renewals_wait_but_delay_no_other_request() {
+        let (pollers, now) = (awake(1), Instant::now());
+        assert_eq!(offer(&pollers, "GRANT", now), None);
+        assert_eq!(offer(&pollers, "renew", now), Some(RENEWAL_DELAY));
+        assert_eq!(offer(&pollers, "GRANT", now), Some(Duration::ZERO));
     }
 }

@@ -94,7 +94,10 @@ pub fn advance(
         }
         // ext::blocking
         DriverAction::Join(request) => requests.push(blocking::join(node, client.id, *request)),
-        DriverAction::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
+        DriverAction::EndPipeline => node.server.update(|server| {
+            node.pollers.submit_batch(server);
+            server.end_pipeline(client.id);
+        }),
         DriverAction::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
     }
     report.has_output = true; // a command may have been answered since
@@ -195,7 +198,10 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
 pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
     blocking::leave(node, client.id); // ext::blocking
-    node.server.update(|server| server.hang_up(client.id));
+    node.server.update(|server| {
+        node.pollers.submit_batch(server);
+        server.hang_up(client.id);
+    });
     if !ext::connection_closed(node, client) {
         node.clients.remove(client.id);
     }

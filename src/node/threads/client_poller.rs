@@ -22,7 +22,8 @@ use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client_driver::{self, Next};
 use crate::node::client::{
-    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Pollers, Submission,
+    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Pollers, REQUESTS_MAX,
+    Submission,
 };
 use crate::node::context::Node;
 use crate::node::error::ServeError;
@@ -36,9 +37,6 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// Sockets reported per round.
 const EVENTS_MAX: usize = 1024;
-
-/// A round submits early once it has this many requests, which bounds their memory.
-const REQUESTS_MAX: usize = 1024;
 
 /// Client ids start at 1.
 const WAKER: Token = Token(0);
@@ -201,9 +199,6 @@ impl Poller {
         let now = clock::now();
         self.take_expired(now);
         self.serve_runnable(node, now);
-        if node.pollers.must_send_after_round(&self.queue) {
-            fast_path::send_held(node);
-        }
         // Replies go out second, so that the new requests are replicated in the meantime.
         self.take_queue_events();
         self.serve_runnable(node, now);
@@ -221,12 +216,14 @@ impl Poller {
     fn wait(&mut self, node: &Node, events: &mut Events) {
         let until = |at: Instant| at.saturating_duration_since(clock::now());
         // In this order, so that a sender sees the flag or this thread sees the event.
-        self.queue.may_sleep.store(true, SeqCst);
-        if node.pollers.must_send_before_sleep(&self.queue) {
-            fast_path::send_held(node);
-        }
-        let timeout =
-            if self.is_busy() { Some(Duration::ZERO) } else { self.next_deadline().map(until) };
+        self.queue.may_sleep.store(!self.is_busy(), SeqCst);
+        let timeout = match self.is_busy() {
+            true => Some(Duration::ZERO),
+            false => {
+                let until_batch = node.pollers.batch_due_in(&self.queue, clock::now);
+                self.next_deadline().map(until).into_iter().chain(until_batch).min()
+            }
+        };
         if let Some(Err(error)) = self.poll.as_mut().map(|poll| poll.poll(events, timeout)) {
             assert_eq!(error.kind(), ErrorKind::Interrupted, "cannot poll the clients: {error}");
         }
@@ -294,20 +291,21 @@ impl Poller {
         for id in mem::take(&mut self.runnable) {
             self.serve(node, id, now);
             if self.requests.len() >= REQUESTS_MAX {
-                self.submit(node);
+                self.submit(node, now);
             }
         }
-        self.submit(node);
+        self.submit(node, now);
     }
 
-    fn submit(&mut self, node: &Node) {
-        if self.requests.is_empty() || !node.pollers.are_several() {
-            return client_driver::submit(node, &mut self.requests);
-        }
-        if mem::take(&mut self.has_message) {
+    fn submit(&mut self, node: &Node, now: Instant) {
+        if mem::take(&mut self.has_message) && node.pollers.are_several() {
             await_other_pollers(&node.pollers, &self.queue); // ext::pubsub
         }
-        fast_path::submit_and_hold(node, |server| server.submit_requests(self.requests.drain(..)));
+        node.pollers.collect(&mut self.requests, now);
+        client_driver::submit(node, &mut self.requests);
+        if node.pollers.batch_due_in(&self.queue, clock::now) == Some(Duration::ZERO) {
+            fast_path::submit(node, |server| node.pollers.submit_batch(server));
+        }
     }
 
     /// One client's turn: at most one read and one write, unless it reads ahead.

@@ -31,7 +31,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write Slow] [Keyless] + AddsLittle,
         "manages leases, which keep keys and locks alive while a client renews them",
         "GRANT" exactly(1) [Write Fast] + MayGrow,
-        "RENEW" exactly(1) [Write Fast] + IsQuick,
+        "RENEW" exactly(1) [Write Fast] + IsQuick + IsRenewal,
         "REVOKE" exactly(1) [Write Slow],
         "TTL" exactly(1) [Write Fast] + IsQuick,
         "LIST" at_least(0) [Write Slow],

@@ -303,7 +303,7 @@ macro_rules! commands {
         $($complexity:ident $(or $with_count:ident)?)? $(+ $flag:ident)*,
         $summary:literal
         $(, $part:literal $part_arity:ident($($part_count:literal),+) [$($part_category:ident)+]
-            $([$($part_keys:tt)+])? $(+ $part_flag:ident)?)*
+            $([$($part_keys:tt)+])? $(+ $part_flag:ident)*)*
         $(, $field:ident: $value:expr)*;
     )+)+) => {{
         #[allow(unused_imports)] // most tables need only some
@@ -323,7 +323,7 @@ macro_rules! commands {
                 arity: $crate::kv::arity::Arity::$part_arity($($part_count),+),
                 categories: &[$(a::AclCategory::$part_category),+],
                 keys: commands!(@part_keys $($($part_keys)+)?),
-                flags: t::FlagSet::of(&[$(t::Flag::$part_flag)?]),
+                flags: t::FlagSet::of(&[$(t::Flag::$part_flag),*]),
             }),*],
             $($field: $value,)*
             $(
