@@ -49,9 +49,10 @@ fn nothing_breaks_with_lease_reads() {
 /// A request whose outcome is unknown fits almost any history, so it tests little.
 #[test]
 fn most_requests_complete_despite_the_faults() {
-    let report = run(&Options { seeds: 60, steps: 6_000, threads: 2, ..Options::default() });
+    // A few busy runs have most of the requests, so a small sample says little.
+    let report = run(&Options { seeds: 240, steps: 6_000, threads: 2, ..Options::default() });
     let Stats { operations, done, refused, faults, crashes, .. } = report.stats;
-    assert!(report.failure.is_none() && faults > 600 && crashes > 100, "\n{report}");
+    assert!(report.failure.is_none() && faults > 2400 && crashes > 400, "\n{report}");
     assert!(done * 100 > operations * 70, "too few requests are executed:\n{report}");
     let unknown = operations - done - refused;
     assert!(unknown * 100 < operations * 20, "too many outcomes are unknown:\n{report}");
