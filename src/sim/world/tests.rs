@@ -29,7 +29,7 @@ fn collect_words(outcome: &Reply, words: &mut BTreeSet<String>) {
 }
 
 fn seeds_about(emphasis: Emphasis) -> impl Iterator<Item = u64> {
-    (0..500).filter(move |seed| TypedProfile::draw(*seed).emphasis == emphasis)
+    (0..10_000).filter(move |seed| TypedProfile::draw(*seed).emphasis == emphasis)
 }
 
 fn world_of(seed: u64) -> World {
