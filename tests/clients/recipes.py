@@ -4,13 +4,14 @@ import sqlite3
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from threading import Event
 
 from configuration import watch
 from discovery import discover, register
 from election import lead
 from fenced_lock import run_locked, save
-from redis import Redis
+from redis import Redis, exceptions
 from report import Report, addresses, same
 
 TIMEOUT_S = 30
@@ -20,6 +21,27 @@ POOL = ThreadPoolExecutor()
 def connect(server: int) -> Redis:
     host, port = addresses()[server % len(addresses())]
     return Redis(host, port, socket_timeout=None)
+
+
+class FailingOver(Redis):
+    """Executes each command, but replaces its first replies with the errors of a failover."""
+
+    ERRORS = (
+        exceptions.ConnectionError("closed"),
+        exceptions.TimeoutError("no reply"),
+        exceptions.TryAgainError("busy"),
+        *map(exceptions.ResponseError, ["NOLEADER", "SHUTDOWN", "UNKNOWN", "UNBLOCKED"]),
+    )
+
+    def __init__(self, *commands: str) -> None:
+        super().__init__(*addresses()[0], socket_timeout=None)
+        self.errors = {command: list(self.ERRORS) for command in commands}
+
+    def execute_command(self, *command, **options):
+        reply = super().execute_command(*command, **options)
+        if errors := self.errors.get(command[0]):
+            raise errors.pop(0)
+        return reply
 
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
@@ -63,6 +85,46 @@ def the_next_candidate_leads_when_the_leader_leaves() -> None:
     same(r.get("recipe/leader"), None)
 
 
+def a_holder_renews_through_a_failover() -> None:
+    r = FailingOver("LEASE RENEW", "LEASE REVOKE")
+
+    def work(_token: int) -> None:
+        wait_until("it has retried", lambda: not r.errors["LEASE RENEW"])
+        wait_for_renewal(r)
+
+    run_locked(r, "recipe/lock", "a", work)
+    same(r.get("recipe/lock"), None)
+
+
+def a_candidate_survives_a_failover() -> None:
+    r = FailingOver("LEASE RENEW", "LOCK")
+    turns = lead(r, "recipe/leader", "a")
+    same(next(turns), r.execute_command("GETV", "recipe/leader")[1])
+    turns.close()
+
+
+def a_leader_gets_no_turn_from_a_late_reply() -> None:
+    class Delayed(Redis):
+        def execute_command(self, *command, **options):
+            reply = super().execute_command(*command, **options)
+            if command[0] == "LOCK":
+                time.sleep(5)
+                super().execute_command("LEASE REVOKE", command[command.index("LEASE") + 1])
+            return reply
+
+    try:
+        next(lead(Delayed(*addresses()[0]), "recipe/leader", "a"))
+    except exceptions.ResponseError as error:
+        same(str(error).split()[0], "NOLEASE")
+    else:
+        raise AssertionError("it leads without a lease")
+
+
+def the_page_shows_the_helper() -> None:
+    docs = Path(__file__).parents[2] / "src/docs"
+    assert (docs / "recipes/retrying.py").read_text() in (docs / "use/coordination.md").read_text()
+
+
 def a_service_is_listed_until_it_stops() -> None:
     r, stop = connect(1), Event()
     service = POOL.submit(register, connect(0), "recipe/api/1", "10.0.0.7", stop)
@@ -94,6 +156,10 @@ if __name__ == "__main__":
         the_next_candidate_leads_when_the_leader_leaves,
         a_service_is_listed_until_it_stops,
         a_watcher_gets_the_configuration_and_each_change,
+        a_holder_renews_through_a_failover,
+        a_candidate_survives_a_failover,
+        a_leader_gets_no_turn_from_a_late_reply,
+        the_page_shows_the_helper,
     ):
         report.check(check.__name__.replace("_", " "), check, ours_only=True)
     report.end()

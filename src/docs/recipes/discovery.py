@@ -1,15 +1,16 @@
 from threading import Event
 
 from redis import Redis
+from retrying import call
 
 
 def register(r: Redis, key: str, address: str, stop: Event) -> None:
-    lease = r.execute_command("LEASE GRANT", 10000)
-    r.execute_command("SET", key, address, "LEASE", lease)
+    lease = call(r, "LEASE GRANT", 10000)
+    call(r, "SET", key, address, "LEASE", lease)
     while not stop.wait(3):
-        r.execute_command("LEASE RENEW", lease)
-    r.execute_command("LEASE REVOKE", lease)
+        call(r, "LEASE RENEW", lease)
+    call(r, "LEASE REVOKE", lease)
 
 
 def discover(r: Redis, prefix: str) -> list[bytes]:
-    return list(r.execute_command("PREFIX", prefix)[1::2])
+    return list(call(r, "PREFIX", prefix)[1::2])

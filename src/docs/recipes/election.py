@@ -1,14 +1,18 @@
 from collections.abc import Iterator
+from time import monotonic
 
 from redis import Redis
+from retrying import call
 
 
 def lead(r: Redis, key: str, me: str) -> Iterator[int]:
-    lease = r.execute_command("LEASE GRANT", 10000)
+    lease = call(r, "LEASE GRANT", 10000)
     try:
         while True:
-            r.execute_command("LEASE RENEW", lease)
-            if token := r.execute_command("LOCK", key, me, "LEASE", lease, "WAIT", 3000):
+            renewed_at = monotonic()
+            call(r, "LEASE RENEW", lease)
+            token = call(r, "LOCK", key, me, "LEASE", lease, "WAIT", 3000)
+            if token and monotonic() - renewed_at < 4:  # the lease must outlast the turn
                 yield token
     finally:
-        r.execute_command("LEASE REVOKE", lease)
+        call(r, "LEASE REVOKE", lease)
