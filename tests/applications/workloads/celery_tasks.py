@@ -27,6 +27,7 @@ app.conf.update(
     result_backend_transport_options=OPTIONS,
     broker_connection_max_retries=None,
     task_acks_late=True,
+    task_reject_on_worker_lost=True,
     worker_enable_remote_control=False,
 )
 
