@@ -142,7 +142,7 @@ impl ReferenceModel {
 
     /// Executes the last entry's proposal, if possible with the choices of the outcome `seen`.
     pub(crate) fn execute_like(&mut self, proposal: &Proposal, seen: &Reply) -> Reply {
-        if let Some(refusal) = self.refusal_for_lost_text(proposal) {
+        if let Some(refusal) = self.refusal_for_lost_text(proposal, seen) {
             return refusal;
         }
         let runs_script =

@@ -31,7 +31,7 @@ pub(super) fn has_small_store(statement: &Statement) -> bool {
 
 impl ReferenceModel {
     /// Nothing of an entry is executed if it omits the text of a script that was flushed long ago.
-    pub(super) fn refusal_for_lost_text(&self, it: &Proposal) -> Option<Reply> {
+    pub(super) fn refusal_for_lost_text(&self, it: &Proposal, seen: &Reply) -> Option<Reply> {
         let lost_by = self.timeline.log_ms(self.index()) - i128::from(REMOVED_SCRIPT_KEPT_MS);
         let is_lost = |statement: &Statement| {
             let Action::Script(ScriptAction::Run(call)) = &statement.action else { return false };
@@ -39,7 +39,9 @@ impl ReferenceModel {
             call.source == ScriptSource::Omitted
                 && matches!(flushed_at, Some(Some(at)) if *at <= lost_by)
         };
-        it.statements().iter().any(is_lost).then(|| Refused::ScriptTextGone.into())
+        let refusal = it.statements().iter().any(is_lost).then(|| Refused::ScriptTextGone.into());
+        // An EVAL that got NOSPACE may have stored the text again.
+        refusal.filter(|refusal| !self.has_doubtful_scripts || refusal == seen)
     }
 
     pub(super) fn script(&mut self, action: &ScriptAction, seen: &Reply) -> Reply {
