@@ -107,6 +107,8 @@ impl World {
 
     /// Lets a worker take its work, and checks that there was some exactly if it was `reported`.
     fn take_work(&mut self, host: HostId, worker: Worker, reported: bool) -> CheckResult {
+        // An earlier worker of the same step may have made the leader raise the version.
+        self.check_version_rise(host)?;
         let took = match worker {
             Worker::Write => self.take_write(host)?,
             Worker::Apply => return self.begin_batch(host),
