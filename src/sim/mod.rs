@@ -30,8 +30,8 @@
 //! may be upgraded.
 //!
 //! With three seeds in eight, and all [`plan::BOOTSTRAP_SEEDS`], the servers start from empty
-//! disks, found the cluster themselves, and lose their disks among the other faults. With three in
-//! sixteen, and all [`plan::LEASE_SEEDS`], they answer reads by leases.
+//! disks, found the cluster themselves, and lose their disks among the other faults. With one in
+//! four, and all [`plan::LEASE_SEEDS`], they use lease reads.
 //!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
 //! To test the checkers themselves, the lab runs the simulator against mutants of the server.

@@ -34,7 +34,7 @@ macro_rules! features {
 // The number is the share of the seeds that turn the feature up. With 0, the plan decides.
 features! {
     Collections 2_300: "a collection outgrows its packed form",
-    Streams 3_000: "a consumer group reads an entry",
+    Streams 3_150: "a consumer group reads an entry",
     Scripts 1_500: "a script runs",
     Channels 2_000: "a subscriber gets a message",
     Feeds 2_500: "a feed sends a change",
@@ -43,7 +43,7 @@ features! {
     Users 2_800: "a user writes, and is refused",
     Tracking 3_500: "a cached key is invalidated",
     Table 2_500: "ten commands from the command table run",
-    PagedStrings 2_400: "a long string is edited",
+    PagedStrings 3_000: "a long string is edited",
     DeferredReads 3_000: "a read is deferred",
     FullStore 2_300: "a write is refused for a full store",
     Merging 0: "pipelined requests are merged",
@@ -57,7 +57,7 @@ features! {
     ReadReplicas 7_000: "a read replica answers a read",
     Repair 6_000: "a damaged server joins again",
     // A feature's position selects its random stream, so add new features here.
-    Locks 1_700: "a client gets a lock",
+    Locks 2_100: "a client gets a lock",
 }
 
 impl Feature {

@@ -22,7 +22,7 @@ impl Mode {
             _ if BOOTSTRAP_SEEDS.contains(&seed) => Mode::Bootstrap,
             _ if LEASE_SEEDS.contains(&seed) => Mode::Leases,
             0..6 => Mode::Bootstrap,
-            6..9 => Mode::Leases,
+            6..10 => Mode::Leases,
             _ => Mode::Default,
         }
     }
