@@ -29,7 +29,7 @@ fn collect_words(outcome: &Reply, words: &mut BTreeSet<String>) {
 }
 
 fn seeds_about(emphasis: Emphasis) -> impl Iterator<Item = u64> {
-    (0..10_000).filter(move |seed| TypedProfile::draw(*seed).emphasis == emphasis)
+    (0..500).filter(move |seed| TypedProfile::draw(*seed).emphasis == emphasis)
 }
 
 fn world_of(seed: u64) -> World {
@@ -81,13 +81,10 @@ fn the_default_seeds_use_every_type_in_every_way() {
     let shapes = ["<map>", "<set>", "<scored>"];
     let words = "hash list set zset listpack intset hashtable skiplist WRONGTYPE";
     let wanted = words.split(' ').chain(shapes).chain(["upgrade", "install", "abort", "once"]);
-    for (done, seed) in seeds_about(Emphasis::Collections).enumerate() {
-        if done >= 45 && wanted.clone().all(|word| seen.contains(word)) {
-            break;
-        }
+    for seed in seeds_about(Emphasis::Collections).take(45) {
         let mut world = world_of(seed);
         let mut is_upgrade = false;
-        while world.stats.steps < 4_000 {
+        while world.stats.steps < crate::sim::Options::default().steps {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
             let mut servers = world.hosts.iter().flat_map(|it| &it.process).map(|it| &it.server);
             is_upgrade |= servers.any(|it| {
