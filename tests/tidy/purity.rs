@@ -30,7 +30,8 @@ const IMPURE: [&str; 17] = [
 ];
 
 /// The exceptions: hash tables whose iteration order is never exposed.
-const RANDOMIZED_TABLES: [(&str, &str); 3] = [
+const RANDOMIZED_TABLES: [(&str, &str); 4] = [
+    ("src/server/gateway/mod.rs", "HashMap"),
     ("src/kv/store/table/mod.rs", "HashTable"),
     ("src/kv/store/table/mod.rs", "RandomState"),
     ("src/kv/scripting/lua/meter/chains.rs", "HashSet"),

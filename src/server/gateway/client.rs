@@ -376,6 +376,7 @@ impl Gateway {
             state.released_reads.shrink_to(IDLE_CAPACITY);
             if state.closed {
                 self.clients.remove(&client);
+                self.clients.shrink_to(2 * self.clients.len());
             }
         }
     }

@@ -63,7 +63,9 @@ pub(crate) mod request;
 mod sequence_map;
 mod writes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+
+use foldhash::fast::FixedState;
 
 pub use self::answer::Refusal;
 pub(crate) use self::answer::{Answer, Answered};
@@ -106,7 +108,10 @@ pub struct Gateway {
     stopping: bool,
     /// A connection stays here between requests, because most send another one soon. It is removed
     /// once its client has hung up and it has no pending request.
-    clients: BTreeMap<ClientId, ClientState>,
+    ///
+    /// Each request is looked up here several times under the server's mutex, so this is a hash
+    /// table. No result may depend on its order.
+    clients: HashMap<ClientId, ClientState, FixedState>,
     /// No request times out before this tick, so earlier ticks need not scan the connections.
     next_deadline: u64,
     pending_requests: usize,
@@ -146,7 +151,7 @@ impl Gateway {
             commit_index: Index::ZERO,
             behind_since: None,
             stopping: false,
-            clients: BTreeMap::new(),
+            clients: HashMap::default(),
             next_deadline: 0,
             pending_requests: 0,
             pending_bytes: 0,
