@@ -34,7 +34,7 @@ pub struct SimArguments {
     /// These runs have the seeds from 10^15 on, and --seed counts from there
     #[arg(long)]
     bootstrap: bool,
-    /// Answer reads by leases, with clocks that drift by up to a tenth. These runs have the seeds
+    /// Use lease reads, with clocks that drift by up to a tenth. These runs have the seeds
     /// from 2 × 10^15 on, and --seed counts from there
     #[arg(long, conflicts_with = "bootstrap")]
     leases: bool,

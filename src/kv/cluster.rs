@@ -268,7 +268,7 @@ impl ClusterState {
                     self.bind(server, directory);
                 }
             }
-            Control::TakeLease => self.has_had_lease |= self.version >= since::LEASES,
+            Control::TakeLease => self.has_had_lease |= self.version >= since::READ_LEASES,
             Control::EndLease | Control::LeaseTick { .. } => {}
             Control::SetIndexOffset(_) if self.version < since::INDEX_OFFSET => {}
             Control::SetIndexOffset(offset) => self.index_offset = self.index_offset.max(offset),

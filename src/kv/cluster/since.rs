@@ -25,7 +25,7 @@ pub(crate) const DIRECTORY_IDS: ClusterVersion = ClusterVersion::V6;
 /// The time of day is a replicated clock of its own, and reads wait for overdue keys.
 pub(crate) const TIME_OF_DAY: ClusterVersion = ClusterVersion::V6;
 /// A leader may take a lease for reads.
-pub(crate) const LEASES: ClusterVersion = ClusterVersion::V6;
+pub(crate) const READ_LEASES: ClusterVersion = ClusterVersion::V6;
 /// A peer answers the notices that measure a round trip.
 pub(crate) const PINGS: ClusterVersion = ClusterVersion::V6;
 

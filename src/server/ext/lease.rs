@@ -146,7 +146,7 @@ impl Server {
     pub(in crate::server) fn renew_lease_if_due(&mut self) {
         let now_ms = self.clock.monotonic_ms();
         if self.leases.is_renewal_due(&self.raft, now_ms)
-            && self.log_has_version(since::LEASES)
+            && self.log_has_version(since::READ_LEASES)
             && self.gateway.all_have_space()
             && let Ok(entry) = self.propose_control(&Control::TakeLease)
         {
