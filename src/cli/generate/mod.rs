@@ -18,7 +18,7 @@ use super::output::{self, Stdout};
 
 #[derive(Subcommand)]
 pub enum GenerateCommand {
-    /// A cluster.toml with a new cluster id, and every setting explained
+    /// A cluster.toml with a new cluster id, and the common settings
     Config(config::ConfigArguments),
     /// A systemd unit that is the same on every host
     Systemd(systemd::SystemdArguments),

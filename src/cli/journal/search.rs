@@ -114,7 +114,7 @@ impl Printer {
         Ok(())
     }
 
-    /// Prints the entry if it is selected. It must be called for every entry, in order.
+    /// Prints the entry if it is selected. It must be called with each entry, in order.
     pub fn print(
         &self,
         log: &Log,

@@ -58,7 +58,7 @@ const MULTI_HELP: &[&str] = &[
 
 /// An attempt that finds nothing would use up the sequence number.
 const ONCE_CANNOT_WAIT: &str = "ONCE cannot wait; use the command that does not block, such as \
-    LPOP, LMOVE or XREADGROUP without BLOCK";
+    LPOP, LMOVE or XREADGROUP without BLOCK, or LOCK without WAIT";
 
 /// WATCH key…
 fn watch(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {

@@ -5,7 +5,7 @@
 //! They do not use `since` or `version_needed`, so that they catch a mistake in those.
 //!
 //! Postcard writes a variant as its position, and variants are added only at the end. So a release
-//! knows the first so many variants of an enum. The fields of each variant are fixed by
+//! knows a prefix of the variants of each enum. The fields of each variant are fixed by
 //! `tests/golden`.
 
 use byteview::ByteView;
