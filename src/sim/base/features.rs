@@ -57,7 +57,7 @@ features! {
     ReadReplicas 7_000: "a read replica answers a read",
     Repair 6_000: "a damaged server joins again",
     // A feature's position selects its random stream, so add new features here.
-    Locks 2_100: "a client gets a lock",
+    Locks 2_400: "a client gets a lock",
 }
 
 impl Feature {
