@@ -86,14 +86,19 @@ fn the_clients_of_several_polling_threads_get_their_replies_in_order() {
 #[ignore = "depends on the scheduling of threads"]
 fn a_publish_follows_an_unconfirmed_subscribe_on_another_polling_thread() {
     let (_cluster, mut clients) = with_four_pollers();
-    let (writer, subscribers) = clients.split_first_mut().expect("a client");
+    let (writer, others) = clients.split_first_mut().expect("a client");
+    let (subscribers, publishers) = others.split_at_mut(4);
     assert_eq!(writer.integer("PUBLISH nobody m"), 0);
     let mut overtaken = 0;
-    for round in 0..300 {
-        let subscriber = &mut subscribers[round % 4];
+    for round in 0..600 {
+        // In every other round, the subscriber's thread has a publisher of its own.
+        let publishers = &mut publishers[..round % 2 * 4];
+        publishers.iter_mut().for_each(|it| it.send("PUBLISH nobody m\n"));
+        let subscriber = &mut subscribers[round / 2 % 4];
         subscriber.send(&format!("SUBSCRIBE c{round}\n"));
         let receivers = writer.integer(&format!("PUBLISH c{round} m"));
         (0..=receivers).for_each(|_| drop(subscriber.reply()));
+        publishers.iter_mut().for_each(|it| assert_eq!(it.read_integer(), 0));
         overtaken += 1 - receivers;
     }
     assert!(overtaken <= 6, "{overtaken}");

@@ -28,7 +28,7 @@ use crate::node::client::{
 use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::ext::memory::read_ahead::ReadAheadStatus;
-use crate::node::ext::pubsub::arrival_order::await_other_pollers;
+use crate::node::ext::pubsub::arrival_order::HeldPublishers;
 use crate::node::spawner::Spawner;
 use crate::node::{clock, fast_path};
 use crate::server::gateway::ClientId;
@@ -52,8 +52,7 @@ pub struct Poller {
     /// Each entry's `deadline`, ordered.
     deadlines: BTreeSet<(Instant, ClientId)>,
     requests: Vec<Submission>,
-    /// One of `requests` publishes a message.
-    has_message: bool,
+    publishers: HeldPublishers, // ext::pubsub
     received: Vec<u8>,
     read_buffer: Vec<u8>,
     write_buffer: Vec<u8>,
@@ -67,6 +66,8 @@ struct Entry {
     /// The client has shut down its side, so reading must continue until that is seen.
     is_read_closed: bool,
     is_runnable: bool,
+    /// The client is one of the [`HeldPublishers`].
+    is_held: bool,
     /// As of the client's last turn.
     is_unauthenticated: bool,
     /// While the socket is full: when the client is disconnected for not reading.
@@ -173,7 +174,7 @@ impl Poller {
             runnable: Vec::new(),
             deadlines: BTreeSet::new(),
             requests: Vec::new(),
-            has_message: false,
+            publishers: HeldPublishers::default(),
             received: Vec::new(),
             read_buffer: vec![0; READ_BYTES],
             write_buffer: Vec::new(),
@@ -191,13 +192,14 @@ impl Poller {
                 self.take_socket_event(id, event.is_readable(), is_read_closed);
             }
             self.run_round(node);
-            self.queue.turns.end(turn); // ext::pubsub
+            self.queue.turns.end(turn, node.pollers.besides(&self.queue)); // ext::pubsub
         }
     }
 
     pub fn run_round(&mut self, node: &Arc<Node>) {
         let now = clock::now();
         self.take_expired(now);
+        self.release_publishers(node, now); // ext::pubsub
         self.serve_runnable(node, now);
         // Replies go out second, so that the new requests are replicated in the meantime.
         self.take_queue_events();
@@ -206,11 +208,18 @@ impl Poller {
 
     /// Whether a round would have work even without an event of a socket or a deadline.
     pub fn is_busy(&self) -> bool {
-        !self.runnable.is_empty() || !self.queue.events.is_empty() || self.queue.turns.is_wanted()
+        // ext::pubsub
+        let has_publishers = self.queue.turns.is_wanted() || self.publishers.can_release();
+        !self.runnable.is_empty() || !self.queue.events.is_empty() || has_publishers
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines.first().map(|(at, _)| *at)
+        self.deadlines
+            .first()
+            .map(|(at, _)| *at)
+            .into_iter()
+            .chain(self.publishers.deadline())
+            .min()
     }
 
     fn wait(&mut self, node: &Node, events: &mut Events) {
@@ -247,6 +256,15 @@ impl Poller {
         }
     }
 
+    fn release_publishers(&mut self, node: &Node, now: Instant) {
+        while let Some((id, mut requests)) = self.publishers.release(&self.queue) {
+            node.pollers.collect(&mut requests, now);
+            let entry = self.entries.get_mut(&id).expect("a held client is not closed");
+            entry.is_held = false;
+            mark_runnable(entry, &mut self.runnable);
+        }
+    }
+
     fn take_queue_events(&mut self) {
         // Only what is queued now: other threads may keep adding.
         for _ in 0..self.queue.events.len() {
@@ -279,6 +297,7 @@ impl Poller {
             is_readable: true,
             is_read_closed: false,
             is_runnable: false,
+            is_held: false,
             is_unauthenticated: true,
             write_deadline: None,
             read_ahead_at: None,
@@ -298,11 +317,8 @@ impl Poller {
     }
 
     fn submit(&mut self, node: &Node, now: Instant) {
-        if mem::take(&mut self.has_message) && node.pollers.are_several() {
-            await_other_pollers(&node.pollers, &self.queue); // ext::pubsub
-        }
         node.pollers.collect(&mut self.requests, now);
-        client_driver::submit(node, &mut self.requests);
+        client_driver::submit(node, &mut self.requests); // those that the batch has not taken
         if node.pollers.batch_due_in(&self.queue, clock::now) == Some(Duration::ZERO) {
             fast_path::submit(node, |server| node.pollers.submit_batch(server));
         }
@@ -315,13 +331,22 @@ impl Poller {
         if let Some(deadline) = entry.deadline() {
             self.deadlines.remove(&(deadline, id));
         }
+        if entry.is_held {
+            return;
+        }
         let (received, requests) = (&mut self.received, &mut self.requests);
+        let earlier_requests = requests.len();
         entry.read(node, received, &mut self.read_buffer, now);
         let (next, report) = client_driver::advance(node, &entry.client, received, now, requests);
         (entry.next, entry.is_unauthenticated) = (next, report.features.is_unauthenticated);
-        self.has_message |= report.features.is_publishing; // ext::pubsub
         if entry.next == Next::Close {
             return self.close(node, id);
+        }
+        // ext::pubsub
+        if report.features.is_publishing && node.pollers.are_several() {
+            entry.is_held = true;
+            let requests = requests.split_off(earlier_requests);
+            self.publishers.hold(&node.pollers, &self.queue, id, requests);
         }
         let mut has_more = entry.write(node, &mut self.write_buffer, now);
         has_more |= entry.read_ahead(node, &mut self.read_buffer); // ext::memory

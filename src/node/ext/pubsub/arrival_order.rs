@@ -8,13 +8,18 @@
 //! This is best effort: the wait is short, and is skipped if many connections have their own
 //! thread.
 
+use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::node::client::{Client, ClientSocket, Clients, Connection, PollQueue, Pollers};
+use crate::node::client::{
+    Client, ClientSocket, Clients, Connection, PollQueue, Pollers, Submission,
+};
+use crate::server::gateway::ClientId;
 
 const CONNECTIONS_MAX: usize = 16;
 const WAIT_MAX: Duration = Duration::from_millis(50);
@@ -36,42 +41,77 @@ pub fn await_earlier_input(clients: &Clients, caller: &Client) {
     }
 }
 
-/// Blocks until each other polling thread has looked at its sockets, and submitted their input.
-pub fn await_other_pollers(pollers: &Pollers, caller: &PollQueue) {
-    let deadline = Instant::now() + WAIT_MAX;
-    caller.turns.is_publishing.store(true, SeqCst);
-    let requests = pollers.besides(caller).map(|other| {
-        let turn = other.turns.wanted.fetch_add(1, SeqCst) + 1;
-        other.wake();
-        (&other.turns, turn)
-    });
-    for (turns, turn) in requests.collect::<Vec<_>>() {
-        // Two publishers must not wait for each other.
-        let is_pending = || turns.ended.load(SeqCst) < turn && !turns.is_publishing.load(SeqCst);
-        while is_pending() && Instant::now() < deadline {
-            thread::sleep(CHECK_INTERVAL);
-        }
-    }
-    caller.turns.is_publishing.store(false, SeqCst);
+/// The requests of a polling thread's publishers, oldest first. They wait until each other polling
+/// thread has read its sockets. The thread serves its other clients meanwhile, because a publisher
+/// on another thread may be waiting for their input.
+#[derive(Default)]
+pub struct HeldPublishers(VecDeque<Held>);
+
+struct Held {
+    client: ClientId,
+    requests: Vec<Submission>,
+    /// The turn that each other thread must end.
+    turns: Vec<(Arc<PollQueue>, u64)>,
+    deadline: Instant,
 }
 
-/// The rounds that publishers want of a polling thread, for [`await_other_pollers`].
+impl HeldPublishers {
+    /// The caller must not serve the client until it is released.
+    pub fn hold(
+        &mut self,
+        pollers: &Pollers,
+        own: &PollQueue,
+        client: ClientId,
+        requests: Vec<Submission>,
+    ) {
+        own.turns.awaits_others.store(true, SeqCst);
+        let request_turn = |other: &Arc<PollQueue>| {
+            let turn = other.turns.wanted.fetch_add(1, SeqCst) + 1;
+            other.wake();
+            (Arc::clone(other), turn)
+        };
+        let turns = pollers.besides(own).map(request_turn).collect();
+        self.0.push_back(Held { client, requests, turns, deadline: Instant::now() + WAIT_MAX });
+    }
+
+    pub fn deadline(&self) -> Option<Instant> {
+        self.0.front().map(|held| held.deadline)
+    }
+
+    pub fn can_release(&self) -> bool {
+        self.0.front().is_some_and(|held| {
+            held.turns.iter().all(|(other, turn)| other.turns.ended.load(SeqCst) >= *turn)
+                || held.deadline <= Instant::now()
+        })
+    }
+
+    pub fn release(&mut self, own: &PollQueue) -> Option<(ClientId, Vec<Submission>)> {
+        let held = self.can_release().then(|| self.0.pop_front())??;
+        own.turns.awaits_others.store(!self.0.is_empty(), SeqCst);
+        Some((held.client, held.requests))
+    }
+}
+
+/// The rounds that [`HeldPublishers`] want of a polling thread.
 #[derive(Default)]
 pub struct PollTurns {
     wanted: AtomicU64,
     /// What `wanted` was when the last finished round began.
     ended: AtomicU64,
-    is_publishing: AtomicBool,
+    /// This thread holds publishers itself.
+    awaits_others: AtomicBool,
 }
 
 impl PollTurns {
-    /// Call it before polling, and pass the result to `end` after submitting.
+    /// Call it before polling, and pass the result to `end` once the requests are in the batch.
     pub fn begin(&self) -> u64 {
         self.wanted.load(SeqCst)
     }
 
-    pub fn end(&self, turn: u64) {
-        self.ended.store(turn, SeqCst);
+    pub fn end<'a>(&self, turn: u64, others: impl Iterator<Item = &'a Arc<PollQueue>>) {
+        if self.ended.swap(turn, SeqCst) < turn {
+            others.filter(|it| it.turns.awaits_others.load(SeqCst)).for_each(|it| it.wake());
+        }
     }
 
     pub fn is_wanted(&self) -> bool {
