@@ -133,7 +133,7 @@ pub struct Tuning {
     /// Enables the latency shortcuts and the polling connection driver. If false, each connection
     /// has its own blocking thread, and all work passes between threads over channels.
     pub fast_paths: bool,
-    /// The number of polling threads, or 0 for half of the cores.
+    /// The number of polling threads, or 0 for half of the cores but at most eight.
     pub(crate) client_threads: usize,
 }
 

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::{PollQueue, Submission};
 use crate::server::Server;
+use crate::server::gateway::ClientId;
 
 /// A batch of this many requests is submitted at once, which bounds their memory.
 pub const REQUESTS_MAX: usize = 1024;
@@ -110,6 +111,11 @@ impl Pollers {
         drop(slot);
         server.submit_requests(batch.requests);
     }
+
+    pub fn hang_up(&self, server: &mut Server, client: ClientId) {
+        self.submit_batch(server);
+        server.hang_up(client);
+    }
 }
 
 #[cfg(test)]
@@ -117,7 +123,7 @@ mod tests {
     use super::*;
     use crate::kv::request::{Action, Call, Proposal, Statement};
     use crate::node::spawner::Spawner;
-    use crate::server::gateway::{ClientId, Request, Slot};
+    use crate::server::gateway::{Request, Slot};
 
     fn awake(threads: usize) -> Pollers {
         let thread = || Spawner::<()>::simulated().lazy("client-poller", |_| ());

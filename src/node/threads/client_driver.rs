@@ -198,10 +198,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
 pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
     blocking::leave(node, client.id); // ext::blocking
-    node.server.update(|server| {
-        node.pollers.submit_batch(server);
-        server.hang_up(client.id);
-    });
+    node.server.update(|server| node.pollers.hang_up(server, client.id));
     if !ext::connection_closed(node, client) {
         node.clients.remove(client.id);
     }

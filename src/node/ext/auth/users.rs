@@ -37,7 +37,7 @@ pub fn publish(node: &Node, machine: &StateMachine) {
         if client.with_connection(|connection| connection.is_closed()) {
             client.abort();
             // Not left to the driver: this batch's answers could start the connection's next write.
-            node.server.update(|server| server.hang_up(client.id));
+            node.server.update(|server| node.pollers.hang_up(server, client.id));
         }
     }
     wake_all(clients.iter().map(Arc::as_ref));
