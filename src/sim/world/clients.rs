@@ -58,6 +58,7 @@ impl World {
             self.trace(|| format!("client {client} sends to {}: {text}", id_of(host)));
             self.record_requests(&format!("Client {client}"), host, &text);
         }
+        self.link(number).forget_refused_select();
         requests
             .into_iter()
             .for_each(|(position, op_id)| self.send_operation(number, op_id, position));

@@ -177,6 +177,16 @@ impl Link {
         self.awaited.push_back(Awaited { purpose, ends_at, submitted, answer });
     }
 
+    /// A refusal extends to a SELECT behind it. Once its reply is on the way, the next request
+    /// starts a new pipeline, and must not rely on that SELECT.
+    pub(super) fn forget_refused_select(&mut self) {
+        let is_refused = |it: &&Awaited| matches!(it.answer, Some(Answer::Refused(_)));
+        let mut refused = self.awaited.iter().skip_while(|it| !is_refused(it));
+        if refused.any(|it| matches!(it.purpose, Purpose::Setup)) && !self.socket.lock().is_idle() {
+            self.database = None;
+        }
+    }
+
     pub(super) fn select(&mut self, database: Database) {
         if self.database.replace(database) != Some(database) {
             self.send(&format!("SELECT {}", database.number()), Purpose::Setup);
