@@ -102,8 +102,11 @@ fn acquire(writer: &mut Writer<'_, '_>, request: &LockRequest) -> Result<Option<
     require(writer, lease)?;
     writer.reader().string(&lock.key)?;
     if let Some(token) = writer.databases.token_of(&lock, lease) {
-        // This entry has written the key itself, and may yet give the same token to a waiter.
-        if token == writer.entry.index && writer.databases.leases.has_queue(&lock) {
+        // If this entry has written the key itself, it may have given the same token to another
+        // lease, or may yet give it to a waiter.
+        let leases = &writer.databases.leases;
+        let is_taken = leases.recipient_of(&lock, token).is_some_and(|other| other != lease);
+        if token == writer.entry.index && (is_taken || leases.has_queue(&lock)) {
             return Ok(None);
         }
         writer.databases.leases.conclude(&lock, lease, LockOutcome::Granted { token });

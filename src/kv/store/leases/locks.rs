@@ -173,9 +173,11 @@ impl Leases {
         }
     }
 
-    fn has_issued(&self, lock: &LockName, token: u64) -> bool {
+    /// The lease to which the current entry has given this token.
+    pub(in crate::kv) fn recipient_of(&self, lock: &LockName, token: u64) -> Option<LeaseId> {
         let of_lock = (lock.clone(), LeaseId(0))..=(lock.clone(), LeaseId(u64::MAX));
-        self.results.0.range(of_lock).any(|(_, it)| *it == LockOutcome::Granted { token })
+        let mut results = self.results.0.range(of_lock);
+        results.find(|(_, it)| **it == LockOutcome::Granted { token }).map(|((_, lease), _)| *lease)
     }
 }
 
@@ -198,7 +200,7 @@ impl Databases {
         let store = self.get(lock.database);
         let is_free = store.find(&lock.key).is_none() && !self.leases.has_queue(lock);
         (is_free || store.lease_of(&lock.key) == Some(lease))
-            && !self.leases.has_issued(lock, index)
+            && self.leases.recipient_of(lock, index).is_none()
     }
 
     /// Writes the lock's key. The index of the entry is the token.

@@ -214,6 +214,7 @@ fn a_transaction_neither_overtakes_a_waiter_nor_issues_a_token_twice() {
     assert_eq!(leader.exec("UNLOCK lock 5; LOCK lock a LEASE 2 WAIT 9"), "[:1 _]");
     assert_eq!(leader.exec("LOCK x a LEASE 2; DEL x; LOCK x b LEASE 3"), "[:9 :1 _]");
     assert_eq!(leader.exec("SET lock a LEASE 2; LOCK lock a LEASE 2; DEL lock"), "[OK _ :1]");
+    assert_eq!(leader.exec("LOCK y a LEASE 2; SET y b LEASE 3; LOCK y b LEASE 3"), "[:11 OK _]");
 }
 
 #[test]
