@@ -123,7 +123,10 @@ impl Leases {
 
     /// For how long the lease lasts at least, at log time `log_ms`.
     pub(in crate::kv) fn remaining_ms(&self, lease: Lease, log_ms: u64) -> u64 {
-        lease.deadline_ms.saturating_sub(self.header.clock.now_ms(log_ms)).min(lease.ttl_ms)
+        let clock = self.header.clock;
+        let end_ms = clock.end_with_grace_ms(lease.deadline_ms, lease.renewed_index);
+        let longest_ms = if end_ms > lease.deadline_ms { LEASE_GRACE_MS } else { lease.ttl_ms };
+        end_ms.saturating_sub(clock.now_ms(log_ms)).min(longest_ms)
     }
 
     /// The log time at which the leader should append the next tick, if there is any lease.

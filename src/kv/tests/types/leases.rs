@@ -115,6 +115,7 @@ fn an_outage_does_not_count_and_leaves_time_to_reconnect() {
             outage(&mut leader, 3_600_000);
             let mut reconnected = leader.clone();
             assert_eq!(leader.ms_until_end(), left_ms + 1);
+            assert_eq!(reconnected.send("LEASE TTL 2"), format!(":{}", left_ms - 1));
             reconnected.send("LEASE RENEW 2");
             assert_eq!(reconnected.ms_until_end(), ttl_ms + 1);
         }
