@@ -1,7 +1,12 @@
-//! What a server needs to know about the [leases and locks](super::store::leases) in its state.
+//! What a server needs to know about the [leases and locks](super::store::leases) in its state,
+//! and what a change of the users means for them.
 
+use super::bytes::Bytes;
 use super::machine::StateMachine;
+use super::request::{Action, Call};
+use super::rights::Permissions;
 use super::store::leases::{LeaseId, LockName, LockOutcome, LockResult};
+use super::users::Users;
 
 impl StateMachine {
     /// Whether any entry has granted a lease.
@@ -32,4 +37,20 @@ impl StateMachine {
         };
         Some(LockResult { index: self.visible_index(), lock: lock.clone(), lease, outcome })
     }
+
+    /// A handover writes a key for its waiter, so a waiter must keep the right to that lock.
+    pub(super) fn recheck_lock_waiters(&mut self, before: &Users) {
+        for (name, user) in before.iter().filter(|(name, user)| self.users.get(name) != Some(*user))
+        {
+            let rights = self.users.get(name).map(|user| Permissions::of(user));
+            let is_allowed = |key: &Bytes| rights.as_ref().is_some_and(|it| may_lock(it, key));
+            self.databases.leases.leave_forbidden_queues(user.id(), is_allowed);
+        }
+    }
+}
+
+fn may_lock(rights: &Permissions, key: &Bytes) -> bool {
+    let words = vec![key.clone(), "value".into(), "LEASE".into(), "1".into()];
+    let call = Call::new(b"LOCK", words, 0).expect("the call is in the table");
+    rights.check(call.spec(), &Action::Call(call)).is_ok()
 }

@@ -78,10 +78,14 @@ impl StateMachine {
             }
             EntryBody::UserChange(Header { request, low_water_mark, revision }, change) => {
                 let entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
+                let before = (self.databases.leases.waiters() > 0).then(|| self.users.clone());
                 let reply = self.sessions.admit(request, low_water_mark).then(|| {
                     let at = (index, timestamp_ms);
                     apply_user_change(&mut self.users, entry.version, at, revision, change)
                 });
+                if let Some(before) = before {
+                    self.recheck_lock_waiters(&before); // ext::leases
+                }
                 Some(Applied { request, reply })
             }
             EntryBody::Control(control) => {

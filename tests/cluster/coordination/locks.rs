@@ -98,3 +98,29 @@ fn the_monitor_and_the_log_search_know_the_commands_that_clients_send() {
         assert!(found.contains(key), "{found}");
     }
 }
+
+#[test]
+fn a_waiter_loses_its_place_with_the_right_to_the_lock() {
+    let cluster = &Cluster::prepare(1);
+    cluster.enable_password("");
+    cluster.start_all();
+    let admin = |request: &str| cluster.client(1).retry(request);
+    hold(cluster, 1);
+    let [mut no_key, mut no_command, _deleted, mut kept] = ["a", "b", "c", "d"].map(|name| {
+        assert_eq!(admin(&format!("ACL SETUSER {name} on nopass ~job +lease +lock")), "+OK");
+        let (mut waiter, before) =
+            (cluster.connect_as(1, name, "any"), blocked_clients(cluster, 1));
+        let lease = waiter.integer(&format!("LEASE GRANT {HOUR_MS}"));
+        waiter.send(&format!("LOCK job {name} LEASE {lease} WAIT 0\n"));
+        wait_until("the waiter has a place", || blocked_clients(cluster, 1) > before);
+        waiter
+    });
+    for change in ["SETUSER a resetkeys", "SETUSER b -lock", "DELUSER c", "SETUSER d +get"] {
+        assert!(!admin(&format!("ACL {change}")).starts_with('-'));
+    }
+    assert_eq!([admin("DEL job"), admin("GET job")], [":1", "+d"]);
+    assert!(kept.read_integer() > 0);
+    for waiter in [&mut no_key, &mut no_command] {
+        assert!(waiter.reply()[0].starts_with("-NOPERM"));
+    }
+}

@@ -84,6 +84,9 @@ impl LockRequest {
             LockOutcome::Granted { token } => integer(token),
             LockOutcome::TimedOut => Reply::Nothing,
             LockOutcome::LeaseEnded => no_lease(self.lease),
+            LockOutcome::RightsLost => {
+                Reply::error("NOPERM the user of this lease has lost the right to this lock")
+            }
         }
     }
 }

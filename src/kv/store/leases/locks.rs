@@ -49,6 +49,7 @@ pub(crate) enum LockOutcome {
     Granted { token: u64 },
     TimedOut,
     LeaseEnded,
+    RightsLost,
 }
 
 /// Reports an outcome to the server at which the client waits.
@@ -148,6 +149,19 @@ impl Leases {
         let own = places.take(self.queues.counts.get(lease));
         for lock in own.map(|((_, lock), _)| lock.clone()).collect::<Vec<_>>() {
             self.conclude(&lock, lease, LockOutcome::LeaseEnded);
+        }
+    }
+
+    /// Removes this user's leases from the queues of the locks that the user may no longer take.
+    pub(in crate::kv) fn leave_forbidden_queues(
+        &mut self,
+        user_id: u64,
+        may_lock: impl Fn(&Bytes) -> bool,
+    ) {
+        for (lease, lock) in self.queues.positions.clone().keys() {
+            if self.get(*lease).is_some_and(|it| it.owner == user_id) && !may_lock(&lock.key) {
+                self.conclude(lock, *lease, LockOutcome::RightsLost);
+            }
         }
     }
 
