@@ -60,7 +60,13 @@ impl Job {
         self.watchdog.arm(self.group, deadline);
     }
 
-    pub fn signal(&self, signal: Signal) {
+    /// A stopped command would not act on the signal, so it is also continued.
+    pub fn forward(&self, signal: Signal) {
+        self.signal(signal);
+        self.signal(Signal::CONT);
+    }
+
+    fn signal(&self, signal: Signal) {
         let _may_be_empty = kill_process_group(self.group, signal);
     }
 

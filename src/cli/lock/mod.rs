@@ -187,7 +187,7 @@ fn supervise(job: &mut Job, events: &Receiver<Event>, grace: Duration) -> Result
         match event {
             Ok(Event::Confirmed { until, .. }) => job.set_deadline(until),
             Ok(Event::Failed(failure)) => return Err(failure),
-            Ok(Event::Signal(signal)) => job.signal(signal),
+            Ok(Event::Signal(signal)) => job.forward(signal),
             Ok(Event::LeaseGranted(_) | Event::ChildChanged) | Err(_) => {}
         }
         if let Some(result) = job.reap() {

@@ -209,3 +209,14 @@ fn a_waiter_whose_lock_has_passed_during_a_pause_waits_again() {
     assert!(waiter.line().parse::<i64>().expect("a token") > token);
     assert_eq!(waiter.exit_code(), Some(0));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_signal_ends_a_command_that_is_stopped() {
+    let cluster = &Cluster::start(1);
+    let wrapper = Wrapper::start(cluster, "", "echo $$; kill -STOP $$; sleep 60");
+    let stat = format!("/proc/{}/stat", wrapper.line());
+    wait_until("it stops", || std::fs::read_to_string(&stat).is_ok_and(|it| it.contains(") T ")));
+    wrapper.signal(Signal::TERM);
+    assert_eq!(wrapper.exit_code(), Some(143));
+}
