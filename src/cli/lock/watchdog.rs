@@ -14,6 +14,8 @@ use std::{env, thread};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use rustix::time::{ClockId, clock_gettime};
+use signal_hook::consts::signal::*;
+use signal_hook::iterator::Signals;
 
 use crate::cli::exit::OK;
 
@@ -61,6 +63,8 @@ impl Drop for Watchdog {
 
 /// The main function of the watchdog's process.
 pub fn run() -> i32 {
+    // A signal that is sent by the name of the program reaches this process too.
+    let _ignored = Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2]);
     let (sender, orders) = channel();
     thread::spawn(move || {
         io::stdin().lines().map_while(|line| parse(&line.ok()?)).try_for_each(|it| sender.send(it))

@@ -220,3 +220,22 @@ fn a_signal_ends_a_command_that_is_stopped() {
     wrapper.signal(Signal::TERM);
     assert_eq!(wrapper.exit_code(), Some(143));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_watchdog_outlasts_a_signal_for_all_processes_of_its_name() {
+    let cluster = &Cluster::start(1);
+    let (wrapper, _) = Wrapper::start_stubborn(cluster, "--ttl 1h");
+    let parent = format!("PPid:\t{}\n", wrapper.child.id());
+    // It is ready once it has started its second thread.
+    let watchdog = wait_for("the watchdog runs", TIMEOUT, || {
+        std::fs::read_dir("/proc").ok()?.flatten().find_map(|process| {
+            let status = std::fs::read_to_string(process.path().join("status")).ok()?;
+            let pid = Pid::from_raw(process.file_name().to_str()?.parse().ok()?);
+            pid.filter(|_| status.contains(&parent) && status.contains("Threads:\t2\n"))
+        })
+    });
+    kill_process(watchdog, Signal::TERM).expect("signal the watchdog");
+    wrapper.signal(Signal::KILL);
+    assert_eq!(wrapper.exit_code(), None);
+}
