@@ -174,7 +174,7 @@ impl Poller {
             runnable: Vec::new(),
             deadlines: BTreeSet::new(),
             requests: Vec::new(),
-            publishers: HeldPublishers::default(),
+            publishers: HeldPublishers::default(), // ext::pubsub
             received: Vec::new(),
             read_buffer: vec![0; READ_BYTES],
             write_buffer: Vec::new(),
