@@ -9,6 +9,10 @@ use super::queue::Event;
 use crate::raft::ConnectionId;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, id_of};
 
+/// Each part may cause a reply, which has parts itself. Without a limit on the messages in flight
+/// that have parts, two slow connections would use up the steps of a run.
+const MESSAGES_WITH_PARTS_MAX: usize = 200;
+
 impl World {
     pub(super) fn dial(&mut self, from: HostId, to: HostId) -> CheckResult {
         self.network.clear_pending_dial(from, to);
@@ -91,6 +95,9 @@ impl World {
         let heartbeat = u64::from(self.plan.raft.heartbeat_ticks) * TICK;
         let life = self.host(to).incarnation;
         let mut next = self.now + heartbeat;
+        if next < arrival && self.network.count_in_flight(from, to) > MESSAGES_WITH_PARTS_MAX {
+            return;
+        }
         while next < arrival {
             self.queue.push(next, Event::Part { at: to, life, from, connection });
             next += heartbeat;

@@ -221,6 +221,10 @@ impl Network {
         deliver(at, self.store(Packet { from, to, connection, content }));
     }
 
+    pub(super) fn count_in_flight(&self, from: HostId, to: HostId) -> usize {
+        self.packets.iter().flatten().filter(|it| (it.from, it.to) == (from, to)).count()
+    }
+
     /// Records that a server has crashed, so that its next incarnation gets the old replies.
     pub fn on_crash(&mut self, host: HostId) {
         self.duplicates.on_crash(host);
