@@ -92,7 +92,8 @@ fn a_frozen_follower_is_silent_for_the_leader_and_for_the_other_follower() {
 fn status_names_an_expensive_script_and_a_slow_or_hung_disk() {
     let cluster = &Cluster::prepare(1);
     cluster.set("teaching", "faults = true");
-    cluster.limit("entry_time_ms = 200");
+    // The budget counts steps. A fast processor must also need more than 100 ms for them.
+    cluster.limit("entry_time_ms = 1000");
     cluster.start_all();
     let mut client = Connection::open(&cluster.address(1));
     let problem = wait_for("slow entries", TIMEOUT, || {
