@@ -1,5 +1,8 @@
 //! A connection moves from its own threads to the polling thread when many others are opened.
 
+use std::net::Shutdown;
+use std::time::Instant;
+
 use crate::support::{
     Cluster, Connection, REPLY_TIMEOUT, open_idle_connections, reader_threads, thread_names,
     wait_for, wait_until_all_are_polled,
@@ -102,4 +105,28 @@ fn a_publish_follows_an_unconfirmed_subscribe_on_another_polling_thread() {
         overtaken += 1 - receivers;
     }
     assert!(overtaken <= 6, "{overtaken}");
+}
+
+/// The client's own thread probes the closed socket while another thread applies the push.
+#[test]
+#[ignore = "depends on the scheduling of threads"]
+fn nothing_is_popped_for_a_line_client_that_has_just_disconnected() {
+    let (cluster, mut clients) = with_four_pollers();
+    let other = &mut clients[0];
+    let await_blocked = |other: &mut Connection, line: &str| {
+        let started = Instant::now();
+        while !other.request("INFO clients").iter().any(|it| it == line) {
+            assert!(started.elapsed() < REPLY_TIMEOUT, "INFO never has {line}");
+        }
+    };
+    for round in 0..10_000 {
+        let mut client = Connection::open(&cluster.address(1));
+        client.send("BLPOP q 0\nPING\n");
+        await_blocked(other, "+blocked_clients:1");
+        // A process that another test is starting may hold a copy of the descriptor.
+        client.clone_stream().socket().shutdown(Shutdown::Both).expect("it is connected");
+        assert_eq!(other.integer("RPUSH q a"), 1);
+        assert_eq!(other.call("LPOP q"), "+a", "round {round}");
+        await_blocked(other, "+blocked_clients:0");
+    }
 }

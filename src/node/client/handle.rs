@@ -39,6 +39,9 @@ pub struct Client {
     /// The progress of its own thread, if it has one, for `arrival_order`.
     pub turns: InputTurns,
     pub stats: Arc<Stats>,
+    /// Held from probing a blocked client's socket until the result has been acted on. Only one
+    /// thread sees the socket's error, so another must not conclude meanwhile that there is none.
+    pub probing: Mutex<()>,
     state: Mutex<State>,
 }
 
@@ -100,7 +103,17 @@ impl Client {
             stalled_since: None,
         });
         let (opened, turns) = (clock::now(), InputTurns::default()); // ext::pubsub
-        Client { id, address, is_local, socket, opened, turns, stats, state }
+        Client {
+            id,
+            address,
+            is_local,
+            socket,
+            opened,
+            turns,
+            stats,
+            probing: Mutex::new(()),
+            state,
+        }
     }
 
     /// Locks the state for access to the connection. That first takes the answer that was left for

@@ -22,6 +22,7 @@ impl Client {
         if !self.with_connection(|it| it.is_blocked_on_keys() || it.is_wait_queued()) {
             return;
         }
+        let _probing = self.probing.lock();
         let is_read_closed = self.socket.is_read_closed();
         let is_gone = match self.with_connection(|it| it.half_close(is_read_closed)) {
             None => false,
