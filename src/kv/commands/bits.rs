@@ -185,12 +185,8 @@ fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     let (operator, destination, keys) = (arguments.word()?, arguments.word()?, arguments.rest());
     // The result starts as `initial`, and each source is merged into it. NOT is XOR with ones.
     let (initial, merge): (u8, Merge) = match operator {
-        it if is(it, "AND") => {
-            (0xff, |it, source| it.iter_mut().zip(source).for_each(|(a, b)| *a &= b))
-        }
-        it if is(it, "OR") => {
-            (0, |it, source| it.iter_mut().zip(source).for_each(|(a, b)| *a |= b))
-        }
+        it if is(it, "AND") => (0xff, |it, source| merge_with(it, source, |a, b| a & b)),
+        it if is(it, "OR") => (0, |it, source| merge_with(it, source, |a, b| a | b)),
         it if is(it, "XOR") => (0, xor),
         it if is(it, "NOT") && keys.len() == 1 => (0xff, xor),
         it if is(it, "NOT") => {
@@ -231,7 +227,20 @@ fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
 }
 
 fn xor(result: &mut [u8], source: &[u8]) {
-    result.iter_mut().zip(source).for_each(|(a, b)| *a ^= b);
+    merge_with(result, source, |a, b| a ^ b);
+}
+
+/// Only a release build would vectorize a loop over bytes. In the other builds, BITOP would take
+/// several times what its budget allows.
+fn merge_with(result: &mut [u8], source: &[u8], operator: impl Fn(u128, u128) -> u128) {
+    let (result_blocks, result_rest) = result[..source.len()].as_chunks_mut::<16>();
+    let (source_blocks, source_rest) = source.as_chunks::<16>();
+    for (a, b) in result_blocks.iter_mut().zip(source_blocks) {
+        *a = operator(u128::from_ne_bytes(*a), u128::from_ne_bytes(*b)).to_ne_bytes();
+    }
+    for (a, b) in result_rest.iter_mut().zip(source_rest) {
+        *a = operator(u128::from(*a), u128::from(*b)).to_le_bytes()[0];
+    }
 }
 
 fn edit_fields(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
