@@ -180,7 +180,8 @@ fn run_when_held(
 fn supervise(job: &mut Job, events: &Receiver<Event>, grace: Duration) -> Result<i32, Failure> {
     loop {
         let event = events.recv_timeout(CLOCK_CHECK_INTERVAL);
-        // This comes first, because after a pause the watchdog may have killed the command.
+        // In this order: during a pause at any point, the watchdog may have killed the command.
+        let result = job.reap();
         if uptime() + grace >= job.deadline() {
             return Err(lost("its lease could not be renewed in time"));
         }
@@ -190,7 +191,7 @@ fn supervise(job: &mut Job, events: &Receiver<Event>, grace: Duration) -> Result
             Ok(Event::Signal(signal)) => job.forward(signal),
             Ok(Event::LeaseGranted(_) | Event::ChildChanged) | Err(_) => {}
         }
-        if let Some(result) = job.reap() {
+        if let Some(result) = result {
             return result;
         }
     }
