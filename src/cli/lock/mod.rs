@@ -180,7 +180,8 @@ fn run_when_held(
 fn supervise(job: &mut Job, events: &Receiver<Event>, grace: Duration) -> Result<i32, Failure> {
     loop {
         let event = events.recv_timeout(CLOCK_CHECK_INTERVAL);
-        // In this order: during a pause at any point, the watchdog may have killed the command.
+        // The deadline is checked after this. If the watchdog has killed the command while this
+        // process was paused, the result must be the lost lock, and not the exit code.
         let result = job.reap();
         if uptime() + grace >= job.deadline() {
             return Err(lost("its lease could not be renewed in time"));

@@ -63,7 +63,7 @@ impl Drop for Watchdog {
 
 /// The main function of the watchdog's process.
 pub fn run() -> i32 {
-    // A signal that is sent by the name of the program reaches this process too.
+    // `pkill raft-server` signals this process too, and it must outlive its parent.
     let _ignored = Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2]);
     let (sender, orders) = channel();
     thread::spawn(move || {

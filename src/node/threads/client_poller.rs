@@ -258,6 +258,7 @@ impl Poller {
 
     fn release_publishers(&mut self, node: &Node, now: Instant) {
         while let Some((id, mut requests)) = self.publishers.release(&self.queue) {
+            // Publishers are held only with several threads, so the batch takes all requests.
             node.pollers.collect(&mut requests, now);
             let entry = self.entries.get_mut(&id).expect("a held client is not closed");
             entry.is_held = false;

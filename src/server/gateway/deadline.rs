@@ -26,7 +26,7 @@ impl Gateway {
                 expired.push((client, slot, request.accepted_at));
             }
         }
-        expired.sort_unstable();
+        expired.sort_unstable(); // `clients` has no order
         self.has_abandoned_reads |= !expired.is_empty();
         for (client, slot, accepted_at) in expired {
             let answer = self.time_out(client, slot, accepted_at);

@@ -93,7 +93,7 @@ impl TrueTimeChecker {
         if self.restarted_at(host, id).is_some() {
             return;
         }
-        self.on_wall_clock(host, error_ms); // it may have stepped since the last step of the host
+        self.on_wall_clock(host, error_ms); // the clock may have jumped since the last call
         // A step that misled this start misleads the next one too, until a new entry is durable.
         let durable = raft.durable().index();
         let is_disk_unchanged =

@@ -9,8 +9,8 @@ use super::queue::Event;
 use crate::raft::ConnectionId;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, id_of};
 
-/// Each part may cause a reply, which has parts itself. Without a limit on the messages in flight
-/// that have parts, two slow connections would use up the steps of a run.
+/// With more messages than this in flight on a connection, `schedule_parts` splits no more of them.
+/// Each part may cause a reply that is split too, which could use up the steps of a run.
 const MESSAGES_WITH_PARTS_MAX: usize = 200;
 
 impl World {
