@@ -71,6 +71,7 @@ fn the_manual_names_only_options_that_exist() {
         "system",
         "target",
         "test",
+        "uid",
         "user-group",
     ];
     let simulator = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/sim/main.rs");
