@@ -34,6 +34,10 @@ const INDEX_BYTES_PER_KEY: usize = 32;
 const NODE_BYTES: usize = 2048;
 const INLINE_BYTES_MAX: usize = 256;
 
+/// How much of what scripts have stored and removed again may wait to be freed. It is not charged,
+/// so it must fit in the margin of the smallest budget. No result depends on it.
+const UNCHARGED_GARBAGE_BYTES_MAX: usize = 128 * 1024;
+
 /// What the scripts of one entry have been charged for.
 #[derive(Default)]
 pub(super) struct Footprint {
@@ -41,10 +45,19 @@ pub(super) struct Footprint {
     keys: BTreeMap<u64, Written>,
     /// What has not been copied yet of each database's table.
     tables: BTreeMap<Database, Uncopied>,
+    totals: Totals,
     /// The number of the running script, and what it has replaced here, in case it starts again.
     script: usize,
     replaced_keys: Vec<(u64, Written)>,
     replaced_tables: BTreeMap<Database, Uncopied>,
+    replaced_totals: Totals,
+}
+
+/// Sums over the writes to all keys.
+#[derive(Clone, Copy, Default)]
+struct Totals {
+    /// The arguments that they may have stored.
+    argument_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -104,6 +117,7 @@ impl Footprint {
         self.script += 1;
         self.replaced_keys.clear();
         self.replaced_tables.clone_from(&self.tables);
+        self.replaced_totals = self.totals;
     }
 
     /// Forgets the writes since `mark`.
@@ -111,6 +125,18 @@ impl Footprint {
         self.keys.retain(|_, written| written.script != self.script);
         self.keys.extend(self.replaced_keys.drain(..));
         self.tables.clone_from(&self.replaced_tables);
+        self.totals = self.replaced_totals;
+    }
+
+    /// Counts a write's arguments, once for all of its keys.
+    pub(super) fn count_arguments(&mut self, write: Write) {
+        self.totals.argument_bytes += write.argument_bytes;
+    }
+
+    /// Whether removed values must be freed at once, instead of after the entry. They may be the
+    /// scripts' own, whose memory [`Footprint::after`] lets the next write use without a charge.
+    pub(super) fn must_free_garbage(&self) -> bool {
+        self.totals.argument_bytes > UNCHARGED_GARBAGE_BYTES_MAX
     }
 
     /// Notes that a key is about to be written. If that is the first time, returns its cost.

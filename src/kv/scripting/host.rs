@@ -169,6 +169,10 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         self.entry.roll_back_to_mark();
     }
 
+    fn free_garbage(&mut self) {
+        self.databases.stores_mut().for_each(|store| drop(mem::take(store.garbage())));
+    }
+
     fn execute(&mut self, words: &[&[u8]]) -> Result<Reply, Stop> {
         let bytes = words.iter().map(|word| word.len()).sum();
         self.execution.charge_work(COMMAND_WORK + words.len(), bytes)?;
@@ -219,6 +223,9 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if let Some((write, keys)) = written {
             self.charge_after_write(database, write, &keys)?;
         }
+        if self.footprint.must_free_garbage() {
+            self.free_garbage();
+        }
         if is_time {
             outcome.make_time_unique(&mut self.databases.script_time_us);
         }
@@ -235,6 +242,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     ) -> Result<(Write, Vec<Bytes>), Exceeded> {
         let (budget, store) = (self.execution.budget(), self.databases.get(database));
         let write = cost::charge_write(budget, parsed, words, bytes)?;
+        self.footprint.count_arguments(write);
         let keys: Vec<Bytes> = parsed.action.keys().into_iter().cloned().collect();
         for key in &keys {
             budget.visit(cost::KEY_WORK)?;
@@ -438,7 +446,7 @@ impl Host for ScriptHost<'_, '_> {
     fn restart(&mut self) {
         self.undo();
         // The budget is returned in full, so the memory of the undone writes must be too.
-        self.databases.stores_mut().for_each(|store| drop(mem::take(store.garbage())));
+        self.free_garbage();
         self.entry.mark();
         self.footprint.roll_back();
         self.execution.clone_from(&self.start.execution);
