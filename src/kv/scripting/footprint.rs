@@ -58,6 +58,17 @@ pub(super) struct Footprint {
 struct Totals {
     /// The arguments that they may have stored.
     argument_bytes: usize,
+    /// What they have removed from the store, and may add again without a charge.
+    freed_bytes: usize,
+}
+
+/// What is compared before and after a write.
+#[derive(Clone, Copy)]
+pub(super) struct Usage {
+    /// The nominal size of all databases.
+    pub(super) store_bytes: usize,
+    /// See [`Budget::kept_bytes`].
+    pub(super) kept_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -197,6 +208,22 @@ impl Footprint {
         // The event of a string may hold a copy of its own.
         let copies = if let Value::String(_) = found.value { 2 } else { 1 };
         copies * added_bytes + take(&mut written.uncopied_bytes, nodes.saturating_mul(NODE_BYTES))
+    }
+
+    /// The memory that a write has added to the store, and that no other charge covers.
+    ///
+    /// [`Footprint::after`] assumes that what has left a key has been freed. But a command such as
+    /// RENAME may have moved it to another key, and then refilling the first one takes new memory.
+    pub(super) fn uncharged_growth(&mut self, before: Usage, after: Usage) -> usize {
+        let Totals { argument_bytes, freed_bytes } = &mut self.totals;
+        let removed_bytes = before.store_bytes.saturating_sub(after.store_bytes);
+        // Data from before the entry is not freed, because the script may still be undone.
+        *freed_bytes = (*freed_bytes + removed_bytes).min(*argument_bytes);
+        let added_bytes = after.store_bytes.saturating_sub(before.store_bytes);
+        let uncharged_bytes = added_bytes.saturating_sub(after.kept_bytes - before.kept_bytes);
+        let new_bytes = uncharged_bytes - take(freed_bytes, uncharged_bytes);
+        // The event of a short string holds a copy of its own.
+        new_bytes + new_bytes.min(ROW_CONTENT_BYTES_MAX)
     }
 }
 

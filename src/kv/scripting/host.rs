@@ -9,7 +9,7 @@ use std::mem;
 
 use super::commands::{self, Local, WRONG_ARITY, parse_error};
 use super::flags::Flags;
-use super::footprint::{Footprint, Write};
+use super::footprint::{Footprint, Usage, Write};
 use super::lua::{Host, Limit, Remainder, Resp, RespValue};
 use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost, info};
@@ -80,6 +80,13 @@ struct Progress {
     exceeded: Option<Exceeded>,
     /// The memory of Lua, while the script waits for a command.
     lua_bytes: usize,
+}
+
+/// A write whose charges are completed once it has run.
+struct StartedWrite {
+    write: Write,
+    keys: Vec<Bytes>,
+    before: Usage,
 }
 
 /// Why a command has no outcome.
@@ -220,8 +227,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let is_time = matches!(parsed.action, Action::Query(Query::Time));
         let statement = Statement { database, action: parsed.action };
         let mut outcome = self.execution.run_for_script(self.databases, self.entry, statement)?;
-        if let Some((write, keys)) = written {
-            self.charge_after_write(database, write, &keys)?;
+        if let Some(write) = written {
+            self.charge_after_write(database, write)?;
         }
         if self.footprint.must_free_garbage() {
             self.free_garbage();
@@ -232,14 +239,19 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         Ok(outcome)
     }
 
-    /// Returns what the write does, and to which keys.
+    fn usage(&self) -> Usage {
+        let store_bytes = self.databases.nominal_bytes(self.entry.version) as usize;
+        Usage { store_bytes, kept_bytes: self.budget().kept_bytes() }
+    }
+
     fn charge_before_write(
         &mut self,
         database: Database,
         parsed: &ScriptCommand,
         words: &[&[u8]],
         bytes: usize,
-    ) -> Result<(Write, Vec<Bytes>), Exceeded> {
+    ) -> Result<StartedWrite, Exceeded> {
+        let before = self.usage();
         let (budget, store) = (self.execution.budget(), self.databases.get(database));
         let write = cost::charge_write(budget, parsed, words, bytes)?;
         self.footprint.count_arguments(write);
@@ -258,18 +270,22 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 budget.keep(Footprint::notification_bytes(key))?;
             }
         }
-        Ok((write, keys))
+        Ok(StartedWrite { write, keys, before })
     }
 
     fn charge_after_write(
         &mut self,
         database: Database,
-        write: Write,
-        keys: &[Bytes],
+        StartedWrite { write, keys, before }: StartedWrite,
     ) -> Result<(), Exceeded> {
         let store = self.databases.get(database);
         let bytes = keys.iter().map(|key| self.footprint.after(store, database, key, write)).sum();
-        Ok(self.budget().keep(bytes)?)
+        self.budget().keep(bytes)?;
+        if self.entry.version >= since::SCRIPT_GROWTH {
+            let bytes = self.footprint.uncharged_growth(before, self.usage());
+            self.budget().keep(bytes)?;
+        }
+        Ok(())
     }
 
     /// Checks that a reply fits in memory both as it is and as the script gets it.

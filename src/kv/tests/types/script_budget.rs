@@ -61,6 +61,17 @@ fn lua_and_writes_share_the_memory_of_their_entry() {
     assert_eq!(run(&["for i = 1, 900 do redis.call('SET', 'k', ('x'):rep(1e5)) end"]), "[_]");
 }
 
+#[test]
+fn moved_values_count_only_while_they_are_stored() {
+    let moving = |target: &str| {
+        let body = format!("redis.call('RPUSH', 'k', s) redis.call('RENAME', 'k', {target})");
+        format!("local s = ('x'):rep(1e5) for i = 1, 400 do {body} end")
+    };
+    let run = |target| run(&mut client(1000, 16 << 20), &[&moving(target)]);
+    assert_eq!([run("'j'"), run("i % 140")], ["[_]", "[_]"]);
+    assert!(run("i").contains(OVER_MEMORY));
+}
+
 /// A quarter of 100,000 calls, with a quarter of the budget of a server that has 256 MiB.
 #[test]
 fn a_long_loop_of_commands_fits() {

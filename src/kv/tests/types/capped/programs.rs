@@ -20,7 +20,9 @@ const STATEMENTS: &str = "
     | local _ = $ | for _ in pairs(t) do end | t = setmetatable({}, { __index = t })
     | pcall(error, $) | pcall(table.concat, t, s) | pcall(cjson.encode, t) | pcall(cmsgpack.pack, t)
     | redis.pcall('SET', 'k' .. i, s) | redis.pcall('RPUSH', 'list', s) | redis.log(0, s)
-    | redis.pcall('XADD', 'k' .. i, '*', i, s) | redis.pcall('ZADD', 'zset-long', -i, i .. s)";
+    | redis.pcall('XADD', 'k' .. i, '*', i, s) | redis.pcall('ZADD', 'zset-long', -i, i .. s)
+    | redis.pcall('DEL', 'list') | redis.pcall('RENAME', 'list', 'k' .. i) | redis.pcall('FLUSHDB')
+    | redis.pcall('RPOPLPUSH', 'list', 'list-long')";
 
 const VALUES: &str = "
     i | s .. i | {} | { i, s, x = i } | function() return i end | coroutine.create(function() end)
