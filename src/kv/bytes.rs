@@ -3,7 +3,7 @@
 use std::borrow::Borrow;
 use std::fmt;
 use std::hint::black_box;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 
 use byteview::ByteView;
 use serde::{Deserialize, Serialize};
@@ -31,6 +31,11 @@ impl Bytes {
             return buffer.copy_from_slice(bytes);
         }
         *self = Bytes::from(bytes);
+    }
+
+    /// A part that shares the memory of the whole.
+    pub(super) fn slice(&self, range: Range<usize>) -> Bytes {
+        Bytes(self.0.slice(range))
     }
 
     /// Prefetches the reference counts of a few dozen strings that are about to be cloned or

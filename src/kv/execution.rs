@@ -168,6 +168,9 @@ impl Execution {
                 return Exceeded::check(finished(executed).ok_or(Exceeded::Work)?);
             }
             Action::Query(query) => {
+                if let Query::GetRange { key, start, end } = &query {
+                    self.check_substring(store.range_bytes(key, *start, *end))?;
+                }
                 let reply = self.evaluate(store, &query, entry)?;
                 if self.fits_reply(reply.bytes())? {
                     return Ok(reply);
@@ -197,6 +200,13 @@ impl Execution {
             Err(Exceeded::ReplyBytes) => Ok(false),
             charged => charged.map(|()| true),
         }
+    }
+
+    /// Fails before a substring is copied, if the charges for it would fail afterwards.
+    fn check_substring(&self, bytes: usize) -> Result<(), Exceeded> {
+        let trial = self.clone();
+        trial.charge_work(0, bytes)?;
+        trial.fits_reply(bytes).map(drop)
     }
 
     /// Executes a command of a script. Its reply goes to the script, so it counts as work and not

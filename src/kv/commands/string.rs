@@ -8,6 +8,8 @@
 
 mod subsequence;
 
+use std::ops::Range;
+
 use super::expiry::{Lifetime, positive_expiry};
 use super::support::float::Extended;
 use super::support::{
@@ -661,28 +663,29 @@ impl Store {
         integer(bytes)
     }
 
-    /// GETRANGE copies a substring. If it shared the value's memory, one byte could keep a megabyte
-    /// alive without counting against any limit.
     pub(super) fn get_range(&self, key: &Bytes, start: i64, end: i64) -> Result<Reply, WrongType> {
-        let empty = Ok(Reply::Value(Bytes::default()));
-        let Some(value) = self.string(key)? else { return empty };
-        let length = i64::try_from(value.len()).expect("lengths in memory fit into 63 bits");
-        let from_left = |at: i64| if at < 0 { at.saturating_add(length) } else { at };
-        let (start, end) = (from_left(start).max(0), from_left(end).min(length - 1));
-        if start > end {
-            return empty;
-        }
-        let at = |at: i64| usize::try_from(at).expect("the offset is within the value");
-        let is_all = start == 0 && end == length - 1;
-        let range =
-            if is_all { value.to_bytes() } else { value.copy_range(at(start)..at(end) + 1) };
-        Ok(Reply::Value(range))
+        let string = self.string(key)?.unwrap_or(StoredString::EMPTY);
+        Ok(Reply::Value(string.substring(byte_range(start, end, string.len()))))
+    }
+
+    /// The length of the substring that GETRANGE would return.
+    pub(in crate::kv) fn range_bytes(&self, key: &[u8], start: i64, end: i64) -> usize {
+        byte_range(start, end, self.string_bytes(key)).len()
     }
 
     /// The length of a key's string, or 0 if the key is absent.
     pub(super) fn length(&self, key: &[u8]) -> Result<usize, WrongType> {
         Ok(self.string(key)?.map_or(0, |string| string.len()))
     }
+}
+
+/// The bytes from `start` through `end` of a string. A negative offset counts from its end.
+fn byte_range(start: i64, end: i64, length: usize) -> Range<usize> {
+    let length = i64::try_from(length).expect("lengths in memory fit into 63 bits");
+    let from_left = |at: i64| if at < 0 { at.saturating_add(length) } else { at };
+    let (start, end) = (from_left(start).max(0), from_left(end).min(length - 1));
+    let at = |at: i64| usize::try_from(at).expect("the offset is within the value");
+    if start > end { 0..0 } else { at(start)..at(end) + 1 }
 }
 
 /// INCR, DECR: key

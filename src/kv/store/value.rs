@@ -11,6 +11,9 @@ use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
 use crate::kv::rdb;
 
+/// A substring shares the memory of its string if it leaves out at most this fraction.
+const UNUSED_DIVISOR: usize = 16;
+
 /// A value with its version and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -93,6 +96,18 @@ impl<'a> StoredString<'a> {
         match self {
             StoredString::Plain(string) => visit(&string[range]),
             StoredString::Patched(string) => string.for_each_piece(range, &mut visit),
+        }
+    }
+
+    /// A range within the string, for a reply. It is a copy unless it is nearly the whole string.
+    /// Otherwise one byte could keep a megabyte alive without counting against any limit.
+    pub(in crate::kv) fn substring(self, range: Range<usize>) -> Bytes {
+        let unused_bytes = self.len() - range.len();
+        let is_nearly_all = unused_bytes <= self.len() / UNUSED_DIVISOR;
+        match self {
+            _ if unused_bytes == 0 => self.to_bytes(),
+            StoredString::Plain(Slice::Shared(string)) if is_nearly_all => string.slice(range),
+            _ => self.copy_range(range),
         }
     }
 

@@ -1,11 +1,11 @@
-//! The scripts that allocate the most for their charges stay within the memory of their entry.
+//! The entries that allocate the most for their charges stay within their memory.
 
 use std::env;
 use std::process::Command;
 
-use super::{Replica, START, eval, lines};
+use super::{Replica, START, eval, lines, transaction};
 use crate::kv::budget::EntryBudget;
-use crate::kv::request::Proposal;
+use crate::kv::request::{Action, Proposal, Query, Statement};
 
 const BUDGET: EntryBudget = EntryBudget { time_ms: 1000, memory_bytes: 16 << 20 };
 
@@ -65,6 +65,9 @@ const STATEMENTS: &str = r"
     t[1] = t[1] or redis.call('DUMP', 'stream-long') redis.call('RESTORE', i, 0, t[1])
     t[1] = t[1] or redis.call('DUMP', 'stream') redis.call('RESTORE', i, 0, t[1])";
 
+/// A transaction repeats GETRANGE with each: nearly all of a string, and less than half.
+const RANGES: [(i64, i64); 2] = [(2, -1), (0, 900_000)];
+
 fn be_replica() {
     let mut replica = Replica::new(10_000, false);
     let locals = Vec::from_iter((0..190).map(|number| format!("v{number}"))).join(", ");
@@ -74,10 +77,16 @@ fn be_replica() {
         replica.reset(BUDGET);
         replica.apply(statement, &Proposal::Single(eval(&text, Vec::new())));
     }
+    for (start, end) in RANGES {
+        let query = Query::GetRange { key: "string-wide".into(), start, end };
+        let statements = vec![Statement::in_first(Action::Query(query)); 100];
+        replica.reset(BUDGET);
+        replica.apply(&format!("GETRANGE {start} {end}"), &transaction(statements));
+    }
 }
 
 #[test]
-fn greedy_scripts_are_stopped_within_their_memory() {
+fn greedy_entries_are_stopped_within_their_memory() {
     if env::var(START).is_ok() {
         return be_replica();
     }
@@ -87,5 +96,5 @@ fn greedy_scripts_are_stopped_within_their_memory() {
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && lines(&output, "over budget: ").count() == 0, "{printed}");
     let stopped = lines(&output, "result: stopped").count();
-    assert_eq!(stopped, STATEMENTS.trim().lines().count(), "{printed}");
+    assert_eq!(stopped, STATEMENTS.trim().lines().count() + RANGES.len(), "{printed}");
 }
