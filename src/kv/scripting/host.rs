@@ -116,6 +116,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         (log, footprint): (&'a mut ScriptLog, &'a mut Footprint),
         caller: Caller<'a>,
     ) -> ScriptHost<'a, 'entry> {
+        entry.has_script = true;
         entry.mark();
         footprint.mark();
         let (log_lines, store_bytes) = (log.messages.len(), databases.nominal_bytes(entry.version));

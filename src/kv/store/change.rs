@@ -147,6 +147,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) author: Author,
     /// The database that changes are recorded for. Set it before writing to that database.
     pub(in crate::kv) database: Database,
+    /// A script has started, so the values that are written need not be part of the entry.
+    pub(in crate::kv) has_script: bool,
     /// The setting at the start of the entry.
     pub(super) notifications: Notifications,
     events: &'a mut Vec<Event>,
@@ -191,6 +193,7 @@ impl<'a> EntryContext<'a> {
             pop_id: None,
             author: Author::default(),
             database: Database::FIRST,
+            has_script: false,
             notifications: Notifications(0),
             events,
             merged_from: None,

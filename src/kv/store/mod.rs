@@ -143,6 +143,10 @@ impl Store {
         value: Bytes,
         deadline: Option<StoredDeadline>,
     ) {
+        if value.len() > PACKED_STRING_BYTES_MAX && entry.has_script {
+            // The event shares the copy, because it alone would keep a script's original alive.
+            return self.put(entry, key, Bytes::from(&value[..]), deadline);
+        }
         let row = self.table.row_to_set(&key);
         if value.len() > PACKED_STRING_BYTES_MAX
             && let Some(row) = row

@@ -50,7 +50,7 @@ fn lua_and_commands_share_the_time_of_their_entry() {
 #[test]
 fn lua_and_writes_share_the_memory_of_their_entry() {
     let holding = "local t = {} for i = 1, 90 do t[i] = ('x'):rep(1e5 + i) end";
-    // Each value counts twice, because its event holds a copy.
+    // Each value counts twice, because its event may hold a copy.
     let writing = "for i = 1, 45 do redis.call('SET', i, ('x'):rep(1e5)) end";
     let run = |texts: &[&str]| run(&mut client(1000, 16 << 20), texts);
     assert_eq!([run(&[holding, holding]), run(&[writing])], ["[_ _]", "[_]"]);

@@ -47,6 +47,7 @@ const STATEMENTS: &str = r"
     redis.call('RPUSH', 'k', s) redis.call('DEL', 'k')
     redis.call('SET', 'k', s) redis.call('FLUSHDB')
     redis.call('XADD', i, '*', 'f', s) redis.call('SET', i, s)
+    redis.call('SET', 'k', s) redis.call('COPY', 'k', i)
     redis.call('SET', 'k', s) redis.call('RENAME', 'k', i)
     redis.call('SET', 'k', s:sub(1, 400)) redis.call('RENAME', 'k', i)
     redis.call('RPUSH', 'k', s) redis.call('RENAME', 'k', i)
