@@ -163,6 +163,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     /// What flushes and swaps may still list.
     listed_keys_left: usize,
     listed_bytes_left: usize,
+    /// The position of each database's [`Effect::Gap`]. One is enough for the whole entry.
+    gaps: Vec<usize>,
     /// What messages have taken, or `None` after a [`Effect::MessageGap`].
     published_bytes: Option<usize>,
     mark: Mark,
@@ -202,6 +204,7 @@ impl<'a> EntryContext<'a> {
             indexed_end: 0,
             listed_keys_left: LISTED_KEYS_MAX,
             listed_bytes_left: LISTED_BYTES_MAX,
+            gaps: Vec::new(),
             published_bytes: Some(0),
             mark: Mark::default(),
         }
@@ -217,6 +220,7 @@ impl<'a> EntryContext<'a> {
     pub(in crate::kv) fn discard_merged_events(&mut self) {
         self.events.truncate(self.merged_from.unwrap_or(self.events.len()));
         self.positions.clear();
+        self.gaps.retain(|position| *position < self.events.len());
         (self.merged_databases, self.indexed_end) = (0, 0);
     }
 
@@ -241,6 +245,7 @@ impl<'a> EntryContext<'a> {
             }
         }
         self.indexed_end = self.indexed_end.min(events);
+        self.gaps.retain(|position| *position < events);
         self.published_bytes = published_bytes;
         (self.listed_keys_left, self.listed_bytes_left) = listed_left;
     }
@@ -344,6 +349,10 @@ impl<'a> EntryContext<'a> {
 
     fn record_gap(&mut self) {
         let (index, database) = (self.index, self.database);
+        if self.gaps.iter().any(|position| self.events[*position].database == database) {
+            return;
+        }
+        self.gaps.push(self.events.len());
         self.events.push(Event { index, database, key: Bytes::default(), effect: Effect::Gap });
     }
 

@@ -68,6 +68,23 @@ fn a_swap_of_too_many_keys_is_a_gap_in_both_databases() {
     assert_eq!(gaps.map(|event| event.database.number()).collect::<Vec<_>>(), [0, 1]);
 }
 
+/// A script can swap databases a hundred thousand times, and its gaps are not charged.
+#[test]
+fn a_database_gets_one_gap_per_entry_unless_that_is_undone() {
+    let mut events = Vec::new();
+    let mut entry = EntryContext::new(7, crate::kv::cluster::ClusterVersion::LATEST, &mut events);
+    let flush = |entry: &mut EntryContext<'_>| entry.record_flush(usize::MAX, std::iter::empty());
+    entry.merge_events();
+    flush(&mut entry);
+    entry.discard_merged_events();
+    entry.mark();
+    flush(&mut entry);
+    entry.roll_back_to_mark();
+    flush(&mut entry);
+    flush(&mut entry);
+    assert!(matches!(events[..], [Event { effect: Effect::Gap, .. }]));
+}
+
 #[test]
 fn a_flush_of_too_many_keys_visits_none() {
     let mut events = Vec::new();
