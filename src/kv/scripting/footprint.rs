@@ -5,7 +5,8 @@
 //! a loop over one key costs little, and no script pays more for copies than the originals take.
 //!
 //! The real parts differ between servers, so these are estimates from the sizes of the values. They
-//! are part of the log format.
+//! are part of the log format. They leave out the events that MOVE and SWAPDB cause in the other
+//! database, so a script that fills its budget with these commands takes somewhat more.
 
 use std::collections::BTreeMap;
 

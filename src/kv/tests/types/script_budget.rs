@@ -3,7 +3,7 @@
 use super::{Client, render};
 use crate::kv::StopReason;
 use crate::kv::budget::{EntryBudget, MemberBudget};
-use crate::kv::cluster::Control;
+use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::tests::prelude::*;
 
 const OVER_TIME: &str = "raise limits.entry_time_ms";
@@ -68,8 +68,14 @@ fn moved_values_count_only_while_they_are_stored() {
         format!("local s = ('x'):rep(1e5) for i = 1, 400 do {body} end")
     };
     let run = |target| run(&mut client(1000, 16 << 20), &[&moving(target)]);
-    assert_eq!([run("'j'"), run("i % 140")], ["[_]", "[_]"]);
+    assert_eq!([run("'j'"), run("i % 100")], ["[_]", "[_]"]);
     assert!(run("i").contains(OVER_MEMORY));
+
+    // A released log keeps its results.
+    let budget = EntryBudget { time_ms: 1000, memory_bytes: 16 << 20 };
+    let mut old = Client { server: Default::default(), ..Client::new() };
+    old.control(&Control::RaiseVersion(ClusterVersion::V7));
+    assert_eq!(self::run(&mut old.with_budget(budget), &[&moving("i")]), "[_]");
 }
 
 /// A quarter of 100,000 calls, with a quarter of the budget of a server that has 256 MiB.
