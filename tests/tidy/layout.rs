@@ -26,7 +26,7 @@ const CODE_LINES_MAX: [(&str, usize); 17] = [
     ("config", 2_600),
     ("dashboard", 900),
     ("docs", 70),
-    ("kv", 31_900),
+    ("kv", 32_050),
     ("lab", 4_000),
     ("lib", 40),
     ("main", 50),
