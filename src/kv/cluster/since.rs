@@ -120,5 +120,5 @@ pub(crate) const STRING_CACHE_MISSES: ClusterVersion = ClusterVersion::V8;
 pub(crate) const LARGE_PAYLOADS: ClusterVersion = ClusterVersion::V8;
 /// Clients have leases and locks, and SET has the option LEASE.
 pub(crate) const CLIENT_LEASES: ClusterVersion = ClusterVersion::V8;
-/// A script pays for all growth of the store, also if it moves data and then refills the key.
-pub(crate) const SCRIPT_GROWTH: ClusterVersion = ClusterVersion::V8;
+/// A script that moves data out of a key pays again to refill that key.
+pub(crate) const MOVED_CHARGES: ClusterVersion = ClusterVersion::V8;

@@ -87,7 +87,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "moves the key to another database: 1 if moved, 0 if no key or it exists there",
         help: &["The key keeps its time to live.", "Example: MOVE color 1"];
     "SWAPDB" "database database", exactly(2), Shrink(swap_databases),
-        [Keyspace Write Fast Dangerous] [],
+        [Keyspace Write Fast Dangerous] [] + CrossesDatabases,
         "exchanges the keys of two databases",
         help: &[
             "Aborts every transaction that watches a key of either database.",

@@ -57,19 +57,10 @@ pub(super) struct Footprint {
 /// Sums over the writes to all keys.
 #[derive(Clone, Copy, Default)]
 struct Totals {
-    /// The arguments that they may have stored.
+    /// The size of the arguments that may have been stored.
     argument_bytes: usize,
-    /// What they have removed from the store, and may add again without a charge.
-    freed_bytes: usize,
-}
-
-/// What is compared before and after a write.
-#[derive(Clone, Copy)]
-pub(super) struct Usage {
-    /// The nominal size of all databases.
-    pub(super) store_bytes: usize,
-    /// See [`Budget::kept_bytes`].
-    pub(super) kept_bytes: usize,
+    /// The number of commands that may have moved data to another database.
+    database_moves: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -90,6 +81,8 @@ struct Written {
     /// The size of all arguments so far, and the part of it that has been charged.
     argument_bytes: usize,
     charged_bytes: usize,
+    /// Those two are valid while this equals [`Totals::database_moves`].
+    database_moves: usize,
 }
 
 /// What one command does to each of its keys.
@@ -165,6 +158,10 @@ impl Footprint {
                 self.replaced_keys.push((id, *written));
             }
             (written.script, written.len) = (self.script, len(old_value));
+            if written.database_moves != self.totals.database_moves {
+                (written.argument_bytes, written.charged_bytes) = (0, 0);
+                written.database_moves = self.totals.database_moves;
+            }
             return None;
         }
         let mut uncopied_bytes = match old_value {
@@ -184,6 +181,7 @@ impl Footprint {
             uncopied_bytes,
             argument_bytes: 0,
             charged_bytes: 0,
+            database_moves: self.totals.database_moves,
         };
         self.keys.insert(id, written);
         Some(KEY_BYTES + KEY_COPIES * key.len() + copied_bytes)
@@ -211,20 +209,33 @@ impl Footprint {
         copies * added_bytes + take(&mut written.uncopied_bytes, nodes.saturating_mul(NODE_BYTES))
     }
 
-    /// The memory that a write has added to the store, and that no other charge covers.
-    ///
-    /// [`Footprint::after`] assumes that what has left a key has been freed. But a command such as
-    /// RENAME may have moved it to another key, and then refilling the first one takes new memory.
-    pub(super) fn uncharged_growth(&mut self, before: Usage, after: Usage) -> usize {
-        let Totals { argument_bytes, freed_bytes } = &mut self.totals;
-        let removed_bytes = before.store_bytes.saturating_sub(after.store_bytes);
-        // Data from before the entry is not freed, because the script may still be undone.
-        *freed_bytes = (*freed_bytes + removed_bytes).min(*argument_bytes);
-        let added_bytes = after.store_bytes.saturating_sub(before.store_bytes);
-        let uncharged_bytes = added_bytes.saturating_sub(after.kept_bytes - before.kept_bytes);
-        let new_bytes = uncharged_bytes - take(freed_bytes, uncharged_bytes);
-        // The event of a short string holds a copy of its own.
-        new_bytes + new_bytes.min(ROW_CONTENT_BYTES_MAX)
+    /// Passes the charge for data that has left `source` to `destination`, as far as that key needs
+    /// it. Otherwise [`Footprint::after`] would take the data for freed, and a loop of SET and
+    /// RENAME would pay for only one value.
+    pub(super) fn move_charge(
+        &mut self,
+        store: &Store,
+        database: Database,
+        source: &[u8],
+        destination: &[u8],
+    ) {
+        let size = |key| store.find(key).map_or(0, |found| Budget::size_of(found.value));
+        let charge = |key| self.keys.get(&id(database, key)).map_or(0, |it| it.charged_bytes);
+        let unused_bytes = charge(source).saturating_sub(size(source));
+        let bytes = unused_bytes.min(size(destination).saturating_sub(charge(destination)));
+        if let Some(written) = self.keys.get_mut(&id(database, source)) {
+            written.argument_bytes -= bytes;
+            written.charged_bytes -= bytes;
+        }
+        if let Some(written) = self.keys.get_mut(&id(database, destination)) {
+            written.argument_bytes += bytes;
+            written.charged_bytes += bytes;
+        }
+    }
+
+    /// Makes the next write to each key pay in full, because its data may be in another database.
+    pub(super) fn forget_charges(&mut self) {
+        self.totals.database_moves += 1;
     }
 }
 

@@ -9,14 +9,14 @@ use std::mem;
 
 use super::commands::{self, Local, WRONG_ARITY, parse_error};
 use super::flags::Flags;
-use super::footprint::{Footprint, Usage, Write};
+use super::footprint::{Footprint, Write};
 use super::lua::{Host, Limit, Remainder, Resp, RespValue};
 use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost, info};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
-use crate::kv::commands::{Budget, Failure, Flag, ParseLimits, StreamRead};
+use crate::kv::commands::{Budget, Failure, Flag, ParseLimits, Spec, StreamRead};
 use crate::kv::database::Database;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -80,13 +80,6 @@ struct Progress {
     exceeded: Option<Exceeded>,
     /// The memory of Lua, while the script waits for a command.
     lua_bytes: usize,
-}
-
-/// A write whose charges are completed once it has run.
-struct StartedWrite {
-    write: Write,
-    keys: Vec<Bytes>,
-    before: Usage,
 }
 
 /// Why a command has no outcome.
@@ -228,8 +221,11 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let is_time = matches!(parsed.action, Action::Query(Query::Time));
         let statement = Statement { database, action: parsed.action };
         let mut outcome = self.execution.run_for_script(self.databases, self.entry, statement)?;
-        if let Some(write) = written {
-            self.charge_after_write(database, write)?;
+        if let Some((write, keys)) = written {
+            if self.entry.version >= since::MOVED_CHARGES {
+                self.follow_moved_data(database, parsed.spec, &keys);
+            }
+            self.charge_after_write(database, write, &keys)?;
         }
         if self.footprint.must_free_garbage() {
             self.free_garbage();
@@ -240,19 +236,14 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         Ok(outcome)
     }
 
-    fn usage(&self) -> Usage {
-        let store_bytes = self.databases.nominal_bytes(self.entry.version) as usize;
-        Usage { store_bytes, kept_bytes: self.budget().kept_bytes() }
-    }
-
+    /// Returns what the write does, and to which keys.
     fn charge_before_write(
         &mut self,
         database: Database,
         parsed: &ScriptCommand,
         words: &[&[u8]],
         bytes: usize,
-    ) -> Result<StartedWrite, Exceeded> {
-        let before = self.usage();
+    ) -> Result<(Write, Vec<Bytes>), Exceeded> {
         let (budget, store) = (self.execution.budget(), self.databases.get(database));
         let write = cost::charge_write(budget, parsed, words, bytes)?;
         self.footprint.count_arguments(write);
@@ -271,22 +262,27 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 budget.keep(Footprint::notification_bytes(key))?;
             }
         }
-        Ok(StartedWrite { write, keys, before })
+        Ok((write, keys))
+    }
+
+    /// Lets the charges follow any data that a write has moved out of its first key.
+    fn follow_moved_data(&mut self, database: Database, spec: &Spec, keys: &[Bytes]) {
+        if let [source, destination] = keys {
+            self.footprint.move_charge(self.databases.get(database), database, source, destination);
+        } else if spec.has(Flag::CrossesDatabases) {
+            self.footprint.forget_charges();
+        }
     }
 
     fn charge_after_write(
         &mut self,
         database: Database,
-        StartedWrite { write, keys, before }: StartedWrite,
+        write: Write,
+        keys: &[Bytes],
     ) -> Result<(), Exceeded> {
         let store = self.databases.get(database);
         let bytes = keys.iter().map(|key| self.footprint.after(store, database, key, write)).sum();
-        self.budget().keep(bytes)?;
-        if self.entry.version >= since::SCRIPT_GROWTH {
-            let bytes = self.footprint.uncharged_growth(before, self.usage());
-            self.budget().keep(bytes)?;
-        }
-        Ok(())
+        Ok(self.budget().keep(bytes)?)
     }
 
     /// Checks that a reply fits in memory both as it is and as the script gets it.

@@ -139,11 +139,6 @@ impl Budget {
         self.memory.as_ref().map_or(usize::MAX, Memory::left)
     }
 
-    /// What has been charged for memory that stays until the entry ends.
-    pub(in crate::kv) fn kept_bytes(&self) -> usize {
-        self.memory.as_ref().map_or(0, |memory| memory.kept_bytes.get())
-    }
-
     pub(in crate::kv) fn work_left(&self) -> usize {
         self.work.max - self.work.used.get()
     }

@@ -71,6 +71,11 @@ fn moved_values_count_only_while_they_are_stored() {
     assert_eq!([run("'j'"), run("i % 100")], ["[_]", "[_]"]);
     assert!(run("i").contains(OVER_MEMORY));
 
+    // The values that it replaces are not freed, because the script may be undone.
+    let mut filled = client(1000, 16 << 20);
+    (1..=400).for_each(|key| filled.check(&format!("SETRANGE {key} 100000 x")));
+    assert!(self::run(&mut filled, &[&moving("i")]).contains(OVER_MEMORY));
+
     // A released log keeps its results.
     let budget = EntryBudget { time_ms: 1000, memory_bytes: 16 << 20 };
     let mut old = Client { server: Default::default(), ..Client::new() };

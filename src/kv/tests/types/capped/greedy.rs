@@ -55,6 +55,7 @@ const STATEMENTS: &str = r"
     redis.call('SADD', 'k', i .. s) redis.call('SMOVE', 'k', 'j', i .. s)
     redis.call('SET', 'k', s:rep(20)) redis.call('MOVE', 'k', 1 + i % 15)
     redis.call('SET', 'k', s:rep(20)) redis.call('SWAPDB', 0, 1 + i % 15)
+    redis.call('SET', 'k', s) redis.call('RENAME', 'k', i) redis.call('FLUSHDB')
     redis.call('SADD', 'k', i .. s:sub(1, 250))
     redis.call('ZADD', 'k', i, i .. s:sub(1, 58))
     s = s .. s:sub(1, #s / 8) redis.call('SET', 'k', s) redis.call('DUMP', 'k')
