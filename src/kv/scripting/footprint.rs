@@ -35,9 +35,8 @@ const INDEX_BYTES_PER_KEY: usize = 32;
 const NODE_BYTES: usize = 2048;
 const INLINE_BYTES_MAX: usize = 256;
 
-/// How much of what scripts have stored and removed again may wait to be freed. It is not charged,
-/// so it must fit in the margin of the smallest budget. No result depends on it.
-const UNCHARGED_GARBAGE_BYTES_MAX: usize = 128 * 1024;
+/// A collection takes at most this many times the size of the arguments that have filled it.
+const MEMORY_PER_ARGUMENT_BYTE: u64 = 3;
 
 /// What the scripts of one entry have been charged for.
 #[derive(Default)]
@@ -138,10 +137,9 @@ impl Footprint {
         self.totals.argument_bytes += write.argument_bytes;
     }
 
-    /// Whether removed values must be freed at once, instead of after the entry. They may be the
-    /// scripts' own, whose memory [`Footprint::after`] lets the next write use without a charge.
-    pub(super) fn must_free_garbage(&self) -> bool {
-        self.totals.argument_bytes > UNCHARGED_GARBAGE_BYTES_MAX
+    /// The memory of the largest value that the scripts can have built from their arguments.
+    pub(super) fn built_bytes_max(&self) -> u64 {
+        MEMORY_PER_ARGUMENT_BYTE * self.totals.argument_bytes as u64
     }
 
     /// Notes that a key is about to be written. If that is the first time, returns its cost.

@@ -170,8 +170,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         self.entry.roll_back_to_mark();
     }
 
-    fn free_garbage(&mut self) {
-        self.databases.stores_mut().for_each(|store| drop(mem::take(store.garbage())));
+    fn free_garbage(&mut self, bytes_max: u64) {
+        self.databases.stores_mut().for_each(|store| store.garbage().free_up_to(bytes_max));
     }
 
     fn execute(&mut self, words: &[&[u8]]) -> Result<Reply, Stop> {
@@ -226,9 +226,9 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 self.follow_moved_data(database, parsed.spec, &keys);
             }
             self.charge_after_write(database, write, &keys)?;
-        }
-        if self.footprint.must_free_garbage() {
-            self.free_garbage();
+            // What the script has built and removed is charged as freed, so it cannot wait for the
+            // end of the entry. A larger value is older, and is left to another thread.
+            self.free_garbage(self.footprint.built_bytes_max());
         }
         if is_time {
             outcome.make_time_unique(&mut self.databases.script_time_us);
@@ -459,7 +459,7 @@ impl Host for ScriptHost<'_, '_> {
     fn restart(&mut self) {
         self.undo();
         // The budget is returned in full, so the memory of the undone writes must be too.
-        self.free_garbage();
+        self.free_garbage(u64::MAX);
         self.entry.mark();
         self.footprint.roll_back();
         self.execution.clone_from(&self.start.execution);

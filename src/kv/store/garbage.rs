@@ -28,6 +28,15 @@ pub(super) enum Item {
     Store(Box<(Table, Tombstones)>, u64),
 }
 
+impl Item {
+    fn memory_bytes(&self) -> u64 {
+        match self {
+            Item::Collection(collection) => collection.memory_bytes() as u64,
+            Item::Store(contents, row_bytes) => contents.0.len() as u64 * row_bytes,
+        }
+    }
+}
+
 impl Garbage {
     /// Whether there is nothing to free.
     pub fn is_empty(&self) -> bool {
@@ -36,11 +45,12 @@ impl Garbage {
 
     /// About how much memory dropping it would free.
     pub(crate) fn memory_bytes(&self) -> u64 {
-        let bytes = |item: &Item| match item {
-            Item::Collection(collection) => collection.memory_bytes() as u64,
-            Item::Store(contents, row_bytes) => contents.0.len() as u64 * row_bytes,
-        };
-        self.0.iter().map(bytes).sum()
+        self.0.iter().map(Item::memory_bytes).sum()
+    }
+
+    /// Frees each value that takes at most this much memory.
+    pub(in crate::kv) fn free_up_to(&mut self, bytes_max: u64) {
+        self.0.retain(|item| item.memory_bytes() > bytes_max);
     }
 
     /// Frees one collection or a few thousand keys, and returns about how many bytes that were.

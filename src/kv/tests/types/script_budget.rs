@@ -83,6 +83,17 @@ fn moved_values_count_only_while_they_are_stored() {
     assert_eq!(self::run(&mut old.with_budget(budget), &[&moving("i")]), "[_]");
 }
 
+#[test]
+fn a_large_old_value_that_a_script_replaces_is_left_to_another_thread() {
+    let mut client = client(1000, 16 << 20);
+    let filling = |count: usize| {
+        let push = "redis.call('RPUSH', 'new', ('x'):rep(1e5))";
+        format!("for i = 1, {count} do {push} end redis.call('RENAME', 'new', 'live')")
+    };
+    assert_eq!([50, 5].map(|count| run(&mut client, &[&filling(count)])), ["[_]", "[_]"]);
+    assert!(client.server.machine.has_garbage());
+}
+
 /// A quarter of 100,000 calls, with a quarter of the budget of a server that has 256 MiB.
 #[test]
 fn a_long_loop_of_commands_fits() {
