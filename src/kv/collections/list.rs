@@ -53,11 +53,16 @@ impl List {
 
     /// Inserts before this position, which may be `len`.
     pub(in crate::kv) fn insert(&mut self, position: usize, element: &[u8]) {
+        self.insert_slice(position, Slice::Packed(element));
+    }
+
+    /// Like `insert`, but shares the memory of a long element that comes from the store.
+    pub(in crate::kv) fn insert_slice(&mut self, position: usize, element: Slice<'_>) {
         self.splice(position..position, Some(element));
     }
 
     pub(in crate::kv) fn replace(&mut self, position: usize, element: &[u8]) {
-        self.splice(position..position + 1, Some(element));
+        self.splice(position..position + 1, Some(Slice::Packed(element)));
     }
 
     pub(in crate::kv) fn remove_range(&mut self, positions: Range<usize>) {
@@ -68,10 +73,10 @@ impl List {
         }
     }
 
-    fn splice(&mut self, positions: Range<usize>, element: Option<&[u8]>) {
+    fn splice(&mut self, positions: Range<usize>, element: Option<Slice<'_>>) {
         let mut long = None;
-        let new = element.map(|element| Text::new(element, INLINE_BYTES_MAX, &mut long));
-        if let Some(length) = element.map(<[u8]>::len)
+        let new = element.map(|element| Text::of_slice(element, INLINE_BYTES_MAX, &mut long));
+        if let Some(length) = element.map(|element| element.len())
             && (length > INLINE_BYTES_MAX || self.0.bytes() + length >= PACKED_BYTES_MAX)
         {
             self.unpack();

@@ -115,7 +115,11 @@ impl End {
     }
 
     pub(super) fn push(self, list: &mut List, element: &[u8]) {
-        list.insert(if let End::Left = self { 0 } else { list.len() }, element);
+        list.insert(self.push_position(list), element);
+    }
+
+    fn push_position(self, list: &List) -> usize {
+        if let End::Left = self { 0 } else { list.len() }
     }
 }
 
@@ -205,7 +209,9 @@ fn transfer(
     writer.budget.charge(Step::CopyBlock, element.len() / BLOCK_BYTES)?;
     let outcome = writer.budget.value(Slice::Shared(&element))?;
     // The push comes first, so that a list that is rotated never gets empty and loses its deadline.
-    writer.write_as(to.push_event(), destination, |list: &mut List| to.push(list, &element))?;
+    writer.write_as(to.push_event(), destination, |list: &mut List| {
+        list.insert_slice(to.push_position(list), Slice::Shared(&element));
+    })?;
     writer.write_as(from.pop_event(), source, |list: &mut List| {
         list.remove_range(from.positions(list, 1))
     })?;

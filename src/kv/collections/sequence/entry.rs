@@ -52,10 +52,19 @@ impl<'a> Text<'a> {
 
     /// Prepares a string for insertion. If it is too long to be inline, `owner` holds its copy.
     pub fn new(bytes: &'a [u8], inline_bytes_max: usize, owner: &'a mut Option<Long>) -> Text<'a> {
-        if bytes.len() <= inline_bytes_max {
-            return Text::Inline(bytes);
+        Text::of_slice(Slice::Packed(bytes), inline_bytes_max, owner)
+    }
+
+    /// Like `new`, but a string that has an allocation of its own is shared instead of copied.
+    pub(in crate::kv) fn of_slice(
+        slice: Slice<'a>,
+        inline_bytes_max: usize,
+        owner: &'a mut Option<Long>,
+    ) -> Text<'a> {
+        if slice.len() <= inline_bytes_max {
+            return Text::Inline(slice.get());
         }
-        Text::Long(owner.insert(Long { bytes: Bytes::from(bytes), digest: digest(bytes) }))
+        Text::Long(owner.insert(Long { bytes: slice.to_bytes(), digest: digest(&slice) }))
     }
 
     pub fn get(self) -> &'a [u8] {

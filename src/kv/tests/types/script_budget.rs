@@ -94,6 +94,17 @@ fn a_large_old_value_that_a_script_replaces_is_left_to_another_thread() {
     assert!(client.server.machine.has_garbage());
 }
 
+/// The original stays until the script ends, and a copy would not be charged.
+#[test]
+fn a_long_element_is_moved_without_a_copy() {
+    let mut client = Client::new();
+    client.check(&format!("RPUSH a {}", "x".repeat(10_000)));
+    let [first, second] = [["RPOPLPUSH", "a", "b"], ["RPOPLPUSH", "b", "a"]]
+        .map(|words| client.execute(words.map(Bytes::from).to_vec()));
+    let (Reply::Value(first), Reply::Value(second)) = (first, second) else { panic!("elements") };
+    assert_eq!(first.as_ptr(), second.as_ptr());
+}
+
 /// A quarter of 100,000 calls, with a quarter of the budget of a server that has 256 MiB.
 #[test]
 fn a_long_loop_of_commands_fits() {
