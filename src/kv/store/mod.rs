@@ -144,7 +144,7 @@ impl Store {
         deadline: Option<StoredDeadline>,
     ) {
         if value.len() > PACKED_STRING_BYTES_MAX && entry.has_script {
-            // The event shares the copy, because it alone would keep a script's original alive.
+            // The event shares the stored copy, or it would keep the script's argument alive too.
             return self.put(entry, key, Bytes::from(&value[..]), deadline);
         }
         let row = self.table.row_to_set(&key);

@@ -100,7 +100,7 @@ impl<'a> StoredString<'a> {
     }
 
     /// A range within the string, for a reply. It is a copy unless it is nearly the whole string.
-    /// Otherwise one byte could keep a megabyte alive without counting against any limit.
+    /// If short ranges were shared, one byte could keep a megabyte alive beyond any limit.
     pub(in crate::kv) fn substring(self, range: Range<usize>) -> Bytes {
         let unused_bytes = self.len() - range.len();
         let is_nearly_all = unused_bytes <= self.len() / UNUSED_DIVISOR;

@@ -276,8 +276,8 @@ impl Budget {
     /// Like `reply`, for one stored value. The longest counts no memory, or a job that is larger
     /// than the budget could be added to a queue and never be taken from it.
     ///
-    /// That value usually shares its memory with the store. If it is a copy, as that of a patched
-    /// string or of a part of a string, the entry can exceed its memory by this one value.
+    /// That value usually shares its memory with the store. A patched string or a part of a string
+    /// is a copy, and the entry can then exceed its memory by this one value.
     pub(in crate::kv) fn reply_value(&self, items: usize, bytes: usize) -> Result<(), Failure> {
         let longest = self.memory.as_ref().map(|memory| &memory.longest_value_bytes);
         let exempt_bytes = longest.map_or(0, |it| bytes.saturating_sub(it.get()));
