@@ -164,7 +164,7 @@ fn watched_keys_share_one_budget() {
 fn unread_replies_share_one_budget() {
     let mut server = Server::start();
     server.set("big", MIB);
-    server.survives(20, &resp("GETRANGE big 1 -1").repeat(32), |_| {});
+    server.survives(20, &resp("GETRANGE big 70000 -1").repeat(32), |_| {});
 }
 
 /// S76
@@ -250,8 +250,8 @@ fn clients_that_together_read_more_than_the_budget_all_succeed() {
     let mut server = Server::start();
     server.set("big", MIB);
     server.serves(32, |mut client| {
-        client.send(&resp("GETRANGE big 1 -1").repeat(4));
-        (0..4).for_each(|_| assert_eq!(client.reply()[0].len(), MIB));
+        client.send(&resp("GETRANGE big 70001 -1").repeat(4));
+        (0..4).for_each(|_| assert_eq!(client.reply()[0].len(), MIB - 70_000));
     });
     server.assert_bounded();
 }

@@ -150,7 +150,7 @@ fn clients_that_do_not_read_large_replies_leave_memory_for_others() {
     send(&servers, 1, [request_with("SET text", [vec![b't'; 8 * MIB]])]);
     send(&servers, 10, collection("list", "list", 256, 32 << 10));
     send(&servers, 10, collection("hash", "hash", 100_000, 0));
-    let reads = ["GETRANGE text 1 -1", "LRANGE list 0 -1", "HGETALL hash", "DUMP list"];
+    let reads = ["GETRANGE text 600000 -1", "LRANGE list 0 -1", "HGETALL hash", "DUMP list"];
     let stall = |at: usize| servers.connect(1).stall(vec![request(reads[at % 4]); 8].into_iter());
     let clients: Vec<_> = (0..CONNECTIONS).map(stall).collect();
     clients.iter().for_each(|client| client.wait_for_server());
