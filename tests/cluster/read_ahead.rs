@@ -122,6 +122,8 @@ fn a_closed_client_takes_no_job_however_much_it_has_queued() {
                     has_read.then_some(())
                 });
                 assert_job_stays(other);
+                // The next round would take this connection's memory for its own.
+                wait_for_info(other, "client_memory_used:0");
             }
         }
     });
