@@ -138,7 +138,8 @@ fn a_slow_client_gets_the_keys_of_one_moment_before_any_index_to_resume_from() {
 #[test]
 fn clients_that_do_not_read_lose_their_keys_when_memory_is_short() {
     let cluster = Cluster::prepare(1);
-    cluster.limit("request_arrival_ms = 600000");
+    // If the writer had to wait for memory, a client that stalls for a second would be evicted.
+    cluster.limit("request_arrival_ms = 600000\nclient_memory_bytes = 134217728");
     cluster.init(1);
     cluster.serve_after(1, "ulimit -d 196608"); // 128 MiB, beside the reserve for stacks
     cluster.wait_until_settled();
