@@ -73,7 +73,7 @@ fn moved_values_count_only_while_they_are_stored() {
 
     // The values that it replaces are not freed, because the script may be undone.
     let mut filled = client(1000, 16 << 20);
-    (1..=400).for_each(|key| filled.check(&format!("SETRANGE {key} 100000 x")));
+    (1..=400).for_each(|key| filled.check(&format!("SET {key} {}", "x".repeat(100_000))));
     assert!(self::run(&mut filled, &[&moving("i")]).contains(OVER_MEMORY));
 
     // A released log keeps its results.
