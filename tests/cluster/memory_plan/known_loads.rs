@@ -159,6 +159,25 @@ fn clients_that_do_not_read_large_replies_leave_memory_for_others() {
     assert_eq!(servers.call(1, "GET text").bytes().len(), 8 * MIB);
 }
 
+/// One short value in 16 stays, so the allocator cannot return the pages of the others.
+#[test]
+fn unread_replies_fit_beside_a_fragmented_heap() {
+    let servers = Servers::start(1, 128, &[]);
+    send(&servers, 10, collection("stream", "stream", 64, 32 << 10));
+    let set = |key: usize| request_with(&format!("SET {key}"), [vec![b'x'; 2000]]);
+    send(&servers, 100, (0..18_000).map(set));
+    let deleted = (0..18_000).filter(|key| key % 16 != 0);
+    send(&servers, 500, deleted.map(|key| request(&format!("DEL {key}"))));
+    send(&servers, 10, (0..350).map(set_filler));
+
+    let transaction = [&["MULTI"][..], &["XRANGE stream - +"; 4], &["EXEC"]].concat();
+    let stall = |_| servers.connect(1).stall(transaction.repeat(4).into_iter().map(request));
+    let _clients: Vec<_> = (0..4).map(stall).collect();
+    let has_evicted = || servers.cluster.log_text(1).contains("evicting client").then_some(());
+    servers.wait_for("an eviction", has_evicted);
+    servers.call(1, "SET other 1");
+}
+
 /// A server of 128 MiB whose store is nearly full.
 fn nearly_full() -> Servers {
     let servers = Servers::start(1, 128, &[]);

@@ -40,7 +40,7 @@ pub fn must_wait(node: &Node, is_simple: bool) -> bool {
     let (memory, gauge) = (&node.memory, &node.memory.gauge);
     let is_short = || gauge.is_short_for(if is_simple { Pool::Process } else { Pool::Entry });
     // Even a short command can have a long reply.
-    if has_excess(node) && gauge.is_short_for(Pool::Entry) && has_unread_excess(node) {
+    if may_have_excess(node) && gauge.is_short_for(Pool::Entry) && has_unread_excess(node) {
         return true;
     }
     if gauge.snapshots.is_running() {
@@ -66,7 +66,9 @@ fn free_memory_while(node: &Node, is_blocked: &dyn Fn() -> bool) {
         node.memory.snapshot_urgency.set_awaited(true);
         thread::sleep(POLL_INTERVAL);
         if since.elapsed() >= UNREAD_WAIT_MAX {
-            while has_unread_excess(node) && enforcer::evict_largest_unread(node) {}
+            while has_unread_excess(node) && enforcer::evict_largest_unread(node) {
+                mimalloc::collect(true);
+            }
             since = Instant::now();
         }
         mimalloc::collect(true);
@@ -74,16 +76,27 @@ fn free_memory_while(node: &Node, is_blocked: &dyn Fn() -> bool) {
     node.memory.snapshot_urgency.set_awaited(false);
 }
 
+/// What the connections may hold while memory is short.
+///
 /// Replies are charged only when they exist, and one connection may exceed the budget anyway. So
-/// only twice the budget shows that clients do not keep up.
-fn has_excess(node: &Node) -> bool {
-    node.memory.budget.used_bytes() / 2 > node.memory.budget.limit_bytes
+/// usually only twice the budget shows that clients do not keep up. But a fragmented heap may not
+/// leave that much, so the amount falls with the free memory, down to half the budget.
+fn tolerated_bytes(node: &Node) -> usize {
+    let limit_bytes = node.memory.budget.limit_bytes;
+    let free_bytes = node.memory.gauge.free_or_reserved_bytes().try_into().unwrap_or(usize::MAX);
+    (limit_bytes / 2).saturating_add(free_bytes).min(limit_bytes.saturating_mul(2))
 }
 
-/// Whether the connections hold far too much, and replies are the reason. Their requests would not
-/// be freed by waiting.
+/// Whether the connections hold more than is always tolerated. This takes no system call.
+fn may_have_excess(node: &Node) -> bool {
+    node.memory.budget.used_bytes() > node.memory.budget.limit_bytes / 2
+}
+
+/// Whether the connections hold too much, and replies are the reason. Their requests would not be
+/// freed by waiting.
 pub fn has_unread_excess(node: &Node) -> bool {
     let clients = || node.clients.all().into_iter();
     let unsent_bytes = || clients().map(|it| it.with_connection(|it| it.unsent_bytes()));
-    has_excess(node) && unsent_bytes().sum::<usize>() > node.memory.budget.limit_bytes
+    let bytes_max = tolerated_bytes(node);
+    node.memory.budget.used_bytes() > bytes_max && unsent_bytes().sum::<usize>() > bytes_max / 2
 }
