@@ -5,6 +5,7 @@
 //! A failed write or sync ends the server, as it does everywhere (`storage/disk/failure.rs`).
 
 use std::sync::atomic::Ordering;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::kv::StateMachine;
@@ -22,6 +23,9 @@ use crate::storage::state_file;
 
 /// How often to check, during a transfer, whether the leader has abandoned it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a complete snapshot checks whether the applier has caught up.
+const APPLIER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The only owner of the snapshot directory.
 struct Snapshotter<'a> {
@@ -123,6 +127,7 @@ impl Snapshotter<'_> {
 
     /// Verifies the complete file, makes it durable, and builds the state that replaces ours.
     fn install(&self, transfer: SnapshotTransferId, file: Receiver<RealDisk>) {
+        self.await_applier(file.stored_bytes());
         let (node, id, start) = (self.node, file.id(), Instant::now());
         // ext::memory
         let gauge = &node.memory.gauge;
@@ -150,6 +155,17 @@ impl Snapshotter<'_> {
             node.snapshot_handoff.discard_restored(id);
         }
         self.compact(&in_use);
+    }
+
+    /// The applier may itself wait for a state to be written, so those are written meanwhile.
+    fn await_applier(&self, file_bytes: u64) {
+        // ext::memory
+        while loading::must_await_applier(self.node, file_bytes) {
+            match self.node.snapshot_handoff.take_to_write() {
+                Some((id, state)) => self.save(id, state),
+                None => thread::sleep(APPLIER_INTERVAL),
+            }
+        }
     }
 
     /// The failure becomes a problem, unless the next attempt succeeds at once.

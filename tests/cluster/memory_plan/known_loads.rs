@@ -1,4 +1,4 @@
-//! Ordinary loads that each fill one of a server's pools. One server is enough for them, because
+//! Ordinary loads that each fill one of a server's pools. One server is enough for most, because
 //! all servers apply the same entries.
 
 use std::thread;
@@ -176,6 +176,31 @@ fn unread_replies_fit_beside_a_fragmented_heap() {
     let has_evicted = || servers.cluster.log_text(1).contains("evicting client").then_some(());
     servers.wait_for("an eviction", has_evicted);
     servers.call(1, "SET other 1");
+}
+
+/// The follower finds the scripts in its socket, and then gets a snapshot. It has no memory for
+/// two states and an entry.
+#[test]
+#[ignore = "keeps three servers busy; .ci/soak runs it"]
+fn a_follower_finishes_its_entries_before_it_loads_a_snapshot() {
+    let servers = Servers::start(3, 128, &[]);
+    let (leader, follower) = (servers.leader(), servers.leader() % 3 + 1);
+    let fill = || (0..380).for_each(|key| drop(servers.pipeline(leader, vec![set_filler(key)])));
+    fill();
+    servers.call(follower, "DBSIZE");
+    servers.pause(follower);
+    let script = |number: usize| {
+        let text = format!("for i = 1, 1e8 do end redis.log(redis.LOG_WARNING, 'done {number}')");
+        request_with("EVAL", [text.into(), "0".into()])
+    };
+    (0..12).for_each(|it| assert_eq!(servers.pipeline(leader, vec![script(it)]), Outcome::Done));
+    (0..3).for_each(|_| fill());
+
+    let installed = || servers.cluster.log_text(follower).matches("installed snapshot=").count();
+    let installed_before = installed();
+    servers.bring_back(follower);
+    servers.wait_for("a snapshot is installed", || (installed() > installed_before).then_some(()));
+    assert!(servers.cluster.log_text(follower).contains("done 11"), "it still runs the scripts");
 }
 
 /// A server of 128 MiB whose store is nearly full.

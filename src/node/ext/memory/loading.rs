@@ -8,14 +8,19 @@ use super::available;
 use super::gauge::Gauge;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
+use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::raft::types::SnapshotId;
+use crate::server::Server;
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::{SnapshotError, SnapshotFile};
 use crate::storage::state_file::{self, StateFileError};
 
 /// What each key takes after the last has been read, when the ordered indexes are built.
 const INDEX_BYTES_PER_KEY: u64 = 32;
+
+/// A state of short keys takes about this many times the size of its snapshot.
+const MEMORY_PER_FILE_BYTE: u64 = 4;
 
 #[derive(Debug, Error)]
 pub enum LoadError {
@@ -45,6 +50,19 @@ impl From<LoadError> for ServeError {
             }
         }
     }
+}
+
+/// Whether the leader's snapshot must not be loaded yet. A second state may take the memory that is
+/// kept free for an entry, and the applier drops the first state only after its current entries.
+pub fn must_await_applier(node: &Node, file_bytes: u64) -> bool {
+    let gauge = &node.memory.gauge;
+    let needed_bytes = MEMORY_PER_FILE_BYTE * file_bytes + gauge.plan.bytes(Pool::Entry);
+    let has_older_entries = |server: &Server| {
+        let raft = server.raft();
+        let is_behind = server.executed_index() < raft.commit_index();
+        is_behind && raft.snapshots().incoming().is_some()
+    };
+    gauge.free_bytes() < needed_bytes && node.server.read(has_older_entries)
 }
 
 /// Only what the system enforces stops the load, and not the plan: whatever a server has stored
