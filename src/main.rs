@@ -23,6 +23,11 @@ const SMALL_RESERVATIONS: [(&str, &str); 5] = [
     ("RUST_MIN_STACK", "524288"),
 ];
 
+/// With this, a page of the allocator counts only as far as it is used. That splits the mappings,
+/// whose number the kernel limits too, so it is set only for a small process.
+const PARTIAL_PAGES: (&str, &str) = ("MIMALLOC_PAGE_COMMIT_ON_DEMAND", "1");
+const PARTIAL_PAGES_LIMIT_BYTES_MAX: u64 = 2 << 30;
+
 /// Marks the restarted program. The variables above cannot, because the loader removes glibc's own
 /// variables from a privileged program. A name that starts with `RAFT_SERVER_` would be a setting.
 const RESTARTED: &str = "RAFT_RESTARTED_UNDER_LIMIT";
@@ -37,12 +42,13 @@ fn main() -> ExitCode {
 /// that, which can leave nothing for stacks. Only the environment can change it early enough, so
 /// the program replaces itself once, in the same process.
 fn restart_if_memory_is_limited() {
-    let is_limited =
-        [Resource::Data, Resource::As].map(getrlimit).iter().any(|it| it.current.is_some());
-    let unset = || SMALL_RESERVATIONS.into_iter().filter(|(name, _)| env::var_os(name).is_none());
+    let limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
+    let Some(limit_bytes) = limits.into_iter().flatten().min() else { return };
+    let partial_pages = (limit_bytes <= PARTIAL_PAGES_LIMIT_BYTES_MAX).then_some(PARTIAL_PAGES);
+    let wanted = || SMALL_RESERVATIONS.into_iter().chain(partial_pages);
+    let unset = || wanted().filter(|(name, _)| env::var_os(name).is_none());
     let mut arguments = env::args_os();
-    if is_limited
-        && env::var_os(RESTARTED).is_none()
+    if env::var_os(RESTARTED).is_none()
         && unset().next().is_some()
         && let (Ok(program), Some(name)) = (env::current_exe(), arguments.next())
     {
