@@ -62,11 +62,12 @@ fn start_with_large_stacks() -> (Cluster, Connection) {
     cluster.wait_until_settled();
     let mut client = Connection::open(&cluster.address(1));
     assert_eq!(client.call("PING"), "+PONG");
-    // The reader can answer before the writer has mapped what a new thread needs.
-    wait_for("the client's writer sleeps", REPLY_TIMEOUT, || {
+    // The reader can answer before the writer has mapped what a new thread needs. The writer has no
+    // name until then, and an earlier connection's may still exist.
+    wait_for("all threads sleep", REPLY_TIMEOUT, || {
         let tasks = fs::read_dir(format!("/proc/{}/task", cluster.pid(1).as_raw_nonzero())).ok()?;
         let mut states = tasks.flatten().flat_map(|it| fs::read_to_string(it.path().join("stat")));
-        states.any(|it| it.contains("(client-write") && it.contains(") S ")).then_some(())
+        states.all(|it| it.contains(") S ")).then_some(())
     });
     (cluster, client)
 }
