@@ -1,5 +1,7 @@
 //! The commands of sets: unordered collections of distinct members.
 
+use std::collections::BTreeSet;
+
 use super::support::random::Sample;
 use super::support::{
     Arguments, BLOCK_BYTES, Budget, CommandRow, Executed, Failure, Reader, Step, Writer,
@@ -150,9 +152,13 @@ type Members<'a> = Result<Vec<Member<'a>>, Failure>;
 
 type Operation = for<'a> fn(Operands<'a>, &Budget) -> Members<'a>;
 
+/// A slow read skips a key that is repeated among the second and later operands, because that
+/// cannot change the result. A log entry must not: its charges are part of the log's format.
 fn operands<'a>(reader: Reader<'a>, keys: &[Bytes]) -> Result<Operands<'a>, Failure> {
     reader.budget.visit(keys.len())?;
-    keys.iter().map(|key| reader.get::<Set>(key)).collect()
+    let mut seen = BTreeSet::new();
+    let others = keys.iter().skip(1).filter(|key| !reader.budget.is_read() || seen.insert(*key));
+    keys.iter().take(1).chain(others).map(|key| reader.get::<Set>(key)).collect()
 }
 
 fn combine(reader: Reader<'_>, arguments: Arguments<'_>, operation: Operation) -> Executed {

@@ -97,7 +97,8 @@ impl Budget {
         Budget { memory, ..Budget::new(work, reply_bytes, 0) }
     }
 
-    fn is_read(&self) -> bool {
+    /// Whether it was made by [`Budget::of_read`].
+    pub(in crate::kv) fn is_read(&self) -> bool {
         self.memory.as_ref().is_some_and(|memory| memory.is_read)
     }
 

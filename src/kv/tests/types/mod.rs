@@ -87,14 +87,18 @@ impl Client {
 
     /// Runs a call with a budget of work, of reply bytes and of created bytes.
     pub(super) fn run_within(&mut self, [work, reply, created]: [usize; 3], line: &str) -> String {
+        self.run_with(&Budget::new(work, reply, created), line)
+    }
+
+    fn run_with(&mut self, budget: &Budget, line: &str) -> String {
         let words: Vec<_> = line.split_whitespace().map(unescape).collect();
         let Action::Call(call) = self.action(&words) else { panic!("not a call: {line}") };
-        let (budget, random) = (Budget::new(work, reply, created), Random::new(0));
+        let random = Random::new(0);
         let Server { machine, now_ms, .. } = &mut self.server;
         let mut entry =
             machine.advance_to(machine.applied_index() + 1, *now_ms, 0, &mut self.events);
         let executed =
-            call.execute(&mut machine.databases, self.database, &mut entry, &budget, &random);
+            call.execute(&mut machine.databases, self.database, &mut entry, budget, &random);
         render(&executed.unwrap_or_else(Into::into))
     }
 

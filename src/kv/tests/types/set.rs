@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Client, check};
+use super::{Budget, Client, check};
 
 #[test]
 fn members_are_added_moved_and_removed() {
@@ -45,6 +45,25 @@ fn sets_are_combined_and_stored() {
         SINTERSTORE a a b => :0
         TYPE a => +none",
     );
+}
+
+#[test]
+fn a_slow_read_skips_repeated_keys_but_an_entry_pays_for_them() {
+    let mut client = Client::new();
+    client.check("SADD a 1 2 3 4\nSADD b 3 4 5");
+    let (repetitions, work, bytes) = (100, 150, 1 << 20);
+    for (command, result) in [
+        ("SUNION a", "Set[1 2 3 4 5]"),
+        ("SINTER a", "Set[3 4]"),
+        ("SINTERCARD 101 a", ":2"),
+        ("SDIFF a", "Set[1 2]"),
+        ("SDIFF b", "Set[]"),
+    ] {
+        let line = command.to_owned() + &" b".repeat(repetitions);
+        assert_eq!(client.run_with(&Budget::of_read(work, bytes, bytes), &line), result);
+    }
+    let line = "SUNION a".to_owned() + &" b".repeat(repetitions);
+    assert!(client.run_within([work, bytes, bytes], &line).starts_with("-TOOBIG"));
 }
 
 #[test]
