@@ -27,7 +27,7 @@ const BYTES_PER_THREAD: u64 = 1 << 20;
 const THREADS_MIN: u64 = 2;
 const THREADS_MAX: u64 = 16;
 
-/// With this factor, the failed attempts of a read take a third more time at most.
+/// A larger factor means fewer attempts, but more memory that is reserved and not used.
 const RESERVATION_FACTOR: u64 = 4;
 
 pub struct SlowReads {
