@@ -8,13 +8,11 @@
 
 mod subsequence;
 
-use std::ops::Range;
-
 use super::expiry::{Lifetime, positive_expiry};
 use super::support::float::Extended;
 use super::support::{
     Arguments, Class, CommandRow, Executed, Failure, ParseLimits, Parsed, Writer, commands, flag,
-    form, integer, is,
+    form, index_range, integer, is,
 };
 use crate::kv::arity::Arity;
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
@@ -665,27 +663,18 @@ impl Store {
 
     pub(super) fn get_range(&self, key: &Bytes, start: i64, end: i64) -> Result<Reply, WrongType> {
         let string = self.string(key)?.unwrap_or(StoredString::EMPTY);
-        Ok(Reply::Value(string.substring(byte_range(start, end, string.len()))))
+        Ok(Reply::Value(string.substring(index_range(start, end, string.len()))))
     }
 
     /// The length of the substring that GETRANGE would return.
     pub(in crate::kv) fn range_bytes(&self, key: &[u8], start: i64, end: i64) -> usize {
-        byte_range(start, end, self.string_bytes(key)).len()
+        index_range(start, end, self.string_bytes(key)).len()
     }
 
     /// The length of a key's string, or 0 if the key is absent.
     pub(super) fn length(&self, key: &[u8]) -> Result<usize, WrongType> {
         Ok(self.string(key)?.map_or(0, |string| string.len()))
     }
-}
-
-/// The bytes from `start` through `end` of a string. A negative offset counts from its end.
-fn byte_range(start: i64, end: i64, length: usize) -> Range<usize> {
-    let length = i64::try_from(length).expect("lengths in memory fit into 63 bits");
-    let from_left = |at: i64| if at < 0 { at.saturating_add(length) } else { at };
-    let (start, end) = (from_left(start).max(0), from_left(end).min(length - 1));
-    let at = |at: i64| usize::try_from(at).expect("the offset is within the value");
-    if start > end { 0..0 } else { at(start)..at(end) + 1 }
 }
 
 /// INCR, DECR: key
