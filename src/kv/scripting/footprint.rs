@@ -35,7 +35,7 @@ const INDEX_BYTES_PER_KEY: usize = 32;
 const NODE_BYTES: usize = 2048;
 const INLINE_BYTES_MAX: usize = 256;
 
-/// A collection takes at most this many times the size of the arguments that have filled it.
+/// An estimate of a collection's memory, as a multiple of the arguments that have filled it.
 const MEMORY_PER_ARGUMENT_BYTE: u64 = 3;
 
 /// What the scripts of one entry have been charged for.
@@ -80,7 +80,7 @@ struct Written {
     /// The size of all arguments so far, and the part of it that has been charged.
     argument_bytes: usize,
     charged_bytes: usize,
-    /// Those two are valid while this equals [`Totals::database_moves`].
+    /// [`Totals::database_moves`] at the last write. After another move, both sizes restart at 0.
     database_moves: usize,
 }
 

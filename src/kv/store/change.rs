@@ -147,7 +147,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) author: Author,
     /// The database that changes are recorded for. Set it before writing to that database.
     pub(in crate::kv) database: Database,
-    /// A script has started, so a value that is written may not share memory with the log entry.
+    /// Whether a script has started. A written value can then be a buffer that the script has
+    /// allocated, instead of a part of the log entry.
     pub(in crate::kv) has_script: bool,
     /// The setting at the start of the entry.
     pub(super) notifications: Notifications,

@@ -19,7 +19,7 @@ use crate::storage::state_file::{self, StateFileError};
 /// What each key takes after the last has been read, when the ordered indexes are built.
 const INDEX_BYTES_PER_KEY: u64 = 32;
 
-/// A state of short keys takes about this many times the size of its snapshot.
+/// An estimate of the memory of a state with short keys, as a multiple of its snapshot's size.
 const MEMORY_PER_FILE_BYTE: u64 = 4;
 
 #[derive(Debug, Error)]
