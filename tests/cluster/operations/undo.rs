@@ -3,13 +3,12 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::process::Command;
 use std::thread;
 
 use rustix::process::Signal;
 
 use super::member::{run, says};
-use crate::support::{BINARY, Cluster, Connection, LEADER_TIMEOUT, output_within, text, wait_for};
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 
 fn start() -> (Cluster, Connection) {
     let cluster = Cluster::prepare_open(1);
@@ -127,6 +126,10 @@ fn a_key_that_a_client_creates_during_the_import_is_not_overwritten() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_tool_says_so_if_the_keys_do_not_fit_into_its_memory() {
+    use std::process::Command;
+
+    use crate::support::{BINARY, output_within, text};
+
     let (cluster, client) = &mut start();
     for key in 0..128 {
         write(client, &[&format!("EVAL \"redis.call('SET', {key}, ('x'):rep(1e6))\" 0")]);

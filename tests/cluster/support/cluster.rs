@@ -36,6 +36,7 @@ pub struct Status {
     pub voters: usize,
     /// It is connected to all its peers, and has applied the newest cluster version.
     pub is_settled: bool,
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "read only on Linux"))]
     pub peers: Vec<PeerReport>,
 }
 

@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::support::{
-    Access, Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, fast_paths, wait_for,
-};
+use crate::support::{Access, Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
 
 fn open(cluster: &Cluster, id: usize, protocol: Protocol) -> Connection {
     Connection::try_open(&cluster.address(id), protocol, REPLY_TIMEOUT).expect("connect")
@@ -259,7 +257,7 @@ fn many_waiters_need_no_threads_and_one_push_costs_one_pop() {
     let _clients: Vec<Connection> = (0..WAITERS).map(join).collect();
     wait_for_blocked(&mut other, WAITERS);
     #[cfg(target_os = "linux")]
-    assert!(!fast_paths() || cluster.threads(1) < 60);
+    assert!(!crate::support::fast_paths() || cluster.threads(1) < 60);
     let index = other.integer("LASTINDEX");
     assert_eq!(other.integer("RPUSH q a b c"), 3);
     wait_for_blocked(&mut other, WAITERS - 3);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use socket2::SockRef;
 
-use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
 
 fn start(count: usize) -> Cluster {
     let cluster = Cluster::prepare(count);
@@ -196,6 +196,8 @@ fn an_element_returns_if_its_client_has_left_before_the_reply() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_later_request_does_not_confirm_a_reply_that_has_not_arrived() {
+    use crate::support::Protocol;
+
     let cluster = start(1);
     let address = cluster.address(1);
     let mut operator =
