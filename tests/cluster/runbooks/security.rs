@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use super::hosts::{Hosts, TIMEOUT};
 use super::page::Runbook;
 use super::site::{ALL, Site};
-use super::{LOST_PASSWORD, OTHER_CA, RENEW, SECURE};
+use super::{DEPLOY, LOST_PASSWORD, OTHER_CA, RENEW, SECURE};
 use crate::support::wait_for;
 
 #[test]
@@ -15,9 +15,12 @@ use crate::support::wait_for;
 fn a_cluster_is_secured_and_gets_new_certificates_and_a_new_password() {
     let site = Site::new(Hosts::new(3, 12), "raft-server serve --bootstrap".to_owned());
     site.run(1, "raft-server generate config --hosts host1,host2,host3 > cluster.toml");
-    let mut runbook = Runbook::open(SECURE);
-    site.configure(runbook.settings());
-    site.run_all(1, runbook.rest());
+    site.configure(Runbook::open(SECURE).settings());
+    // The section refers to one step for a new cluster. Another test runs all of those steps.
+    let mut setup = Runbook::open(DEPLOY);
+    setup.until("> password");
+    site.run_all(1, setup.until("serve --bootstrap"));
+    setup.rest();
     site.launch();
 
     let renew = Runbook::open(RENEW);
