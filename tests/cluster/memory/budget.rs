@@ -30,7 +30,10 @@ impl Server {
     }
 
     fn with_limits(limits: &str) -> Server {
-        let cluster = Cluster::prepare(1);
+        Server::start_in(Cluster::prepare(1), limits)
+    }
+
+    fn start_in(cluster: Cluster, limits: &str) -> Server {
         // No other timeout may close a connection in the meantime.
         let timeout = "request_arrival_ms = 600000";
         cluster.limit(&format!("client_memory_bytes = {BUDGET_BYTES}\n{timeout}\n{limits}"));

@@ -50,6 +50,8 @@ pub struct Wait {
     is_line_client: bool,
     /// The keys had nothing for the client.
     is_blocked: bool,
+    /// A request of the wait has yet to be answered.
+    has_request: bool,
     /// The last request of the wait is an attempt of XREAD.
     is_reading: bool,
     /// When the last request of the wait began, apart from its first.
@@ -128,6 +130,7 @@ impl Connection {
             command: Some(command),
             is_line_client,
             is_blocked: false,
+            has_request: true,
             is_reading: false,
             woken_at: None,
             is_probed: false,
@@ -184,6 +187,7 @@ impl Connection {
         self.meter().set_time(now);
         let wait = self.wait_mut()?;
         wait.woken_at = Some(now);
+        wait.has_request = true;
         wait.is_reading = matches!(&request.action, request::Action::Call(it) if !it.writes());
         let (slot, lock) = (wait.slot, wait.lock.clone());
         let authorized = self.authorize(lock.as_ref().unwrap_or(&request.action));
@@ -209,6 +213,13 @@ impl Connection {
     pub fn block_on_keys(&mut self) {
         if let Some(wait) = self.wait_mut() {
             wait.is_blocked = true;
+        }
+    }
+
+    /// The gateway has answered the current request of the wait.
+    pub fn end_wait_request(&mut self) {
+        if let Some(wait) = self.wait_mut() {
+            wait.has_request = false;
         }
     }
 
@@ -292,6 +303,12 @@ impl Connection {
     /// Whether the connection has a blocking command whose keys had nothing for it.
     pub fn is_blocked_on_keys(&self) -> bool {
         self.wait().is_some_and(|wait| wait.is_blocked)
+    }
+
+    /// Whether it is blocked, and waits only for its keys or its timeout. With a request in flight
+    /// it waits for the server, and the answer may carry an element or a lock.
+    pub fn is_wait_idle(&self) -> bool {
+        self.wait().is_some_and(|wait| wait.is_blocked && !wait.has_request)
     }
 
     /// Whether the blocking command had to wait for earlier requests, and is not blocked yet.

@@ -52,6 +52,9 @@ pub fn intercept_answers(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Cli
         let own: Vec<Answered> = answers.extract_if(.., |it| waiters.contains(it.client)).collect();
         let answered: Vec<ClientId> = own.iter().map(|it| it.client).collect();
         own.into_iter().for_each(|it| waiters.answered(it.client, it.answer));
+        for client in answered.iter().filter_map(|id| node.clients.get(*id)) {
+            client.with_connection(Connection::end_wait_request);
+        }
         carry_out(node, waiters, &answered, &mut answers)
     });
     let mut clients = node.clients.route_answers(answers);

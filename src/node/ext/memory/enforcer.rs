@@ -105,6 +105,7 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
         if stall.duration >= timeout && is_caused_by_client(&client, stall, now) {
             let cause = match stall.has_unread_replies {
                 true => "does not read its replies",
+                false if client.with_connection(|it| it.is_wait_idle()) => "is blocked on a key",
                 false => "does not complete its request or transaction",
             };
             evict(node, &client, stall.bytes, cause, now);

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::{BUDGET_BYTES, MIB, Server, large_request, open, resp};
-use crate::support::{Connection, Driver, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
 
 const VALUES: usize = 24;
 
@@ -122,6 +122,34 @@ fn a_request_that_gets_no_memory_is_refused_by_its_deadline_and_evicts_no_bystan
         });
         assert_eq!(idle.request("EXEC"), ["*1", "+OK"]);
     });
+}
+
+#[test]
+fn a_blocked_client_is_not_evicted_while_it_waits_for_the_log() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("teaching", "faults = true");
+    let mut server = Server::start_in(cluster, "request_deadline_ms = 60000");
+    server.set("lock", 1);
+    let [(mut leaving, id), (mut idle, _)] = [2 * MIB, MIB].map(|bytes| {
+        let mut client = open(&server.cluster);
+        let (id, lease) = (client.integer("CLIENT ID"), client.integer("LEASE GRANT 600000"));
+        client.send(&resp(&format!("LOCK lock {} LEASE {lease} WAIT 0", "v".repeat(bytes))));
+        (client, id)
+    });
+    server.wait_until("blocked_clients", |clients| clients == 2);
+    // The larger client gives up its place, and that entry cannot be committed yet.
+    assert!(!server.client.request("FAULT DISK 60000")[0].starts_with('-'));
+    assert_eq!(server.client.integer(&format!("CLIENT UNBLOCK {id}")), 1);
+
+    let request = large_request();
+    let mut others: Vec<_> = (0..40).map(|_| open(&server.cluster)).collect();
+    others.iter_mut().for_each(|client| client.send(&request[..20_000]));
+    assert_eq!(idle.read_to_end(), "");
+    thread::sleep(PAUSE);
+
+    assert!(!server.client.request("FAULT HEAL")[0].starts_with('-'));
+    assert_eq!(leaving.reply(), ["_"]);
+    server.cluster.wait_for_log(1, "is blocked on a key");
 }
 
 #[test]

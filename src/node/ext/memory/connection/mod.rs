@@ -463,8 +463,7 @@ impl Connection {
         let own_bytes = self.held_bytes().max(self.ext.memory.account.reserved_bytes());
         let bytes = own_bytes + self.replies.shared_bytes();
         let has_unread_replies = self.unsent_bytes() > 0;
-        let waits_for_input =
-            !self.is_waiting && self.replies.is_answered() || self.is_blocked_on_keys();
+        let waits_for_input = !self.is_waiting && self.replies.is_answered() || self.is_wait_idle();
         let waits_for_client =
             (has_unread_replies || waits_for_input) && !self.ext.memory.read_ahead.needs_memory;
         let memory = &mut self.ext.memory;
