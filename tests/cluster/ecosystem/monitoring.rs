@@ -74,7 +74,7 @@ fn prometheus_scrapes_a_secure_cluster() {
     let page = read("src/docs/operate/monitoring.md");
     let blocks = page.split("```yaml\n").skip(1).filter_map(|it| it.split("```").next());
     let config = with_addresses(blocks.take(2).collect(), |id| {
-        [format!("10.0.0.{id}:720{id}"), cluster.http_address(id)]
+        [format!("host{id}:7201"), cluster.http_address(id)]
     });
     let path = |name: &str| cluster.path().join(name);
     write_private(
