@@ -110,8 +110,8 @@ enum Command {
     /// copy of it, instead of a file. That server must be stopped. Its whole log is applied,
     /// committed or not.
     ///
-    /// To undo a mistake, find its entry with `log dump`, and restore the [backup] directory or a
-    /// stopped server's directory with --until and the index before that entry.
+    /// To roll back a mistake and all later writes, find its entry with `log dump`, and restore the
+    /// [backup] directory or a stopped server's directory with --until and the preceding index.
     Restore(restore::RestoreArguments),
     /// Copy the keys of a running Redis or of a file into a cluster, and verify them
     ///

@@ -52,7 +52,7 @@ runbooks! {
     BACK_UP = BACKUPS, "Back up";
     SCHEDULE = BACKUPS, "On a schedule";
     RECOVER = BACKUPS, "Recover deleted keys";
-    UNDO = BACKUPS, "Undo a mistake";
+    UNDO = BACKUPS, "Roll back the whole cluster";
     UNDO_WITHOUT_BACKUP = BACKUPS, "Without a backup directory";
     SEARCH = INSPECTING, "Search the log";
     RESTORE = BACKUPS, "Restore";
