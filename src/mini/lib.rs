@@ -1,6 +1,6 @@
-//! The Raft core, for the programs in this folder. These are the very files that the product runs.
+//! The Raft core, for the programs in this folder. The full server runs the very same files.
 
-#[allow(dead_code, unused_imports, reason = "only the product uses some of the core's items")]
+#[allow(dead_code, unused_imports, reason = "only the full server uses some of the core's items")]
 #[path = "../raft/mod.rs"]
 pub mod raft;
 
@@ -10,7 +10,7 @@ pub fn verified_index(raft: &raft::Raft) -> raft::types::Index {
     raft.verified_index()
 }
 
-/// The product adds the names of its earlier releases to the core. These programs need none.
+/// The full server adds the names of its earlier releases to the core. We need none here.
 mod compat {
     pub mod raft {
         pub mod membership {}

@@ -25,7 +25,7 @@ fn the_session_in_the_readme_is_true() {
 
 /// The small server's own tests replay the same file.
 #[test]
-fn the_small_server_has_the_replies_of_the_product() {
+fn the_small_server_has_the_replies_of_the_full_server() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/tests/mini/transcript.txt");
     replay(&std::fs::read_to_string(path).expect("the transcript"));
 }

@@ -41,7 +41,7 @@ mod config {
     pub mod naming;
 }
 
-/// The product adds the names of its earlier releases to the core. These tests need none.
+/// The full server adds the names of its earlier releases to the core. These tests need none.
 mod compat {
     pub mod raft {
         pub mod membership {}

@@ -39,7 +39,7 @@ const GRADER_HEADER: &str = "\
 const FORWARDING_TESTS: &str = "tests/course/forwarding/tests.rs";
 
 /// Starts the last item of the small server's library. A copy has nothing that refers to it.
-const EMPTY_COMPAT: &str = "\n/// The product adds the names of its earlier releases";
+const EMPTY_COMPAT: &str = "\n/// The full server adds the names of its earlier releases";
 
 const EXTENSIONS: &str = "src/raft/ext/mod.rs";
 

@@ -36,7 +36,7 @@ pub fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// A free port below those that the product's tests use and those that the kernel picks for
+/// A free port below those that the full server's tests use and those that the kernel picks for
 /// outgoing connections. Either could otherwise take the port of a stopped server.
 fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
