@@ -10,14 +10,16 @@ def watch(host: str, port: int, prefix: str) -> Iterator[dict[bytes, bytes]]:
     config: dict[bytes, bytes] = {}
     is_ready = False
     while True:
-        match feed.read_response(push_request=True):
-            case [b"feed", _, key, None]:
+        kind, *fields = feed.read_response(push_request=True)
+        if kind == b"feed":
+            _, key, value = fields
+            if value is None:
                 config.pop(key, None)
-            case [b"feed", _, key, value]:
+            else:
                 config[key] = value
-            case [b"ready", _]:
-                is_ready = True
-            case _:
-                continue
+        elif kind == b"ready":
+            is_ready = True
+        else:
+            continue
         if is_ready:
             yield dict(config)

@@ -1,5 +1,7 @@
 """A Raft server. EXERCISE.md describes the events and the answers."""
 
+from __future__ import annotations
+
 import json
 import sys
 from typing import Any
@@ -59,20 +61,20 @@ def main() -> None:
     answers, sys.stdout = sys.stdout, sys.stderr
     for line in sys.stdin:
         event = json.loads(line)
-        if event["event"] == "start":
+        kind = event["event"]
+        if kind == "start":
             server, has_picture = Server(event["id"], event["servers"]), event["picture"]
         server.random, server.actions = event["random"], {}
-        match event["event"]:
-            case "start":
-                server.on_start(event["disk"])
-            case "tick":
-                server.on_tick()
-            case "message":
-                server.on_message(event["from"], event["message"])
-            case "request":
-                server.on_request(event["request"])
-            case "durable":
-                server.on_durable(event["count"])
+        if kind == "start":
+            server.on_start(event["disk"])
+        elif kind == "tick":
+            server.on_tick()
+        elif kind == "message":
+            server.on_message(event["from"], event["message"])
+        elif kind == "request":
+            server.on_request(event["request"])
+        elif kind == "durable":
+            server.on_durable(event["count"])
         answer = {"seq": event["seq"], "role": server.role, "term": server.term, **server.actions}
         if has_picture:
             answer["state"] = server.state()
