@@ -173,7 +173,8 @@ pub(crate) fn is_local(stream: &TcpStream, source: SocketAddr) -> bool {
 
 /// Shuts down both directions. An error only means that the connection had already ended.
 pub fn close(stream: &TcpStream) {
-    drop(stream.shutdown(Shutdown::Both));
+    // macOS refuses `Both` once the other side has stopped sending.
+    drop(stream.shutdown(Shutdown::Both).or_else(|_| stream.shutdown(Shutdown::Write)));
 }
 
 /// Ends the output, and discards input until the other side closes or `timeout` has passed. Closing

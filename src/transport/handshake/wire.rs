@@ -107,7 +107,8 @@ pub(in crate::transport) fn peek(
 ) -> Result<u8, HandshakeError> {
     let mut byte = [0];
     loop {
-        stream.set_read_timeout(Some(time_left(deadline).map_err(classify)?))?;
+        // On macOS this fails after a reset. The read then does not block, and reports the cause.
+        let _closed = stream.set_read_timeout(Some(time_left(deadline).map_err(classify)?));
         match stream.peek(&mut byte) {
             Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
             Ok(_) => return Ok(byte[0]),
@@ -146,7 +147,7 @@ fn read_up_to(
 ) -> Result<(), HandshakeError> {
     // One TLS record may take many reads, and each gets only the time that is left.
     let receive = |mut stream: &TcpStream, buffer: &mut [u8]| {
-        stream.set_read_timeout(Some(time_left(deadline)?))?;
+        let _closed = stream.set_read_timeout(Some(time_left(deadline)?)); // as in `peek`
         stream.read(buffer)
     };
     while bytes.len() < length {

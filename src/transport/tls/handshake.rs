@@ -24,11 +24,12 @@ pub fn handshake(
 ) -> io::Result<()> {
     while connection.is_handshaking() || connection.wants_write() {
         let left = Some(time_left(deadline)?);
+        // macOS sets no timeout after a reset, but an alert may still wait to be read.
         let transferred = if connection.wants_write() {
-            socket.set_write_timeout(left)?;
+            let _closed = socket.set_write_timeout(left);
             connection.write_tls(&mut socket)
         } else {
-            socket.set_read_timeout(left)?;
+            let _closed = socket.set_read_timeout(left);
             connection.read_tls(&mut socket)
         };
         match transferred {
