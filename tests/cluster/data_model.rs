@@ -343,7 +343,9 @@ fn introspection_commands_report_the_servers_state() {
         text.and_then(|text| text.parse::<u64>().ok()).unwrap_or_else(|| panic!("{name} {info:?}"))
     };
     assert!(info.iter().any(|line| line == "+db0:keys=1,expires=0,avg_ttl=0"), "{info:?}");
-    assert!(number("+used_memory") > 1 << 20);
+    if cfg!(target_os = "linux") {
+        assert!(number("+used_memory") > 1 << 20); // it is 0 without /proc
+    }
     assert!(number("+total_commands_processed") >= 2 && number("+total_connections_received") > 0);
     let only = client.request("INFO replication");
     assert!(only.iter().all(|line| !line.contains("raft")), "{only:?}");

@@ -81,8 +81,10 @@ fn the_clients_of_several_polling_threads_get_their_replies_in_order() {
             assert_eq!(replies, [format!(":{round}"), "+PONG".into(), format!("+{round}")]);
         }
     }
-    let names = thread_names(&cluster, 1).expect("Linux has /proc");
-    assert_eq!(names.iter().filter(|name| *name == "client-poller").count(), 4);
+    if cfg!(target_os = "linux") {
+        let names = thread_names(&cluster, 1).expect("Linux has /proc");
+        assert_eq!(names.iter().filter(|name| *name == "client-poller").count(), 4);
+    }
 }
 
 #[test]
