@@ -49,6 +49,7 @@ impl PendingHandshakes {
 mod tests {
     use std::io::{ErrorKind, Read};
     use std::net::TcpListener;
+    use std::time::Duration;
 
     use super::*;
 
@@ -65,6 +66,16 @@ mod tests {
         (pending.add(ConnectionId(id), IpAddr::from([127, 0, 0, host]), &socket), client, socket)
     }
 
+    /// Outside Linux, a close takes a moment to cross the loopback interface.
+    #[track_caller]
+    fn assert_closed<const N: usize>(clients: [&TcpStream; N], expected: [bool; N]) {
+        for (client, _) in clients.iter().zip(expected).filter(|(_, closes)| *closes) {
+            client.set_read_timeout(Some(Duration::from_secs(20))).expect("it is open");
+            let _end_or_timeout = client.peek(&mut [0]);
+        }
+        assert_eq!(clients.map(is_closed), expected);
+    }
+
     fn is_closed(mut client: &TcpStream) -> bool {
         client.set_nonblocking(true).expect("it is open");
         client.read(&mut [0; 1]).map_err(|error| error.kind()) != Err(ErrorKind::WouldBlock)
@@ -78,7 +89,7 @@ mod tests {
         handshakes.remove(ConnectionId(2)); // its handshake is complete
         let connections = [first, second, connect(3), connect(4)];
         assert_eq!(connections.each_ref().map(|it| it.0), [false, false, false, true]);
-        assert_eq!(connections.map(|it| is_closed(&it.1)), [true, false, false, false]);
+        assert_closed(connections.each_ref().map(|it| &it.1), [true, false, false, false]);
     }
 
     #[test]
@@ -86,6 +97,6 @@ mod tests {
         let handshakes = PendingHandshakes::new(3);
         let connections = [(1, 1), (2, 2), (3, 2), (4, 2), (5, 2)]
             .map(|(id, host)| connect(&handshakes, id, host));
-        assert_eq!(connections.map(|it| is_closed(&it.1)), [false, true, true, false, false]);
+        assert_closed(connections.each_ref().map(|it| &it.1), [false, true, true, false, false]);
     }
 }

@@ -86,7 +86,8 @@ fn connect_to<T>(
     })
 }
 
-/// Server 2 of cluster `a` accepts one connection.
+/// Server 2 of cluster `a` accepts one connection. For a handshake to succeed, `dialler` must
+/// return its socket, because macOS sets no options on a connection that has been reset.
 fn connect<T>(dialler: impl FnOnce(&str) -> T) -> (T, Result<Inbound, HandshakeError>) {
     connect_to(&identity("a", 2), &NoHistory, dialler)
 }
@@ -373,12 +374,12 @@ fn another_version_is_refused() {
 #[test]
 fn the_previous_version_is_supported() {
     let bytes = hello_bytes_in(6, &identity("a", 1));
-    let (answer, inbound) = connect(|at| {
+    let ((answer, _open), inbound) = connect(|at| {
         let mut stream = TcpStream::connect(at).expect("the server is listening");
         stream.write_all(&bytes).expect("the peer is reading");
         let mut header = [0; 12];
         stream.read_exact(&mut header).expect("an answer");
-        header
+        (header, stream)
     });
     let older = identity("a", 1);
     assert_eq!(inbound.expect("the handshake succeeds").peer, older);
@@ -597,9 +598,10 @@ fn poll_for_frame(inbound: &mut Inbound) -> Result<MessageBatch, ReceiveError> {
 #[test]
 fn garbage_after_the_hello_ends_the_connection() {
     let bytes = [hello_bytes(&identity("a", 1)), b"GET / HTTP/1.1\r\n\r\n".to_vec()].concat();
-    let (_, inbound) = connect(|at| {
+    let (_open, inbound) = connect(|at| {
         let mut stream = TcpStream::connect(at).expect("the server is listening");
         stream.write_all(&bytes).expect("the peer is reading");
+        stream
     });
     let received = next(&mut inbound.expect("the handshake succeeds"));
     assert!(matches!(received, Err(ReceiveError::Frame(_))), "{received:?}");
@@ -792,6 +794,7 @@ const SHORTAGE_CHILD: &str = "TRANSPORT_TEST_SHORTAGE";
 /// Once there are some, the next connection is accepted. Runs in a child process, to lower its
 /// limit.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux keeps a connection after EMFILE")]
 fn without_descriptors_connections_are_refused_and_nothing_spins() {
     if std::env::var_os(SHORTAGE_CHILD).is_some() {
         return in_shortage();
