@@ -171,7 +171,7 @@ fn proxy(port: u16, ends: [usize; 2], isolated: Arc<AtomicUsize>) -> u16 {
     thread::spawn(move || {
         for mut from in listener.incoming().flatten() {
             let Ok(mut to) = TcpStream::connect(("127.0.0.1", port)) else { continue };
-            to.set_nodelay(true).expect("set TCP_NODELAY");
+            let _maybe_reset = to.set_nodelay(true);
             let isolated = isolated.clone();
             thread::spawn(move || {
                 let (mut buffer, mut has_dropped) = (vec![0; 1 << 16], false);
@@ -194,7 +194,8 @@ pub struct Client(pub BufReader<TcpStream>);
 impl Client {
     pub fn connect(port: u16) -> Option<Client> {
         let stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set a timeout");
+        // On macOS this fails if the server has just been killed.
+        stream.set_read_timeout(Some(Duration::from_secs(60))).ok()?;
         Some(Client(BufReader::new(stream)))
     }
 

@@ -64,6 +64,7 @@ fn a_line_that_is_too_long_or_unfinished_is_not_executed() {
 }
 
 #[test]
+#[cfg_attr(target_os = "macos", ignore = "needs `ulimit -n 1024`; the default is 256")]
 fn connections_are_limited_and_a_closed_one_frees_its_place() {
     let cluster = Cluster::start("kv");
     let served = || {
