@@ -41,7 +41,7 @@ fn relay(address: String, gate: Gate) -> String {
         for near in listener.incoming().flatten() {
             let Ok(far) = TcpStream::connect(&address) else { continue };
             for (from, to) in [(&near, &far), (&far, &near)] {
-                to.set_nodelay(true).expect("a socket option");
+                let _maybe_reset = to.set_nodelay(true);
                 let [from, to] = [from, to].map(|it| it.try_clone().expect("a copy"));
                 forward_later(from, to, gate.clone());
             }

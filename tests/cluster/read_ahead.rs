@@ -106,7 +106,7 @@ fn assert_job_stays(other: &mut Connection) {
 #[test]
 fn a_closed_client_takes_no_job_however_much_it_has_queued() {
     on_both_drivers(8, |cluster, other| {
-        for protocol in [Protocol::Line, Protocol::Resp] {
+        for &protocol in Protocol::WITH_PROMPT_DISCONNECT {
             let request = protocol.encode(&format!("ECHO {}", "x".repeat(1000)));
             // The second amount is above the limit, and its end stays in the client's kernel.
             for bytes in [MIB, 6 * MIB + MIB / 2] {
@@ -132,7 +132,7 @@ fn a_closed_client_takes_no_job_however_much_it_has_queued() {
 #[test]
 fn a_closed_client_takes_no_job_with_a_command_that_is_still_queued() {
     on_both_drivers(8, |cluster, other| {
-        for protocol in [Protocol::Line, Protocol::Resp] {
+        for &protocol in Protocol::WITH_PROMPT_DISCONNECT {
             assert_eq!(other.integer("RPUSH jobs a"), 1);
             let mut client = open(cluster, protocol);
             let id = client.integer("CLIENT ID");

@@ -90,7 +90,12 @@ fn addresses_and_directories_are_checked_on_the_servers_host() {
     let (taken, free) = (listener.local_addr().expect("it is bound"), free_ports(1)[0]);
     assert_both_refuse(&cluster, &format!("--http-listen {taken}"), 6, "is in use");
     let overlap = format!("--client-listen 127.0.0.1:{free} --peer-listen 0.0.0.0:{free}");
-    assert_both_refuse(&cluster, &overlap, 6, "is in use");
+    if cfg!(target_os = "linux") {
+        assert_both_refuse(&cluster, &overlap, 6, "is in use");
+    } else {
+        // With SO_REUSEADDR, macOS lets a server listen on both addresses.
+        assert_check(&cluster, &overlap, 6, "is in use");
+    }
     // No host has an address from the range for documentation.
     assert_both_refuse(&cluster, "--peer-listen 192.0.2.1:7101", 1, "cannot listen on 192.0.2.1");
 

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 use crate::support::{
     Access, Authority, Cluster, Connection, HttpResponse, LEADER_TIMEOUT, PASSWORD, Subject,
-    http_exchange, http_get, text, wait_for,
+    connect_socket, http_exchange, http_get, text, wait_for,
 };
 
 fn exchange(cluster: &Cluster, request: &str) -> HttpResponse {
@@ -94,7 +94,7 @@ fn neither_slow_clients_nor_a_held_mutex_delay_a_probe() {
     cluster.serve_after(1, "ulimit -n 256");
     cluster.wait_for_probe(1, "/readyz", 200);
     let connect = |request: &str| {
-        let mut socket = TcpStream::connect(cluster.http_address(1)).expect("the port is open");
+        let mut socket = connect_socket(&cluster.http_address(1)).expect("the port is open");
         socket.write_all(request.as_bytes()).expect("an open connection");
         socket
     };

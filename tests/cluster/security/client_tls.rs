@@ -7,7 +7,7 @@ mod handshakes;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::support::{Cluster, Connection, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, REPLY_TIMEOUT, connect_socket, wait_for};
 
 /// One server with these `[tls]` settings and without a password, not started yet.
 fn prepare(settings: &str) -> Cluster {
@@ -29,7 +29,7 @@ fn open(cluster: &Cluster) -> Connection {
 
 /// A TCP connection that has sent nothing.
 fn connect(cluster: &Cluster) -> TcpStream {
-    let socket = TcpStream::connect(cluster.address(1)).expect("the server listens");
+    let socket = connect_socket(&cluster.address(1)).expect("the server listens");
     socket.set_nodelay(true).expect("an open socket");
     socket.set_read_timeout(Some(REPLY_TIMEOUT)).expect("an open socket");
     socket

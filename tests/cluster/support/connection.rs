@@ -24,6 +24,14 @@ pub enum Protocol {
 }
 
 impl Protocol {
+    /// The protocols in which the server notices at once that a blocked client has closed. A line
+    /// client may only have half-closed, and the probe that tells the difference needs Linux.
+    pub const WITH_PROMPT_DISCONNECT: &[Protocol] = if cfg!(target_os = "linux") {
+        &[Protocol::Line, Protocol::Resp]
+    } else {
+        &[Protocol::Resp]
+    };
+
     /// Encodes a request whose words are separated by single spaces.
     pub fn encode(self, request: &str) -> String {
         match self {
@@ -37,6 +45,17 @@ impl Protocol {
             }
         }
     }
+}
+
+/// Opens a TCP connection. macOS limits a listen backlog to 128 and may reset further connections,
+/// so a test that opens hundreds must retry there.
+pub fn connect_socket(address: &str) -> io::Result<TcpStream> {
+    let address: SocketAddr = address.parse().expect("a numeric address");
+    wait_for("space in the listen backlog", REPLY_TIMEOUT, || {
+        let result = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+        let is_reset = result.as_ref().is_err_and(|it| it.kind() == io::ErrorKind::ConnectionReset);
+        (cfg!(target_os = "linux") || !is_reset).then_some(result)
+    })
 }
 
 /// A connection to one server. Methods that do not return a `Result` fail the test on an I/O error.
@@ -72,8 +91,7 @@ impl Connection {
         protocol: Protocol,
         read_timeout: Duration,
     ) -> io::Result<Connection> {
-        let address: SocketAddr = address.parse().expect("a numeric address");
-        let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
+        let stream = connect_socket(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(read_timeout))?;
         let stream = match access.tls_config() {

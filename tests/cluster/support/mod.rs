@@ -22,7 +22,7 @@ pub use access::{Access, authorize};
 pub use certificates::{Authority, Identity, Subject, write_private};
 pub use client::{Answer, Client};
 pub use cluster::Cluster;
-pub use connection::{Connection, Protocol, REPLY_TIMEOUT};
+pub use connection::{Connection, Protocol, REPLY_TIMEOUT, connect_socket};
 pub use driver::{
     Driver, open_idle_connections, reader_threads, thread_names, wait_until_all_are_polled,
 };

@@ -102,7 +102,7 @@ fn pipelines_and_unblock(cluster: &Cluster, other: &mut Connection) {
 }
 
 fn disconnects(cluster: &Cluster, other: &mut Connection) {
-    for protocol in [Protocol::Line, Protocol::Resp] {
+    for &protocol in Protocol::WITH_PROMPT_DISCONNECT {
         // The server does not read on behind a request that it cannot begin.
         for behind in [String::new(), protocol.encode("PING")] {
             let mut client = open(cluster, 1, protocol);

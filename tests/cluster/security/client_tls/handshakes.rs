@@ -83,6 +83,7 @@ fn at_the_limit_the_oldest_handshakes_are_evicted_and_descriptors_do_not_run_out
 
 /// With so few descriptors, about 40 handshakes can be pending.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs a listen backlog above 128")]
 fn silent_connections_at_the_limit_neither_delay_nor_displace_a_healthy_client() {
     let cluster = prepare(NO_DEADLINE);
     cluster.init(1);
