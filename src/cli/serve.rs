@@ -3,6 +3,7 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
+use crate::config::times;
 use crate::config::{
     self, Addresses, ClusterConfig, ConfigOverrides, LogFormat, Origin, ServerConfig,
 };
@@ -118,7 +119,7 @@ fn check_config(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Fai
     if config.origin("id") != Some(Origin::Default) {
         let findings = node::lifecycle::dry_run::check(config, when_empty).map_err(failure)?;
         findings.warnings.iter().for_each(|warning| output::warn(warning));
-        let expiry = findings.certificate.map(|it| humantime::format_rfc3339_seconds(it.not_after));
+        let expiry = findings.certificate.map(|it| times::format_seconds(it.not_after));
         lines.extend(expiry.map(|expiry| format!("# its certificate is valid until {expiry}")));
     } else if config.tls.is_some()
         || config.auth.password_file.is_some()

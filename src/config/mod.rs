@@ -33,6 +33,7 @@ mod security;
 pub(crate) mod small_file;
 mod suggest;
 mod text;
+pub(crate) mod times;
 mod units;
 mod validate;
 mod values;

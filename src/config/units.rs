@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use super::text::with_lookalike;
+use super::times::{multiply, parse_duration_ns};
 use crate::config::naming::is_server_id;
 
 /// The prefixes of the size units, in ascending order.
@@ -16,34 +17,23 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let compact = compact(text);
     let (number, unit) =
         compact.split_at(compact.find(char::is_alphabetic).unwrap_or(compact.len()));
-    let bytes = unit_bytes(&unit.to_ascii_lowercase()).and_then(|unit| multiply(number, unit));
-    bytes.ok_or_else(|| {
+    let unit = unit_bytes(&unit.to_ascii_lowercase());
+    let bytes = unit.and_then(|unit| multiply(&number.replace('_', ""), unit));
+    bytes.and_then(|bytes| u64::try_from(bytes).ok()).ok_or_else(|| {
         let valid = "write bytes, or a unit as in 100MB (MB is 1000000 bytes) or 1.5GiB (GiB is \
                      1073741824 bytes)";
         with_lookalike(format!("{text:?} is not a size; {valid}"), text)
     })
 }
 
-fn unit_bytes(unit: &str) -> Option<u64> {
+fn unit_bytes(unit: &str) -> Option<u128> {
     if matches!(unit, "" | "b" | "byte" | "bytes") {
         return Some(1);
     }
     let unit = unit.strip_suffix('b').unwrap_or(unit);
-    let (prefix, base) = unit.strip_suffix('i').map_or((unit, 1000_u64), |prefix| (prefix, 1024));
+    let (prefix, base) = unit.strip_suffix('i').map_or((unit, 1000_u128), |prefix| (prefix, 1024));
     let (power, _) = (1..).zip(PREFIXES).find(|(_, known)| *known == prefix)?;
     Some(base.pow(power))
-}
-
-/// A decimal number times `unit`, without the rounding errors of floating point.
-fn multiply(number: &str, unit: u64) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    // In much of the world, `1.000` bytes are a thousand.
-    if unit == 1 && !fraction.is_empty() {
-        return None;
-    }
-    let digits = u128::from(parse_number(&format!("{whole}{fraction}")).ok()?);
-    let divisor = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    u64::try_from(digits * u128::from(unit) / divisor).ok()
 }
 
 /// Parses `250ms`, `1.5s` or `1h 30m` into a whole number of `unit`, which is also the unit of a
@@ -52,15 +42,14 @@ pub fn parse_duration(text: &str, unit: Duration) -> Result<u64, String> {
     if let Ok(number) = parse_number(text) {
         return Ok(number);
     }
-    let duration = humantime::parse_duration(&compact(text)).map_err(|_| {
+    let nanos = parse_duration_ns(text).ok_or_else(|| {
         let valid = "write a whole number with a unit, as in 250ms, 5s, 10m, 1h or 7d";
         with_lookalike(format!("{text:?} is not a duration; {valid}"), text)
     })?;
-    let (nanos, unit_nanos) = (duration.as_nanos(), unit.as_nanos());
-    if !nanos.is_multiple_of(unit_nanos) {
+    if !nanos.is_multiple_of(unit.as_nanos()) {
         return Err(format!("{text:?} is not a multiple of {unit:?}"));
     }
-    u64::try_from(nanos / unit_nanos).map_err(|_| format!("{text:?} is too long"))
+    u64::try_from(nanos / unit.as_nanos()).map_err(|_| format!("{text:?} is too long"))
 }
 
 /// Parses `2`, or `n2` as logs and `status` print it. The id of a replacement, such as `n1002`, is

@@ -4,11 +4,12 @@ use std::path::Path;
 
 use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_code};
 
-/// The paths that each layer may use, besides its own, the limits and the naming of servers. `*` is
-/// all. A module belongs to the innermost layer that contains it.
-const LAYERS: [(&str, &[&str]); 32] = [
+/// The paths that each layer may use, besides its own, the limits, the naming of servers and the
+/// text of times. `*` is all. A module belongs to the innermost layer that contains it.
+const LAYERS: [(&str, &[&str]); 33] = [
     ("config::limits", &[]),
     ("config::naming", &[]),
+    ("config::times", &[]),
     ("docs", &[]),
     ("server::coverage", &[]),
     ("lab", &["dashboard::Recording", "config::real_path", "raft::types::ServerId"]),
@@ -119,7 +120,7 @@ fn allowed(module: &str, path: &str) -> bool {
     // An edge to a layer does not extend to the layers inside it.
     let leads_there = |edge: &str| is_within(path, edge) && is_within(edge, target);
     // `adapters.rs` checks the uses of `compat`.
-    [layer, "config::limits", "config::naming", "compat"].contains(&target)
+    [layer, "config::limits", "config::naming", "config::times", "compat"].contains(&target)
         || edges.iter().any(|edge| *edge == "*" || leads_there(edge))
 }
 

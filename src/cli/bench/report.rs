@@ -32,7 +32,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZeroU64;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
@@ -41,6 +41,7 @@ use super::gaps::Gap;
 use super::options::{BenchOptions, Commands, To};
 use super::stats::{FailedConnections, FailedRequests, Stats};
 use super::wire::Protocol;
+use crate::config::times;
 
 /// The result of a run. `Display` prints the table.
 #[derive(Clone, Debug, Serialize)]
@@ -173,8 +174,7 @@ impl Outage {
 impl fmt::Display for GapReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let GapReport { start_s, start_unix_ms, length_ms } = self;
-        let start = UNIX_EPOCH + Duration::from_millis(*start_unix_ms);
-        let start = humantime::format_rfc3339_millis(start).to_string();
+        let start = times::format_unix_ms(*start_unix_ms);
         let (_date, time) = start.split_once('T').unwrap_or_default();
         write!(f, "{length_ms:.1} ms from {time}, second {start_s:.3}")
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use crate::config::limits::CERTIFICATE_WARNING_DAYS;
+use crate::config::times;
 use crate::transport::tls::{CertificateInfo, TlsError, pem};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -61,7 +62,7 @@ impl Certificate {
 
     /// For example `expires 2031-05-04T10:00:00Z`.
     pub fn expiry(&self) -> String {
-        let date = humantime::format_rfc3339_seconds(self.info.not_after);
+        let date = times::format_seconds(self.info.not_after);
         match self.info.not_after.duration_since(SystemTime::now()) {
             Err(_) => format!("expired {date}"),
             Ok(_) if self.expires_soon() => format!("expires SOON, {date}"),

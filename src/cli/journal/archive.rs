@@ -9,7 +9,8 @@ use super::authors::Authors;
 use super::search::{Log, Printer};
 use crate::cli::exit::{DAMAGED, Failure, OK};
 use crate::cli::{files, output};
-use crate::storage::archive::{Catalog, Position, Range, format_time};
+use crate::config::times::format_unix_ms;
+use crate::storage::archive::{Catalog, Position, Range};
 
 /// The last line of `--json`.
 #[derive(Serialize)]
@@ -79,7 +80,7 @@ pub fn run(
 fn summarize(catalog: &Catalog) -> Summary<'_> {
     let damaged = catalog.problems().collect();
     let mut summary = Summary { restorable: Vec::new(), gaps: Vec::new(), damaged };
-    let time = |position: Position| format_time(position.unix_ms());
+    let time = |position: Position| format_unix_ms(position.unix_ms());
     for history in &catalog.histories {
         let cluster = &history.cluster_id;
         for Range { first, last, base } in history.ranges() {

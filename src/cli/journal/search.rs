@@ -14,10 +14,11 @@ use super::authors::Authors;
 use super::render_with;
 use crate::cli::exit::{Failure, failure};
 use crate::cli::{files, output, stored_log};
+use crate::config::times::format_unix_ms;
 use crate::kv::request::encoding;
 use crate::kv::search::Search;
 use crate::raft::types::{Entry, Index, Payload, SnapshotId};
-use crate::storage::archive::{Point, Position, format_time};
+use crate::storage::archive::{Point, Position};
 use crate::storage::directory;
 use crate::storage::state_file;
 
@@ -133,7 +134,8 @@ impl Printer {
             Payload::Command(command) => (Some(render_with(command, describe)), Some(command)),
         };
         let (index, term, version) = (entry.id.index.0, entry.id.term.0, position.version());
-        let (time, committed) = (format_time(position.unix_ms()), entry.id.index <= log.committed);
+        let (time, committed) =
+            (format_unix_ms(position.unix_ms()), entry.id.index <= log.committed);
         if self.is_json {
             let (record, cluster) = ("entry", log.cluster);
             let user = request.and_then(|it| log.authors.name(it));

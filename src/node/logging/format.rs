@@ -8,7 +8,6 @@
 //! The `name=value` pairs in a message stay in the message. It may quote a key or a user name, and
 //! a client could forge fields with those.
 
-use humantime::Rfc3339Timestamp;
 use log::Level;
 use serde::Serialize;
 
@@ -16,7 +15,7 @@ use crate::config::limits::LOG_MESSAGE_BYTES_MAX;
 
 /// What one log line says.
 pub(super) struct Line<'a> {
-    pub time: Rfc3339Timestamp,
+    pub time: String,
     pub level: Level,
     /// 0 while the process does not know which server it is.
     pub server: u64,
@@ -57,7 +56,7 @@ impl Line<'_> {
             _ => None,
         };
         let object = Object {
-            time: self.time.to_string(),
+            time: self.time.clone(),
             level: self.level.as_str().to_ascii_lowercase(),
             server: Some(self.server).filter(|server| *server > 0),
             term: role.map(|_| self.term),
@@ -107,7 +106,7 @@ mod tests {
     #[test]
     fn a_message_cannot_break_a_json_line_or_forge_a_field() {
         let message = "a\",\"level\":\"error\"}\r\n{\\ \0\u{1b}\u{85}\u{2028} ö term=9";
-        let time = humantime::format_rfc3339_millis(std::time::UNIX_EPOCH);
+        let time = crate::config::times::format_unix_ms(0);
         let line =
             Line { time, level: Level::Info, server: 2, term: 7, role: b'L', target: "t", message };
         let json = line.to_json();

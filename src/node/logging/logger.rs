@@ -13,13 +13,14 @@ use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, ThreadId};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use log::{Level, LevelFilter};
 
 use super::format::Line;
 use crate::config::limits::{LOG_DROPPED_REPORT_MS, LOG_LINES_MAX};
+use crate::config::times;
 
 /// How often an idle `logger` thread checks for dropped lines.
 const DROPPED_REPORT: Duration = Duration::from_millis(LOG_DROPPED_REPORT_MS);
@@ -90,7 +91,7 @@ fn notice(level: Level, message: &str) -> String {
 
 fn format_line(level: Level, target: &str, message: &str) -> String {
     let (server, state) = (SERVER.load(Ordering::Relaxed), TERM_AND_ROLE.load(Ordering::Relaxed));
-    let time = humantime::format_rfc3339_millis(SystemTime::now().max(UNIX_EPOCH));
+    let time = times::format_millis(SystemTime::now());
     let line = Line { time, level, server, term: state >> 8, role: state as u8, target, message };
     (if is_json() { line.to_json() } else { line.to_text() }) + "\n"
 }

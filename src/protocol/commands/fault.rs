@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use super::server::admin;
 use super::{Context, Invocation, Parsed, Server};
 use crate::config::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
+use crate::config::times;
 use crate::kv::bytes::parse_integer;
 use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::protocol::types::{
@@ -203,10 +204,8 @@ fn number(
 
 /// `2000`, `2000ms` or `2s`.
 fn milliseconds(word: &[u8]) -> Option<u64> {
-    unsigned(word).or_else(|| {
-        let duration = humantime::parse_duration(str::from_utf8(word).ok()?).ok()?;
-        u64::try_from(duration.as_millis()).ok()
-    })
+    let duration_ns = || times::parse_duration_ns(str::from_utf8(word).ok()?);
+    unsigned(word).or_else(|| u64::try_from(duration_ns()? / 1_000_000).ok())
 }
 
 /// `50` or `50%`.

@@ -46,6 +46,6 @@ mod verify;
 pub(crate) use self::catalog::Catalog;
 pub(crate) use self::history::{History, Range};
 pub(crate) use self::listing::unusable;
-pub(crate) use self::position::{Point, Position, format_time};
+pub(crate) use self::position::{Point, Position};
 pub(crate) use self::time_of_day::{AmbiguousTime, index_at};
 pub(crate) use self::verify::contradicts;

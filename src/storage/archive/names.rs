@@ -12,6 +12,7 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::file::DIRECTORY_SUFFIX;
+use crate::config::times;
 use crate::raft::types::Index;
 
 /// What the name of a scheduled backup says. The order is the log's, because a date may be wrong.
@@ -77,8 +78,8 @@ impl Names {
     }
 
     fn dated(&self, unix_s: u64) -> String {
-        let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(unix_s));
-        format!("{}-{}", self.prefix, time.to_string().replace(['-', ':'], ""))
+        let time = times::format_seconds(UNIX_EPOCH + Duration::from_secs(unix_s));
+        format!("{}-{}", self.prefix, time.replace(['-', ':'], ""))
     }
 
     fn parse_date(&self, text: &str) -> Option<u64> {
@@ -86,7 +87,7 @@ impl Names {
         let [year, month, day_and_hour, minute, second] =
             [0..4, 4..6, 6..11, 11..13, 13..15].map(|range| time.get(range).unwrap_or_default());
         let time = format!("{year}-{month}-{day_and_hour}:{minute}:{second}Z");
-        Some(humantime::parse_rfc3339(&time).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
+        Some(times::parse_unix_ms(&time)? / 1000)
     }
 }
 

@@ -2,18 +2,13 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
+use crate::config::times::{format_unix_ms, parse_unix_ms};
 use crate::kv::cluster::{ClusterState, Control};
 use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Index, Payload, SnapshotId, Term};
-
-/// The end of the year 9999, which is the last that RFC 3339 can express.
-const UNIX_MS_MAX: u64 = 253_402_300_799_999;
 
 /// An entry, with the two offsets of the replicated state that give it a time of day and a version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,15 +60,9 @@ impl fmt::Display for Position {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.id == SnapshotId::NONE {
             true => out.write_str("the start of the log"),
-            false => write!(out, "{} ({})", self.id, format_time(self.unix_ms())),
+            false => write!(out, "{} ({})", self.id, format_unix_ms(self.unix_ms())),
         }
     }
-}
-
-/// A time in RFC 3339, in UTC and with milliseconds.
-pub(crate) fn format_time(unix_ms: u64) -> String {
-    let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(UNIX_MS_MAX));
-    humantime::format_rfc3339_millis(time).to_string()
 }
 
 /// The value of `--until` or `--since`.
@@ -126,10 +115,7 @@ impl FromStr for Point {
             let term = term.strip_prefix(['T', 't']).unwrap_or(term);
             Some(Point::Entry(Index(index.parse().ok()?), Some(Term(term.parse().ok()?))))
         };
-        let time = || {
-            let unix_ns = OffsetDateTime::parse(text, &Rfc3339).ok()?.unix_timestamp_nanos();
-            Some(Point::Time { unix_ms: u64::try_from(unix_ns / 1_000_000).ok()? })
-        };
+        let time = || parse_unix_ms(text).map(|unix_ms| Point::Time { unix_ms });
         entry().or_else(time).ok_or_else(|| {
             "give a log index such as 1234 or 1234@T7, or a time after 1970 with its zone, such as \
              2026-03-14T09:26:53Z or 2026-03-14T10:26:53.250+01:00"
@@ -143,7 +129,7 @@ impl fmt::Display for Point {
         match *self {
             Point::Entry(index, None) => write!(out, "index {index}"),
             Point::Entry(index, Some(term)) => write!(out, "entry {index}@{term}"),
-            Point::Time { unix_ms } => out.write_str(&format_time(unix_ms)),
+            Point::Time { unix_ms } => out.write_str(&format_unix_ms(unix_ms)),
         }
     }
 }

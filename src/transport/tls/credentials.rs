@@ -19,6 +19,7 @@ use super::certificate::issuer_expiry;
 use super::renewal::Versions;
 use super::verify::PeerVerifier;
 use super::{CertificateInfo, PeerName, TlsError, explain, pem};
+use crate::config::times;
 
 /// Where a server's credentials are, and what they are used for.
 #[derive(Clone, Debug)]
@@ -165,7 +166,7 @@ impl Loaded {
             check_as_peers_do(&key, &verifier, name.server)
                 .map_err(|error| TlsError::new(cert_file, explain(&error)))?;
         } else if certificate.not_after < SystemTime::now() {
-            let date = humantime::format_rfc3339_seconds(certificate.not_after);
+            let date = times::format_seconds(certificate.not_after);
             return Err(TlsError::new(cert_file, format!("the certificate expired at {date}")));
         }
         let issuer_expiry = issuer_expiry(&key.cert, &pem::certificates(ca_file)?);

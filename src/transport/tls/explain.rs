@@ -6,6 +6,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
 
+use crate::config::times;
+
 /// Why a file of certificates or keys cannot be used. The message is one line.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {problem}", file.display())]
@@ -85,8 +87,6 @@ fn alert(description: AlertDescription) -> String {
     format!("the other side refused our certificate: {why}")
 }
 
-/// A certificate's dates end with the year 9999, and so do those that `humantime` can print.
 fn date(time: UnixTime) -> String {
-    let seconds = time.as_secs().min(253_402_300_799);
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
+    times::format_seconds(UNIX_EPOCH + Duration::from_secs(time.as_secs()))
 }

@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::config::limits::CERTIFICATE_WARNING_DAYS;
 use crate::config::naming::{configured_cluster, place};
+use crate::config::times;
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::context::Node;
 use crate::node::error::ServeError;
@@ -68,7 +69,7 @@ pub fn reload(credentials: &TlsCredentials) {
 /// Logs the certificate that is in use after `event`.
 pub fn describe(event: &str, credentials: &TlsCredentials) {
     let certificate = credentials.certificate();
-    let expires = humantime::format_rfc3339_seconds(certificate.not_after);
+    let expires = times::format_seconds(certificate.not_after);
     log::info!("{event} subject=\"{}\" expires={expires}", certificate.subject);
 }
 
@@ -77,7 +78,7 @@ pub fn problems(node: &Node, out: &mut Vec<Problem>) {
     out.extend(expiry_problem(credentials));
     if let Some(at) = credentials.issuer_expiry().filter(|at| *at < SystemTime::now() + CA_WARNING)
     {
-        let what = format!("the CA expires at {}", humantime::format_rfc3339_seconds(at));
+        let what = format!("the CA expires at {}", times::format_seconds(at));
         let advice = "replace it as the manual's security page describes";
         out.push(Problem::warning("ca-expiry", what, advice));
     }
