@@ -133,24 +133,12 @@ pub struct Tuning {
     /// Enables the latency shortcuts and the polling connection driver. If false, each connection
     /// has its own blocking thread, and all work passes between threads over channels.
     pub fast_paths: bool,
-    /// The number of polling threads, or 0 for half of the cores but at most eight.
+    /// The number of polling threads, or 0 to follow the cores, the memory and the descriptors.
     pub(crate) client_threads: usize,
 }
 
 impl Tuning {
     pub(super) const CLIENT_THREADS_MAX: usize = 64;
-
-    /// With more threads than this, the work that stays serial is the limit.
-    const DEFAULT_CLIENT_THREADS_MAX: usize = 8;
-
-    pub(crate) fn polling_threads(&self) -> usize {
-        let cores = || std::thread::available_parallelism().map_or(1, usize::from);
-        match self.client_threads {
-            _ if !self.fast_paths => 0,
-            0 => (cores() / 2).clamp(1, Tuning::DEFAULT_CLIENT_THREADS_MAX),
-            threads => threads,
-        }
-    }
 }
 
 /// One `[[server]]`.

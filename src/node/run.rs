@@ -61,7 +61,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let (clients, peers) = listen::bind(config)?;
     let addresses = [listen::address(&clients)?, listen::address(&peers)?];
     let mut progress = Progress::new("verifying the newest snapshot");
-    let budget = Budget::new(config);
+    let budget = Budget::new(config, &memory::available::plan(config)); // ext::memory
     let peers = PeerPort::start(peers, peer_tls(config, credentials), budget.peer_handshakes)?;
     // ext::http, ext::faults
     let http = http::start(config, addresses[0], credentials, budget, progress.clone())?;

@@ -78,7 +78,7 @@ pub fn start_threads(
     })?;
     threads.spawn("snapshotter", move |node| snapshotter::run(node, snapshots, &snapshot_work))?;
     threads.spawn("sampler", |node| sampler::run(node))?;
-    let pollers = client_poller::prepare(threads, config.tuning.polling_threads())?;
+    let pollers = client_poller::prepare(threads, budget.pollers)?;
 
     // What they share.
     let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.tls.as_ref());

@@ -6,6 +6,7 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::limits::{BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX};
+use crate::config::memory::{MemoryPlan, Pool};
 use crate::config::{ServerConfig, TlsMode};
 
 /// Maximum number of HTTP connections. Each has a thread. A low `ulimit -n` lowers it.
@@ -30,6 +31,16 @@ const FOR_SENTINEL: u64 = 3;
 /// For each polling thread after the first.
 const FOR_POLLER: u64 = 2;
 
+/// With more polling threads than this, the work that stays serial is the limit.
+const DEFAULT_POLLERS_MAX: u64 = 8;
+
+/// By default, each polling thread needs this much of the clients' memory. The allocator keeps
+/// several MiB of pages for every thread that has handled requests, and no pool counts them.
+const CLIENT_BYTES_PER_POLLER: u64 = 16 << 20;
+
+/// By default, each polling thread needs this many descriptors, so that it has clients to serve.
+const DESCRIPTORS_PER_POLLER: u64 = 128;
+
 /// However low the limit, a scrape must leave connections for the probes.
 const HTTP_CONNECTIONS_MIN: usize = 4;
 
@@ -46,7 +57,7 @@ const PEER_HANDSHAKES_MAX: usize = 64;
 const OPTIONAL_SHARE: usize = 16;
 
 /// How many descriptors each use may hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Budget {
     pub clients: usize,
     /// Pending handshakes on the client port, even while all client connections are open.
@@ -56,11 +67,13 @@ pub struct Budget {
     /// Obsolete segments kept for reuse.
     pub recycled_segments: usize,
     pub http_connections: usize,
+    /// The number of polling threads.
+    pub pollers: usize,
 }
 
 impl Budget {
     /// Raises the soft limit to the hard limit, and divides it.
-    pub fn new(config: &ServerConfig) -> Budget {
+    pub fn new(config: &ServerConfig, plan: &MemoryPlan) -> Budget {
         let (clients_wanted, peers) = (config.limits.connections, config.members.len() - 1);
         let has_client_tls = config.client_tls() != TlsMode::Off;
         let hard = getrlimit(Resource::Nofile).maximum;
@@ -69,10 +82,16 @@ impl Budget {
         let (http_connections, rest) =
             if config.http_listen.is_some() { set_aside_for_http(limit) } else { (0, limit) };
         let for_sentinel = if config.sentinel_listen.is_some() { FOR_SENTINEL } else { 0 };
-        let for_pollers = FOR_POLLER * config.tuning.polling_threads().saturating_sub(1) as u64;
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let pollers = match config.tuning.client_threads {
+            _ if !config.tuning.fast_paths => 0,
+            0 => default_pollers(cores as u64, plan.bytes(Pool::Clients), limit),
+            threads => threads,
+        };
+        let for_pollers = FOR_POLLER * pollers.saturating_sub(1) as u64;
         let rest = rest.map(|rest| rest.saturating_sub(for_sentinel + for_pollers));
         let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, rest);
-        Budget { http_connections, ..budget }
+        Budget { http_connections, pollers, ..budget }
     }
 
     fn divide(
@@ -97,9 +116,16 @@ impl Budget {
             client_handshakes,
             peer_handshakes,
             recycled_segments,
-            http_connections: 0,
+            ..Budget::default()
         }
     }
+}
+
+/// Half of the cores, unless the server is too small for that many threads.
+fn default_pollers(cores: u64, client_bytes: u64, limit: Option<u64>) -> usize {
+    let by_descriptors = limit.unwrap_or(u64::MAX) / DESCRIPTORS_PER_POLLER;
+    let pollers = (cores / 2).min(client_bytes / CLIENT_BYTES_PER_POLLER).min(by_descriptors);
+    pollers.clamp(1, DEFAULT_POLLERS_MAX) as usize
 }
 
 /// Returns the limit on HTTP connections, and the descriptors that are left.
@@ -114,6 +140,13 @@ fn set_aside_for_http(limit: Option<u64>) -> (usize, Option<u64>) {
 mod tests {
     use super::*;
 
+    #[test]
+    fn the_scarcest_resource_decides_the_default_number_of_pollers() {
+        assert_eq!([1, 8, 64].map(|cores| default_pollers(cores, 256 << 20, None)), [1, 4, 8]);
+        assert_eq!([4, 32, 128].map(|mib| default_pollers(16, mib << 20, None)), [1, 2, 8]);
+        assert_eq!([64, 256, 1024].map(|it| default_pollers(16, 256 << 20, Some(it))), [1, 2, 8]);
+    }
+
     /// S65
     #[test]
     fn clients_leave_the_journal_and_the_peers_their_descriptors() {
@@ -122,7 +155,7 @@ mod tests {
             client_handshakes: 0,
             peer_handshakes: 64,
             recycled_segments: 10,
-            http_connections: 0,
+            ..Budget::default()
         };
         assert_eq!(Budget::divide(4096, 2, false, None), plenty);
         assert_eq!(Budget::divide(4096, 2, false, Some(1 << 20)), plenty);
