@@ -26,7 +26,7 @@ const FIRST_PAGE: &[&str] = &[
     "The first character of a reply gives its type:",
     "  +text   :number   _ nothing   *N followed by N replies   -CODE an error",
     "To learn more:",
-    "  HELP SET               explains one command",
+    "  HELP SET               explains one command; HELP LOCK explains locks",
     "  HELP @keys             lists the commands of one topic. The others are",
     "      @transaction @expiry @scan @server @connection",
     "      @hash @list @set @sortedset @stream @bitmap @hyperloglog",
