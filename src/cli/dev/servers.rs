@@ -60,31 +60,21 @@ impl<'a> Servers<'a> {
         self.running.iter().map(|(id, server)| (*id, server.id())).collect()
     }
 
-    /// `None` if the cluster is to stop first.
+    /// Waits for as long as the servers run, because a busy host or a large data set can delay them
+    /// by any time. `None` if the cluster is to stop first.
     pub fn wait_for_leader(&mut self) -> Result<Option<Access>, Failure> {
-        let mut was_loading = false;
+        let mut note = Some("No leader yet. Waiting while the servers run; Ctrl-C stops them.");
         loop {
-            let Some(code) = self.status(&["--wait-leader", "10"])? else { return Ok(None) };
-            match code {
-                exit::OK => return Ok(Some(Access::Granted)),
-                exit::DENIED => return self.wait_until_loaded(),
-                _ => {}
-            }
-            // Recovery of a large data set is slow, so wait for as long as a server is loading.
-            let Some(code) = self.status(&[])? else { return Ok(None) };
-            if !std::mem::replace(&mut was_loading, code == exit::REFUSED) && !was_loading {
-                let directory = self.cluster.directory.display();
-                let text = format!("no leader within 10 s; the logs are in {directory}");
-                return Err(Failure::new(exit::FAILED, text));
+            let mut status = self.cluster.command(["status", "--wait-leader", "10", "--config"]);
+            status.arg(self.cluster.file()).args(self.cluster.ids().map(|id| self.address(id)));
+            match self.run(status)? {
+                None => return Ok(None),
+                Some(exit::OK) => return Ok(Some(Access::Granted)),
+                Some(exit::DENIED) => return self.wait_until_loaded(),
+                Some(_) if let Some(note) = note.take() => self.console.say(note),
+                Some(_) => {}
             }
         }
-    }
-
-    fn status(&mut self, options: &[&str]) -> Result<Option<i32>, Failure> {
-        let mut status = self.cluster.command(["status", "--config"]);
-        status.arg(self.cluster.file()).args(options);
-        status.args(self.cluster.ids().map(|id| self.address(id)));
-        self.run(status)
     }
 
     /// Without a password that works, a denial is all that shows that a server is up. None is sent,
@@ -149,6 +139,9 @@ impl<'a> Servers<'a> {
             }
             thread::sleep(POLL_INTERVAL);
         }
+        // As all servers stop at once, each would report lost peers and a failed transfer.
+        self.shows_routine.store(false, Ordering::Relaxed);
+        self.console.say("Stopping the servers. Their data is kept.");
         Ok(())
     }
 
