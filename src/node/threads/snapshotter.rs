@@ -18,7 +18,7 @@ use crate::raft::types::{Bytes, SnapshotId};
 use crate::raft::{SnapshotTransferId, SnapshotWork};
 use crate::server::Server;
 use crate::storage::disk::RealDisk;
-use crate::storage::snapshot::{Receiver, SnapshotError, Snapshots};
+use crate::storage::snapshot::{Receiver, Snapshots};
 use crate::storage::state_file;
 
 /// How often to check, during a transfer, whether the leader has abandoned it.
@@ -115,7 +115,7 @@ impl Snapshotter<'_> {
         let Some((_, file)) = incoming.as_mut().filter(|(current, _)| *current == transfer) else {
             return self.refuse(transfer);
         };
-        match append(file, offset_bytes, chunks) {
+        match file.store_all(offset_bytes, chunks) {
             Ok(bytes) => self.node.server.update(|server| server.snapshot_stored(transfer, bytes)),
             Err(error) => {
                 self.fail(format!("cannot store a chunk of snapshot={}: {error}", file.id()));
@@ -194,19 +194,6 @@ impl Snapshotter<'_> {
         self.node.server.channels.log_writer.notify();
         remove_old_snapshots(&self.snapshots, &self.node.snapshot_files, in_use);
     }
-}
-
-/// Returns the file's new length.
-fn append(
-    file: &mut Receiver<RealDisk>,
-    mut offset_bytes: u64,
-    chunks: &[Bytes],
-) -> Result<u64, SnapshotError> {
-    for chunk in chunks {
-        file.store(offset_bytes, &chunk.0)?;
-        offset_bytes += chunk.0.len() as u64;
-    }
-    Ok(offset_bytes)
 }
 
 fn remove_old_snapshots(

@@ -63,7 +63,7 @@ impl Snapshotter {
             Some(Job::Save(id, state)) => drop(save(&self.snapshots, members, id, &state)),
             Some(Job::Work(SnapshotWork::Store { offset_bytes, parts, .. })) => {
                 if let Some((_, receiver)) = &mut self.receiving {
-                    let _may_fail = append(receiver, offset_bytes, &parts);
+                    let _may_fail = receiver.store_all(offset_bytes, &parts);
                 }
             }
             Some(Job::Work(SnapshotWork::Install { .. })) => {
@@ -152,7 +152,7 @@ impl World {
             snapshotter.receiving = receiver.map(|receiver| (transfer, receiver));
         }
         let receiver = snapshotter.receiving.as_mut().filter(|(current, _)| *current == transfer);
-        match receiver.map(|(_, receiver)| append(receiver, offset_bytes, parts)) {
+        match receiver.map(|(_, receiver)| receiver.store_all(offset_bytes, parts)) {
             Some(Ok(stored)) => server.snapshot_stored(transfer, stored),
             Some(Err(_)) | None => {
                 snapshotter.receiving = None;
@@ -231,16 +231,4 @@ fn save(
     state: &StateMachine,
 ) -> Result<SnapshotFile<Directory>, state_file::StateFileError> {
     state_file::save(snapshots, CLUSTER, members.servers().collect(), id, state)
-}
-
-fn append(
-    receiver: &mut Receiver<Directory>,
-    mut offset_bytes: u64,
-    parts: &[Bytes],
-) -> Result<u64, SnapshotError> {
-    for chunk in parts {
-        receiver.store(offset_bytes, &chunk.0)?;
-        offset_bytes += chunk.0.len() as u64;
-    }
-    Ok(offset_bytes)
 }

@@ -3,7 +3,7 @@
 use super::error::SnapshotError;
 use super::file::SnapshotFile;
 use super::temporary::{TemporaryFile, no_validation};
-use crate::raft::types::SnapshotId;
+use crate::raft::types::{Bytes, SnapshotId};
 use crate::storage::disk::Disk;
 
 /// A snapshot that is being received. The result is an exact copy of the leader's file.
@@ -41,6 +41,19 @@ impl<D: Disk> Receiver<D> {
             });
         }
         self.temporary.append(bytes)
+    }
+
+    /// Stores consecutive chunks, and returns the offset after them.
+    pub(crate) fn store_all(
+        &mut self,
+        mut at: u64,
+        chunks: &[Bytes],
+    ) -> Result<u64, SnapshotError> {
+        for chunk in chunks {
+            self.store(at, &chunk.0)?;
+            at += chunk.0.len() as u64;
+        }
+        Ok(at)
     }
 
     /// Syncs, verifies and renames the file. After `Ok`, no crash can lose the snapshot. Missing
