@@ -7,6 +7,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use crate::config::is_standard_stream;
+use crate::config::naming;
 use crate::kv::roster::{Addresses, Record};
 use crate::kv::snapshot::{RestoreError, UserCount, contents, roster_in};
 use crate::storage::directory;
@@ -278,7 +279,6 @@ fn print_summary(
         return write_json(&Intact { file: file.to_owned(), summary, users, roster }, output);
     }
     let Summary { header, file_bytes, items, item_bytes, longest_item_bytes } = summary;
-    let members: Vec<String> = header.membership.iter().map(ToString::to_string).collect();
     let users = users.map_or(String::new(), |count| format!(" users={count}"));
     writeln!(
         output,
@@ -287,7 +287,7 @@ fn print_summary(
          file_bytes={file_bytes}{users}, verified",
         header.id,
         header.cluster_id,
-        members.join(","),
+        naming::list(header.membership.iter(), ","),
         header.id.stamp.0,
         header.state_hash,
         header.keys,

@@ -39,6 +39,16 @@ pub const fn is_server_id(server: u32) -> bool {
     matches!(place(server), 1..=PLACE_MAX)
 }
 
+/// The host in `host:port`. An IPv6 address keeps its brackets.
+pub(crate) fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _port)| host)
+}
+
+/// Several servers or places, for a message.
+pub(crate) fn list(ids: impl IntoIterator<Item: ToString>, separator: &str) -> String {
+    Vec::from_iter(ids.into_iter().map(|id| id.to_string())).join(separator)
+}
+
 /// The `[cluster] id` in the file and the certificates of the cluster with this id.
 pub fn configured_cluster(cluster: &str) -> &str {
     cluster.split_once(RESTORE_SEPARATOR).map_or(cluster, |(configured, _)| configured)

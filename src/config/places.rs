@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterConfig, Member, Origin, ServerConfig, check_address};
-use crate::config::naming::place;
+use crate::config::naming::{host, place};
 
 /// The addresses at which others reach a server, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,10 +144,6 @@ impl ServerConfig {
             moved("http_listen", self.http_listen.as_ref(), old.http.as_ref(), new.http.as_ref());
         (self.client_listen, self.peer_listen, self.http_listen) = (client, peer, http);
     }
-}
-
-fn host(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _port)| host)
 }
 
 fn with_host(address: &str, new_host: &str) -> String {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 
+use crate::config::naming::list;
 use crate::raft::types::{Index, ServerId};
 use crate::storage::directory::DirectoryError;
 use crate::storage::journal::JournalError;
@@ -85,8 +86,8 @@ pub struct Diverged {
      longest log, run `raft-server restore ITS_DATA_DIRECTORY --replace --alone`, and empty the \
      data directories of the other survivors. Start all with `raft-server serve --bootstrap`. \
      Writes that are not in the backup or on that survivor are lost",
-    list(empty),
-    list(running)
+    list(empty, ", "),
+    list(running, ", ")
 )]
 #[non_exhaustive]
 pub struct MajorityLost {
@@ -94,10 +95,6 @@ pub struct MajorityLost {
     pub empty: Vec<u32>,
     /// The servers that have data.
     pub running: Vec<ServerId>,
-}
-
-fn list(items: &[impl ToString]) -> String {
-    items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Why a server could not start or cannot continue.

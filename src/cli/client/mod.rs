@@ -30,6 +30,7 @@ use rustls::{ClientConfig, ClientConnection};
 
 use self::stream::PendingAuth;
 use crate::config::Password;
+use crate::config::naming;
 
 pub use rejection::Rejection;
 pub(crate) use rejection::Remote;
@@ -146,8 +147,7 @@ impl Connector {
 
 /// The host of `host:port`, without the brackets and the zone of an IPv6 address.
 pub fn host(address: &str) -> &str {
-    let host = address.rsplit_once(':').map_or(address, |(host, _port)| host);
-    let host = host.trim_matches(['[', ']']);
+    let host = naming::host(address).trim_matches(['[', ']']);
     host.split_once('%').map_or(host, |(host, _zone)| host)
 }
 

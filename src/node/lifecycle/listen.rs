@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use super::host_names;
+use crate::config::naming;
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::error::ServeError;
 use crate::transport::bind;
@@ -151,7 +152,7 @@ fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), 
 /// Many systems resolve their own host name to a loopback address.
 fn loopback_warning(kind: &str, configured: &str, address: SocketAddr) -> Option<String> {
     let (ip, port) = (address.ip(), address.port());
-    let host = configured.rsplit_once(':').map_or(configured, |(host, _)| host);
+    let host = naming::host(configured);
     let is_literal = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     let is_meant = is_literal || host.to_ascii_lowercase().contains("localhost");
     (ip.is_loopback() && !is_meant).then(|| {

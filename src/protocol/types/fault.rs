@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::config::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
+use crate::config::naming::list;
 
 /// A fault that is injected on purpose, to demonstrate its consequences.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,11 +48,8 @@ impl fmt::Display for Fault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Fault::Partition { groups } => {
-                let list = |group: &BTreeSet<u32>| {
-                    group.iter().map(u32::to_string).collect::<Vec<_>>().join(",")
-                };
-                let groups: Vec<String> = groups.iter().map(list).collect();
-                write!(out, "PARTITION {}", groups.join(" | "))
+                let groups = groups.iter().map(|group| list(group, ","));
+                write!(out, "PARTITION {}", list(groups, " | "))
             }
             Fault::Heal => write!(out, "HEAL"),
             Fault::Pause { ms } => write!(out, "PAUSE {ms}"),

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{FoundingRecord, Initialized};
+use crate::config::naming::list;
 use crate::kv::roster::Addresses;
 use crate::raft::types::ServerId;
 
@@ -146,8 +147,7 @@ impl fmt::Display for Wait {
 }
 
 fn places(places: &[u32]) -> String {
-    let numbers: Vec<String> = places.iter().map(u32::to_string).collect();
-    format!("{} {}", if places.len() == 1 { "place" } else { "places" }, numbers.join(", "))
+    format!("{} {}", if places.len() == 1 { "place" } else { "places" }, list(places, ", "))
 }
 
 /// Keeps a peer's text on one line.

@@ -12,6 +12,7 @@ use super::layout::{
     IDENTITY,
 };
 use super::small_files;
+use crate::config::naming::list;
 use crate::raft::types::{EntryId, ServerId, SnapshotId};
 use crate::storage::journal;
 
@@ -213,12 +214,11 @@ pub(super) fn check_membership(
     if identity.membership == expected.membership {
         return Ok(());
     }
-    let text = |ids: &[ServerId]| ids.iter().map(ServerId::to_string).collect::<Vec<_>>().join(" ");
     Err(DirectoryError::NotOurs {
         directory: path.to_path_buf(),
         what: "the membership",
-        recorded: text(&identity.membership),
-        configured: text(&expected.membership),
+        recorded: list(&identity.membership, " "),
+        configured: list(&expected.membership, " "),
         advice: "start this version once with the original cluster.toml; then it may change",
     })
 }

@@ -4,6 +4,7 @@ use std::io;
 
 use thiserror::Error;
 
+use crate::config::naming::list;
 use crate::raft::types::ServerId;
 
 /// Why one server refuses another. The text is sent to the dialler, so both sides log it.
@@ -64,7 +65,7 @@ pub enum Refusal {
         ours: u64,
     },
     /// The dialler is not a member of the cluster.
-    #[error("{server} is not among our peers ({}): check cluster.toml", names(peers))]
+    #[error("{server} is not among our peers ({}): check cluster.toml", list(peers, ", "))]
     Unknown {
         /// The dialler.
         server: ServerId,
@@ -76,7 +77,7 @@ pub enum Refusal {
         "{} was initialized for a cluster of {}, and {} for one of {}: they would count different \
          majorities. Keep the one that has served. Recreate the other in an empty directory, with \
          `init --join` if it is to join a running cluster, or else with the right list",
-        theirs.0, names(&theirs.1), ours.0, names(&ours.1)
+        theirs.0, list(&theirs.1, ", "), ours.0, list(&ours.1, ", ")
     )]
     Membership {
         /// The peer, and its list.
@@ -127,9 +128,4 @@ pub enum HandshakeError {
     /// The connection failed.
     #[error("the handshake failed: {0}")]
     Io(#[from] io::Error),
-}
-
-fn names(servers: &[ServerId]) -> String {
-    let names: Vec<String> = servers.iter().map(ServerId::to_string).collect();
-    names.join(", ")
 }

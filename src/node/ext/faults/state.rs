@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::naming::list;
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
 
@@ -68,10 +69,9 @@ impl FaultState {
 
     pub(super) fn predicates(&self) -> Vec<String> {
         let FaultState { cut_off, drop_percent, delay_ms, disk_ms, slow_factor, is_paused } = self;
-        let ids: Vec<String> = cut_off.iter().map(u32::to_string).collect();
         let all = [
             (*is_paused, "is paused".to_owned()),
-            (!ids.is_empty(), format!("does not hear {}", ids.join(", "))),
+            (!cut_off.is_empty(), format!("does not hear {}", list(cut_off, ", "))),
             (*drop_percent > 0, format!("loses {drop_percent} % of the messages from its peers")),
             (*delay_ms > 0, format!("receives each message {delay_ms} ms late")),
             (*disk_ms > 0, format!("takes {disk_ms} ms longer for each write to its disk")),

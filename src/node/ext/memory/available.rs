@@ -6,16 +6,16 @@ use rustix::process::{Resource, getrlimit};
 
 use super::cgroup;
 use crate::config::memory::{MemoryPlan, Pool};
-use crate::config::{LimitsSection, Member, Origin, ServerConfig};
+use crate::config::naming::host;
+use crate::config::{LimitsSection, Origin, ServerConfig};
 
 /// A resource limit also counts the threads' stacks in full, although little of them is ever used.
 const STACK_RESERVE_BYTES: u64 = 64 << 20;
 
 /// Servers whose peer addresses have the same host share its memory equally.
 pub fn plan(config: &ServerConfig) -> MemoryPlan {
-    let host = |member: &Member| member.peer.rsplit_once(':').map(|(host, _)| host.to_owned());
-    let own_host = host(config.member());
-    let servers = config.members.iter().filter(|member| host(member) == own_host).count();
+    let own_host = host(&config.member().peer);
+    let servers = config.members.iter().filter(|member| host(&member.peer) == own_host).count();
     MemoryPlan::new(memory_bytes(servers as u64), config)
 }
 

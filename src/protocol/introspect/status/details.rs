@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Fields, StatusError};
+use crate::config::naming;
 
 /// More of a server's view of itself and its cluster. The default describes a server that is too
 /// old to send these lines.
@@ -92,8 +93,7 @@ impl StatusDetails {
             ("removed", &self.removed),
         ];
         for (key, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
-            let servers: Vec<String> = list.iter().map(u32::to_string).collect();
-            lines.push(format!("{key}: {}", servers.join(" ")));
+            lines.push(format!("{key}: {}", naming::list(list, " ")));
         }
         lines.extend(self.member_change_pending.then(|| "member_change_pending: yes".to_owned()));
         lines.extend(self.health.iter().map(|health| format!("health: {health}")));

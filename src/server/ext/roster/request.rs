@@ -4,7 +4,7 @@ use std::fmt;
 
 use thiserror::Error;
 
-use crate::config::naming::PLACE_MAX;
+use crate::config::naming::{PLACE_MAX, list};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::roster::Addresses;
 use crate::raft::Refused;
@@ -128,7 +128,7 @@ pub enum AdmissionError {
     #[error(
         "the cluster would be left without a majority: it needs {needed} working voters, and \
          would have {working}; not responding, behind or out of disk space: {}",
-        list(.unavailable)
+        list(.unavailable, " ")
     )]
     NoMajority {
         /// The majority after the change.
@@ -180,8 +180,4 @@ impl From<Refused> for AdmissionError {
             other => AdmissionError::Refused(other),
         }
     }
-}
-
-fn list(servers: &[ServerId]) -> String {
-    servers.iter().map(ServerId::to_string).collect::<Vec<_>>().join(" ")
 }
