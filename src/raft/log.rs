@@ -175,10 +175,10 @@ impl Log {
     }
 
     /// The highest index that leaves at least `bytes` of entries between it and `end`; `base` if
-    /// there is none.
+    /// there is none. `end` can be before `base`, until an installed snapshot has been applied.
     pub fn index_before(&self, end: Index, bytes: u64) -> Index {
         let through_end = self.bytes_through(end);
-        let within = self.offset(end.next()).min(self.bytes_through.len());
+        let within = self.offset(end.max(self.base().index).next());
         // The prefix sums are ascending, so a binary search applies.
         let far_enough = |through: &u64| through_end.saturating_sub(*through) >= bytes;
         let count = self.bytes_through.partition_point(far_enough).min(within);

@@ -28,6 +28,13 @@ fn a_tail_of_the_log_is_kept() {
     assert!((1..=6).contains(&kept), "{kept} entries of about 45 bytes are kept");
 }
 
+/// After an installation, the log begins at the snapshot before the state machine has reached it.
+#[test]
+fn nothing_is_compacted_before_the_start_of_the_log() {
+    let follower = server(2).with_snapshot(10, 1, 100);
+    assert_eq!(follower.log().index_before(index(3), 0), index(10));
+}
+
 /// Freeing a large log at once would hold the lock too long. The log is valid after each step.
 #[test]
 fn a_large_log_is_compacted_in_steps() {
