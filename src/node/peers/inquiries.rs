@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Member, ServerConfig, naming};
+use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Party, Request, Topic};
 
 /// The inquiry itself names only the place and the configured cluster, which a replaced server, or
@@ -22,11 +23,7 @@ impl<T: Serialize> Relayed<T> {
             sender: Party::new(&cluster, sender),
             receiver: naming::place(peer.id),
             topic,
-            body: encode(&Relayed { cluster, sender, request }),
+            body: to_bytes(&Relayed { cluster, sender, request }),
         }
     }
-}
-
-pub fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(message).expect("writing to memory cannot fail")
 }

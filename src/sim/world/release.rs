@@ -17,6 +17,7 @@ use crate::kv::request::{Action, Proposal};
 use crate::kv::{StateMachine, snapshot};
 use crate::raft::types::{Entry, Payload};
 use crate::server::gateway::message::MessageBatch;
+use crate::transport::frame::to_bytes;
 
 /// The versions that commits cca7477, 634a16ca and 89a98741 support. Each table has a column for
 /// each of them.
@@ -136,7 +137,7 @@ impl Release {
         match action {
             Action::Command(command) => self.knows(COMMANDS, command),
             // An action may write its query in a legacy form.
-            Action::Query(_) => encode(action)[1] < QUERIES[self.0],
+            Action::Query(_) => to_bytes(action)[1] < QUERIES[self.0],
             Action::Script(script) => self.knows(SCRIPT_ACTIONS, script),
             Action::Call(call) => {
                 let mut names = ADDED_CALLS[..=self.0].iter().flat_map(|it| it.split(' '));
@@ -159,12 +160,8 @@ impl Release {
     }
 
     fn knows(self, variants: Variants, value: &impl Serialize) -> bool {
-        encode(value)[0] < variants[self.0]
+        to_bytes(value)[0] < variants[self.0]
     }
-}
-
-fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("writing to memory cannot fail")
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@
 use crc32fast::Hasher;
 
 use crate::raft::types::NUMBER_MAX;
+use crate::storage::snapshot::format::u32_at;
 
 /// The format that is written. Version 3 adds the `Head` and `Base` records to version 2.
 pub const FORMAT_VERSION: u16 = 3;
@@ -173,10 +174,6 @@ fn crc(seed: u32, header: &[u8], payload: &[u8]) -> u32 {
     hasher.update(header);
     hasher.update(payload);
     hasher.finalize()
-}
-
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
 }
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {

@@ -15,6 +15,7 @@ use super::{authenticate, checks, escape, message, refuse};
 use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX};
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
+use crate::transport::frame::to_bytes;
 
 /// No server with an older protocol version knows the request.
 const SINCE_VERSION: u32 = 7;
@@ -53,7 +54,7 @@ pub(in crate::transport) fn request(
     deadline: Instant,
 ) -> Result<String, HandshakeError> {
     let (sender, cluster_id) = (ours.server, ours.cluster_id.clone());
-    let body = message::to_bytes(&Request { sender, receiver, cluster_id, fault: fault.clone() });
+    let body = to_bytes(&Request { sender, receiver, cluster_id, fault: fault.clone() });
     if body.len() > HANDSHAKE_BYTES_MAX {
         return Err(HandshakeError::Malformed("it is too long"));
     }
@@ -116,7 +117,7 @@ mod tests {
             let words: Vec<&str> = pin.splitn(3, ' ').collect();
             let fault = serde_json::from_str(words[2]).expect("a fault in JSON");
             let (sender, receiver, cluster_id) = (ServerId(1), ServerId(2), "c".to_owned());
-            let bytes = message::to_bytes(&Request { sender, receiver, cluster_id, fault });
+            let bytes = to_bytes(&Request { sender, receiver, cluster_id, fault });
             let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             assert_eq!(hex, format!("{prefix}{}", words[1]));
         }

@@ -20,6 +20,7 @@ use crate::config::limits::{
 use crate::config::naming;
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
+use crate::transport::frame::to_bytes;
 
 /// How long a TLS connection that has carried a report waits for the next request.
 const INQUIRY_IDLE_MS_MAX: u64 = 1500;
@@ -92,7 +93,7 @@ pub(in crate::transport) fn ask(
     request: &Request,
     deadline: Instant,
 ) -> Result<Vec<u8>, HandshakeError> {
-    send(channel, INQUIRY, &message::to_bytes(request), INQUIRY_BYTES_MAX, deadline)?;
+    send(channel, INQUIRY, &to_bytes(request), INQUIRY_BYTES_MAX, deadline)?;
     let first = wire::receive(channel, deadline)?;
     if first.kind == REFUSAL {
         return Err(HandshakeError::RefusedByPeer(escape(&String::from_utf8_lossy(&first.body))));

@@ -14,6 +14,7 @@ use super::introduction::Introduction;
 use super::standing::Standing;
 use crate::config::limits::CLUSTER_NAME_BYTES_MAX;
 use crate::raft::types::ServerId;
+use crate::transport::frame::to_bytes;
 
 /// The version of the protocol between servers.
 pub const PEER_PROTOCOL_VERSION: u32 = 8;
@@ -107,10 +108,6 @@ fn encode(
         bytes.extend(to_bytes(&Extension7 { cluster_version, standing: history.standing(peer) }));
     }
     bytes
-}
-
-pub(super) fn to_bytes(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("writing to memory cannot fail")
 }
 
 fn decode<R: DeserializeOwned>(

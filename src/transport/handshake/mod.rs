@@ -34,6 +34,7 @@ use super::channel::Channel;
 use super::secure::{check_sender, is_closed};
 use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
 use crate::raft::types::ServerId;
+use crate::transport::frame::to_bytes;
 use checks::{check_hello, check_replacements, check_version, check_welcome, conclude};
 use message::PeerReport;
 use standing::RefusalReport;
@@ -141,7 +142,7 @@ pub(super) fn answer_hello(
 ) -> Result<PeerReport, HandshakeError> {
     let refuse = |refusal: Refusal, report: Option<RefusalReport>| {
         let kind = if report.is_some() { REFUSAL_WITH_REPORT } else { REFUSAL };
-        let mut body = report.as_ref().map_or(Vec::new(), message::to_bytes);
+        let mut body = report.as_ref().map_or(Vec::new(), to_bytes);
         body.extend(refusal.to_string().into_bytes());
         // Best effort: the caller logs the reason whether or not the dialler receives it.
         drop(wire::send(channel, &Packet::truncated(kind, body), deadline));

@@ -20,12 +20,13 @@ use crate::kv::reply::Reply;
 use crate::node::client::ClientIds;
 use crate::node::context::Node;
 use crate::node::ext::blocking;
-use crate::node::peers::inquiries::{Relayed, encode};
+use crate::node::peers::inquiries::Relayed;
 use crate::node::spawner::in_parallel;
 use crate::protocol::ClientFilter;
 use crate::raft::types::ServerId;
 use crate::server::gateway::ClientId;
 use crate::transport::dial::{self, DialError};
+use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
 /// The timeout for each step of an inquiry, in addition to [`ROUND_TRIPS`].
@@ -182,16 +183,16 @@ pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
         return Err(format!("n{sender} is not a member of this cluster"));
     }
     Ok(match request {
-        ClientsRequest::List { filter, after } => encode(&page(node, &filter, after)),
+        ClientsRequest::List { filter, after } => to_bytes(&page(node, &filter, after)),
         ClientsRequest::Kill(filter) => {
             let killed = local::kill(node, None, &filter);
             if killed > 0 {
                 log::info!("CLIENT KILL from peer=n{sender} has closed connections={killed}");
             }
-            encode(&killed)
+            to_bytes(&killed)
         }
         ClientsRequest::Unblock { id, with_error } => {
-            encode(&u32::from(blocking::unblock(node, ClientId(id), with_error)))
+            to_bytes(&u32::from(blocking::unblock(node, ClientId(id), with_error)))
         }
     })
 }

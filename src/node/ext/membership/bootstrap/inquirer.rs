@@ -16,9 +16,9 @@ use parking_lot::Mutex;
 use super::inquiries::InquiryReply;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
 use crate::kv::roster::Record;
-use crate::node::peers::inquiries::encode;
 use crate::server::bootstrap::{Answer, Former, Inquiry, Target};
 use crate::transport::dial::{self, DialError};
+use crate::transport::frame::to_bytes;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{self, Party, Request, Topic};
 use crate::transport::secure::{PeerTls, TlsFailure};
@@ -82,8 +82,8 @@ impl Inquirers {
         results: Sender<(Target, Result<InquiryReply, String>)>,
     ) {
         let last_address = Arc::clone(self.last_addresses.entry(target.clone()).or_default());
-        let (sender, mut body) = (self.ours.clone(), encode(inquiry));
-        body.extend(self.former.iter().flat_map(encode));
+        let (sender, mut body) = (self.ours.clone(), to_bytes(inquiry));
+        body.extend(self.former.iter().flat_map(to_bytes));
         let request = Request { sender, receiver: target.place, topic: Topic::Bootstrap, body };
         let tls = self.tls.clone();
         let thread = thread::Builder::new().name(format!("inquirer-{}", target.place));

@@ -6,9 +6,9 @@ use crate::config::naming::place;
 use crate::config::{Member, check_address};
 use crate::kv::roster::{Addresses, Record, State};
 use crate::node::context::Node;
-use crate::node::peers::inquiries::encode;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, Former, FoundingRecord, Inquiry, Profile};
+use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
 /// What an empty server receives. The field order is the wire format.
@@ -22,7 +22,7 @@ pub struct InquiryReply {
 
 /// The answer of a running server, or the reason for refusing.
 pub fn answer(node: &Node, request: &Request) -> Result<Vec<u8>, String> {
-    Ok(encode(&answer_empty_server(node, &decode(request)?, decode_former(request))))
+    Ok(to_bytes(&answer_empty_server(node, &decode(request)?, decode_former(request))))
 }
 
 /// The inquiry of an empty server. It may speak only for the place that TLS has authenticated.
@@ -101,7 +101,7 @@ mod tests {
             assert!(!pins.is_empty(), "no line for {name}");
             for pin in pins {
                 let words: Vec<&str> = pin.splitn(3, ' ').collect();
-                let bytes = encode(&serde_json::from_str::<T>(words[2]).expect(pin));
+                let bytes = to_bytes(&serde_json::from_str::<T>(words[2]).expect(pin));
                 let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
                 assert_eq!(hex, words[1], "{pin}");
             }
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn an_inquiry_speaks_only_for_the_place_of_its_sender() {
         let request = |place| {
-            let body = encode(&Inquiry { cluster: "blue".to_owned(), place, admission: None });
+            let body = to_bytes(&Inquiry { cluster: "blue".to_owned(), place, admission: None });
             Request { sender: Party::new("blue", 2), receiver: 1, topic: Topic::Bootstrap, body }
         };
         assert!(decode(&request(2)).is_ok());

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::inquiries::{self, InquiryReply};
 use super::undecided::Undecided;
 use crate::config::check_address;
-use crate::node::peers::inquiries::encode;
 use crate::node::peers::port::PeerService;
+use crate::transport::frame::to_bytes;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{Origin, Party, Request, STARTING, Topic};
 use crate::transport::listener::{Inbound, Opening};
@@ -38,6 +38,6 @@ impl EmptyService {
             return Err(STARTING.to_owned());
         }
         let answer = self.rule.answer(&inquiries::decode(request)?).ok_or(STARTING)?;
-        Ok(encode(&InquiryReply { answer, records: Vec::new() }))
+        Ok(to_bytes(&InquiryReply { answer, records: Vec::new() }))
     }
 }

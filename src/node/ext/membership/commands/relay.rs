@@ -12,11 +12,12 @@ use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
 use crate::node::ext::membership::commands;
-use crate::node::peers::inquiries::{Relayed, encode};
+use crate::node::peers::inquiries::Relayed;
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest, WAITING};
 use crate::raft::types::ServerId;
 use crate::server::{AdmissionError, Server};
 use crate::transport::dial::{self, DialError};
+use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
 /// Executes a client's request here, or has the leader execute it.
@@ -80,5 +81,5 @@ pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
     if cluster != node.config.cluster || is_leader && occupant != Some(ServerId(sender)) {
         return Err(format!("n{sender} is not a member of this cluster"));
     }
-    Ok(encode(&if is_leader { members::execute(node, request) } else { Outcome::NotLeader }))
+    Ok(to_bytes(&if is_leader { members::execute(node, request) } else { Outcome::NotLeader }))
 }
