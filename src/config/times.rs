@@ -52,8 +52,8 @@ pub(crate) fn parse_unix_ms(text: &str) -> Option<u64> {
     u64::try_from(unix_ns / 1_000_000).ok()
 }
 
-/// For example `2026-03-14T09:26:53.250Z`. A time outside the years 1970 to 9999 becomes the nearest
-/// time within them.
+/// For example `2026-03-14T09:26:53.250Z`. A time outside the years 1970 to 9999 becomes the
+/// nearest time within them.
 pub(crate) fn format_millis(time: SystemTime) -> String {
     const LATEST: Duration = Duration::from_millis(253_402_300_799_999);
     let time = OffsetDateTime::from(time.clamp(UNIX_EPOCH, UNIX_EPOCH + LATEST));

@@ -70,6 +70,7 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 #[test]
 fn only_known_files_read_the_wall_clock() {
     const ALLOWED_IN: &[&str] = &[
+        "src/config/times.rs", // only formats a time
         "src/node/ext/dashboard/records/report.rs",
         "src/node/ext/backups/backup_writer.rs",
         "src/node/ext/auth/denials.rs",

@@ -11,6 +11,9 @@
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
+use time::OffsetDateTime;
+use time::format_description::well_known::Iso8601;
+
 use super::file::DIRECTORY_SUFFIX;
 use crate::config::times;
 use crate::raft::types::Index;
@@ -83,11 +86,9 @@ impl Names {
     }
 
     fn parse_date(&self, text: &str) -> Option<u64> {
-        let (time, _) = text.strip_prefix(&self.prefix)?.strip_prefix('-')?.split_once('Z')?;
-        let [year, month, day_and_hour, minute, second] =
-            [0..4, 4..6, 6..11, 11..13, 13..15].map(|range| time.get(range).unwrap_or_default());
-        let time = format!("{year}-{month}-{day_and_hour}:{minute}:{second}Z");
-        Some(times::parse_unix_ms(&time)? / 1000)
+        let rest = text.strip_prefix(&self.prefix)?.strip_prefix('-')?;
+        let time = OffsetDateTime::parse(rest.split_inclusive('Z').next()?, &Iso8601::DEFAULT);
+        u64::try_from(time.ok()?.unix_timestamp()).ok()
     }
 }
 
