@@ -35,7 +35,7 @@ root=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
 servers=3
 base_port=7000
 options=()
-profile=quick
+mode=quick
 binary=${RAFT_CLUSTER_BINARY:-}
 
 fail() { # fail CODE TEXT…
@@ -51,8 +51,8 @@ parse_arguments() {
             -h | --help) usage; exit 0 ;;
             --secure | --clean | --teaching)
                 [[ " ${options[*]-} " == *" $1 "* ]] || options+=("$1") ;;
-            --release) profile=release ;;
-            --debug) profile=debug ;;
+            --release) mode=release ;;
+            --debug) mode=debug ;;
             --base-port)
                 (($# > 1)) || fail 2 "--base-port needs a port; see --help"
                 base_port=$2
@@ -75,7 +75,11 @@ parse_arguments() {
 
 build() {
     command -v cargo >/dev/null || fail 1 "cargo is not installed; see https://rustup.rs"
-    local target=${CARGO_TARGET_DIR:-$root/target} commit
+    local target=${CARGO_TARGET_DIR:-$root/target} profile=dev commit
+    case $mode in
+        release) profile=release ;;
+        debug) export CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true ;;
+    esac
     # For `raft-server -V`, which prints "unknown" without git.
     commit=$(git -C "$root" describe --always --dirty --exclude='*' 2>/dev/null) &&
         export RAFT_BUILD_COMMIT=$commit
@@ -84,11 +88,17 @@ build() {
     trap 'trap "" INT TERM HUP; kill -TERM -- "-$!" 2>/dev/null || true; wait; exit 0' INT TERM HUP
     set -m
     cargo build --manifest-path "$root/Cargo.toml" --bin raft-server --target-dir "$target" \
-        --profile "${profile/debug/dev}" </dev/null &
+        --profile "$profile" </dev/null &
     set +m
     wait $! || fail 1 "the build failed"
     trap - INT TERM HUP
-    binary=$target/$profile/raft-server
+    binary=$target/$mode/raft-server
+    if [[ $mode == quick ]]; then
+        # `cargo test` shares the build, and replaces its binary. Running servers keep this copy.
+        mkdir -p -- "$target/quick"
+        cp -- "$target/debug/raft-server" "$binary.$$"
+        mv -f -- "$binary.$$" "$binary"
+    fi
 }
 
 [[ " $* " != *" --mini "* ]] || exec "$root/src/mini/run_cluster.sh" "$@"

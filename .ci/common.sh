@@ -3,6 +3,8 @@
 
 # Each crate is compiled only once here, so the records for a later compilation would be wasted.
 export CARGO_INCREMENTAL=0
+# All seeds and the heavy loads, which need an optimized build.
+export RAFT_TEST_FULL=1 CARGO_PROFILE_TEST_OPT_LEVEL=1
 
 section() { printf '\n==== %s (at %d s) ====\n' "$*" "$SECONDS"; }
 

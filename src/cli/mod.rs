@@ -48,11 +48,6 @@ use exit::Failure;
 use migrate::{export, import};
 use serve::ServerArguments;
 
-const COMMIT: &str = match option_env!("RAFT_BUILD_COMMIT") {
-    Some(commit) => commit,
-    None => "unknown",
-};
-
 /// A fault-tolerant, linearizable key-value server on the Raft consensus algorithm.
 #[derive(Parser)]
 #[command(name = "raft-server", after_help = exit::TABLE, arg_required_else_help = true)]
@@ -170,6 +165,12 @@ enum Command {
 
 /// Parses the command line and runs the subcommand.
 pub fn run() -> ExitCode {
+    run_with_commit(None)
+}
+
+/// Like [`run`], with the commit that `--version` prints. The binary supplies it, so that another
+/// commit does not make cargo compile the library and all its tests again.
+pub fn run_with_commit(commit: Option<&str>) -> ExitCode {
     log_format::select_early();
     let checked = connection::check_no_password(std::env::args_os());
     if let Err(failure) = checked.and_then(|()| values::check_dashes(std::env::args_os())) {
@@ -188,15 +189,15 @@ pub fn run() -> ExitCode {
             };
         }
     };
-    match dispatch(arguments) {
+    match dispatch(arguments, commit.unwrap_or("unknown")) {
         Ok(code) => exit::code(code),
         Err(failure) => failure.report(),
     }
 }
 
-fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
+fn dispatch(arguments: Arguments, commit: &str) -> Result<i32, Failure> {
     match arguments.command {
-        _ if arguments.version => print(&[version()]),
+        _ if arguments.version => print(&[version(commit)]),
         None => Err(Failure::usage("no subcommand given; see raft-server --help")),
         Some(Command::Serve(arguments)) => serve::run(arguments),
         Some(Command::Init { server, join }) => serve::init(&server.effective(false)?, join),
@@ -222,12 +223,12 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
     }
 }
 
-fn version() -> String {
+fn version(commit: &str) -> String {
     format!(
-        "raft-server {}, commit {COMMIT}, {} build, on-disk format {FORMAT_VERSION}, peer protocol \
+        "raft-server {}, commit {commit}, {} build, on-disk format {FORMAT_VERSION}, peer protocol \
          {PEER_PROTOCOL_VERSION}, cluster version {}",
         env!("CARGO_PKG_VERSION"),
-        if cfg!(debug_assertions) { "debug" } else { "release" },
+        if cfg!(any(debug_assertions, unoptimized)) { "debug" } else { "release" },
         ClusterVersion::LATEST,
     )
 }

@@ -1,7 +1,8 @@
-//! The crate's build script. It does nothing without the `lab` feature.
+//! The crate's build script. It sets `cfg(unoptimized)`, and turns `RAFT_TEST_FULL=1` into
+//! `cfg(full_tests)`, so that the heavy tests are listed as ignored without it.
 //!
-//! With the feature, it copies the modules that have mutants to `OUT_DIR`, weaves the mutants into
-//! the copies, and writes `woven_modules.rs`, which `lib.rs` includes in place of the originals.
+//! With the `lab` feature, it copies the modules that have mutants to `OUT_DIR`, weaves the mutants
+//! into the copies, and writes `woven_modules.rs`, which `lib.rs` includes instead.
 
 #[cfg(feature = "lab")]
 mod mutants;
@@ -12,14 +13,24 @@ mod tokens;
 #[cfg(feature = "lab")]
 mod weave;
 
-#[cfg(not(feature = "lab"))]
+use std::env;
+
 fn main() {
-    println!("cargo::rerun-if-changed=src/lab/build.rs");
+    println!("cargo::rerun-if-env-changed=RAFT_TEST_FULL");
+    for (name, value, cfg) in
+        [("OPT_LEVEL", "0", "unoptimized"), ("RAFT_TEST_FULL", "1", "full_tests")]
+    {
+        if env::var(name).is_ok_and(|it| it == value) {
+            println!("cargo::rustc-cfg={cfg}");
+        }
+    }
+    #[cfg(feature = "lab")]
+    weave_mutants().expect("copy the source to OUT_DIR");
 }
 
 #[cfg(feature = "lab")]
-fn main() -> std::io::Result<()> {
-    use std::{env, fs, path::PathBuf};
+fn weave_mutants() -> std::io::Result<()> {
+    use std::{fs, path::PathBuf};
 
     let out_dir = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR"));
     if out_dir.join("src").exists() {

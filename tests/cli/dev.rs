@@ -74,11 +74,30 @@ fn a_local_cluster_needs_no_files_reports_a_killed_server_and_keeps_its_data() {
     assert_eq!(first_line(base_port + 1, "GET color\n"), "+blue");
     assert_eq!(dev.stop(), Some(0));
     stdout.read_to_string(&mut text).expect("text");
+    let (_, after_signal) = text.split_once("Stopping the servers.").expect("one line says so");
+    assert!(!after_signal.contains("transfer") && !after_signal.contains("stopped"), "{text}");
+    assert_eq!(text.contains("For benchmarks, use run_cluster.sh --release"), cfg!(unoptimized));
     let of_load = ["problem slow-", "problem peer-silent", "problem behind"];
     let mut lines = text.lines().filter(|line| !of_load.iter().any(|it| line.contains(it)));
     assert!(!lines.any(|line| line.contains("WARN") || line.contains("ERROR")), "{text}");
     let log = fs::read_to_string(directory.path().join("data/3/2.log")).expect("a log");
     assert!(log.trim_end().ends_with("stopped"), "{log}");
+}
+
+#[test]
+fn a_local_cluster_waits_for_a_late_leader_and_says_so() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let settings = "[cluster]\nid = 'late'\n[raft]\nelection_ms = [20000, 24000]\n\
+                    [limits]\nrequest_deadline_ms = 60000\n\
+                    [[server]]\nid = 1\nclient = '127.0.0.1:1'\npeer = '127.0.0.1:2'\n";
+    fs::write(directory.path().join("cluster.toml"), settings).expect("a file");
+    let mut dev = raft_server(&["dev", "2", "--base-port", &free_base_port().to_string()]);
+    dev.current_dir(directory.path()).stdout(Stdio::piped());
+    let mut dev = Process(dev.spawn().expect("start the program"));
+    let mut stdout = BufReader::new(dev.0.stdout.take().expect("a pipe"));
+    let text = read_until(&mut stdout, "The cluster is up");
+    assert_eq!(text.matches("No leader yet. Waiting").count(), 1, "{text}");
+    assert_eq!(dev.stop(), Some(0));
 }
 
 #[test]

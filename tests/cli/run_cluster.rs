@@ -1,5 +1,6 @@
 //! `run_cluster.sh`: its arguments, and what it refuses to do.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
@@ -29,6 +30,20 @@ fn the_script_refuses_wrong_arguments_with_one_line() {
     let (code, stdout, _) = run(Command::new("bash").args([SCRIPT, "--help"]));
     assert_eq!(code, Some(0));
     assert!(stdout.starts_with("usage:"));
+}
+
+/// A feature that only a dev-dependency enables would make `cargo test` compile the server again.
+#[test]
+fn the_script_and_the_tests_build_their_dependencies_with_the_same_features() {
+    let [script, tests] = ["normal,build", "normal,build,dev"].map(|edges| {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(["tree", "--offline", "--prefix=none", "--format={p} {f}", "--edges", edges]);
+        let (code, stdout, stderr) = run(cargo.current_dir(env!("CARGO_MANIFEST_DIR")));
+        assert!(code == Some(0) && stdout.contains("postcard"), "{stderr}");
+        BTreeSet::from_iter(stdout.lines().map(|line| line.replace(" (*)", "")))
+    });
+    let rebuilt = Vec::from_iter(script.difference(&tests));
+    assert!(rebuilt.is_empty(), "the tests enable more features of {rebuilt:?}");
 }
 
 /// Runs a copy of the script in `directory`, so that it cannot touch the user's own cluster.

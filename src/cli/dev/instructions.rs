@@ -48,6 +48,9 @@ pub fn text(cluster: &Cluster, processes: &[(u16, u32)], access: Access) -> Stri
         text += &format!("Monitor a server:  curl localhost:{port}/{paths}\n");
         text += &dashboard(cluster, port);
     }
+    if cfg!(unoptimized) {
+        text += "This build is not optimized. For benchmarks, use run_cluster.sh --release.\n";
+    }
     text + "Ctrl-C stops the servers that were started here.\n"
 }
 
