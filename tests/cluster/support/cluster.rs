@@ -16,6 +16,7 @@ use super::client::Client;
 use super::connection::{Connection, Protocol};
 use super::security::Security;
 use super::system::{cluster_directory, free_ports, output_within, raise_descriptor_limit, text};
+use super::turns::wait_for_turn;
 use super::{LEADER_TIMEOUT, fast_paths, secure, server_binary, wait_for};
 
 /// Enough for a log line that follows several slow password hashes, or the delays of a bootstrap.
@@ -128,6 +129,7 @@ impl Cluster {
     /// Like `prepare_at`, in this directory.
     pub fn prepare_in(dir: TempDir, places: Vec<(String, String, Option<String>)>) -> Cluster {
         raise_descriptor_limit();
+        wait_for_turn();
         let unique = dir.path().file_name().expect("a file name").to_string_lossy();
         let id = format!("test-{}", unique.trim_start_matches('.').to_lowercase());
         let mut text = format!("[cluster]\nid = \"{id}\"\n");

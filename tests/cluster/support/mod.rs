@@ -12,6 +12,7 @@ mod metrics;
 mod security;
 mod stream;
 mod system;
+mod turns;
 mod workload;
 
 use std::env;
