@@ -115,6 +115,7 @@ fn filled() -> Cluster {
 /// S72: a backup holds every write acknowledged before it, and no partial transaction. The new
 /// cluster keeps versions, TTLs and ONCE sessions, and accepts writes on every server.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_backup_under_load_is_restored_into_a_new_cluster() {
     let old = filled();
     let file = old.path().join("backup");

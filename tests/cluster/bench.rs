@@ -114,6 +114,7 @@ fn has_stalled(cluster: &Cluster) -> bool {
 
 /// This holds for both protocols, whichever server gets the requests.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn reported_writes_match_the_log() {
     let cluster = Cluster::start(3);
     let leader = cluster.leader();
@@ -144,6 +145,7 @@ fn reported_writes_match_the_log() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn fill_writes_every_key_that_is_read() {
     let cluster = Cluster::start(3);
     for protocol in ["resp", "line"] {

@@ -86,6 +86,7 @@ fn check_client_that_never_reads(driver: Driver) {
 /// The server has stopped reading at its limit on unread replies, and has nothing to do.
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_client_that_does_not_read_keeps_no_thread_busy() {
     const WINDOW: Duration = Duration::from_millis(500);
     let cluster = Cluster::start(1);

@@ -41,6 +41,7 @@ fn named_entry(cluster: &Cluster, id: usize) -> Option<String> {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn servers_that_die_at_every_start_name_the_entry_and_get_past_it() {
     let cluster = Cluster::prepare(3);
     cluster.limit("entry_memory_bytes = '1GiB'\nentry_time_ms = 60000");

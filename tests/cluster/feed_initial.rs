@@ -136,6 +136,7 @@ fn a_slow_client_gets_the_keys_of_one_moment_before_any_index_to_resume_from() {
 /// Together, the clients would keep twice the server's memory alive.
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_that_do_not_read_lose_their_keys_when_memory_is_short() {
     let cluster = Cluster::prepare(1);
     // If the writer had to wait for memory, a client that stalls for a second would be evicted.

@@ -101,6 +101,7 @@ fn serves_again(client: &mut Client) {
 /// S35: writes are refused, while reads and deletions still work. Once deletions have freed space,
 /// every server accepts writes again without a restart.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_full_cluster_recovers_after_deletions() {
     let cluster = started(3, 2 * 1024 * 1024);
     for id in [cluster.leader(), cluster.follower()] {
@@ -146,6 +147,7 @@ fn nothing_acknowledged_is_lost_when_all_are_killed_while_full() {
 /// The quota applies to data, but not to terms and votes. Otherwise servers above their quota could
 /// never elect a leader, and nothing could be deleted.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn servers_over_their_quota_elect_a_leader_and_delete() {
     let cluster = started(3, 4 * 1024 * 1024);
     let mut acknowledged = fill(&mut cluster.client(cluster.leader()), "k");
@@ -166,6 +168,7 @@ fn servers_over_their_quota_elect_a_leader_and_delete() {
 /// fit on its disk, so the leader must send a snapshot instead. Otherwise the cluster would no
 /// longer tolerate a failure.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_full_follower_recovers_through_a_snapshot() {
     let cluster = prepared(3, 0);
     (1..=3).for_each(|id| cluster.init(id));

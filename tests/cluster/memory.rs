@@ -21,6 +21,7 @@ fn a_pipeline_of_large_replies_takes_bounded_memory() {
 
 /// S76: here every GET returns a different version of the value, so the replies share no memory.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_of_changes_to_a_large_value_takes_bounded_memory() {
     let (peak_kib, received) = peak_after("SETRANGE large 0 y\nGET large\n", 400);
     assert_eq!(received, 400 * (format!(":{LARGE_BYTES}\n+\n").len() + LARGE_BYTES));
@@ -29,6 +30,7 @@ fn a_pipeline_of_changes_to_a_large_value_takes_bounded_memory() {
 
 /// S76: here each reply consists of many small keys.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_of_scans_takes_bounded_memory() {
     // The large values fill the socket, so the SCAN replies must queue behind them.
     let requests = "GET large\n".repeat(40) + &"SCAN 0 COUNT 1000\n".repeat(3600);
@@ -79,6 +81,7 @@ fn peak_after(requests: &str, times: usize) -> (usize, usize) {
 /// S76: large replies queue behind a pending one. They count towards a limit, at which the server
 /// stops reading.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn queued_replies_take_bounded_memory() {
     let cluster = Cluster::prepare(1);
     // Once the pending reply is sent, the others count as unread. By default, all 16 MB of them may

@@ -70,6 +70,7 @@ fn a_pipeline_beyond_the_limit_on_unread_replies_is_answered() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn pipelines_that_together_exceed_the_budget_are_all_answered() {
     on_both_drivers(32, |cluster, other| {
         thread::scope(|scope| {
@@ -82,6 +83,7 @@ fn pipelines_that_together_exceed_the_budget_are_all_answered() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_beyond_the_limit_ends_with_an_error_and_its_rest_is_not_executed() {
     const ROUNDS: usize = 600;
     on_both_drivers(8, |cluster, other| {

@@ -103,6 +103,7 @@ fn servers_of_two_clusters_are_not_ready_even_if_the_clusters_have_one_id() {
 /// The servers are watched for longer than any of their timeouts, and are killed before the script
 /// ends. So no answer here has waited for the applier.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_entry_that_is_slow_on_every_server_leaves_them_ready_and_responsive() {
     const WATCHED: Duration = Duration::from_millis(4000);
     let cluster = Cluster::prepare(3);

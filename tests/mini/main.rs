@@ -38,7 +38,9 @@ fn succeed(command: &mut Command) {
 #[test]
 fn the_tests_of_the_packages_that_include_the_core_pass() {
     let _builds = BUILDS.lock();
-    succeed(cargo("test").args(["--package", "raft-mini", "--package", "core-tests"]));
+    // `core-tests` is another build of tests that run anyway.
+    let core_tests = cfg!(full_tests).then_some("--package=core-tests");
+    succeed(cargo("test").arg("--package=raft-mini").args(core_tests));
 }
 
 #[test]

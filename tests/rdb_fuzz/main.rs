@@ -2,7 +2,7 @@
 //! repaired, so that the damage reaches the parsers. A decoder must never panic, must allocate no
 //! more than its allowance, and must accept only values that can be written and read again.
 //!
-//! `RAFT_TEST_WIDE=1` runs ten million cases instead of 100,000, and `RAFT_TEST_SEED=n` starts at
+//! `RAFT_TEST_WIDE=1` runs ten million cases, and `RAFT_TEST_SEED=n` starts at
 //! seed n. Each case has its own seed, which a failure prints.
 //!
 //! This binary has a single test because the allocator counts for the whole process, so no other
@@ -180,7 +180,8 @@ fn mangled_files_and_payloads_neither_panic_nor_exceed_their_memory() {
     }
     let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
     let first = number("RAFT_TEST_SEED").unwrap_or(1);
-    let count = if number("RAFT_TEST_WIDE") == Some(1) { 10_000_000 } else { 100_000 };
+    let count = if cfg!(full_tests) { 100_000 } else { 5_000 };
+    let count = if number("RAFT_TEST_WIDE") == Some(1) { 10_000_000 } else { count };
     let (corpus, mut outcomes) = (Corpus::load(), [0; 3]);
     for seed in first..first + count {
         match catch_unwind(AssertUnwindSafe(|| execute(&corpus, seed))) {

@@ -2,7 +2,7 @@
 //! the bytes received, and must give the same replies however the input is fragmented. A session
 //! with restricted rights, or none, must return no request beyond them.
 //!
-//! `RAFT_TEST_WIDE=1` runs ten million cases instead of 300,000 (use `--release`), and
+//! `RAFT_TEST_WIDE=1` runs ten million cases (use `--release`), and
 //! `RAFT_TEST_SEED=n` starts at seed n. Each case has its own seed, which a failure prints.
 //!
 //! This binary has a single test because the allocator counts for the whole process, so no other
@@ -283,7 +283,8 @@ fn execute(seed: u64, input: &mut Vec<u8>, encoded: &mut [Vec<u8>; 2]) {
 fn mangled_requests_neither_panic_nor_allocate() {
     let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
     let first = number("RAFT_TEST_SEED").unwrap_or(1);
-    let count = if number("RAFT_TEST_WIDE") == Some(1) { 10_000_000 } else { 300_000 };
+    let count = if cfg!(full_tests) { 300_000 } else { 5_000 };
+    let count = if number("RAFT_TEST_WIDE") == Some(1) { 10_000_000 } else { count };
     let (mut input, mut encoded) = (Vec::new(), [Vec::new(), Vec::new()]);
     struct PrintSeedOnPanic(u64);
     impl Drop for PrintSeedOnPanic {

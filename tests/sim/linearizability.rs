@@ -206,10 +206,11 @@ fn the_checker_agrees_with_brute_force() {
         prop_assert_eq!(matches!(verdict, Verdict::Linearizable), expected, "{}", verdict);
         Ok(())
     };
-    fixed_runner(20_000).run(&specs, agree).expect("the checker and brute force agree");
+    let cases = if cfg!(full_tests) { 20_000 } else { 2_000 };
+    fixed_runner(cases).run(&specs, agree).expect("the checker and brute force agree");
     let [accepted, rejected] = [verdicts[&true], verdicts[&false]];
     println!("{accepted} histories accepted, {rejected} rejected");
-    assert!(accepted > 2000 && rejected > 2000, "both verdicts are exercised");
+    assert!(accepted > cases / 10 && rejected > cases / 10, "both verdicts are exercised");
 }
 
 /// The history of a real register is always accepted, however long and concurrent.
@@ -248,7 +249,8 @@ fn a_counterexample_is_the_shortest_prefix() {
         }
         Ok(())
     };
-    fixed_runner(5000).run(&specs, shortest).expect("prefixes are shortest");
+    let cases = if cfg!(full_tests) { 5000 } else { 500 };
+    fixed_runner(cases).run(&specs, shortest).expect("prefixes are shortest");
 }
 
 /// A linearizable history of a counter whose clients take turns, for the tests below to corrupt.
@@ -402,6 +404,7 @@ fn long_history(keys: u64, random: &mut Random) -> Vec<Operation> {
 
 /// Both accepting and rejecting 100,000 operations must be fast enough for use in tests.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn long_histories_are_checked_quickly() {
     let mut random = Random::new(1);
     for keys in [100, 20] {

@@ -14,6 +14,11 @@ fn wide() -> bool {
     std::env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1")
 }
 
+/// A twentieth of the seeds, unless `RAFT_TEST_FULL=1`.
+fn share_of(seeds: u64) -> u64 {
+    if cfg!(full_tests) { seeds } else { seeds.div_ceil(20) }
+}
+
 fn expect_no_failure(options: &Options) {
     let report = run(options);
     assert!(report.failure.is_none() && report.is_conclusive(), "\n{report}");
@@ -22,7 +27,7 @@ fn expect_no_failure(options: &Options) {
 
 #[test]
 fn nothing_breaks_under_all_faults() {
-    let (seeds, steps) = if wide() { (3_000, 10_000) } else { (100, 6_000) };
+    let (seeds, steps) = if wide() { (3_000, 10_000) } else { (share_of(100), 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = env_number("SIM_FIRST", 0);
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
@@ -31,7 +36,7 @@ fn nothing_breaks_under_all_faults() {
 /// The servers found the cluster themselves, lose their disks, and replace their former selves.
 #[test]
 fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
-    let (seeds, steps) = if wide() { (2_000, 10_000) } else { (20, 6_000) };
+    let (seeds, steps) = if wide() { (2_000, 10_000) } else { (share_of(20), 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = bootstrap_seed(env_number("SIM_FIRST", 0));
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
@@ -40,7 +45,7 @@ fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
 /// The clocks drift as far as leases allow.
 #[test]
 fn nothing_breaks_with_lease_reads() {
-    let (seeds, steps) = if wide() { (1_000, 10_000) } else { (15, 6_000) };
+    let (seeds, steps) = if wide() { (1_000, 10_000) } else { (share_of(15), 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = lease_seed(env_number("SIM_FIRST", 0));
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
@@ -48,6 +53,7 @@ fn nothing_breaks_with_lease_reads() {
 
 /// A request whose outcome is unknown fits almost any history, so it tests little.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn most_requests_complete_despite_the_faults() {
     // A few busy runs have most of the requests, so a small sample says little.
     let report = run(&Options { seeds: 240, steps: 6_000, threads: 2, ..Options::default() });
@@ -76,6 +82,7 @@ fn a_branch_that_is_never_reached_fails_the_coverage_check() {
 /// Without faults, leaders rarely change and no log is truncated. Instability that the code causes
 /// by itself would otherwise be blamed on the faults.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn without_faults_one_election_is_enough() {
     let faults = Kinds::NONE;
     let options =
@@ -89,6 +96,7 @@ fn without_faults_one_election_is_enough() {
 /// Raft promises availability whenever a majority can communicate, not only once all servers are
 /// back (S12, S13, S14, S18). The runs are short, so that many of them reach recovery.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_majority_serves_while_a_minority_stays_out() {
     let (seeds, outages_min) = if wide() { (200, 30) } else { (60, 9) };
     for servers in [3, 5] {
@@ -102,9 +110,10 @@ fn a_majority_serves_while_a_minority_stays_out() {
 /// Includes a single server and even sizes.
 #[test]
 fn every_cluster_size_works() {
-    let seeds = if wide() { 15 } else { 5 };
+    let seeds = if wide() { 15 } else { share_of(5) };
+    let steps = if cfg!(full_tests) { 4_000 } else { 1_000 };
     for servers in 1..=7 {
-        let options = Options { servers: Some(servers), seeds, steps: 4_000, ..Options::default() };
+        let options = Options { servers: Some(servers), seeds, steps, ..Options::default() };
         expect_no_failure(&options);
     }
 }
@@ -114,7 +123,7 @@ fn every_cluster_size_works() {
 fn a_seed_determines_the_run() {
     let options = Options { steps: 4_000, ..Options::default() };
     let mut fingerprints = Vec::new();
-    let seeds = if wide() { 20 } else { 8 };
+    let seeds = if wide() { 20 } else { share_of(8).max(2) };
     for seed in 0..seeds {
         let (first, result) = run_seed(&options, seed);
         assert_eq!(result, Ok(()));
@@ -128,6 +137,7 @@ fn a_seed_determines_the_run() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_report_is_independent_of_the_thread_count() {
     let options = Options { seeds: 12, steps: 2_000, ..Options::default() };
     let one = run(&options);
@@ -135,7 +145,7 @@ fn the_report_is_independent_of_the_thread_count() {
     assert_eq!((one.seeds, one.stats), (three.seeds, three.stats));
 }
 
-/// `.ci/run` checks the same for a build in which panics abort.
+/// `.ci/soak abort` checks the same for a build in which panics abort.
 #[test]
 fn a_failed_assertion_is_reported_with_its_seed() {
     let arguments = ["sim", "--seed", "7", "--seeds", "3", "--break-at", "900"];

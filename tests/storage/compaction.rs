@@ -378,6 +378,7 @@ fn check_moment(server: &Server, moment: &((usize, usize), Vec<Model>), cuts: Cu
 
 /// S36, S37, S38, S42: the power fails after any operation on either directory.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_crash_state_has_a_snapshot_and_the_log_after_it() {
     for (reserves, least) in [(false, 8), (true, 2)] {
         let server = run(reserves);
@@ -399,6 +400,7 @@ fn every_crash_state_has_a_snapshot_and_the_log_after_it() {
 /// S34, S35: each operation on either directory fails once. The process restarts, continues and
 /// compacts, and then the power fails.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_failed_operation_leaves_a_snapshot_and_the_log_after_it() {
     for reserves in [false, true] {
         fail_each_operation(reserves);

@@ -279,6 +279,7 @@ fn every_crash_state_recovers_what_was_acknowledged() {
 
 /// A second crash interrupts the recovery from the first, or the write after it.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_crash_during_recovery_loses_nothing() {
     let history = run(RecordingDisk::default(), &workload(), nothing_acknowledged(), false);
     let mut recoveries = 0_u64;
@@ -300,6 +301,7 @@ fn a_crash_during_recovery_loses_nothing() {
 /// S34, S35: each operation in turn fails once. The process restarts, continues, and later loses
 /// power. Data that a failed sync dropped never reaches the disk.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn no_failed_operation_and_later_crash_loses_a_write() {
     let (mut recoveries, whole) = (0_u64, |reserves| {
         let history = run(RecordingDisk::default(), &workload(), nothing_acknowledged(), reserves);

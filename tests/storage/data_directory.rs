@@ -334,6 +334,7 @@ fn an_unsafe_directory_gets_a_warning_and_a_read_only_one_is_refused() {
 /// S20, S44: a flipped bit must change neither the identity nor the known peers. Startup needs both
 /// files; that of the known peers has a copy.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_flipped_bit_of_the_small_files_is_refused_or_harmless() {
     let (_parent, path) = initialized();
     let directory = start(&path).expect("it is new");

@@ -471,7 +471,7 @@ fn bytes_of(disk: &MemoryDisk) -> u64 {
 #[test]
 fn available_space_is_usable_and_a_refused_write_changes_nothing() {
     let mut refusals = 0;
-    for seed in 0..2000_u64 {
+    for seed in 0..if cfg!(full_tests) { 2000_u64 } else { 400 } {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut choose = move |options: u64| rng.u64(..options);
         let segment_bytes = if choose(2) == 0 { 150 } else { 300 + choose(3000) };

@@ -431,6 +431,7 @@ fn every_crash_state_has_the_newest_finished_snapshot() {
 
 /// An item of the maximum size round-trips. A longer one fails the whole snapshot.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_item_size_limit_is_exact() {
     let disk = MemoryDisk::new();
     let (snapshots, _) = Snapshots::open(disk.clone(), Options::new(CLUSTER.to_owned()))

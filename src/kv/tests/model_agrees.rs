@@ -59,7 +59,7 @@ fn expected(model: &ReferenceModel, query: &Query, index: u64) -> Reply {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
+    #![proptest_config(ProptestConfig::with_cases(if cfg!(full_tests) { 2000 } else { 200 }))]
 
     #[test]
     fn the_state_machine_agrees_with_the_model(

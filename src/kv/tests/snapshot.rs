@@ -147,6 +147,7 @@ fn the_whole_state_round_trips() {
 /// pruning is incremental. The survivors are then at the horizon. If such a snapshot could not be
 /// loaded, no server could restart.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn partly_pruned_tombstones_round_trip() {
     let mut server = Server::default();
     let fill = |server: &mut Server, keys: usize| {
@@ -340,7 +341,7 @@ fn crafted_records_are_refused() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(if cfg!(full_tests) { 500 } else { 100 }))]
 
     /// Wherever the snapshot is taken, a server restored from it stays equal to the others.
     #[test]
@@ -406,7 +407,8 @@ fn a_mutated_snapshot_is_rejected_or_consistent() {
     let mut rng = fastrand::Rng::with_seed(SEED);
     let mut random = |below: usize| rng.usize(..below);
     let mut accepted = 0;
-    for round in 0..100_000 {
+    let rounds = if cfg!(full_tests) { 100_000 } else { 2_000 };
+    for round in 0..rounds {
         let mut mutated = whole.clone();
         for _ in 0..=random(3) {
             let at = random(mutated.len());
@@ -448,5 +450,5 @@ fn a_mutated_snapshot_is_rejected_or_consistent() {
         }
         server.machine.store().check();
     }
-    assert!(accepted > 1000, "seed {SEED}: only {accepted} mutations passed validation");
+    assert!(accepted > rounds / 100, "seed {SEED}: only {accepted} mutations passed validation");
 }

@@ -297,6 +297,7 @@ fn getrange_does_not_keep_the_whole_value_alive() {
 
 /// FLUSHALL blocks the applier of every server while it runs.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_flush_is_bounded() {
     let mut server = Server::default();
     for number in 0..FLUSHED_KEYS_MAX {

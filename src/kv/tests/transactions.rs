@@ -112,6 +112,7 @@ fn removing_an_already_expired_key_does_not_abort() {
 
 /// A pruned tombstone must not be mistaken for an unmodified key.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_watch_from_before_the_horizon_aborts() {
     let mut server = Server::default();
     server.write(set("k", "1"));

@@ -47,6 +47,7 @@ fn apply_all(gateway: &mut Gateway, machine: &mut StateMachine) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn short_writes_that_arrive_together_stop_near_the_limit() {
     let kinds: [fn(u64) -> Proposal; 5] = [
         |number| extend(number).into(),

@@ -79,7 +79,7 @@ fn one_lost_message_costs_a_short_pause() {
     let (longest, _) = serve(usize::MAX);
     assert!(longest <= 1, "without loss, a client waits for {longest} ticks");
     let mut longest = BTreeMap::new();
-    for lost in 1..=200 {
+    for lost in (1..=200).step_by(if cfg!(full_tests) { 1 } else { 23 }) {
         let (ticks, sent) = serve(lost);
         assert!(sent > lost, "it was lost");
         assert!(ticks <= options().resend_ticks + 1, "frame {lost}: a client waits {ticks} ticks");

@@ -109,6 +109,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
     fn changes_are_often_replaced_after_snapshots_and_restarts() {
         let mut replaced = Replaced::default();
         let plans = (0..80).map(|seed| Plan::draw(seed, None, Kinds::ALL));

@@ -37,6 +37,7 @@ fn world_of(seed: u64) -> World {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn two_seeds_in_three_have_only_the_latest_binary() {
     let worlds = || (0..1000).map(world_of);
     let upgrades = worlds().filter(|world| world.rollout.is_under_way()).count();
@@ -47,6 +48,7 @@ fn two_seeds_in_three_have_only_the_latest_binary() {
 
 /// The runs with the least emphasis on these features are the ones that could lack them.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_runs_about_strings_use_the_features_of_the_latest_version() {
     let mut seen = BTreeSet::new();
     for seed in seeds_about(Emphasis::Strings).take(10) {
@@ -76,6 +78,7 @@ fn the_runs_about_strings_use_the_features_of_the_latest_version() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_default_seeds_use_every_type_in_every_way() {
     let mut seen: BTreeSet<String> = BTreeSet::new();
     let shapes = ["<map>", "<set>", "<scored>"];
@@ -114,6 +117,7 @@ fn the_default_seeds_use_every_type_in_every_way() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
     let mut seen = BTreeSet::new();
     for seed in seeds_about(Emphasis::Jobs).take_while(|seed| *seed < 100) {

@@ -16,16 +16,22 @@ fn lab(directory: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
 /// The grader starts this same test as its servers. They answer on standard error, because the test
 /// harness prints to standard output.
 #[test]
-fn the_core_passes_all_stages() {
+fn the_core_passes_the_stages() {
     if env::var_os("RAFT_TEST_IS_SERVER").is_some() {
         return adapter::serve(io::stderr());
     }
     let server = "RAFT_TEST_IS_SERVER=1 \"$TESTS\" --nocapture --exact \
-                  scratch::the_core_passes_all_stages 2>&1 >/dev/null";
+                  scratch::the_core_passes_the_stages 2>&1 >/dev/null";
     let mut grader = raft_server(&["lab", "grade", "--json", "--run", server]);
+    if !cfg!(full_tests) {
+        grader.args(["--stage", "election"]);
+    }
     let (code, stdout, stderr) = run(grader.env("TESTS", env::current_exe().expect("a path")));
     assert_eq!(code, Some(0), "{stdout}{stderr}");
-    assert_eq!(stdout.parse::<Value>().expect("JSON")["score"], 4);
+    assert_eq!(
+        stdout.parse::<Value>().expect("JSON")["score"],
+        if cfg!(full_tests) { 4 } else { 1 }
+    );
 }
 
 #[test]

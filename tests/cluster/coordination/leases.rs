@@ -36,6 +36,7 @@ fn an_outage_longer_than_the_ttl_keeps_the_registry() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn repeated_elections_do_not_keep_a_dead_lease_alive() {
     const TTL: Duration = Duration::from_secs(3);
     let cluster = &Cluster::start(3);

@@ -45,6 +45,7 @@ fn time_of_write(cluster: &Cluster, id: usize) -> Duration {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_secure_cluster_is_paused_and_crashed_and_keeps_its_writes() {
     let cluster = Cluster::prepare_open(3);
     cluster.enable_tls("");

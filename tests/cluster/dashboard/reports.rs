@@ -222,6 +222,7 @@ fn sees_write_on_server_2(cluster: &Cluster, viewer: &mut Viewer, write: &str) -
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn contents_reach_a_peer_with_a_certificate_and_a_user_who_may_read_the_log() {
     let cluster = Cluster::prepare_open(3);
     cluster.enable_tls("");
@@ -236,6 +237,7 @@ fn contents_reach_a_peer_with_a_certificate_and_a_user_who_may_read_the_log() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn with_passwords_a_plain_peer_port_gives_out_no_contents() {
     let cluster = Cluster::prepare_open(3);
     cluster.enable_password("");

@@ -74,6 +74,7 @@ fn assert_all_serve(cluster: &Cluster) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn small_servers_survive_runaway_scripts_and_large_commands_and_their_replay() {
     let cluster = Cluster::prepare(3);
     cluster.limit("request_deadline_ms = '5m'\nentry_time_ms = 1000");

@@ -57,6 +57,7 @@ fn a_million_keys_take_little_memory() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_memory_of_deleted_keys_returns_to_the_system() {
     const KEYS: usize = 30_000;
     let cluster = Cluster::prepare(1);

@@ -61,6 +61,7 @@ fn check_all_tools(keys: usize, value_bytes: usize) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_tools_do_not_hold_all_values() {
     check_all_tools(200, 200_000);
 }
@@ -72,6 +73,7 @@ fn the_tools_do_not_hold_all_names() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_backup_does_not_hold_a_whole_collection() {
     let (cluster, mut client) = start();
     let elements = format!(" {}", "v".repeat(1000)).repeat(500);

@@ -21,6 +21,7 @@ fn send(servers: &Servers, len: usize, requests: impl IntoIterator<Item = Reques
 
 /// Every result is a recent change, and the entries are too short to cause a snapshot.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_bitmap_can_be_rebuilt_again_and_again_and_replayed() {
     let servers = Servers::start(1, 192, &[]);
     send(&servers, 2, ["SETBIT monday 30000000 1", "SETBIT tuesday 5 1"].map(request));
@@ -31,6 +32,7 @@ fn a_bitmap_can_be_rebuilt_again_and_again_and_replayed() {
 
 /// Every PFADD changes a string of 12 KB.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn many_additions_to_hyperloglogs_fit_beside_other_data() {
     const COUNTERS: usize = 50;
     let servers = Servers::start(1, 256, &[]);
@@ -49,6 +51,7 @@ fn many_additions_to_hyperloglogs_fit_beside_other_data() {
 /// Every SORT replaces a list of 40 MB, which then waits to be freed. Lists pile up only if they
 /// are copied faster than they are freed, so a busy machine can hide a failure.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn replaced_results_do_not_pile_up() {
     let servers = Servers::start(1, 512, &[]);
     send(&servers, 10, collection("list", "documents", 400, 100_000));
@@ -58,6 +61,7 @@ fn replaced_results_do_not_pile_up() {
 
 /// Every DUMP makes copies of a value of 12.5 MB.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn parallel_dumps_are_answered_or_refused() {
     const KEYS: usize = 8;
     let servers = &Servers::start(1, 512, &[]);
@@ -78,6 +82,7 @@ fn parallel_dumps_are_answered_or_refused() {
 
 /// The cluster holds each pop until its client has received it.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn unread_pops_stop_before_they_fill_the_server() {
     const JOBS: usize = 300_000;
     let servers = Servers::start(1, 128, &[("redis", "redeliver_pops = true")]);
@@ -123,6 +128,7 @@ int fdatasync(int descriptor) {
 /// A snapshot keeps the old version of every value that is overwritten while it is written, and
 /// the log cannot be compacted meanwhile.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_full_store_can_be_overwritten_while_snapshots_are_slow() {
     let servers = Servers::start(1, 128, &[]);
     let library = build_library(servers.cluster.path(), SLOW_SNAPSHOTS);
@@ -145,6 +151,7 @@ fn a_full_store_can_be_overwritten_while_snapshots_are_slow() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_that_do_not_read_large_replies_leave_memory_for_others() {
     let servers = Servers::start(1, 128, &[]);
     send(&servers, 1, [request_with("SET text", [vec![b't'; 8 * MIB]])]);
@@ -161,6 +168,7 @@ fn clients_that_do_not_read_large_replies_leave_memory_for_others() {
 
 /// One short value in 16 stays, so the allocator cannot return the pages of the others.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn unread_replies_fit_beside_a_fragmented_heap() {
     let servers = Servers::start(1, 128, &[]);
     send(&servers, 10, collection("stream", "stream", 64, 32 << 10));
@@ -212,6 +220,7 @@ fn nearly_full() -> Servers {
 
 /// Such a request is copied several times on its way into the store.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_largest_requests_are_answered_or_refused_beside_a_full_store() {
     let servers = nearly_full();
     let overwrite = |count| {
@@ -232,6 +241,7 @@ fn the_largest_requests_are_answered_or_refused_beside_a_full_store() {
 
 /// Each write causes a snapshot, which copies the value while the next write arrives.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn writers_of_the_longest_value_take_turns_with_the_snapshots() {
     let servers = &Servers::start(1, 128, &[]);
     let set = || request_with("SET long", [vec![b'v'; 15 * MIB]]);

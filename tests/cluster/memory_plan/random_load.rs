@@ -31,6 +31,7 @@ fn number(variable: &str, default: u64) -> u64 {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn small_servers_survive_random_loads_and_a_restart() {
     let caps = env::var("RAFT_TEST_CAP_MIB").unwrap_or_else(|_| "128,256".to_owned());
     let duration = Duration::from_secs(number("RAFT_TEST_SECONDS", 6));
@@ -195,6 +196,7 @@ impl<'a> Load<'a> {
 
 /// A command for which no draw is valid would be left out of the random loads without notice.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn most_draws_are_valid_and_every_command_has_one() {
     let servers = Servers::start(1, 256, &[]);
     let mut dataset = Dataset::create(&servers, 4 * MIB);

@@ -34,7 +34,8 @@ fn pools(servers: &Servers) -> BTreeMap<String, Pool> {
 
 #[test]
 fn info_and_the_metrics_show_pools_that_add_up_to_less_than_the_memory() {
-    for cap_mib in [128, 256, 2048] {
+    // The stacks and tables of unoptimized code exceed the smallest server's share for the process.
+    for cap_mib in cfg!(full_tests).then_some(128).into_iter().chain([256, 2048]) {
         let servers = Servers::start(1, cap_mib, &[]);
         assert_eq!(servers.pipeline(1, (0..10).map(set_filler).collect()), Outcome::Done);
         assert_eq!(servers.info(1, "memory_limit"), cap_mib * MIB);
@@ -84,6 +85,7 @@ fn checksums(directory: &Path) -> BTreeMap<PathBuf, u32> {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_whose_snapshot_cannot_fit_says_so_and_changes_nothing() {
     const KEYS: usize = 140 * MIB / FILLER_BYTES;
     // Created first, so that it outlives the server if the test fails.

@@ -84,6 +84,7 @@ fn await_senders(cluster: &Cluster, id: usize, peers: &[u32]) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_that_knows_none_of_the_members_accepts_them_and_catches_up() {
     let cluster = three_of(5);
     stop(&cluster, 3);
@@ -120,6 +121,7 @@ fn a_server_that_knows_none_of_the_members_accepts_them_and_catches_up() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_replacement_moves_without_an_edit_and_its_predecessor_is_told_to_stop() {
     let cluster = three_of(4);
     stop(&cluster, 2);

@@ -92,6 +92,7 @@ fn assert_no_warning(log: &str) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn one_command_founds_restarts_and_replaces_a_wiped_leader_under_tls_and_a_password() {
     let cluster = Cluster::prepare(3);
     cluster.enable_http();

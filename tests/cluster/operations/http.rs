@@ -136,6 +136,7 @@ fn a_slow_request_times_out_and_a_wedged_server_is_not_live() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn only_the_probes_are_open_on_a_secure_server() {
     let cluster = Cluster::prepare(1);
     cluster.enable_http();

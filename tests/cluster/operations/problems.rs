@@ -89,6 +89,7 @@ fn a_frozen_follower_is_silent_for_the_leader_and_for_the_other_follower() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn status_names_an_expensive_script_and_a_slow_or_hung_disk() {
     let cluster = &Cluster::prepare(1);
     cluster.set("teaching", "faults = true");

@@ -66,6 +66,7 @@ fn a_read_replica_serves_clients_and_is_in_no_majority() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_read_replica_has_no_vote_until_it_is_promoted() {
     let cluster = &start(2, 2, 3);
     add_replica(cluster, 3);

@@ -55,6 +55,7 @@ fn assert_is_limited(cluster: &Cluster, id: usize) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_large_leader_refuses_writes_at_a_small_voters_limit_until_that_voter_has_more_memory() {
     let cluster = &with_small_voter();
     run(cluster, "leader transfer 1", 0);

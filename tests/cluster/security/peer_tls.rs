@@ -79,6 +79,7 @@ fn the_ca_is_rotated_without_a_dropped_link_or_an_election() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_fault_reaches_every_server_of_a_secure_cluster_that_allows_it() {
     let cluster = Cluster::prepare(3);
     cluster.enable_tls("client_certificates = true");

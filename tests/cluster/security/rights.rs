@@ -46,6 +46,7 @@ fn expect(connection: &mut Connection, script: &[(&str, &str)]) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_command_is_allowed_to_exactly_its_users() {
     let mut users: Vec<_> = USERS.iter().map(|(name, rules, _)| (*name, *rules)).collect();
     users.push(("admin", "+@all ~* &*"));

@@ -45,7 +45,8 @@ const STATES_MAX_WIDE: usize = 200_000;
 #[test]
 fn nothing_breaks_in_any_order_of_events() {
     let wide = env::var_os("RAFT_TEST_WIDE").is_some();
-    let states_max = if wide { STATES_MAX_WIDE } else { STATES_MAX };
+    let states_max = if cfg!(full_tests) { STATES_MAX } else { STATES_MAX / 30 };
+    let states_max = if wide { STATES_MAX_WIDE } else { states_max };
     let (mut states, mut broken) = (0, 0);
     for scenario in scenarios::all() {
         let report = search(&scenario.start, &scenario.rules, states_max);

@@ -173,6 +173,7 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
 
 /// This reply needs more keys than a golden log can hold, so only its record is pinned.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_cached_refusal_of_a_large_flush_keeps_its_bytes() {
     let pair = |key: usize| (Bytes::from(key.to_string()), Bytes::from(""));
     let fill =

@@ -133,6 +133,7 @@ fn the_table_behaves_like_an_ordered_map() {
 /// Uses enough keys for several branches of rows, three levels in the trees, and shards that grow
 /// and shrink.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn growing_and_shrinking_preserves_contents_and_frees_memory() {
     const KEYS: u64 = 9000;
     // A permutation of `0..KEYS`.

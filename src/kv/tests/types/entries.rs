@@ -101,6 +101,7 @@ fn a_proposal_is_described_in_one_short_line() {
 
 /// Decoding either would take many times the memory of the entry.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_entry_with_more_items_than_a_client_can_send_is_rejected() {
     let entry = |prefix: &[u8], count: usize, item: &[u8]| {
         let header = &tagged(Command::Flush.into(), 0)[..encoding::HEADER_BYTES];

@@ -161,6 +161,7 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn no_call_panics_fails_halfway_or_writes_to_a_key_that_it_does_not_name() {
     let mut client = Client::new();
     client.check("LEASE GRANT 9000 \n LEASE GRANT 9000 \n LOCK lock 1 LEASE 2 => :4");

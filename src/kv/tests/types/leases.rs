@@ -168,6 +168,7 @@ fn a_key_keeps_its_lease_until_it_is_replaced() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_lease_has_a_limit_on_its_keys_and_gives_all_its_memory_back() {
     let mut leader = Leader::after("LEASE GRANT 1000");
     for key in 0..100_000 {

@@ -62,6 +62,7 @@ fn lua_and_writes_share_the_memory_of_their_entry() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn moved_values_count_only_while_they_are_stored() {
     let moving = |target: &str| {
         let body = format!("redis.call('RPUSH', 'k', s) redis.call('RENAME', 'k', {target})");
@@ -107,6 +108,7 @@ fn a_long_element_is_moved_without_a_copy() {
 
 /// A quarter of 100,000 calls, with a quarter of the budget of a server that has 256 MiB.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_long_loop_of_commands_fits() {
     for words in ["'SET', 'key:' .. i, i", "'ZADD', 'z', i, 'm' .. i", "'XADD', 'x', '*', 'a', i"] {
         let text = format!("for i = 1, 25000 do redis.call({words}) end");
@@ -130,6 +132,7 @@ fn a_stopped_script_is_reported_with_its_digest_and_user() {
 
 /// A quarter of 200,000 due jobs, with a quarter of the default time.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_large_backlog_of_jobs_is_moved_at_once() {
     let mut client = client(crate::config::LimitsSection::default().entry_time_ms / 4, 96 << 20);
     for first in (0..50_000).step_by(1000) {

@@ -70,6 +70,7 @@ fn be_replica(history: &str) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn replicas_with_different_histories_agree_on_every_script() {
     if let Ok(history) = env::var(HISTORY) {
         return be_replica(&history);

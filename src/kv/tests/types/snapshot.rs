@@ -91,6 +91,7 @@ fn large_collections_span_items_and_behave_the_same_when_restored() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_snapshot_is_verified_against_its_hash_without_keeping_the_keys() {
     let mut client = populated();
     let padding = "x".repeat(100);
@@ -202,7 +203,8 @@ fn crafted_databases_and_replies_are_refused() {
 fn a_mutated_snapshot_of_collections_is_rejected_or_consistent() {
     let original = populated();
     let whole = items(&original.server.machine).concat();
-    for (at, flipped) in (0..whole.len()).flat_map(|at| [(at, 1), (at, 6), (at, 0x80)]) {
+    let positions = (0..whole.len()).step_by(if cfg!(full_tests) { 1 } else { 101 });
+    for (at, flipped) in positions.flat_map(|at| [(at, 1), (at, 6), (at, 0x80)]) {
         let mut mutated = whole.clone();
         mutated[at] ^= flipped;
         if let Ok(machine) = restore(&[&mutated]) {

@@ -68,6 +68,7 @@ fn a_lower_limit_evicts_clients_at_once_and_none_executes_again() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_small_table_keeps_one_generation_of_evicted_clients() {
     let mut table = OnceTable::default();
     table.set_limit(Some(5 * MIB as u64));

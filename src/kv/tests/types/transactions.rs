@@ -201,6 +201,7 @@ fn the_transactions_of_job_queues_need_no_checkpoint() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_longest_transaction_is_executed() {
     let mut client = Client::new();
     let count = TRANSACTION_COMMANDS_MAX - 2;

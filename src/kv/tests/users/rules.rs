@@ -109,6 +109,7 @@ fn rights(user: &User) -> Vec<bool> {
 
 /// Tries every two changes of up to two rules each.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_user_that_keeps_its_revision_keeps_its_rights() {
     for words in [COMMAND_RULES, KEY_RULES] {
         let words = || words.split(' ').chain([""]);

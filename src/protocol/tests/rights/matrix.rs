@@ -71,6 +71,7 @@ fn an_admin_may_run_every_command() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_restricted_user_may_run_exactly_its_commands() {
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all() {
@@ -96,6 +97,7 @@ fn a_new_user_may_run_nothing() {
 /// a listing cannot skip forbidden keys there. EXPLAIN does not run the command that it wraps, and
 /// the right to that command is checked only when it is queued.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn exec_checks_every_command_under_the_rights_of_that_moment() {
     let (mut queued, mut differences) = (0, Vec::new());
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {

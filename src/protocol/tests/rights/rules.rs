@@ -80,7 +80,7 @@ fn arbitrary_words_are_a_valid_change_or_an_error_that_changes_nothing() {
 fn a_listed_user_parses_into_the_same_user() {
     let others = ["on", "off", "nopass", "resetpass", "allkeys", "resetkeys", "allchannels", "&c*"];
     let mut admin = Secured::admin();
-    for seed in seeds(500) {
+    for seed in seeds(if cfg!(full_tests) { 500 } else { 100 }) {
         let rng = &mut Rng::with_seed(seed);
         admin.call("ACL DELUSER ann bob\nACL SETUSER ann");
         for _ in 0..rng.usize(..12) {

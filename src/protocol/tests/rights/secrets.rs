@@ -75,7 +75,8 @@ fn no_reply_shows_a_password() {
         &|| Secured::with("+explain +once"),
         &in_transaction,
     ];
-    for (request, wrapper) in REQUESTS.iter().flat_map(|it| WRAPPERS.map(|wrapper| (it, wrapper))) {
+    let cases = REQUESTS.iter().flat_map(|it| WRAPPERS.map(|wrapper| (it, wrapper)));
+    for (request, wrapper) in cases.step_by(if cfg!(full_tests) { 1 } else { WRAPPERS.len() + 1 }) {
         let line = format!("{wrapper}{}", request.replace('$', PASSWORD));
         let forms = [format!("{line}\n").into(), format!("{line} \"\n").into(), words(&line)];
         for input in forms.into_iter().chain([array(&[&line])]) {

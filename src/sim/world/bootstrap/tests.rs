@@ -6,6 +6,7 @@ use crate::sim::plan::bootstrap_seed;
 
 /// The checks prove nothing unless the runs reach these situations.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn runs_replace_servers_grow_and_lose_majorities() {
     let (mut replaced, mut replaced_twice, mut grown, mut lost) = (0, 0, 0, 0);
     let mut replicas_replaced = 0;

@@ -153,6 +153,7 @@ fn a_damaged_majority_keeps_its_files_in_place_until_one_is_repaired() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_with_a_vanished_journal_fails_wait_ready_until_the_advice_is_followed() {
     let (cluster, _) = &cluster_with_keys();
     fs::remove_file(cluster.data(3).join(SEGMENT)).expect("a writable directory");

@@ -49,6 +49,7 @@ fn scripts_cost_the_steps_of_cluster_version_6() {
 
 /// Lua's hash skips the digits, so the strings of each length share a chain.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn many_long_chains_cost_more_from_cluster_version_8_on() {
     let steps = |strings: u32, charges_cache_misses| {
         let text = format!(

@@ -23,6 +23,7 @@ fn an_endless_script_is_stopped_whatever_surrounds_it() {
 
 /// Each case has a setup, and a statement that takes a few instructions but much time.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_instruction_is_charged_by_its_operands() {
     let long = "local s = ('0'):rep(1e5) local z = s .. '1'";
     let list = "local t = {} for i = 1, 7000 do t[i] = i end";

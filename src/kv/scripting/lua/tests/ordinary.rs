@@ -20,6 +20,7 @@ fn jobs(offset: usize, count: usize, statement: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn similar_jobs_cost_what_comparing_them_takes() {
     let [early, late] = [3, 1900].map(|offset| steps(&jobs(offset, 5000, "all[i] = job")));
     let comparisons = 5000 * 5000 / 2;
@@ -63,6 +64,7 @@ fn common_idioms_are_far_cheaper_than_at_version_6() {
 
 /// The limit is reached after the same command, whatever the interpreter has run before.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_limit_on_memory_does_not_depend_on_earlier_scripts() {
     let deep = "local function f(n) if n > 0 then f(n - 1) end return 0 end return f(9000)";
     let strings =

@@ -88,6 +88,7 @@ fn be_replica() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn greedy_entries_are_stopped_within_their_memory() {
     if env::var(START).is_ok() {
         return be_replica();

@@ -163,6 +163,7 @@ fn check(seed: u64) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn random_entries_stay_within_their_budget_and_replicas_agree() {
     let first = number("RAFT_TEST_SEED").unwrap_or(1);
     if let Ok(start) = env::var(START) {
