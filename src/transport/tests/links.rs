@@ -96,8 +96,9 @@ fn connect<T>(dialler: impl FnOnce(&str) -> T) -> (T, Result<Inbound, HandshakeE
 fn linked() -> (PeerLink, Inbound) {
     let (dialled, inbound) =
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
-    let link = PeerLink::default();
-    link.install(dialled.expect("the handshake succeeds"));
+    let (link, dialled) = (PeerLink::default(), dialled.expect("the handshake succeeds"));
+    super::prepare_for_filling(&dialled.stream);
+    link.install(dialled);
     (link, inbound.expect("the handshake succeeds"))
 }
 
