@@ -16,8 +16,7 @@ fn the_same_seed_gives_the_same_page() {
     let [one, other] = ["one.html", "other.html"].map(|name| directory.path().join(name));
     fs::write(&other, "replaced").expect("write");
     for (arguments, page) in [("--seed 7", &one), ("--seed 7 --seeds 3 --threads 2", &other)] {
-        let steps = if cfg!(full_tests) { "" } else { " --steps 1000" };
-        let (code, stdout, stderr) = simulate(&format!("{arguments}{steps}"), page);
+        let (code, stdout, stderr) = simulate(arguments, page);
         let line = format!("wrote the replay of seed 7 (no seed failed) to {}\n", page.display());
         assert!(code == Some(0) && stdout.ends_with(&line), "{stdout}{stderr}");
     }

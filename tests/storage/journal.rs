@@ -471,7 +471,8 @@ fn bytes_of(disk: &MemoryDisk) -> u64 {
 #[test]
 fn available_space_is_usable_and_a_refused_write_changes_nothing() {
     let mut refusals = 0;
-    for seed in 0..if cfg!(full_tests) { 2000_u64 } else { 400 } {
+    let seeds: u64 = if cfg!(full_tests) { 2000 } else { 400 };
+    for seed in 0..seeds {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut choose = move |options: u64| rng.u64(..options);
         let segment_bytes = if choose(2) == 0 { 150 } else { 300 + choose(3000) };
@@ -535,7 +536,7 @@ fn available_space_is_usable_and_a_refused_write_changes_nothing() {
             recovery::open(disk, options, SnapshotId::NONE).expect("the data is intact");
         assert_eq!(recovered.entries.len() as u64, last + 1, "seed {seed}");
     }
-    assert_eq!(refusals, 20_000);
+    assert_eq!(refusals, 10 * seeds);
 }
 
 /// A disk with a quota that the journal's budget does not reflect.
