@@ -100,8 +100,8 @@ def binary():
     """RAFT_CLUSTER_BINARY, or else the build that run_cluster.sh uses."""
     if "RAFT_CLUSTER_BINARY" in os.environ:
         return os.path.abspath(os.environ["RAFT_CLUSTER_BINARY"])
-    subprocess.run(["cargo", "build", "--profile", "quick"], cwd=ROOT, check=True)
-    return str(TARGET / "quick" / "raft-server")
+    subprocess.run(["cargo", "build"], cwd=ROOT, check=True)
+    return str(TARGET / "debug" / "raft-server")
 
 
 class Cluster:
