@@ -31,7 +31,7 @@ const CODE_LINES_MAX: [(&str, usize); 17] = [
     ("lib", 40),
     ("main", 50),
     ("mini", 2_600),
-    ("node", 26_850),
+    ("node", 26_900),
     ("protocol", 8_800),
     ("raft", 4_100),
     ("server", 7_800),

@@ -26,7 +26,8 @@ pub struct MembersReport {
     pub commit: u64,
     /// The last index in its log.
     pub last_index: u64,
-    /// Whether it knows an entry of the current term to be committed.
+    /// Whether it knows an entry of the current term to be committed. Unless the report is made
+    /// from STATUS, it has also applied one.
     pub committed_in_term: bool,
     /// Its longest election timeout; `None` if it is too old to report that.
     pub election_timeout_ms: Option<u64>,

@@ -69,3 +69,19 @@ fn the_commands_in_refusals_change_a_members_role_and_bring_it_back() {
     serve_with(cluster, 2, advice(&line, "serve --").trim_start_matches("serve "));
     says(cluster, &format!("{} --wait", advice(&line, "member add")), 0, "n1002 is a voter");
 }
+
+#[test]
+fn a_leader_that_still_replays_its_log_gives_no_advice_about_a_removed_server() {
+    let cluster = &start(1, 2, 2);
+    run(cluster, "member add 2 --learner --no-wait", 0);
+    let mut client = cluster.client(1);
+    assert_eq!(client.retry("SAVE"), "+OK");
+    for _ in 0..10 {
+        let slow = "EVAL \"for i = 1, 1000 do redis.call('SET', 'k', i) end\" 0";
+        assert_eq!(client.retry(slow), "_");
+    }
+    run(cluster, "member remove 2", 0);
+    cluster.restart(1);
+    cluster.leader();
+    run(cluster, "member add 2 --no-wait", 0);
+}

@@ -14,8 +14,11 @@ use crate::server::{Admission, AdmissionError, AdmissionStep};
 
 /// This server's view of the members, as JSON.
 pub fn report(node: &Node) -> String {
+    let applied_term = node.server.read(|it| it.raft().log().term_at(it.executed_index()));
     let (status, details) = status::with_details(node);
     let mut report = MembersReport::from_status(&status, &details);
+    // Until a new leader has also applied its no-op, its roster can lack committed changes.
+    report.committed_in_term &= applied_term.is_some_and(|term| term.0 == status.term);
     report.election_timeout_ms = Some(node.config.raft.election_ms[1]);
     let (cluster, progress) =
         node.server.read(|server| (server.cluster().clone(), server.raft().status().peers));
