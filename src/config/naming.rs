@@ -44,7 +44,7 @@ pub(crate) fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _port)| host)
 }
 
-/// Several servers or places, for a message.
+/// Several servers, places or changes to them, for a message.
 pub(crate) fn list(ids: impl IntoIterator<Item: ToString>, separator: &str) -> String {
     Vec::from_iter(ids.into_iter().map(|id| id.to_string())).join(separator)
 }

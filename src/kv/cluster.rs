@@ -20,6 +20,7 @@ pub use super::budget::{MemberBudgets, MemberLimits};
 use super::digest::{Digest, Kind};
 use super::roster::{Roster, RosterChange};
 use super::validate::{Validation, ensure};
+use crate::config::naming::list;
 
 /// Identifies a set of commands and of rules for executing them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -128,8 +129,7 @@ impl fmt::Display for Control {
             Control::EndLease => out.write_str("end of lease"),
             Control::RecordBudgets(it) | Control::RecordLimits(MemberLimits(it)) => it.fmt(out),
             Control::Roster(changes) => {
-                let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
-                write!(out, "roster: {}", changes.join("; "))
+                write!(out, "roster: {}", list(changes, "; "))
             }
         }
     }

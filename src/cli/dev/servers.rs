@@ -71,8 +71,7 @@ impl<'a> Servers<'a> {
                 None => return Ok(None),
                 Some(exit::OK) => return Ok(Some(Access::Granted)),
                 Some(exit::DENIED) => return self.wait_until_loaded(),
-                Some(_) if let Some(note) = note.take() => self.console.say(note),
-                Some(_) => {}
+                Some(_) => note.take().into_iter().for_each(|note| self.console.say(note)),
             }
         }
     }
