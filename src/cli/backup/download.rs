@@ -4,6 +4,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use crate::cli::client::Connector;
+use crate::cli::client::ErrorKind;
 use crate::config::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
 use crate::storage::snapshot::{Header, SnapshotError};
 use crate::storage::state_file::StateFileError;
@@ -19,10 +20,6 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a server may take to write its snapshot. Its disk may have hung.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60 * 60);
-
-/// Error codes after which a retry may succeed.
-const RETRYABLE: [&str; 6] =
-    ["CLUSTERDOWN", "NOLEADER", "TRYAGAIN", "LOADING", "SHUTDOWN", "MOVED"];
 
 pub enum DownloadError {
     /// The server failed, and another one may succeed. `text` follows the server's address.
@@ -133,8 +130,8 @@ fn unexpected(reply: &Received) -> DownloadError {
     let Received::Error(error) = reply else {
         return blocking::unexpected(reply).into();
     };
-    match error.split(' ').next() {
-        Some(code) if RETRYABLE.contains(&code) => {
+    match ErrorKind::of(error) {
+        ErrorKind::Unavailable | ErrorKind::Redirected => {
             server_error(REFUSED, format!("refused: {error}"))
         }
         _ => server_error(FAILED, format!("replied: {error}")),

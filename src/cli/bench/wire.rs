@@ -5,6 +5,8 @@
 use clap::ValueEnum;
 use serde::Serialize;
 
+use crate::cli::client::ErrorKind;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
@@ -41,32 +43,12 @@ pub enum ErrorClass {
     InvalidRequest,
 }
 
-/// The error codes of refusals. An unrecognized code counts as an invalid request, so that it
-/// stands out.
-const REFUSED: [&[u8]; 8] = [
-    b"NOLEADER",
-    b"CLUSTERDOWN",
-    b"NOTLEADER",
-    b"MOVED",
-    b"TRYAGAIN",
-    b"LOADING",
-    b"NOSPACE",
-    b"SHUTDOWN",
-];
-
 impl ErrorClass {
-    /// Classifies an error by its code, and by its text if the code is `ERR`.
     pub fn of(error: &[u8]) -> ErrorClass {
-        // The second is the text of release 0.1.0.
-        let too_many: [&[u8]; 2] = [b"ERR max number of clients", b"ERR too many connections"];
-        if too_many.iter().any(|text| error.starts_with(text)) {
-            return ErrorClass::Refused;
-        }
-        let word = error.split(|byte| *byte == b' ').next().unwrap_or_default();
-        match word {
-            b"UNKNOWN" => ErrorClass::Unknown,
-            word if REFUSED.contains(&word) => ErrorClass::Refused,
-            _ => ErrorClass::InvalidRequest,
+        match ErrorKind::of(&String::from_utf8_lossy(error)) {
+            ErrorKind::Unavailable | ErrorKind::Redirected | ErrorKind::Full => ErrorClass::Refused,
+            ErrorKind::Unknown => ErrorClass::Unknown,
+            ErrorKind::Invalid => ErrorClass::InvalidRequest,
         }
     }
 }

@@ -9,10 +9,12 @@
 //! | `stream.rs` | a socket, with or without TLS |
 //! | `rejection.rs` | why a server turns a client away, and the advice for the user |
 //! | `resp.rs` | encodes commands and reads replies |
+//! | `error_kind.rs` | what an error reply means |
 //! | `blocking.rs` | one connection, for one request at a time |
 //! | `servers.rs` | queries many servers at once, and finds the other members |
 
 pub(crate) mod blocking;
+mod error_kind;
 mod rejection;
 pub(crate) mod resp;
 pub(crate) mod servers;
@@ -32,6 +34,7 @@ use self::stream::PendingAuth;
 use crate::config::Password;
 use crate::config::naming;
 
+pub(crate) use error_kind::ErrorKind;
 pub use rejection::Rejection;
 pub(crate) use rejection::Remote;
 pub use stream::Stream;

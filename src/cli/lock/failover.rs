@@ -12,17 +12,13 @@ use std::time::Duration;
 use super::watchdog::uptime;
 use crate::cli::client::blocking::{self, Connection};
 use crate::cli::client::resp::Received;
-use crate::cli::client::{Connector, Rejection};
+use crate::cli::client::{Connector, ErrorKind, Rejection};
 use crate::cli::connection::Target;
 use crate::cli::exit::{DENIED, FAILED, Failure};
 
 pub const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(6);
-
-/// The errors after which another attempt may succeed.
-const TRANSIENT: [&str; 7] =
-    ["CLUSTERDOWN", "TRYAGAIN", "LOADING", "UNKNOWN", "NOSPACE", "OOM", "ERR max number"];
 
 pub struct Answer {
     pub reply: Received,
@@ -94,8 +90,8 @@ fn exchange(mut connection: Connection, words: &[String]) -> io::Result<(Connect
     let sent_at = uptime();
     let reply =
         connection.call(&Vec::from_iter(words.iter().map(String::as_str)), REPLY_TIMEOUT)?;
-    match reply.error().is_some_and(|error| TRANSIENT.iter().any(|it| error.starts_with(it))) {
-        true => Err(blocking::unexpected(&reply)),
-        false => Ok((connection, Answer { reply, sent_at })),
+    match reply.error().map(ErrorKind::of) {
+        None | Some(ErrorKind::Invalid) => Ok((connection, Answer { reply, sent_at })),
+        Some(_) => Err(blocking::unexpected(&reply)),
     }
 }

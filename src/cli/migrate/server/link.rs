@@ -1,10 +1,11 @@
 //! Pipelined RESP2 with binary arguments, to Redis or to the cluster.
 
-use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::cli::client::ErrorKind;
 use crate::cli::client::resp::{self, Received};
 use crate::cli::client::{Connector, Rejection};
 
@@ -14,10 +15,6 @@ use crate::cli::migrate::source::BATCH_KEYS;
 
 /// For each read and write.
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Errors that are about the server and not the request, and that may pass.
-const TEMPORARY: [&str; 6] =
-    ["TRYAGAIN", "CLUSTERDOWN", "LOADING", "UNKNOWN", "BUSY", "MASTERDOWN"];
 
 /// Encoded commands.
 #[derive(Default)]
@@ -154,7 +151,9 @@ impl Link {
             return Err(Interruption::TooLarge);
         }
         let mut errors = replies.iter().filter_map(Received::error);
-        match errors.find(|error| TEMPORARY.contains(&code(error))) {
+        match errors.find(|error| {
+            matches!(ErrorKind::of(error), ErrorKind::Unavailable | ErrorKind::Unknown)
+        }) {
             Some(error) => {
                 Err(Interruption::Unavailable(format!("{} replied {error:?}", self.address)))
             }
@@ -203,10 +202,12 @@ impl Link {
         let address = &self.address;
         match error.kind() {
             _ if Rejection::is_denial(error) => Interruption::Denied(format!("{address} {error}")),
-            ErrorKind::WouldBlock => {
+            io::ErrorKind::WouldBlock => {
                 Interruption::Unavailable(format!("{address} does not answer"))
             }
-            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+            io::ErrorKind::UnexpectedEof
+            | io::ErrorKind::ConnectionReset
+            | io::ErrorKind::BrokenPipe => {
                 Interruption::Closed(format!("{address} has closed the connection"))
             }
             _ => Interruption::Unavailable(format!("{address} has failed: {error}")),
