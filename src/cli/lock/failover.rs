@@ -2,11 +2,12 @@
 //!
 //! Each attempt has its own thread, so neither a frozen server nor a slow name lookup delays the
 //! next attempt. A slow attempt goes on, and its answer still counts. A request may therefore be
-//! executed more than once.
+//! executed more than once. An address is tried again although an attempt there is pending, because
+//! a load balancer may choose a healthy server for the new connection.
 
 use std::io;
 use std::sync::mpsc::{Sender, channel};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::Duration;
 
 use super::watchdog::uptime;
@@ -19,6 +20,10 @@ use crate::cli::exit::{DENIED, FAILED, Failure};
 pub const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// For how many attempt timeouts a pending attempt has its address to itself. A login is slow on
+/// purpose, and more logins would only make it slower.
+const PENDING_TIMEOUTS: u32 = 3;
 
 pub struct Answer {
     pub reply: Received,
@@ -34,25 +39,26 @@ pub struct Client {
     connector: Connector,
     attempt_timeout: Duration,
     /// The position of the server that has answered last, and the connection to it.
-    pub server: usize,
+    server: usize,
     pub connection: Option<Connection>,
+    /// How many attempts have failed or been slow.
+    pub failovers: u64,
 }
 
 impl Client {
     pub fn new(target: &Target, attempt_timeout: Duration) -> Client {
         let (addresses, connector) = (target.addresses.clone(), target.connector.clone());
-        Client { addresses, connector, attempt_timeout, server: 0, connection: None }
+        Client { addresses, connector, attempt_timeout, server: 0, connection: None, failovers: 0 }
     }
 
     pub fn call(&mut self, words: &[&str], timeout: Duration) -> Result<Answer, Failure> {
         let (start, (sender, results)) = (uptime(), channel());
-        let mut attempts: Vec<Option<JoinHandle<()>>> =
-            self.addresses.iter().map(|_| None).collect();
+        let mut next_attempt_at = vec![start; self.addresses.len()];
         let mut last_error = String::new();
         while uptime() - start < timeout {
-            if attempts[self.server].as_ref().is_none_or(JoinHandle::is_finished) {
-                let attempt = self.start_attempt(words, sender.clone());
-                attempts[self.server] = Some(attempt);
+            if next_attempt_at[self.server] <= uptime() {
+                next_attempt_at[self.server] = uptime() + PENDING_TIMEOUTS * self.attempt_timeout;
+                self.start_attempt(words, sender.clone());
             }
             match results.recv_timeout(self.attempt_timeout) {
                 Ok((server, Ok((connection, answer)))) => {
@@ -64,25 +70,27 @@ impl Client {
                     if Rejection::is_denial(&error) {
                         return Err(Failure::new(DENIED, text));
                     }
+                    next_attempt_at[server] = start;
                     last_error = format!("; {text}");
                     thread::sleep(RETRY_DELAY);
                 }
                 Err(_) => {}
             }
+            self.failovers += 1;
             self.server = (self.server + 1) % self.addresses.len();
         }
         let (name, seconds) = (words[0], timeout.as_secs());
         Err(Failure::new(FAILED, format!("{name} got no result within {seconds} s{last_error}")))
     }
 
-    fn start_attempt(&mut self, words: &[&str], results: Sender<Attempt>) -> JoinHandle<()> {
+    fn start_attempt(&mut self, words: &[&str], results: Sender<Attempt>) {
         let words: Vec<String> = words.iter().map(ToString::to_string).collect();
         let (server, connection) = (self.server, self.connection.take());
         let (address, connector) = (self.addresses[server].clone(), self.connector.clone());
         thread::spawn(move || {
             let connection = connection.map_or_else(|| Connection::open(&address, &connector), Ok);
             drop(results.send((server, connection.and_then(|it| exchange(it, &words)))));
-        })
+        });
     }
 }
 

@@ -30,7 +30,7 @@ pub(super) struct Holder {
 /// A connection that is blocked in LOCK with WAIT. That request takes the place in the queue. Its
 /// reply only wakes the holder, which asks for the token after every renewal anyway.
 struct Waiting {
-    server: usize,
+    failovers: u64,
     stream: BufReader<Stream<TcpStream>>,
 }
 
@@ -68,8 +68,8 @@ impl Holder {
                 Received::Error(error) if error.starts_with("NOLEASE") => return Ok(None),
                 reply => return integer(&reply).map(Some),
             }
-            // If the renewals have moved to another server, this one is dead, frozen or cut off.
-            waiting = waiting.filter(|it| it.server == self.client.server);
+            // If the renewals have moved to another server, this one may be frozen or cut off.
+            waiting = waiting.filter(|it| it.failovers == self.client.failovers);
             waiting = waiting.or_else(|| self.join_queue(&lock));
             match waiting.as_mut().map(|it| it.stream.fill_buf()) {
                 Some(Err(error)) if matches!(error.kind(), WouldBlock | Interrupted) => continue,
@@ -88,7 +88,7 @@ impl Holder {
         let connection = self.client.connection.take()?;
         let mut stream = connection.into_stream(self.timing.renewal_interval).ok()?;
         stream.get_mut().write_all(&request).ok()?;
-        Some(Waiting { server: self.client.server, stream })
+        Some(Waiting { failovers: self.client.failovers, stream })
     }
 
     fn hold(&mut self, lease: &str, token: i64) -> Result<(), Failure> {

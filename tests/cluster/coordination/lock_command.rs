@@ -1,6 +1,7 @@
 //! `raft-server lock`.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
@@ -190,6 +191,34 @@ fn the_holder_and_the_waiter_outlast_a_frozen_and_a_killed_server() {
     assert_eq!(holder.exit_code(), Some(0));
     assert!(waiter.line().parse::<i64>().expect("a lease") < unrenewed, "it has a new lease");
     assert_eq!(waiter.exit_code(), Some(0));
+}
+
+#[test]
+fn the_holder_outlasts_a_frozen_server_behind_one_address() {
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let balancer = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = balancer.local_addr().expect("an address");
+    let (mut backend, (reroute, routes)) = (cluster.address(follower), channel());
+    thread::spawn(move || {
+        for near in balancer.incoming().flatten() {
+            backend = routes.try_recv().unwrap_or(backend);
+            let far = TcpStream::connect(&backend).expect("a server");
+            for ends in [[&near, &far], [&far, &near]] {
+                let [mut from, mut to] = ends.map(|it| it.try_clone().expect("a socket"));
+                thread::spawn(move || io::copy(&mut from, &mut to));
+            }
+        }
+    });
+    let options = format!("--ttl 6 --config cluster.toml --server {address}");
+    let mut holder = Wrapper::start(cluster, &options, "echo; cat");
+    holder.line();
+    reroute.send(cluster.address(leader)).expect("the balancer runs");
+    cluster.pause(follower);
+    let (unrenewed, mut client) = (super::grant(cluster, leader, 6000), cluster.client(leader));
+    wait_until("a TTL has passed", || client.retry(&format!("LEASE TTL {unrenewed}")) == ":-2");
+    drop(holder.child.stdin.take());
+    assert_eq!(holder.exit_code(), Some(0));
 }
 
 #[test]
