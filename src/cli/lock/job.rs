@@ -1,22 +1,22 @@
-//! The command's process group, and the signals for it.
+//! The job, which is the command and all its descendants, and the signals for it.
 //!
-//! The group never becomes the terminal's foreground group, because taking the terminal back needs
-//! `sigprocmask`, which is unsafe. So Ctrl-C reaches this process, which passes it on.
+//! The command has a process group of its own. So a signal for the shell's job, such as Ctrl-C,
+//! reaches only this process, which passes it on once.
 
 use std::io::{self, ErrorKind};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
-use std::{fs, thread};
+use std::{fs, iter, thread};
 
-use rustix::process::{
-    Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group, waitpgid,
-};
+use rustix::process::{Pid, Signal, WaitOptions, wait};
 use signal_hook::consts::signal::*;
 use signal_hook::iterator::Signals;
 
 use super::Event;
+use super::groups::Groups;
+use super::terminal::Foreground;
 use super::watchdog::{Watchdog, uptime};
 use crate::cli::exit::{FAILED, Failure};
 
@@ -29,8 +29,10 @@ const NOT_FOUND: i32 = 127;
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct Job {
-    /// Also the id of the command's own process.
+    /// The id of the command's own process, and of its group.
     group: Pid,
+    pub groups: Groups,
+    foreground: Option<Foreground>,
     deadline: Duration,
     watchdog: Watchdog,
 }
@@ -41,68 +43,83 @@ impl Job {
         watchdog: Watchdog,
         deadline: Duration,
     ) -> Result<Job, Failure> {
+        let mut groups = Groups::new();
         let group = command.process_group(0).spawn().map(|child| Pid::from_child(&child));
         let group = group.map_err(|error| {
             let code = if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE };
             Failure::new(code, format!("cannot run {}: {error}", command.get_program().display()))
         })?;
-        watchdog.arm(group, deadline);
-        Ok(Job { group, deadline, watchdog })
+        groups.ids.insert(group.as_raw_pid());
+        watchdog.arm(&groups, deadline);
+        Ok(Job { group, groups, foreground: None, deadline, watchdog })
     }
 
-    /// The [`uptime`] at which the group is killed.
+    /// The [`uptime`] at which the job is killed.
     pub fn deadline(&self) -> Duration {
         self.deadline
     }
 
     pub fn set_deadline(&mut self, deadline: Duration) {
         self.deadline = deadline;
-        self.watchdog.arm(self.group, deadline);
+        self.watchdog.arm(&self.groups, deadline);
     }
 
     /// A stopped command would not act on the signal, so it is also continued.
-    pub fn forward(&self, signal: Signal) {
-        self.signal(signal);
-        self.signal(Signal::CONT);
+    pub fn forward(&mut self, signal: Signal) {
+        self.groups.signal(signal);
+        self.groups.signal(Signal::CONT);
     }
 
-    fn signal(&self, signal: Signal) {
-        let _may_be_empty = kill_process_group(self.group, signal);
-    }
-
-    /// Returns the command's result once, when it has one. As the first process of a container,
-    /// this process also inherits the group's orphans.
-    pub fn reap(&self) -> Option<Result<i32, Failure>> {
-        let options = WaitOptions::NOHANG | WaitOptions::UNTRACED;
-        let mut changes = std::iter::from_fn(|| waitpgid(self.group, options).ok()?);
-        let (_, status) = changes.find(|(pid, _)| *pid == self.group)?;
-        // It would otherwise stay stopped, and hold the lock forever.
-        if matches!(status.stopping_signal(), Some(SIGTTIN | SIGTTOU)) {
-            let text = "the command cannot use the terminal: give it input from a file or a pipe";
-            return Some(Err(Failure::new(FAILED, text)));
+    /// Returns the command's result once, when it has one. It also reaps the adopted orphans.
+    pub fn reap(&mut self) -> Option<Result<i32, Failure>> {
+        let changes = iter::from_fn(|| wait(WaitOptions::NOHANG | WaitOptions::UNTRACED).ok()?);
+        let change = changes.filter(|(pid, _)| *pid == self.group).last();
+        self.groups.remove_empty();
+        let (_, status) = change?;
+        if let Some(signal) = status.stopping_signal() {
+            return self.continue_after(signal).err().map(Err);
         }
+        self.foreground = None;
         status.exit_status().or(status.terminating_signal().map(exit_code_after)).map(Ok)
     }
 
-    /// Ends every process that is left in the group.
-    pub fn stop(self, grace: Duration) {
-        let kill_at = self.deadline.min(uptime() + grace);
-        self.signal(Signal::TERM);
-        if !self.is_empty_by(kill_at) {
-            self.signal(Signal::KILL);
-            self.is_empty_by(uptime() + KILL_TIMEOUT);
+    /// A command that the terminal has stopped would otherwise hold the lock forever.
+    fn continue_after(&mut self, signal: i32) -> Result<(), Failure> {
+        match signal {
+            SIGTTIN | SIGTTOU => {
+                let text = "the command needs the terminal, but lock runs in the background";
+                self.foreground = None;
+                let foreground = Foreground::give_to(self.group);
+                self.foreground = Some(foreground.ok_or_else(|| Failure::new(FAILED, text))?);
+            }
+            SIGTSTP if self.foreground.is_some() => {}
+            _ => return Ok(()),
         }
+        self.groups.signal(Signal::CONT);
+        Ok(())
     }
 
-    fn is_empty_by(&self, deadline: Duration) -> bool {
-        while uptime() < deadline {
-            self.reap();
-            if test_kill_process_group(self.group).is_err() {
-                return true;
+    /// Whether no process was left at the last [`reap`](Self::reap). No process can hide from this
+    /// by forking and exiting, because its topmost ancestor stays listed until it is reaped.
+    pub fn has_ended(&mut self) -> bool {
+        if self.groups.ids.is_empty() {
+            self.groups.discover();
+        }
+        self.groups.ids.is_empty()
+    }
+
+    /// Ends every process that is left.
+    pub fn stop(mut self, grace: Duration) {
+        let kill_at = self.deadline.min(uptime() + grace);
+        self.groups.signal(Signal::TERM);
+        let give_up_at = kill_at.max(uptime()) + KILL_TIMEOUT;
+        while !self.has_ended() && uptime() < give_up_at {
+            if uptime() >= kill_at {
+                self.groups.signal(Signal::KILL);
             }
             thread::sleep(Duration::from_millis(5));
+            self.reap();
         }
-        false
     }
 }
 

@@ -2,18 +2,24 @@
 //!
 //! A lease never ends early, so the lock is certain for one TTL from when the last successful
 //! renewal was *sent*. The command must be dead by then. So the thread that stops the command does
-//! no I/O that can block, and prints nothing until the command has ended.
+//! no I/O that can block, and prints nothing until the job has ended.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `failover.rs` | sends a request to one server after another, until one answers |
 //! | `holder.rs` | the thread that takes the lock, and then keeps confirming it |
-//! | `job.rs` | the command's process group, and the signals for it |
-//! | `watchdog.rs` | a second process, which kills the group if this process is killed or stopped |
+//! | `supervisor.rs` | decides when the job is over, or must be stopped |
+//! | `job.rs` | the command and its descendants, and the signals for them |
+//! | `groups.rs` | finds the process groups of the descendants |
+//! | `terminal.rs` | lends the terminal to the command |
+//! | `watchdog.rs` | a second process, which kills the job if this process is killed or stopped |
 
 mod failover;
+mod groups;
 mod holder;
 mod job;
+mod supervisor;
+mod terminal;
 pub mod watchdog;
 
 use std::ffi::OsString;
@@ -29,20 +35,22 @@ use rustix::process::Signal;
 use self::failover::Client;
 use self::holder::Holder;
 use self::job::Job;
-use self::watchdog::{CLOCK_CHECK_INTERVAL, Watchdog, uptime};
+use self::supervisor::Supervisor;
+use self::watchdog::{Watchdog, uptime};
 use super::connection::ConnectionArguments;
 use super::exit::{FAILED, Failure, LOCK_LOST};
 use super::{host, output};
 
 const AFTER_HELP: &str = "\
-The command gets RAFT_LOCK_TOKEN, RAFT_LOCK_NAME and RAFT_LOCK_LEASE in its environment. It runs in
-its own process group, so it cannot read from the terminal. If the lock is lost or cannot be renewed
-in time, the group gets SIGTERM and then SIGKILL. A paused host can still outlive its lock: only the
+The command gets RAFT_LOCK_TOKEN, RAFT_LOCK_NAME and RAFT_LOCK_LEASE in its environment. The lock
+is held until the command and its descendants have ended. If the lock is lost or cannot be renewed
+in time, they get SIGTERM and then SIGKILL. A paused host can still outlive its lock: only the
 token protects an outside resource. See Coordination in the manual (src/docs/use/coordination.md).
 
 Exit codes: the command's own, or 128 + N after signal N; 1 no server answers, or another failure,
 2 usage error, 3 unusable configuration, 9 TLS or authentication failed, or the user lacks a right,
-12 the lock is taken, 13 the lock was lost, 126 the command cannot be run, 127 it was not found.";
+12 the lock is taken, 13 the lock was lost or --linger stopped a process, 126 the command cannot be
+run, 127 it was not found.";
 
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -64,6 +72,14 @@ pub struct LockArguments {
     /// Give up at once if the lock is taken
     #[arg(long, conflicts_with = "wait")]
     no_wait: bool,
+    /// Keep the lock for this long even if the command ends sooner, so that a short cron job runs
+    /// on one host only. Without --wait, it implies --no-wait
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    hold_at_least: Option<Duration>,
+    /// How long to wait for processes that outlast the command. Daemons in their own session are
+    /// then left running, and other processes are stopped
+    #[arg(long, value_name = "SECONDS", default_value = "20", value_parser = seconds)]
+    linger: Duration,
     /// What GET shows while this process holds the lock [default: HOST:PID]
     #[arg(long, value_name = "TEXT")]
     value: Option<String>,
@@ -125,8 +141,8 @@ pub fn run(arguments: &LockArguments) -> Result<i32, Failure> {
     let cannot_start = |error| Failure::new(FAILED, format!("cannot supervise a command: {error}"));
     let watchdog = Watchdog::start().map_err(cannot_start)?;
     job::report_signals(sender.clone()).map_err(cannot_start)?;
-    let wait =
-        if arguments.no_wait { Duration::ZERO } else { arguments.wait.unwrap_or(Duration::MAX) };
+    let gives_up = arguments.no_wait || arguments.hold_at_least.is_some();
+    let wait = arguments.wait.unwrap_or(if gives_up { Duration::ZERO } else { Duration::MAX });
     let default_value = || format!("{}:{}", host::name(), process::id());
     let holder = Holder {
         client: Client::new(&target, timing.attempt_timeout),
@@ -170,32 +186,9 @@ fn run_when_held(
     command.args(&arguments.command[1..]).env("RAFT_LOCK_NAME", &arguments.name);
     command.env("RAFT_LOCK_TOKEN", token.to_string());
     command.envs(lease.iter().map(|id| ("RAFT_LOCK_LEASE", id)));
-    let mut job = Job::start(command, watchdog, until)?;
-    let result = supervise(&mut job, &events, grace);
-    job.stop(grace);
-    result
-}
-
-/// Returns when the command has exited, or must be stopped.
-fn supervise(job: &mut Job, events: &Receiver<Event>, grace: Duration) -> Result<i32, Failure> {
-    loop {
-        let event = events.recv_timeout(CLOCK_CHECK_INTERVAL);
-        // The deadline is checked after this. If the watchdog has killed the command while this
-        // process was paused, the result must be the lost lock, and not the exit code.
-        let result = job.reap();
-        if uptime() + grace >= job.deadline() {
-            return Err(lost("its lease could not be renewed in time"));
-        }
-        match event {
-            Ok(Event::Confirmed { until, .. }) => job.set_deadline(until),
-            Ok(Event::Failed(failure)) => return Err(failure),
-            Ok(Event::Signal(signal)) => job.forward(signal),
-            Ok(Event::LeaseGranted(_) | Event::ChildChanged) | Err(_) => {}
-        }
-        if let Some(result) = result {
-            return result;
-        }
-    }
+    let job = Job::start(command, watchdog, until)?;
+    let release_at = uptime() + arguments.hold_at_least.unwrap_or_default();
+    Supervisor { job, events, grace, release_at }.run(arguments.linger)
 }
 
 fn lost(reason: &str) -> Failure {

@@ -1,9 +1,12 @@
-//! A second process, which kills the command's group if its parent is killed or stopped.
+//! A second process, which kills the job if its parent is killed or stopped.
 //!
-//! The parent writes a line with the group and its deadline after each renewal. The watchdog kills
-//! the group when the deadline passes or the pipe closes. It has a process group of its own, so a
-//! signal for the shell's whole job does not reach it. The command is unprotected only between its
-//! start and the first line, which follows at once.
+//! The parent writes a line with the job's groups and deadline after each renewal. The watchdog
+//! kills the job when the deadline passes or the pipe closes. It has a process group of its own, so
+//! a signal for the shell's whole job does not reach it. The command is unprotected only between
+//! its start and the first line, which follows at once.
+//!
+//! A killed parent loses the orphans that it had adopted. So the watchdog looks for new groups at
+//! each renewal, and can miss only an orphan in a group that was created since then.
 
 use std::io::{self, PipeWriter, Write};
 use std::os::unix::process::CommandExt;
@@ -12,11 +15,12 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 use std::{env, thread};
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::Signal;
 use rustix::time::{ClockId, clock_gettime};
 use signal_hook::consts::signal::*;
 use signal_hook::iterator::Signals;
 
+use super::groups::Groups;
 use crate::cli::exit::OK;
 
 /// A timeout does not count the time for which the host is suspended, so deadlines are polled.
@@ -46,13 +50,13 @@ impl Watchdog {
     }
 
     /// If the watchdog is dead or stopped, the parent still enforces the deadline itself.
-    pub fn arm(&self, group: Pid, deadline: Duration) {
-        let line = format!("{} {}\n", group.as_raw_nonzero(), deadline.as_millis());
+    pub fn arm(&self, groups: &Groups, deadline: Duration) {
+        let line = serde_json::to_string(&(groups, deadline)).expect("numbers serialize") + "\n";
         drop((&self.pipe).write_all(line.as_bytes()));
     }
 }
 
-/// Once the group is empty, another group may get its id. After a panic it is not empty.
+/// The job has ended by now, except after a panic.
 impl Drop for Watchdog {
     fn drop(&mut self) {
         if !thread::panicking() {
@@ -69,21 +73,22 @@ pub fn run() -> i32 {
     thread::spawn(move || {
         io::stdin().lines().map_while(|line| parse(&line.ok()?)).try_for_each(|it| sender.send(it))
     });
-    let Ok((group, mut deadline)) = orders.recv() else { return OK };
+    let Ok((mut groups, mut deadline)) = orders.recv() else { return OK };
     loop {
+        groups.remove_empty();
         match orders.recv_timeout(CLOCK_CHECK_INTERVAL) {
-            Ok((_, later)) => deadline = later,
+            Ok((_, later)) => {
+                deadline = later;
+                groups.discover();
+            }
             Err(RecvTimeoutError::Timeout) if uptime() < deadline => {}
             Err(_) => break,
         }
     }
-    let _may_be_empty = kill_process_group(group, Signal::KILL);
+    groups.signal(Signal::KILL);
     OK
 }
 
-fn parse(line: &str) -> Option<(Pid, Duration)> {
-    let (group, deadline_ms) = line.split_once(' ')?;
-    // Group 1 would mean every process.
-    let group = Pid::from_raw(group.parse().ok().filter(|id| *id > 1)?)?;
-    Some((group, Duration::from_millis(deadline_ms.parse().ok()?)))
+fn parse(line: &str) -> Option<(Groups, Duration)> {
+    serde_json::from_str(line).ok()
 }

@@ -1,12 +1,17 @@
 //! `raft-server lock`.
 
+mod descendants;
+#[cfg(target_os = "linux")]
+mod terminal;
+
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::{TIMEOUT, blocked_clients, hold, number, wait_until};
 use crate::support::{BINARY, Cluster, output_within, text, wait_for};
@@ -30,8 +35,12 @@ struct Wrapper {
 impl Wrapper {
     fn start(cluster: &Cluster, options: &str, script: &str) -> Wrapper {
         let mut command = lock(cluster, options);
-        command.args(["--", "sh", "-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.spawn().expect("start the binary");
+        // In the background, it cannot take the terminal on which the tests run.
+        Wrapper::of(command.args(["--", "sh", "-c", script]).stdin(Stdio::piped()).process_group(0))
+    }
+
+    fn of(command: &mut Command) -> Wrapper {
+        let mut child = command.stdout(Stdio::piped()).spawn().expect("start the program");
         let (sender, lines) = channel();
         let output = BufReader::new(child.stdout.take().expect("a pipe"));
         thread::spawn(move || {
@@ -77,7 +86,7 @@ fn the_command_gets_the_token_and_leaves_neither_a_process_nor_a_lease() {
     cluster.enable_password("");
     cluster.start_all();
     let script = "trap '' TERM; sleep 60 & echo $RAFT_LOCK_NAME $RAFT_LOCK_TOKEN; read n; exit $n";
-    let mut wrapper = Wrapper::start(cluster, "--value me", script);
+    let mut wrapper = Wrapper::start(cluster, "--value me --linger 1", script);
     let (line, mut client) = (wrapper.line(), cluster.client(1));
     assert_eq!(client.retry("GETV job"), line.replace("job ", "*2\n+me\n:"));
     writeln!(wrapper.child.stdin.as_mut().expect("a pipe"), "42").expect("write to the command");
@@ -108,6 +117,20 @@ fn each_outcome_has_its_exit_code() {
         assert_eq!(wrapper.exit_code(), Some(143));
     }
     assert_eq!(cluster.client(1).retry("LEASE LIST"), "*0");
+}
+
+#[test]
+fn a_short_job_keeps_its_lock_for_the_time_that_it_asks_for() {
+    let cluster = &Cluster::start(1);
+    let first = Wrapper::start(cluster, "--hold-at-least 1h", "echo $$; exit 7");
+    let command = Pid::from_raw(first.line().parse().expect("a number")).expect("a process id");
+    wait_until("the command has ended", || test_kill_process(command).is_err());
+    assert_eq!(Wrapper::start(cluster, "--hold-at-least 1h", "echo twice").exit_code(), Some(12));
+    assert_eq!(Wrapper::start(cluster, "--wait 1", "echo twice").exit_code(), Some(12));
+    first.signal(Signal::TERM);
+    assert_eq!(first.exit_code(), Some(7));
+    assert_eq!(Wrapper::start(cluster, "--hold-at-least 1", "true").exit_code(), Some(0));
+    assert_eq!(cluster.client(1).retry("GET job"), "_");
 }
 
 #[test]

@@ -1,0 +1,100 @@
+//! The process groups of the command and all its descendants.
+//!
+//! A program such as `timeout` or `setsid` leaves the command's group. On Linux, `lock` adopts the
+//! job's orphans, so every descendant can be reached through the parents that `/proc` lists. Other
+//! systems know only the command's own group. Signals go to groups and not to single processes, so
+//! that a process cannot escape by forking at that moment.
+
+use std::collections::HashSet;
+use std::path::Path;
+use std::{fs, process};
+
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+pub struct Groups {
+    /// The process of `lock`.
+    supervisor: i32,
+    /// The groups that are no part of the job, although the supervisor may have children in them.
+    excluded: HashSet<i32>,
+    pub ids: HashSet<i32>,
+}
+
+struct Process {
+    id: i32,
+    parent: i32,
+    group: i32,
+    session: i32,
+}
+
+impl Groups {
+    /// Call it before the command starts. The children until then are the watchdog, and those that
+    /// a shell had started before it replaced itself with `lock`.
+    pub fn new() -> Groups {
+        #[cfg(target_os = "linux")]
+        let _orphans_escape = rustix::process::set_child_subreaper(Some(getpid()));
+        let supervisor = getpid().as_raw_pid();
+        let others = processes().into_iter().filter(|it| [it.id, it.parent].contains(&supervisor));
+        Groups { supervisor, excluded: others.map(|it| it.group).collect(), ids: HashSet::new() }
+    }
+
+    /// Call it often: the id of an empty group can be given to an unrelated one.
+    pub fn remove_empty(&mut self) {
+        let exists = |group| test_kill_process_group(group) != Err(Errno::SRCH);
+        self.ids.retain(|id| group(*id).is_some_and(exists));
+    }
+
+    /// Adds the groups that descendants have created. It reads the whole process table.
+    pub fn discover(&mut self) {
+        let (mut others, mut parents) = (processes(), HashSet::from([self.supervisor]));
+        others.retain(|it| !self.excluded.contains(&it.group));
+        while let Some(position) = others
+            .iter()
+            .position(|it| parents.contains(&it.parent) || self.ids.contains(&it.group))
+        {
+            let member = others.swap_remove(position);
+            parents.insert(member.id);
+            self.ids.insert(member.group);
+        }
+    }
+
+    /// Excludes the groups outside the supervisor's session, and returns them.
+    pub fn exclude_daemons(&mut self) -> Vec<i32> {
+        self.discover();
+        let all = processes();
+        let session = all.iter().find(|it| it.id == self.supervisor).map(|it| it.session);
+        self.excluded
+            .extend(all.iter().filter(|it| Some(it.session) != session).map(|it| it.group));
+        self.ids.extract_if(|id| self.excluded.contains(id)).collect()
+    }
+
+    pub fn signal(&mut self, signal: Signal) {
+        self.discover();
+        for group in self.ids.iter().filter_map(|id| group(*id)) {
+            let _may_be_empty = kill_process_group(group, signal);
+        }
+    }
+}
+
+/// A signal for group 1 would go to every process.
+fn group(id: i32) -> Option<Pid> {
+    if id > 1 { Pid::from_raw(id) } else { None }
+}
+
+/// Empty if there is no `/proc`, or if it shows the ids of another namespace.
+fn processes() -> Vec<Process> {
+    let own_id = process::id().to_string();
+    let is_ours = fs::read_link("/proc/self").is_ok_and(|id| id == Path::new(&own_id));
+    let entries = fs::read_dir("/proc").ok().filter(|_| is_ours).into_iter().flatten().flatten();
+    entries.filter_map(|entry| read_process(entry.file_name().to_str()?.parse().ok()?)).collect()
+}
+
+fn read_process(id: i32) -> Option<Process> {
+    let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
+    // The numbers follow the state, and a name in parentheses that may contain any bytes.
+    let after_name = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?;
+    let mut fields = after_name.split_whitespace().skip(1).map_while(|it| it.parse().ok());
+    Some(Process { id, parent: fields.next()?, group: fields.next()?, session: fields.next()? })
+}

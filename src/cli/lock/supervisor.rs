@@ -1,0 +1,103 @@
+//! Decides when the job is over, or must be stopped.
+
+use std::sync::mpsc::Receiver;
+use std::thread;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::job::Job;
+use super::watchdog::{CLOCK_CHECK_INTERVAL, uptime};
+use super::{Event, lost};
+use crate::cli::exit::{Failure, LOCK_LOST, OK};
+use crate::cli::output;
+use crate::config::naming::list;
+
+/// The end of a pipeline often outlasts its script by a moment, and cron mails every message.
+const SILENT_LINGER: Duration = Duration::from_secs(2);
+
+pub(super) struct Supervisor {
+    pub job: Job,
+    pub events: Receiver<Event>,
+    /// From SIGTERM to SIGKILL.
+    pub grace: Duration,
+    /// The [`uptime`] until which the lock is kept even if the job has ended.
+    pub release_at: Duration,
+}
+
+impl Supervisor {
+    /// Returns when the lock can be released.
+    pub fn run(mut self, linger: Duration) -> Result<i32, Failure> {
+        let result = self.wait_for_job(linger);
+        let daemons = if result.is_ok() { self.job.groups.exclude_daemons() } else { Vec::new() };
+        let unfinished = list(&self.job.groups.ids, " ");
+        self.job.stop(self.grace);
+        let code = result?;
+        if !daemons.is_empty() {
+            let daemons = list(daemons, " ");
+            output::warn(&format!(
+                "the daemons in process groups {daemons} go on without the lock"
+            ));
+        }
+        while uptime() < self.release_at {
+            let event = self.events.recv_timeout(CLOCK_CHECK_INTERVAL);
+            if let Ok(Event::Signal(_) | Event::Failed(_)) = event {
+                break;
+            }
+        }
+        if unfinished.is_empty() {
+            return Ok(code);
+        }
+        let text = format!(
+            "stopped the process groups {unfinished}, which outlasted the command by {linger:?}: \
+             let the command wait for them, or raise --linger"
+        );
+        Err(Failure::new(if code == OK { LOCK_LOST } else { code }, text))
+    }
+
+    /// Returns the command's exit code once its descendants have ended, or have had their time.
+    fn wait_for_job(&mut self, linger: Duration) -> Result<i32, Failure> {
+        let code = loop {
+            if let Some(code) = self.step()? {
+                break code;
+            }
+        };
+        let (exited_at, mut is_silent) = (uptime(), true);
+        while !self.job.has_ended() && uptime() < exited_at + linger {
+            if is_silent && uptime() >= exited_at + SILENT_LINGER {
+                is_silent = false;
+                let groups = list(&self.job.groups.ids, " ");
+                let text = format!(
+                    "the command has exited; waiting up to {linger:?} (--linger) for its \
+                     background processes, in the groups {groups}"
+                );
+                thread::spawn(move || output::warn(&text)); // printing can block
+            }
+            self.step()?;
+        }
+        Ok(code)
+    }
+
+    /// Handles the next event. Returns the exit code if the command has just exited.
+    fn step(&mut self) -> Result<Option<i32>, Failure> {
+        let event = self.events.recv_timeout(CLOCK_CHECK_INTERVAL);
+        // The deadline is checked after this. If the watchdog has killed the command while this
+        // process was paused, the result must be the lost lock, and not the exit code.
+        let result = self.job.reap();
+        if uptime() + self.grace >= self.job.deadline() {
+            return Err(lost("its lease could not be renewed in time"));
+        }
+        match event {
+            Ok(Event::Confirmed { until, .. }) => self.job.set_deadline(until),
+            Ok(Event::Failed(failure)) => return Err(failure),
+            Ok(Event::Signal(signal)) => {
+                self.job.forward(signal);
+                if [Signal::INT, Signal::TERM].contains(&signal) {
+                    self.release_at = uptime();
+                }
+            }
+            Ok(Event::LeaseGranted(_) | Event::ChildChanged) | Err(_) => {}
+        }
+        result.transpose()
+    }
+}

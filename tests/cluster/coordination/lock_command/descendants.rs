@@ -1,0 +1,88 @@
+//! The job is the command and all its descendants.
+
+use super::*;
+
+fn run(cluster: &Cluster, options: &str, script: &str) -> (Option<i32>, String) {
+    let mut command = lock(cluster, options);
+    command.args(["--", "sh", "-c", script]);
+    let output = output_within(command, TIMEOUT);
+    (output.status.code(), text(&output))
+}
+
+#[test]
+fn the_lock_is_held_until_a_process_that_outlasts_the_command_has_finished() {
+    let cluster = &Cluster::start(1);
+    let script = "exec 3<&0; (echo started; read line <&3; echo finished) &";
+    let mut wrapper = Wrapper::start(cluster, "", script);
+    assert_eq!(wrapper.line(), "started");
+    assert_eq!(run(cluster, "--wait 1", "true").0, Some(12));
+    drop(wrapper.child.stdin.take());
+    assert_eq!(wrapper.line(), "finished");
+    assert_eq!(wrapper.exit_code(), Some(0));
+}
+
+#[test]
+fn a_job_whose_last_process_must_be_stopped_is_no_success() {
+    let (code, text) = run(&Cluster::start(1), "--linger 3", "sleep 60 &");
+    assert!(code == Some(13) && text.contains("waiting up to 3s"), "{text}");
+    assert!(text.contains("stopped the process groups"), "{text}");
+}
+
+#[test]
+fn a_process_that_cleans_up_after_a_signal_gets_no_second_one() {
+    let cluster = &Cluster::start(1);
+    let child = "trap 'echo term' TERM; echo started; until read line <&3; do :; done; echo clean";
+    let mut wrapper = Wrapper::start(cluster, "", &format!("exec 3<&0; ({child}) & wait"));
+    assert_eq!(wrapper.line(), "started");
+    wrapper.signal(Signal::TERM);
+    assert_eq!(run(cluster, "--wait 1", "true").0, Some(12));
+    writeln!(wrapper.child.stdin.as_mut().expect("a pipe")).expect("write to the command");
+    assert_eq!([wrapper.line(), wrapper.line()], ["term", "clean"]);
+    assert_eq!(wrapper.exit_code(), Some(143));
+}
+
+#[test]
+fn a_child_from_before_the_command_is_no_part_of_the_job() {
+    let cluster = &Cluster::start(1);
+    let mut shell = Command::new("bash");
+    let script = "exec > >(cat; echo closed); exec \"$0\" lock job --linger 1 -- true";
+    shell.args(["-c", script, BINARY]).current_dir(cluster.path());
+    let output = output_within(shell, TIMEOUT);
+    assert!(output.status.success() && output.stdout == b"closed\n", "{}", text(&output));
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "finding other groups needs /proc")]
+fn a_process_in_another_group_or_session_does_not_outlive_the_lock() {
+    let cluster = &Cluster::start(1);
+    let step = "sh -c 'echo started; exec sleep 600'";
+    for (script, signal, code) in [
+        (format!("timeout 600 {step}; true"), Some(Signal::TERM), Some(143)),
+        (format!("(setsid {step} &); cat"), Some(Signal::TERM), Some(143)),
+        (format!("(setsid {step} &); cat"), None, Some(13)),
+        (format!("timeout 600 {step}; true"), Some(Signal::KILL), None),
+    ] {
+        let wrapper = Wrapper::start(cluster, "--linger 1h", &script);
+        assert_eq!(wrapper.line(), "started");
+        assert_eq!(run(cluster, "--no-wait", "true").0, Some(12));
+        match signal {
+            Some(signal) => wrapper.signal(signal),
+            None => assert_eq!(cluster.client(1).retry("DEL job"), ":1"),
+        }
+        assert_eq!(wrapper.exit_code(), code, "{script}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "finding other groups needs /proc")]
+fn a_daemon_is_named_and_left_running() {
+    let cluster = &Cluster::start(1);
+    let script = "echo $(setsid -f sh -c 'echo $$; exec sleep 60 >&- 2>&-')";
+    let (code, text) = run(cluster, "--linger 1", script);
+    let id = text.lines().find_map(|line| line.parse().ok()).expect("the daemon's id");
+    let state = std::fs::read_to_string(format!("/proc/{id}/stat")).expect("it exists");
+    kill_process(Pid::from_raw(id).expect("a process id"), Signal::KILL).expect("it exists");
+    assert!(!state.contains(") Z "), "{state}");
+    assert!(code == Some(0) && text.contains(&format!("{id} go on without the lock")), "{text}");
+    assert_eq!(cluster.client(1).retry("GET job"), "_");
+}
