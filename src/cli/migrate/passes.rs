@@ -215,11 +215,13 @@ impl Migration<'_> {
                 }
             },
         };
-        let may_write = self.policy.replace || intact.is_some() || is_absent && claim.is_none();
+        // Even `--replace` writes a key only once over what other clients have done. A second time
+        // would bring back the jobs that workers have just taken from the copy.
+        let may_write = intact.is_some() || claim.is_none() && (is_absent || self.policy.replace);
         Outcome::Listed(match self.refused.get(name) {
             Some(error) => error.clone(),
             None if !may_write && claim.is_some() => {
-                format!("{difference}: {CHANGED_IN_TARGET}; --replace overwrites it")
+                format!("{difference}: {CHANGED_IN_TARGET}; a new run with --replace undoes that")
             }
             None if !may_write => format!("{difference}; --replace overwrites it"),
             None if self.policy.dry_run => difference,

@@ -81,6 +81,24 @@ fn a_flushall_is_undone_and_the_later_writes_are_kept() {
     says(cluster, &format!("{import} --delete"), 0, "1 deleted");
 }
 
+#[test]
+fn a_queue_that_a_worker_empties_at_once_comes_back_only_once() {
+    let (cluster, client) = &mut start();
+    write(client, &["RPUSH jobs only"]);
+    let before = flush(cluster, client);
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let (proxy, server) = (listener.local_addr().expect("an address"), cluster.address(1));
+    // With --delete, each pass ends with INFO.
+    let worker = thread::spawn(move || {
+        let work = || assert_eq!(Connection::open(&server).call("LPOP jobs"), "+only");
+        intercept(&listener, &server, b"INFO", work);
+    });
+    let import = format!("import backups {proxy} --until {before} --replace --delete");
+    says(cluster, &import, 12, "another client has changed it");
+    worker.join().expect("the worker has got the job");
+    assert_eq!(client.integer("LLEN jobs"), 0);
+}
+
 /// Forwards one connection to `server`, and calls `before` once, before it forwards `command`.
 fn intercept(listener: &TcpListener, server: &str, command: &[u8], before: impl FnOnce()) {
     let (tool, _) = listener.accept().expect("a connection");
