@@ -485,6 +485,15 @@ class Files(unittest.TestCase):
 
 
 class Export(unittest.TestCase):
+    def test_eviction_is_named_as_the_cause_of_missing_keys(self):
+        small = ("--maxmemory", "5mb", "--maxmemory-policy", "allkeys-lru")
+        with servers.redis(*small) as port, servers.Cluster(1) as cluster:
+            ours = servers.Client(cluster.ports[0])
+            ours.pipeline([("SET", key, os.urandom(500).hex()) for key in range(6000)])
+            code, report, _ = run(cluster, "export", "--to", url_of(port))
+            causes = {"maxmemory" in it["reason"] for it in report["not_copied"]}
+            self.assertEqual((code, causes), (12, {True}))
+
     def test_an_empty_cluster_or_backup_deletes_nothing(self):
         with servers.redis() as port, servers.Cluster(1) as cluster:
             target, backup = servers.Client(port), cluster.config.parent / "empty.snap"

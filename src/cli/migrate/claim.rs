@@ -1,4 +1,4 @@
-//! Which keys of the target a run may change without `--replace` or `--delete`.
+//! Which keys of the target a run may write a second time, or remove without `--delete`.
 //!
 //! A run follows the changes of a live source, so it may have to write a key a second time. It
 //! remembers what it last saw or wrote under each key of the target. If the target holds anything

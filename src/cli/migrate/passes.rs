@@ -22,6 +22,7 @@ const PASSES_MAX: u32 = 4;
 
 const FIELD_DEADLINES: &str = "the deadlines of hash fields; the fields are copied";
 const CHANGED_IN_TARGET: &str = "another client has changed it during this run";
+const EVICTED: &str = "keys were evicted during this run: raise maxmemory, and run again";
 const STILL_WRITTEN: &str = "the source was written to during the last comparison: stop the \
                              writers, and run again with --replace --delete";
 
@@ -70,6 +71,8 @@ pub struct Pass {
     /// It writes nothing, and lists what still differs.
     pub is_last: bool,
     pub writes: usize,
+    /// The target has evicted keys since the run began.
+    follows_eviction: bool,
     /// Every key that the source has.
     pub keys: KeySet,
     pub extra: List<Remark>,
@@ -124,7 +127,8 @@ pub fn run(
 impl Migration<'_> {
     fn run_pass(&mut self, source: &mut dyn Source, number: u32) -> Result<Caveats, Failure> {
         let is_last = number == PASSES_MAX || self.policy.dry_run;
-        self.pass = Pass { is_last, ..Pass::default() };
+        let follows_eviction = self.target.has_evicted()?;
+        self.pass = Pass { is_last, follows_eviction, ..Pass::default() };
         let mut progress =
             Progress::start(if number == 1 && !is_last { "copying" } else { "verifying" });
         let mut caveats = source.scan(self.scope, &mut |batch| {
@@ -220,8 +224,11 @@ impl Migration<'_> {
         let may_write = intact.is_some() || claim.is_none() && (is_absent || self.policy.replace);
         Outcome::Listed(match self.refused.get(name) {
             Some(error) => error.clone(),
+            None if !may_write && is_absent && self.pass.follows_eviction => {
+                format!("{difference}: {EVICTED}")
+            }
             None if !may_write && claim.is_some() => {
-                format!("{difference}: {CHANGED_IN_TARGET}; a new run with --replace undoes that")
+                format!("{difference}: {CHANGED_IN_TARGET}; a new run with --replace overwrites it")
             }
             None if !may_write => format!("{difference}; --replace overwrites it"),
             None if self.policy.dry_run => difference,

@@ -28,6 +28,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(300);
 pub struct Target {
     connection: Connection,
     writer: Writer,
+    /// How many keys a Redis had evicted before this run.
+    evicted_keys: Option<u64>,
 }
 
 enum Connection {
@@ -39,7 +41,7 @@ impl Target {
     pub fn cluster(mut addresses: Vec<String>, connector: Connector) -> Result<Target, Failure> {
         let link = Some(open_any(&mut addresses, &connector)?);
         let connection = Connection::Cluster { addresses, connector, link };
-        Ok(Target { connection, writer: Writer::new(false) })
+        Ok(Target { connection, writer: Writer::new(false), evicted_keys: None })
     }
 
     /// Narrows the scope if the Redis is one shard.
@@ -65,7 +67,13 @@ impl Target {
             }
         }
         let writer = Writer::new(sharding != Sharding::Standalone);
-        Ok(Target { connection: Connection::Redis(link), writer })
+        let evicted_keys = info.number("evicted_keys");
+        Ok(Target { connection: Connection::Redis(link), writer, evicted_keys })
+    }
+
+    pub fn has_evicted(&mut self) -> Result<bool, Failure> {
+        let Connection::Redis(link) = &mut self.connection else { return Ok(false) };
+        Ok(Info::read(link)?.number("evicted_keys") > self.evicted_keys)
     }
 
     /// From now on, a key that exists at the moment of its write is refused.
