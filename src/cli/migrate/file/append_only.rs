@@ -92,15 +92,13 @@ pub fn complete_base(path: &Path) -> Result<Option<PathBuf>, Failure> {
 }
 
 /// With `appendonly yes`, Redis ignores dump.rdb when it starts, and that file may be much older.
-pub fn warn_if_newer_than(rdb: &Path) {
-    let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
-    let Some(saved_at) = modified(rdb) else { return };
-    let directory = rdb.with_file_name("appendonlydir");
-    let mut files = files_in(&directory).chain([rdb.with_file_name("appendonly.aof")]);
-    if let Some(newer) = files.find(|it| modified(it) > Some(saved_at)) {
+/// The dates of the files cannot tell, because copying them resets those.
+pub fn warn_if_beside(rdb: &Path) {
+    let paths = ["appendonlydir", "appendonly.aof"].map(|name| rdb.with_file_name(name));
+    if let Some(data) = paths.iter().find(|it| rdb.is_file() && it.exists() && *it != rdb) {
         output::warn(&format!(
-            "the append-only file {newer:?} is newer than {}, which may lack the latest writes: \
-             run `redis-cli SAVE` first",
+            "{} may lack the latest writes in the append-only data {data:?}, unless you have run \
+             `redis-cli SAVE` after them",
             rdb.display()
         ));
     }

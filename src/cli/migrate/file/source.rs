@@ -73,7 +73,7 @@ impl FileSource {
             }
         }
         if format == Format::Rdb {
-            append_only::warn_if_newer_than(path);
+            append_only::warn_if_beside(path);
         }
         Ok(FileSource { stored: Stored::File(file, format), keys_by_database })
     }
@@ -220,6 +220,9 @@ fn check_path(path: &Path) -> Result<(), Failure> {
             "does not exist; a Redis is given as a URL, such as redis://HOST:PORT"
         }
         Ok(kind) if kind.is_socket() => "is a socket: give it as a URL, unix:///PATH",
+        Ok(_) if path.join("appendonlydir").is_dir() => {
+            "is a directory: name its appendonlydir, which Redis loads instead of dump.rdb"
+        }
         Ok(kind) if kind.is_dir() => "is a directory: name a file in it, such as dump.rdb",
         _ => return Ok(()),
     };
