@@ -418,3 +418,12 @@ fn a_membership_without_checksum_is_verified_once() {
     start(&path).expect("the file says the same");
     DataDirectory::open(&path, &longer).expect("another server may join");
 }
+
+#[test]
+fn a_damaged_name_of_the_checksum_is_damage() {
+    let (_parent, path) = initialized();
+    let file = path.join("identity.json");
+    let text = fs::read_to_string(&file).expect("the test owns the directory");
+    fs::write(&file, text.replace("crc32", "brc32")).expect("the test owns the directory");
+    assert!(matches!(start(&path), Err(DirectoryError::Damaged { .. })));
+}

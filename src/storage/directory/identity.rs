@@ -19,6 +19,9 @@ use crate::storage::journal;
 /// The key of the checksum over all other fields. Files from earlier versions have none.
 const CHECKSUM: &str = "crc32";
 
+const FIELDS_BEFORE_CHECKSUMS: [&str; 6] =
+    ["format", "cluster_id", "server_id", "membership", "journal_id", "restored"];
+
 /// The owner of a data directory. `init` writes it, and only its format ever changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
@@ -112,6 +115,11 @@ pub(super) fn read_identity_file(path: &Path) -> Result<(Identity, bool), Direct
 
 fn parse(bytes: &[u8]) -> io::Result<(Identity, bool)> {
     let (recorded, has_checksum) = verify(bytes)?;
+    // Damage to the checksum's name must not make the file pass for one from before checksums.
+    let mut names = recorded.as_object().into_iter().flat_map(|fields| fields.keys());
+    if !has_checksum && names.any(|name| !FIELDS_BEFORE_CHECKSUMS.contains(&name.as_str())) {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "its checksum is missing"));
+    }
     Ok((serde_json::from_value(recorded)?, has_checksum))
 }
 
