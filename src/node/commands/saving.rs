@@ -3,17 +3,26 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::kv::reply::Reply;
+use crate::kv::request::Proposal;
 use crate::node::context::Node;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::server::Server;
+use crate::server::gateway::Answer;
 
 const SAVE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// SAVE, or BGSAVE if the client does not wait.
 pub fn save(node: &Node, waits: bool) -> Reply {
-    let (saved, applied) = node.server.read(|server| {
-        (server.raft().snapshots().newest().last.index, server.raft().status().last_applied)
-    });
+    let saved = node.server.read(|server| server.raft().snapshots().newest().last.index);
+    let applied = || node.server.read(|server| server.raft().status().last_applied);
+    // ext::disk: a snapshot is named after its last entry, so replacing one takes a new entry.
+    if saved >= applied() && node.disk.has_damaged_snapshot() {
+        let nothing = Proposal::Transaction { watches: Vec::new(), statements: Vec::new() };
+        if !matches!(node.write_as_server(&nothing), Answer::Done(_)) {
+            return Reply::busy("the snapshot is damaged, and a new one needs a working majority");
+        }
+    }
+    let applied = applied();
     let request = || node.server.update(Server::request_snapshot);
     if saved >= applied {
         // There is nothing to write, but scripts wait for LASTSAVE to change.

@@ -34,6 +34,13 @@ pub struct Scrub {
     pub read_bytes: AtomicU64,
 }
 
+impl Scrub {
+    pub fn has_damaged_snapshot(&self) -> bool {
+        let [_metadata, _journal, snapshot] = &*self.damage.lock();
+        snapshot.is_some()
+    }
+}
+
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
     out.extend(node.disk.damage.lock().iter().flatten().cloned());
     out.extend(node.server.measurements.disk_space.lock().problems());

@@ -199,3 +199,20 @@ fn the_scrub_reports_damaged_files_of_a_running_server_and_no_compacted_ones() {
         assert_eq!(line.contains("restart it with"), !is_unreadable, "{line}");
     }
 }
+
+#[test]
+fn save_replaces_a_damaged_snapshot_of_an_idle_follower() {
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let follower = cluster.follower();
+    let mut client = cluster.client(follower);
+    assert_eq!([client.retry("SET key precious"), client.retry("SAVE")], ["+OK", "+OK"]);
+    let newest = || {
+        let files = fs::read_dir(cluster.data(follower).join("snapshots")).expect("a directory");
+        let paths = files.flatten().map(|it| it.path());
+        paths.filter(|it| it.extension().is_some_and(|it| it == "snap")).max().expect("a snapshot")
+    };
+    flip(&newest(), offset_of(&newest(), "precious"));
+    cluster.wait_for_log(follower, ".snap is damaged at byte");
+    assert_eq!(client.retry("SAVE"), "+OK");
+    run(cluster, &format!("snapshot verify {}", newest().display()), 0);
+}
