@@ -204,3 +204,31 @@ fn a_volume_that_has_gone_is_a_problem_until_it_returns_or_its_record_is_deleted
     fs::remove_file(cluster.data(1).join("backups.json")).expect("the record");
     wait_for_log(&cluster, ended, 2);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn backups_are_rotated_on_a_file_system_that_cannot_sync_a_directory() {
+    const SOURCE: &str = r#"
+        #include <errno.h>
+        #include <stdio.h>
+        #include <string.h>
+        #include <unistd.h>
+        int fsync(int descriptor) {
+            char link[64], path[4096] = "";
+            snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
+            if (readlink(link, path, 4000) < 0 || !strstr(path, "/backups")) return 0;
+            errno = EINVAL;
+            return access(strcat(path, "/."), F_OK) == 0 ? -1 : 0;
+        }
+    "#;
+    let build = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let library = crate::support::build_library(build.path(), SOURCE);
+    let cluster = Cluster::prepare(1);
+    cluster.set("backup", "directory = \"backups\"\ninterval_s = 1\nkeep = 1");
+    cluster.init(1);
+    cluster.serve_after(1, &format!("export LD_PRELOAD='{}'", library.display()));
+    wait_for_log(&cluster, "wrote backup=", 1);
+    let first = files(&cluster).into_iter().find(|it| it.ends_with(".snap")).expect("a backup");
+    wait_for("retention", LEADER_TIMEOUT, || (!files(&cluster).contains(&first)).then_some(()));
+    assert!(!cluster.log_text(1).contains("-failing"));
+}

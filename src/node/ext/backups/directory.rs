@@ -3,6 +3,7 @@
 //! It uses `std::fs` and not a `RealDisk`, because a failed write to one of those stops the server.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
+use std::io::ErrorKind::{InvalidInput, Unsupported};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -65,7 +66,7 @@ impl BackupDirectory {
         fill(create_private(&partial)?, &temporary)
             .and_then(|()| fs::rename(&partial, &path))
             .inspect_err(|_| drop(fs::remove_file(&partial)))?;
-        self.sync()?;
+        sync_directory(&self.path)?;
         Ok(path)
     }
 
@@ -129,13 +130,18 @@ impl BackupDirectory {
         let retention = Retention { keep, window_s: keep as u64 * settings.interval_s };
         let mut place = self.read(Scope::BackupsAndLog, now_unix_s)?;
         let removed = remove_all(&place.expired_backups(retention, now_unix_s));
-        self.sync()?; // or a crash could bring back a backup without its log
+        sync_directory(&self.path)?; // or a crash could bring back a backup without its log
         place.backups.retain(|backup| backup.path.exists());
         removed.and(remove_all(&place.expired_log(retention)))
     }
+}
 
-    fn sync(&self) -> io::Result<()> {
-        File::open(&self.path)?.sync_all()
+/// Some shared folders and network file systems cannot sync a directory. A backup there is better
+/// than none.
+pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
+    match File::open(path)?.sync_all() {
+        Err(error) if matches!(error.kind(), InvalidInput | Unsupported) => Ok(()),
+        result => result,
     }
 }
 
@@ -158,7 +164,7 @@ pub(super) fn create_if_missing(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), create_if_missing)?;
     // Unlike a plain `create`, this accepts a directory that another thread has just made.
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-    File::open(path.join(".."))?.sync_all()
+    sync_directory(&path.join(".."))
 }
 
 pub(super) fn create_private(path: &Path) -> io::Result<File> {

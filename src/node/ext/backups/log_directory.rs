@@ -1,11 +1,11 @@
 //! Writes one place's subdirectory of the [log archive](crate::storage::archive).
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use super::directory::{create_if_missing, create_private, remove_if_present};
+use super::directory::{create_if_missing, create_private, remove_if_present, sync_directory};
 use crate::config::limits::THROTTLE_CHUNK_BYTES_MAX;
 use crate::config::naming;
 use crate::raft::types::{Entry, Index};
@@ -81,6 +81,6 @@ impl LogDirectory {
             fs::rename(&partial, name.path_in(&self.path))
         };
         write().inspect_err(|_| drop(fs::remove_file(&partial)))?;
-        File::open(&self.path)?.sync_all()
+        sync_directory(&self.path)
     }
 }
