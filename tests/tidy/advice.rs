@@ -100,7 +100,9 @@ fn every_recommended_command_is_parsed_and_has_a_test() {
     for (command, file) in &found {
         let program = command.split(' ').next().unwrap_or_default();
         // A placeholder may stand for further options, and the last option may lack its value.
-        let variants = [fill(command, "1"), fill(command, ""), fill(command, "1") + " 1"];
+        // The name of a host cannot end with a number.
+        let named = command.replace("{host}", "db").replace("${namespace}", "default");
+        let variants = [fill(&named, "1"), fill(&named, ""), fill(&named, "1") + " 1"];
         let is_ours = program != "RAFT" && !TOOLS.contains(&program);
         if is_ours && variants.iter().all(|it| help(it).is_none()) {
             violations.push(format!("{file}: the parser refuses `{command}`"));

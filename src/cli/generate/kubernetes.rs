@@ -43,7 +43,8 @@ const SECURITY_NOTES: &str = "\
 #
 #   kubectl -n ${namespace} get configmap ${config_map} \\
 #       -o jsonpath='{.data.cluster\\.toml}' > cluster.toml
-#   raft-server certs --host ${name}-client.${namespace}.svc
+#   raft-server certs --host ${name}-client,${name}-client.${namespace} \\
+#       --host ${name}-client.${namespace}.svc,${name}-client.${namespace}.svc.cluster.local
 #   (umask 077; openssl rand -hex 24 > password)
 #   kubectl -n ${namespace} create secret generic ${name} \\
 #       $(printf -- '--from-file=%s ' ca.pem password server-*)

@@ -137,4 +137,9 @@ fn the_comments_of_the_kubernetes_objects_create_a_secret_that_suits_the_pods() 
     let script = format!("exec 2>&1\n{KUBECTL}\n{}\n{check}", steps.join("\n"));
     assert!(run_script(directory.path(), &script).contains("its certificate is valid until"));
     assert!(!directory.path().join("pod/ca.key").exists());
+    for domain in ["", ".default", ".default.svc", ".default.svc.cluster.local"] {
+        let verify = "openssl verify -CAfile ca.pem -verify_hostname raft-server-client";
+        let output = run_script(directory.path(), &format!("{verify}{domain} server-1.pem"));
+        assert!(output.contains(": OK"), "{output}");
+    }
 }
