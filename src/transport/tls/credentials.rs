@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
+use rustls::client::verify_server_name;
 use rustls::client::{Resumption, WantsClientCert};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ConfigBuilder, Error, ServerConfig, WantsVerifier};
 
@@ -67,6 +68,7 @@ struct Loaded {
     /// Taken before the files were read, so that a change during the read causes another reload.
     versions: Versions,
     certificate: CertificateInfo,
+    der: CertificateDer<'static>,
     key: Arc<SingleCertAndKey>,
     verifier: PeerVerifier,
     issuer_expiry: Option<SystemTime>,
@@ -110,6 +112,14 @@ impl TlsCredentials {
     /// The server's own certificate.
     pub fn certificate(&self) -> CertificateInfo {
         self.loaded.lock().certificate.clone()
+    }
+
+    /// Whether a client that connects to `host` rejects the certificate for its names.
+    pub(crate) fn lacks_name(&self, host: &str) -> bool {
+        let (loaded, Ok(name)) = (self.loaded.lock(), host.try_into()) else { return false };
+        ParsedCertificate::try_from(&loaded.der)
+            .and_then(|it| verify_server_name(&it, &name))
+            .is_err()
     }
 
     /// When the CA that has issued it expires, if that CA is among the trusted ones.
@@ -170,6 +180,7 @@ impl Loaded {
             return Err(TlsError::new(cert_file, format!("the certificate expired at {date}")));
         }
         let issuer_expiry = issuer_expiry(&key.cert, &pem::certificates(ca_file)?);
+        let der = key.cert[0].clone();
         let key = Arc::new(SingleCertAndKey::from(key));
         let [clients, http_clients] = match settings.client_certificates {
             true => [client_chains, optional_chains?],
@@ -182,6 +193,7 @@ impl Loaded {
             for_clients: server_config(&key, clients),
             for_accepting_peers: server_config(&key, Arc::new(verifier.clone())),
             certificate,
+            der,
             key,
             verifier,
         })

@@ -139,6 +139,25 @@ fn the_advice_about_connections_and_authentication_works() {
 }
 
 #[test]
+fn a_certificate_from_another_host_is_a_problem_until_it_is_renewed() {
+    let cluster = &Cluster::prepare_open(1);
+    cluster.replace_section("tls", Some("clients = \"optional\""));
+    let _none_yet = std::fs::remove_dir_all(cluster.path().join("tls"));
+    run(cluster, "certs", 0);
+    let (text, address) = (std::fs::read_to_string(cluster.config()), cluster.address(1));
+    let moved = text.expect("a file").replace(&address, "new-host.invalid:7001");
+    std::fs::write(cluster.config(), moved).expect("a writable file");
+    cluster.init(1);
+    let mut serve = cluster.command("serve", 1, &cluster.data(1));
+    serve.args(["--client-listen", &address]);
+    cluster.spawn(1, serve);
+    let advice = "certs --renew --id 1 --host new-host.invalid";
+    cluster.wait_for_log(1, advice);
+    run(cluster, advice, 0);
+    cluster.wait_for_log(1, "problem certificate-name has ended");
+}
+
+#[test]
 fn the_advice_about_certificates_works() {
     let cluster = &Cluster::prepare_open(1);
     cluster.replace_section("tls", Some("peers = \"optional\"\nclients = \"optional\""));

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::config::limits::CERTIFICATE_WARNING_DAYS;
-use crate::config::naming::{configured_cluster, place};
+use crate::config::naming::{configured_cluster, host, place};
 use crate::config::times;
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::context::Node;
@@ -76,6 +76,7 @@ pub fn describe(event: &str, credentials: &TlsCredentials) {
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
     let Some(credentials) = &node.tls else { return };
     out.extend(expiry_problem(credentials));
+    out.extend(name_problem(&node.config, credentials));
     if let Some(at) = credentials.issuer_expiry().filter(|at| *at < SystemTime::now() + CA_WARNING)
     {
         let what = format!("the CA expires at {}", times::format_seconds(at));
@@ -86,6 +87,18 @@ pub fn problems(node: &Node, out: &mut Vec<Problem>) {
         let what = format!("the new certificates are unusable, and a start would fail: {error}");
         out.push(Problem::warning("certificate-files", what, "correct the files"));
     }
+}
+
+/// Peers check only the place in a certificate. So a server on a new host joins with its
+/// predecessor's certificate, and the clients of Sentinel would fail only once it leads.
+fn name_problem(config: &ServerConfig, credentials: &TlsCredentials) -> Option<Problem> {
+    let (id, host) = (place(config.id), host(&config.member().client).trim_matches(['[', ']']));
+    (config.client_tls() != TlsMode::Off && credentials.lacks_name(host)).then(|| {
+        let what = format!("clients reject this server's certificate, which does not name {host}");
+        let command = format!("raft-server certs --renew --id {id} --host {host}");
+        let advice = format!("run `{command}`, and copy the files to this host");
+        Problem::warning("certificate-name", what, advice)
+    })
 }
 
 /// The server's certificate expires soon, or has expired.
