@@ -30,7 +30,7 @@ class FailingOver(Redis):
         exceptions.ConnectionError("closed"),
         exceptions.TimeoutError("no reply"),
         exceptions.TryAgainError("busy"),
-        *map(exceptions.ResponseError, ["NOLEADER", "SHUTDOWN", "UNKNOWN", "UNBLOCKED"]),
+        *map(exceptions.ResponseError, ["CLUSTERDOWN", "TRYAGAIN", "UNKNOWN", "UNBLOCKED"]),
     )
 
     def __init__(self, *commands: str) -> None:

@@ -11,9 +11,14 @@ def call(r: Redis, *command: object) -> Any:
             return r.execute_command(*command)
         except exceptions.AuthenticationError:
             raise
-        except (exceptions.ConnectionError, exceptions.TimeoutError, exceptions.TryAgainError) as e:
+        except (
+            exceptions.ConnectionError,
+            exceptions.TimeoutError,
+            exceptions.TryAgainError,
+            exceptions.ClusterDownError,
+        ) as e:
             logging.info("retrying %s: %s", command[0], e)
         except exceptions.ResponseError as e:
-            if not str(e).startswith(("NOLEADER", "NOTLEADER", "SHUTDOWN", "UNKNOWN", "UNBLOCKED")):
+            if not str(e).startswith(("CLUSTERDOWN", "TRYAGAIN", "UNKNOWN", "UNBLOCKED")):
                 raise
         time.sleep(0.2)
