@@ -21,7 +21,7 @@ const TOP_LEVEL: [&str; 9] = [
 /// The most lines of code in each entry of `src`, without tests, comments and blank lines. Each is
 /// just above the module's size. To raise one, say in the commit why the module must grow.
 const CODE_LINES_MAX: [(&str, usize); 17] = [
-    ("cli", 14_600),
+    ("cli", 14_850),
     ("compat", 3_700),
     ("config", 2_600),
     ("dashboard", 900),

@@ -21,8 +21,8 @@ pub const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// For how many attempt timeouts a pending attempt has its address to itself. A login is slow on
-/// purpose, and more logins would only make it slower.
+/// A second attempt at one address starts after this many attempt timeouts. The first may be
+/// waiting for the hash of its password, and more logins would only make that slower.
 const PENDING_TIMEOUTS: u32 = 3;
 
 pub struct Answer {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
 pub struct Groups {
-    /// The process of `lock`.
+    /// The process that holds the lock.
     supervisor: i32,
     /// The groups that are no part of the job, although the supervisor may have children in them.
     excluded: HashSet<i32>,
@@ -30,11 +30,12 @@ struct Process {
 }
 
 impl Groups {
-    /// Call it before the command starts. The children until then are the watchdog, and those that
-    /// a shell had started before it replaced itself with `lock`.
-    pub fn new() -> Groups {
+    /// Makes this process the parent of the job's orphans. Call it before the command starts. The
+    /// children until then are no part of the job: they are the watchdog, and processes that a
+    /// shell had started before it replaced itself with this program.
+    pub fn start_adopting() -> Groups {
         #[cfg(target_os = "linux")]
-        let _orphans_escape = rustix::process::set_child_subreaper(Some(getpid()));
+        let _may_be_unsupported = rustix::process::set_child_subreaper(Some(getpid()));
         let supervisor = getpid().as_raw_pid();
         let others = processes().into_iter().filter(|it| [it.id, it.parent].contains(&supervisor));
         Groups { supervisor, excluded: others.map(|it| it.group).collect(), ids: HashSet::new() }
@@ -48,13 +49,13 @@ impl Groups {
 
     /// Adds the groups that descendants have created. It reads the whole process table.
     pub fn discover(&mut self) {
-        let (mut others, mut parents) = (processes(), HashSet::from([self.supervisor]));
-        others.retain(|it| !self.excluded.contains(&it.group));
-        while let Some(position) = others
+        let (mut candidates, mut parents) = (processes(), HashSet::from([self.supervisor]));
+        candidates.retain(|it| !self.excluded.contains(&it.group));
+        while let Some(position) = candidates
             .iter()
             .position(|it| parents.contains(&it.parent) || self.ids.contains(&it.group))
         {
-            let member = others.swap_remove(position);
+            let member = candidates.swap_remove(position);
             parents.insert(member.id);
             self.ids.insert(member.group);
         }
@@ -70,12 +71,20 @@ impl Groups {
         self.ids.extract_if(|id| self.excluded.contains(id)).collect()
     }
 
-    pub fn signal(&mut self, signal: Signal) {
-        self.discover();
-        for group in self.ids.iter().filter_map(|id| group(*id)) {
-            let _may_be_empty = kill_process_group(group, signal);
-        }
+    /// The groups of the supervisor's own children: the command, and the adopted orphans.
+    pub fn topmost(&self) -> impl Iterator<Item = i32> {
+        let children = processes().into_iter().filter(|it| it.parent == self.supervisor);
+        children.map(|it| it.group).filter(|id| !self.excluded.contains(id))
     }
+
+    pub fn signal_all(&mut self, signal: Signal) {
+        self.discover();
+        self.ids.iter().for_each(|id| signal_group(*id, signal));
+    }
+}
+
+pub fn signal_group(id: i32, signal: Signal) {
+    let _may_be_empty = group(id).map(|group| kill_process_group(group, signal));
 }
 
 /// A signal for group 1 would go to every process.

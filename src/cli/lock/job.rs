@@ -3,6 +3,7 @@
 //! The command has a process group of its own. So a signal for the shell's job, such as Ctrl-C,
 //! reaches only this process, which passes it on once.
 
+use std::collections::HashSet;
 use std::io::{self, ErrorKind};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -15,7 +16,7 @@ use signal_hook::consts::signal::*;
 use signal_hook::iterator::Signals;
 
 use super::Event;
-use super::groups::Groups;
+use super::groups::{Groups, signal_group};
 use super::terminal::Foreground;
 use super::watchdog::{Watchdog, uptime};
 use crate::cli::exit::{FAILED, Failure};
@@ -33,8 +34,16 @@ pub struct Job {
     group: Pid,
     pub groups: Groups,
     foreground: Option<Foreground>,
+    /// The last SIGINT or SIGTERM. The groups that the command leaves behind get it too.
+    termination: Option<Forwarded>,
     deadline: Duration,
     watchdog: Watchdog,
+}
+
+/// A signal, and the groups that have got it.
+struct Forwarded {
+    signal: Signal,
+    groups: HashSet<i32>,
 }
 
 impl Job {
@@ -43,7 +52,7 @@ impl Job {
         watchdog: Watchdog,
         deadline: Duration,
     ) -> Result<Job, Failure> {
-        let mut groups = Groups::new();
+        let mut groups = Groups::start_adopting();
         let group = command.process_group(0).spawn().map(|child| Pid::from_child(&child));
         let group = group.map_err(|error| {
             let code = if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE };
@@ -51,7 +60,7 @@ impl Job {
         })?;
         groups.ids.insert(group.as_raw_pid());
         watchdog.arm(&groups, deadline);
-        Ok(Job { group, groups, foreground: None, deadline, watchdog })
+        Ok(Job { group, groups, foreground: None, termination: None, deadline, watchdog })
     }
 
     /// The [`uptime`] at which the job is killed.
@@ -64,10 +73,22 @@ impl Job {
         self.watchdog.arm(&self.groups, deadline);
     }
 
-    /// A stopped command would not act on the signal, so it is also continued.
+    /// A process that starts a group, such as `timeout` or a nested lock, passes signals on to it.
+    /// So only the topmost groups get the signal.
     pub fn forward(&mut self, signal: Signal) {
-        self.groups.signal(signal);
-        self.groups.signal(Signal::CONT);
+        let mut forwarded = Forwarded { signal, groups: HashSet::new() };
+        self.deliver(&mut forwarded);
+        if [Signal::INT, Signal::TERM].contains(&signal) {
+            self.termination = Some(forwarded);
+        }
+    }
+
+    fn deliver(&self, forwarded: &mut Forwarded) {
+        let own = self.groups.ids.get(&self.group.as_raw_pid()).copied();
+        for id in self.groups.topmost().chain(own).filter(|id| forwarded.groups.insert(*id)) {
+            signal_group(id, forwarded.signal);
+            signal_group(id, Signal::CONT); // a stopped process would not act on the signal
+        }
     }
 
     /// Returns the command's result once, when it has one. It also reaps the adopted orphans.
@@ -80,6 +101,9 @@ impl Job {
             return self.continue_after(signal).err().map(Err);
         }
         self.foreground = None;
+        if let Some(mut termination) = self.termination.take() {
+            self.deliver(&mut termination);
+        }
         status.exit_status().or(status.terminating_signal().map(exit_code_after)).map(Ok)
     }
 
@@ -95,12 +119,12 @@ impl Job {
             SIGTSTP if self.foreground.is_some() => {}
             _ => return Ok(()),
         }
-        self.groups.signal(Signal::CONT);
+        self.groups.signal_all(Signal::CONT);
         Ok(())
     }
 
-    /// Whether no process was left at the last [`reap`](Self::reap). No process can hide from this
-    /// by forking and exiting, because its topmost ancestor stays listed until it is reaped.
+    /// Whether no process was left at the last [`reap`](Self::reap). A process that starts during
+    /// the search is not missed: one of its ancestors is our child, and stays until we reap it.
     pub fn has_ended(&mut self) -> bool {
         if self.groups.ids.is_empty() {
             self.groups.discover();
@@ -111,11 +135,11 @@ impl Job {
     /// Ends every process that is left.
     pub fn stop(mut self, grace: Duration) {
         let kill_at = self.deadline.min(uptime() + grace);
-        self.groups.signal(Signal::TERM);
+        self.groups.signal_all(Signal::TERM);
         let give_up_at = kill_at.max(uptime()) + KILL_TIMEOUT;
         while !self.has_ended() && uptime() < give_up_at {
             if uptime() >= kill_at {
-                self.groups.signal(Signal::KILL);
+                self.groups.signal_all(Signal::KILL);
             }
             thread::sleep(Duration::from_millis(5));
             self.reap();

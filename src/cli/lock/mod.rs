@@ -43,7 +43,7 @@ use super::{host, output};
 
 const AFTER_HELP: &str = "\
 The command gets RAFT_LOCK_TOKEN, RAFT_LOCK_NAME and RAFT_LOCK_LEASE in its environment. The lock
-is held until the command and its descendants have ended. If the lock is lost or cannot be renewed
+covers the command and its descendants (see --linger). If the lock is lost or cannot be renewed
 in time, they get SIGTERM and then SIGKILL. A paused host can still outlive its lock: only the
 token protects an outside resource. See Coordination in the manual (src/docs/use/coordination.md).
 

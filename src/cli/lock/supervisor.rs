@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::job::Job;
+use super::job::{Job, exit_code_after};
 use super::watchdog::{CLOCK_CHECK_INTERVAL, uptime};
 use super::{Event, lost};
 use crate::cli::exit::{Failure, LOCK_LOST, OK};
@@ -25,12 +25,19 @@ pub(super) struct Supervisor {
     pub release_at: Duration,
 }
 
+enum Step {
+    /// The command has just exited with this code.
+    Exited(i32),
+    Forwarded(Signal),
+    Other,
+}
+
 impl Supervisor {
     /// Returns when the lock can be released.
     pub fn run(mut self, linger: Duration) -> Result<i32, Failure> {
         let result = self.wait_for_job(linger);
         let daemons = if result.is_ok() { self.job.groups.exclude_daemons() } else { Vec::new() };
-        let unfinished = list(&self.job.groups.ids, " ");
+        let unfinished = self.job.groups.ids.clone();
         self.job.stop(self.grace);
         let code = result?;
         if !daemons.is_empty() {
@@ -39,15 +46,11 @@ impl Supervisor {
                 "the daemons in process groups {daemons} go on without the lock"
             ));
         }
-        while uptime() < self.release_at {
-            let event = self.events.recv_timeout(CLOCK_CHECK_INTERVAL);
-            if let Ok(Event::Signal(_) | Event::Failed(_)) = event {
-                break;
-            }
-        }
+        hold_until(self.release_at, &self.events);
         if unfinished.is_empty() {
             return Ok(code);
         }
+        let unfinished = list(unfinished, " ");
         let text = format!(
             "stopped the process groups {unfinished}, which outlasted the command by {linger:?}: \
              let the command wait for them, or raise --linger"
@@ -57,8 +60,8 @@ impl Supervisor {
 
     /// Returns the command's exit code once its descendants have ended, or have had their time.
     fn wait_for_job(&mut self, linger: Duration) -> Result<i32, Failure> {
-        let code = loop {
-            if let Some(code) = self.step()? {
+        let mut code = loop {
+            if let Step::Exited(code) = self.step()? {
                 break code;
             }
         };
@@ -73,13 +76,16 @@ impl Supervisor {
                 );
                 thread::spawn(move || output::warn(&text)); // printing can block
             }
-            self.step()?;
+            // The signal may end a process that has not finished, such as a compressor.
+            if let (Step::Forwarded(signal), OK) = (self.step()?, code) {
+                code = exit_code_after(signal.as_raw());
+            }
         }
         Ok(code)
     }
 
-    /// Handles the next event. Returns the exit code if the command has just exited.
-    fn step(&mut self) -> Result<Option<i32>, Failure> {
+    /// Handles the next event.
+    fn step(&mut self) -> Result<Step, Failure> {
         let event = self.events.recv_timeout(CLOCK_CHECK_INTERVAL);
         // The deadline is checked after this. If the watchdog has killed the command while this
         // process was paused, the result must be the lost lock, and not the exit code.
@@ -87,17 +93,28 @@ impl Supervisor {
         if uptime() + self.grace >= self.job.deadline() {
             return Err(lost("its lease could not be renewed in time"));
         }
+        let mut step = Step::Other;
         match event {
             Ok(Event::Confirmed { until, .. }) => self.job.set_deadline(until),
             Ok(Event::Failed(failure)) => return Err(failure),
             Ok(Event::Signal(signal)) => {
                 self.job.forward(signal);
+                step = Step::Forwarded(signal);
                 if [Signal::INT, Signal::TERM].contains(&signal) {
                     self.release_at = uptime();
                 }
             }
             Ok(Event::LeaseGranted(_) | Event::ChildChanged) | Err(_) => {}
         }
-        result.transpose()
+        Ok(result.transpose()?.map_or(step, Step::Exited))
+    }
+}
+
+/// `--hold-at-least`. The job is over, so neither a signal nor a lost lock changes its result.
+fn hold_until(release_at: Duration, events: &Receiver<Event>) {
+    while uptime() < release_at {
+        if let Ok(Event::Signal(_) | Event::Failed(_)) = events.recv_timeout(CLOCK_CHECK_INTERVAL) {
+            return;
+        }
     }
 }

@@ -9,14 +9,14 @@ use nix::sys::signal::{SigSet, Signal};
 use rustix::process::{Pid, getpgrp};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
-/// Dropping it takes the terminal back, for the script that has started `lock`.
+/// Dropping it takes the terminal back, for the script that has started this process.
 pub struct Foreground {
     terminal: File,
     group: Pid,
 }
 
 impl Foreground {
-    /// `None` if `lock` itself is not in the foreground.
+    /// `None` if this process is not in the foreground.
     pub fn give_to(group: Pid) -> Option<Foreground> {
         let terminal = File::open("/dev/tty").ok().filter(|it| tcgetpgrp(it) == Ok(getpgrp()))?;
         // Taking the terminal back from the background would otherwise stop this process.

@@ -59,7 +59,8 @@ impl Watchdog {
 /// The job has ended by now, except after a panic.
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        if !thread::panicking() {
+        // A dead watchdog may have been reaped with the orphans, and its id given to another.
+        if !thread::panicking() && matches!(self.process.try_wait(), Ok(None)) {
             drop(self.process.kill().and_then(|()| self.process.wait()));
         }
     }
@@ -78,6 +79,7 @@ pub fn run() -> i32 {
         groups.remove_empty();
         match orders.recv_timeout(CLOCK_CHECK_INTERVAL) {
             Ok((_, later)) => {
+                // The parent looks for new groups less often, so its list would be the older one.
                 deadline = later;
                 groups.discover();
             }
@@ -85,7 +87,7 @@ pub fn run() -> i32 {
             Err(_) => break,
         }
     }
-    groups.signal(Signal::KILL);
+    groups.signal_all(Signal::KILL);
     OK
 }
 

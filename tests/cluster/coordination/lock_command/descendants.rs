@@ -13,7 +13,7 @@ fn run(cluster: &Cluster, options: &str, script: &str) -> (Option<i32>, String) 
 fn the_lock_is_held_until_a_process_that_outlasts_the_command_has_finished() {
     let cluster = &Cluster::start(1);
     let script = "exec 3<&0; (echo started; read line <&3; echo finished) &";
-    let mut wrapper = Wrapper::start(cluster, "", script);
+    let mut wrapper = Wrapper::start(cluster, "--linger 1h", script);
     assert_eq!(wrapper.line(), "started");
     assert_eq!(run(cluster, "--wait 1", "true").0, Some(12));
     drop(wrapper.child.stdin.take());
@@ -23,8 +23,8 @@ fn the_lock_is_held_until_a_process_that_outlasts_the_command_has_finished() {
 
 #[test]
 fn a_job_whose_last_process_must_be_stopped_is_no_success() {
-    let (code, text) = run(&Cluster::start(1), "--linger 3", "sleep 60 &");
-    assert!(code == Some(13) && text.contains("waiting up to 3s"), "{text}");
+    let (code, text) = run(&Cluster::start(1), "--linger 5", "sleep 60 &");
+    assert!(code == Some(13) && text.contains("waiting up to 5s"), "{text}");
     assert!(text.contains("stopped the process groups"), "{text}");
 }
 
@@ -32,13 +32,38 @@ fn a_job_whose_last_process_must_be_stopped_is_no_success() {
 fn a_process_that_cleans_up_after_a_signal_gets_no_second_one() {
     let cluster = &Cluster::start(1);
     let child = "trap 'echo term' TERM; echo started; until read line <&3; do :; done; echo clean";
-    let mut wrapper = Wrapper::start(cluster, "", &format!("exec 3<&0; ({child}) & wait"));
+    let mut wrapper =
+        Wrapper::start(cluster, "--linger 1h", &format!("exec 3<&0; ({child}) & wait"));
     assert_eq!(wrapper.line(), "started");
     wrapper.signal(Signal::TERM);
     assert_eq!(run(cluster, "--wait 1", "true").0, Some(12));
     writeln!(wrapper.child.stdin.as_mut().expect("a pipe")).expect("write to the command");
     assert_eq!([wrapper.line(), wrapper.line()], ["term", "clean"]);
     assert_eq!(wrapper.exit_code(), Some(143));
+}
+
+#[test]
+fn a_job_whose_last_process_is_interrupted_is_no_success() {
+    let cluster = &Cluster::start(1);
+    let script = "(while kill -0 $$ 2>&-; do sleep 0.1; done; echo alone; exec sleep 600) &";
+    let wrapper = Wrapper::start(cluster, "--linger 1h", script);
+    assert_eq!(wrapper.line(), "alone");
+    wrapper.signal(Signal::TERM);
+    assert_eq!(wrapper.exit_code(), Some(143));
+}
+
+#[test]
+fn a_job_under_two_locks_gets_a_signal_once() {
+    let cluster = &Cluster::start(1);
+    let job = "trap 'echo term' TERM; echo started; until read line; do :; done";
+    let script = format!("exec '{BINARY}' lock inner -- sh -c \"{job}\"");
+    let mut wrapper = Wrapper::start(cluster, "", &script);
+    assert_eq!(wrapper.line(), "started");
+    wrapper.signal(Signal::TERM);
+    assert_eq!(run(cluster, "--wait 1", "true").0, Some(12));
+    writeln!(wrapper.child.stdin.as_mut().expect("a pipe")).expect("write to the command");
+    assert_eq!(wrapper.line(), "term");
+    assert_eq!(wrapper.exit_code(), Some(0));
 }
 
 #[test]
