@@ -446,10 +446,12 @@ class Files(unittest.TestCase):
         self.assert_advice_gives_40(message, data)
         increment.unlink()
         self.assertIn("is missing", self.refusal(data))
-        for times in ((0, 0), None):  # older than the append-only data, and as after `cp -r`
-            os.utime(self.directory / "dump.rdb", times)
-            message = run_import(self.directory / "dump.rdb", self.cluster)[2]
-            self.assertIn("may lack the latest writes", message)
+        os.utime(self.directory / "dump.rdb", (0, 0))
+        self.assertIn("is newer than", run_import(self.directory / "dump.rdb", self.cluster)[2])
+        copied_at = base.stat().st_mtime + 3600
+        for file in (*data.iterdir(), self.directory / "dump.rdb"):
+            os.utime(file, (copied_at, copied_at))
+        self.assertIn("is newer than", run_import(self.directory / "dump.rdb", self.cluster)[2])
         self.assertIn("name its appendonlydir", run_import(self.directory, self.cluster)[2])
 
     def test_a_single_append_only_file_is_imported_only_without_commands(self):

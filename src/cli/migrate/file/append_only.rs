@@ -5,8 +5,9 @@
 //! only if no command follows it. A base without its manifest is refused, because it may be
 //! outdated.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::cli::exit::{DAMAGED, Failure};
@@ -92,13 +93,18 @@ pub fn complete_base(path: &Path) -> Result<Option<PathBuf>, Failure> {
 }
 
 /// With `appendonly yes`, Redis ignores dump.rdb when it starts, and that file may be much older.
-/// The dates of the files cannot tell, because copying them resets those.
-pub fn warn_if_beside(rdb: &Path) {
-    let paths = ["appendonlydir", "appendonly.aof"].map(|name| rdb.with_file_name(name));
-    if let Some(data) = paths.iter().find(|it| rdb.is_file() && it.exists() && *it != rdb) {
+/// Copying resets a file's date, so this also compares `saved_unix_s`, the time inside the file.
+pub fn warn_if_newer_than(rdb: &Path, saved_unix_s: Option<i64>) {
+    let Ok(rdb_date) = rdb.metadata().and_then(|it| it.modified()) else { return };
+    let is_newer = |file: Metadata| {
+        file.modified().is_ok_and(|date| date > rdb_date) || Some(file.mtime()) > saved_unix_s
+    };
+    let directory = rdb.with_file_name("appendonlydir");
+    let mut files = files_in(&directory).chain([rdb.with_file_name("appendonly.aof")]);
+    if let Some(newer) = files.find(|it| it != rdb && it.metadata().is_ok_and(is_newer)) {
         output::warn(&format!(
-            "{} may lack the latest writes in the append-only data {data:?}, unless you have run \
-             `redis-cli SAVE` after them",
+            "the append-only file {newer:?} is newer than the data in {}, which may lack the \
+             latest writes: run `redis-cli SAVE` first",
             rdb.display()
         ));
     }

@@ -63,7 +63,7 @@ impl FileSource {
             FileKind::Wrapped(advice) => return Err(file.unusable(&advice)),
             FileKind::Unknown => return Err(file.unusable(UNKNOWN_FORMAT)),
         };
-        let keys_by_database = check_contents(&file, format, base.is_some())?;
+        let (keys_by_database, saved_unix_s) = check_contents(&file, format, base.is_some())?;
         if keys_by_database.is_empty() {
             let text = format!("{} has no keys: check what has written it", file.name().display());
             match format {
@@ -73,7 +73,7 @@ impl FileSource {
             }
         }
         if format == Format::Rdb {
-            append_only::warn_if_beside(path);
+            append_only::warn_if_newer_than(path, saved_unix_s);
         }
         Ok(FileSource { stored: Stored::File(file, format), keys_by_database })
     }
@@ -232,15 +232,16 @@ fn check_path(path: &Path) -> Result<(), Failure> {
     Err(Failure::usage(format!("the source{name} {problem}")))
 }
 
-/// Reads the whole file, and returns how many keys each database has. `has_manifest` means that a
-/// manifest lists the file as a base that no commands follow.
+/// Reads the whole file, and returns how many keys each database has, and when Redis has saved
+/// them. `has_manifest` means that a manifest lists the file as a base that no commands follow.
 fn check_contents(
     file: &Spool,
     format: Format,
     has_manifest: bool,
-) -> Result<BTreeMap<u64, u64>, Failure> {
+) -> Result<(BTreeMap<u64, u64>, Option<i64>), Failure> {
     let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
     let (mut keys, mut is_append_only, mut far_deadlines) = (KeySet::default(), false, 0u64);
+    let mut saved_unix_s = None;
     while let Some(item) = reader.next_item()? {
         let (database, key) = match item {
             Item::Record(Record { database, key, expires_at_ms, .. }) => {
@@ -254,6 +255,10 @@ fn check_contents(
                     return Err(append_only::refusal(file.name(), LACKS_MANIFEST));
                 }
                 is_append_only = true;
+                continue;
+            }
+            Item::Aux { name, value } if name == b"ctime" => {
+                saved_unix_s = String::from_utf8_lossy(&value).parse().ok();
                 continue;
             }
             Item::Unsupported { .. } | Item::Aux { .. } => continue,
@@ -273,5 +278,5 @@ fn check_contents(
             "{far_deadlines} keys expire after the year 9999: expires_at_ms must be in milliseconds"
         ));
     }
-    Ok(databases)
+    Ok((databases, saved_unix_s))
 }
