@@ -62,6 +62,9 @@ pub(crate) enum Flag {
     AcceptsStale,
     /// It goes through the log even if it does not write, so ONCE accepts it.
     IsLogged,
+    /// The subcommand is a read that log entries do not know, so adding it needs no cluster
+    /// version. A second row of the command, which also has this flag, executes it.
+    IsLocalRead,
     /// Its arguments are another command, which it parses but does not execute.
     QuotesCommand,
     /// The client asks it to wait for a server.

@@ -6,7 +6,6 @@
 
 use super::cluster::ClusterVersion;
 use super::commands::{Budget, READ_COPY_BYTES_MAX, Random, finished};
-use super::database::Database;
 use super::digest::mix;
 use super::machine::StateMachine;
 use super::read_context::{QueryContext, ReadClock};
@@ -83,7 +82,7 @@ impl StateMachine {
         };
         let store = self.databases.get(database).clone();
         let inspects = matches!(read, Action::Call(call) if call.inspects());
-        let databases = inspects.then(|| self.databases.clone());
+        let databases = inspects.then(|| (self.databases.clone(), database));
         let seed = seed ^ mix(self.databases.next_read() ^ now_ms << 20);
         let context = QueryContext { work_left: DEFERRED_WORK_MAX, ..context };
         let query =
@@ -137,7 +136,7 @@ impl SlowQuery {
         let budget = &Budget::of_read(work_left, reply_bytes_max, self.memory_bytes_max);
         let random = &Random::new(self.seed);
         let executed = match &self.databases {
-            Some(databases) => call.read(version, databases, Database::FIRST, budget, random),
+            Some((databases, selected)) => call.read(version, databases, *selected, budget, random),
             None => call.evaluate_at(now_ms, version, &self.store, subset, budget, random),
         };
         executed.unwrap_or_else(Reply::from)

@@ -13,6 +13,7 @@ use super::support::{
 };
 use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Databases, Effect, SubscriptionKind};
@@ -107,7 +108,12 @@ fn matches(budget: &Budget, pattern: &[u8], channel: &[u8]) -> Result<bool, Fail
     Ok(is_match == Some(true))
 }
 
-fn pubsub(databases: &Databases, budget: &Budget, mut arguments: Arguments<'_>) -> Executed {
+fn pubsub(
+    databases: &Databases,
+    _: Database,
+    budget: &Budget,
+    mut arguments: Arguments<'_>,
+) -> Executed {
     use SubscriptionKind::{Channel, Pattern, Shard};
     let (subcommand, rest) = (arguments.word()?, arguments.rest());
     let known = ["channels", "shardchannels", "numsub", "shardnumsub", "numpat", "help"];

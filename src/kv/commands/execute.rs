@@ -157,7 +157,7 @@ impl Call {
             let store = databases.get(database);
             return self.evaluate_at(store.clock_ms(), version, store, None, budget, random);
         };
-        run(databases, budget, Arguments::new(self.spec(), &self.arguments))
+        run(databases, database, budget, Arguments::new(self.spec(), &self.arguments))
     }
 
     /// Evaluates a call that only reads keys, at a log time that may be ahead of the store's. A

@@ -92,7 +92,18 @@ pub(crate) fn find(name: &[u8]) -> Option<usize> {
 
 /// The row of the call that the log holds under this name.
 fn find_call(name: &[u8]) -> Option<usize> {
-    candidates(name).find(|(_, spec)| spec.is_call && spec.name.as_bytes() == name).map(|it| it.0)
+    let mut calls = candidates(name).filter(|(_, it)| it.is_call && !it.has(Flag::IsLocalRead));
+    calls.find(|(_, spec)| spec.name.as_bytes() == name).map(|it| it.0)
+}
+
+/// Like [`parse`], for a client's subcommand that has [`Flag::IsLocalRead`].
+///
+/// A transaction may still carry the call into the log. The log holds only its name, so every
+/// release decodes it as the command's ordinary row, and fails with the same syntax error.
+pub(crate) fn parse_local_read(name: &str, limits: ParseLimits, words: &[Bytes]) -> Parsed {
+    let mut rows = candidates(name.as_bytes());
+    let found = rows.find(|(_, spec)| spec.name == name && spec.has(Flag::IsLocalRead));
+    parse(found.expect("the command has a row for local reads").0, limits, words)
 }
 
 /// Turns the arguments of the command in `row` into an action. Their number fits its arity.
@@ -214,7 +225,7 @@ impl Call {
         self.spec().keys.listed().is_empty() && !self.inspects() || self.has_key_pattern()
     }
 
-    /// Whether the call reads a table that all databases share, and no key.
+    /// Whether the call reads a table that all databases share.
     pub(in crate::kv) fn inspects(&self) -> bool {
         matches!(self.run(), Run::Inspect(_))
     }

@@ -1,6 +1,7 @@
 //! The result of a read outside the log, which is not always a reply yet.
 
 use super::Reply;
+use crate::kv::database::Database;
 use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::request::{Action, Statement};
 use crate::kv::store::{Databases, Store};
@@ -19,8 +20,8 @@ pub(crate) enum ReadResult {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SlowQuery {
     pub(in crate::kv) store: Store,
-    /// A view of the whole state, for a call that inspects a shared table.
-    pub(in crate::kv) databases: Option<Databases>,
+    /// A view of the whole state and the selected database, for a call that inspects a shared table.
+    pub(in crate::kv) databases: Option<(Databases, Database)>,
     pub(in crate::kv) action: Action,
     pub(in crate::kv) context: QueryContext,
     /// The seed of its random choices.

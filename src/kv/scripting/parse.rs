@@ -24,7 +24,7 @@ impl ScriptCommand {
     /// Its name, followed by that of its subcommand if it has one.
     pub(super) fn full_name(&self) -> &'static str {
         let Action::Call(call) = &self.action else { return self.spec.name };
-        let subcommand = call.arguments().first().and_then(|word| self.spec.subcommand(word));
+        let subcommand = call.arguments().first().and_then(|it| self.spec.logged_subcommand(it));
         subcommand.map_or(self.spec.name, |it| it.full_name)
     }
 }

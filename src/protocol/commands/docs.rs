@@ -127,7 +127,7 @@ fn flags(spec: &Spec, has_keys: bool) -> Reply {
 
 /// The subcommands that take a key. A cluster client cannot send them without this.
 fn subcommands_with_key(spec: &Spec) -> Reply {
-    let with_key = spec.subcommands.iter().filter(|subcommand| subcommand.keys.is_some());
+    let with_key = spec.subcommands.iter().filter(|it| matches!(it.keys, Some(Keys::Listed(_))));
     let info = with_key.map(|subcommand| {
         let name = format!("{}|{}", spec.name, subcommand.name).to_ascii_lowercase();
         let arity = arity_of(subcommand.arity, 2);

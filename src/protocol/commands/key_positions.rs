@@ -75,7 +75,8 @@ pub(super) fn keys_of(request: &[Bytes]) -> Result<Reply, InvalidRequest> {
     if !spec.arity.allows(arguments.len()) {
         return Err(error("Invalid number of arguments specified for command"));
     }
-    let keys = spec.subcommands.iter().find_map(|it| it.keys).unwrap_or(spec.keys);
+    let subcommand = arguments.first().and_then(|word| spec.subcommand(word));
+    let keys = subcommand.and_then(|it| it.keys).unwrap_or(spec.keys);
     let mut positions: Vec<usize> = match keys {
         Keys::Script if parse_integer(&arguments[1]) == Some(0) => {
             return Ok(Reply::List(Vec::new()));

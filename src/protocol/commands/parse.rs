@@ -96,6 +96,9 @@ fn invoke(id: CommandId, words: &[Bytes], context: &Context<'_>) -> Parsed<Invoc
         [_] if !spec.is_call && id.subcommand_name() == Some("HELP") => {
             Ok(Invocation::Reply(help::subcommands(spec)))
         }
+        _ if id.part().is_some_and(|it| it.flags.contains(Flag::IsLocalRead)) => {
+            Ok(request(commands::parse_local_read(spec.name, limits, words)?))
+        }
         _ => Ok(request(commands::parse(id.row(), limits, words)?)),
     }
 }

@@ -1,8 +1,9 @@
 //! LEASE, the option LEASE of SET, and the rows of the commands of locks.
 //!
-//! `kv/store/leases` has the state and explains it. Every subcommand of LEASE goes through the log,
-//! because lease time is exact only at an entry.
+//! `kv/store/leases` has the state and explains it. Apart from the reads in `inspect.rs`, every
+//! subcommand of LEASE goes through the log, because lease time is exact only at an entry.
 
+mod inspect;
 mod lock;
 
 pub(crate) use self::lock::{LockAttempt, LockRequest};
@@ -27,7 +28,7 @@ const RECORD_WORK: usize = 60;
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V8 in Expiry;
-    "LEASE" "GRANT|RENEW|REVOKE|TTL|LIST [argument ...]", at_least(1), Grow(lease),
+    "LEASE" "GRANT|RENEW|REVOKE|TTL|LIST|OF|KEYS|WAITERS [argument ...]", at_least(1), Grow(lease),
         [Write Slow] [Keyless] + AddsLittle,
         "manages leases, which keep keys and locks alive while a client renews them",
         "GRANT" exactly(1) [Write Fast] + MayGrow,
@@ -35,12 +36,19 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "REVOKE" exactly(1) [Write Slow],
         "TTL" exactly(1) [Write Fast] + IsQuick,
         "LIST" at_least(0) [Write Slow],
+        "OF" exactly(1) [Read Fast] [At(1): Read] + IsLocalRead,
+        "KEYS" exactly(1) [Read Slow] [All(Read)] + IsLocalRead,
+        "WAITERS" exactly(1) [Read Slow] [At(1): Read] + IsLocalRead,
         help: &[
             "  GRANT milliseconds  returns the id of a new lease with this time to live",
             "  RENEW id  starts that time again, and returns it; NOLEASE if the lease has ended",
             "  REVOKE id  ends the lease now: 1, or 0 if it has ended already",
             "  TTL id  returns the milliseconds that are left, or -2 if the lease has ended",
             "  LIST [FROM id] [LIMIT n]  returns the ids of the leases, in ascending order",
+            "  OF key  returns the id of the key's lease and about how many ms are left, or _",
+            "  KEYS id  returns the lease's keys in this database",
+            "  WAITERS key  returns the ids of the leases that wait for this lock, in order",
+            "OF, KEYS and WAITERS do not work in a transaction or a script.",
             "When a lease ends, all its keys are deleted at once. An outage does not count.",
             "Example: LEASE GRANT 10000, then SET services/api/host-1 10.0.0.7 LEASE 41",
             "See HELP LOCK, and Coordination in the manual (src/docs/use/coordination.md).",
@@ -64,6 +72,9 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "releases the lock if it has this token: 1 if released, otherwise 0";
 
     since V8 in Log;
+    "LEASE" "OF|KEYS|WAITERS argument", exactly(2), Inspect(inspect::inspect),
+        [Read Slow] [Found(inspect::key_position): Read] + IsLocalRead,
+        "reports who holds a key, and who waits for it";
     "SETLEASED" "key value LEASE id [NX|XX|IFEQ old|IFNE old|IFVER version] [GET]", at_least(4),
         Grow(set_leased),
         [Write String Slow] [At(0): ReadAndWrite] Element,

@@ -102,7 +102,7 @@ impl<'a> Arguments<'a> {
     /// Consumes a subcommand, and returns its name as the row has it.
     pub(crate) fn subcommand(&mut self) -> Parsed<&'static str> {
         let word = self.word()?;
-        let found = self.spec.subcommand(word).map(|it| it.name);
+        let found = self.spec.logged_subcommand(word).map(|it| it.name);
         found.ok_or_else(|| self.unexpected("a subcommand", word))
     }
 

@@ -13,6 +13,7 @@ use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::arity::Arity;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::database::Database;
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Complexity;
 use crate::kv::store::Databases;
@@ -90,9 +91,9 @@ pub(crate) enum Run {
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
     /// It only removes data. If it may add anything, it needs the flag `MovesData`.
     Shrink(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
-    /// It reads no key, but a table that all databases share.
+    /// It reads a table that all databases share.
     #[allow(private_interfaces)] // only the state machine calls it
-    Inspect(fn(&Databases, &Budget, Arguments<'_>) -> Executed),
+    Inspect(fn(&Databases, Database, &Budget, Arguments<'_>) -> Executed),
 }
 
 /// The section of HELP that lists a command.
@@ -235,6 +236,11 @@ impl Spec {
     /// The subcommand with this name, in any case.
     pub(crate) fn subcommand(&self, name: &[u8]) -> Option<&'static Subcommand> {
         self.subcommands.iter().find(|it| is(name, it.name))
+    }
+
+    /// Like `subcommand`, for code that may run while an entry is applied.
+    pub(crate) fn logged_subcommand(&self, name: &[u8]) -> Option<&'static Subcommand> {
+        self.subcommand(name).filter(|it| !it.flags.contains(Flag::IsLocalRead))
     }
 
     /// The complexity of a call with this many arguments after its name.

@@ -37,7 +37,7 @@ impl LeasedKeys {
         self.counts.get(id)
     }
 
-    pub(super) fn keys_of(&self, LeaseId(id): LeaseId) -> impl Iterator<Item = Bytes> {
+    pub(in crate::kv) fn keys_of(&self, LeaseId(id): LeaseId) -> impl Iterator<Item = Bytes> {
         let keys = self.by_lease.range((id, Bytes::default())..);
         keys.take_while(move |(lease, _)| *lease == id).map(|(_, key)| key.clone())
     }

@@ -123,6 +123,11 @@ impl Leases {
         self.queues.places.get(&(lock.clone(), *position))
     }
 
+    /// The leases that wait for a lock, in the order in which they will get it.
+    pub(in crate::kv) fn queue(&self, lock: LockName) -> impl Iterator<Item = LeaseId> {
+        self.queues.places.range((lock.clone(), 0)..=(lock, u64::MAX)).map(|(_, it)| it.lease)
+    }
+
     pub(in crate::kv) fn has_queue(&self, lock: &LockName) -> bool {
         self.queues.first(lock).is_some()
     }

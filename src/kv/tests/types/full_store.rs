@@ -164,7 +164,8 @@ fn every_writing_command_has_a_case() {
     for spec in TABLE.iter().map(|row| &row.spec).filter(|spec| spec.writes) {
         assert!(is_covered(spec.name), "add {} to REFUSED or ACCEPTED", spec.name);
         for subcommand in spec.subcommands.iter().filter(|it| it.name != "HELP") {
-            assert!(is_covered(subcommand.full_name), "add {}", subcommand.full_name);
+            let is_read = subcommand.flags.contains(commands::Flag::IsLocalRead);
+            assert!(is_read || is_covered(subcommand.full_name), "add {}", subcommand.full_name);
         }
     }
 }

@@ -9,7 +9,7 @@ use super::dump::PAYLOADS;
 use super::{Client, render, unescape};
 use crate::kv::StateMachine;
 use crate::kv::access::KeyAccess;
-use crate::kv::commands::{Budget, Random, Spec, TABLE};
+use crate::kv::commands::{Budget, Flag, Random, Spec, TABLE};
 use crate::kv::store::Value;
 use crate::kv::tests::prelude::*;
 
@@ -171,8 +171,9 @@ fn no_call_panics_fails_halfway_or_writes_to_a_key_that_it_does_not_name() {
     client.pop(1, "RPOP list");
     let start = &client.server.machine;
     let hash = start.recomputed_hash();
+    let is_logged = |spec: &&Spec| spec.is_call && !spec.has(Flag::IsLocalRead);
     let mut never_effective = Vec::new();
-    for spec in TABLE.iter().map(|row| &row.spec).filter(|spec| spec.is_call) {
+    for spec in TABLE.iter().map(|row| &row.spec).filter(is_logged) {
         let mut effective = 0;
         for seed in 0..CALLS_PER_ROW {
             let random = Random::new(seed);

@@ -5,6 +5,7 @@ use super::full_store::parsed;
 use super::{Client, render};
 use crate::config::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, SWAP_LISTED_KEYS_MAX};
 use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::commands::{ParseLimits, parse_local_read};
 use crate::kv::snapshot::Verifier;
 use crate::kv::store::leases::{LEASE_GRACE_MS, LEASE_STALL_MS, LEASE_TICK_MS, LeaseId};
 use crate::kv::tests::Server;
@@ -262,4 +263,45 @@ fn an_exported_key_expires_when_its_lease_would_end() {
     let records = items.iter().flat_map(|item| verifier.item(item).expect("it is valid"));
     assert_eq!(records.map(|it| it.expires_at_ms).collect::<Vec<_>>(), [Some(1001), None]);
     assert!(verifier.finish().is_ok());
+}
+
+/// A subcommand of LEASE, as the client's server parses it.
+fn local_read(database: Database, line: &str) -> Statement {
+    let cluster_version = ClusterVersion::LATEST;
+    let limits = ParseLimits { key_bytes: 100, value_bytes: 100, cluster_version };
+    let words: Vec<Bytes> = line.split(' ').map(super::unescape).collect();
+    Statement { database, action: parse_local_read("LEASE", limits, &words).expect("it is valid") }
+}
+
+#[test]
+fn reads_report_holders_and_waiters_in_the_selected_database_even_if_deferred() {
+    for work_max in [None, Some(1)] {
+        let (mut leader, other) = (Leader::after(CONTENDED), Database::new(1).expect("it exists"));
+        leader.client.check("SELECT 1 \n SETLEASED b v LEASE 2 \n SETLEASED a v LEASE 2");
+        leader.client.server.machine.query_work_max = work_max;
+        let mut read =
+            |database, line| render(&leader.client.server.query(local_read(database, line)));
+        assert_eq!(read(Database::FIRST, "OF lock"), "[:2 :993]");
+        assert_eq!(read(Database::FIRST, "WAITERS lock"), "[:3 :4]");
+        assert_eq!(read(Database::FIRST, "KEYS 2"), "[lock]");
+        assert_eq!(read(Database::FIRST, "KEYS 99"), "[]");
+        assert_eq!(read(other, "OF lock"), "_");
+        assert_eq!(read(other, "WAITERS lock"), "[]");
+        assert_eq!(read(other, "KEYS 2"), "[a b]");
+    }
+}
+
+#[test]
+fn an_entry_treats_a_local_read_as_an_unknown_subcommand() {
+    let mut leader = Leader::after(CONTENDED);
+    let in_transaction = leader.exec("LEASE NONE 2");
+    let in_script = leader.eval("return redis.pcall('LEASE', 'NONE', 2)");
+    for name in ["OF", "KEYS", "WAITERS"] {
+        let statements = vec![local_read(Database::FIRST, &format!("{name} 2"))];
+        let reply =
+            leader.client.propose(Proposal::Transaction { watches: Vec::new(), statements });
+        assert_eq!(render(&reply), in_transaction.replace("NONE", name));
+        let reply = leader.eval(&format!("return redis.pcall('LEASE', '{name}', 2)"));
+        assert_eq!(reply, in_script.replace("NONE", name));
+    }
 }

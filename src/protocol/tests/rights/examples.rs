@@ -56,6 +56,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("-y-yy", &["WATCH own:a $b"]),
     ("-y---", &["LOCK $a v LEASE 1", "UNLOCK $a 1", "SET $a 1 LEASE 1"]),
     ("-yyyy", &["LEASE GRANT 1", "LEASE RENEW 1", "LEASE REVOKE 1", "LEASE TTL 1", "LEASE LIST"]),
+    ("yy-y-", &["LEASE OF $a", "LEASE WAITERS $a"]),
+    ("y--y-", &["LEASE KEYS 1"]),
     (
         "yy-y-",
         &["LCS $a own:b", "LCS own:a $b", "SORT_RO $b", "SORT_RO $b BY nosort GET #", "HGET $b f"],
