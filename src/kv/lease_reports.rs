@@ -20,6 +20,11 @@ impl StateMachine {
         self.databases.leases.next_tick_ms()
     }
 
+    /// How many leases have run out since the state was created, or loaded from a snapshot.
+    pub(crate) fn lease_expirations(&self) -> u64 {
+        self.databases.leases.expirations()
+    }
+
     /// The requests for locks that the last entry has decided.
     pub(crate) fn lock_results(&self) -> impl Iterator<Item = LockResult> {
         self.databases.leases.results(self.visible_index())

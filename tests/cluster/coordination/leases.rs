@@ -99,3 +99,13 @@ fn a_lease_is_open_only_to_its_user_and_to_users_who_may_write_all_keys() {
     }
     assert_eq!(writer.call("DBSIZE"), ":0");
 }
+
+#[test]
+fn the_metric_counts_a_lease_that_ran_out_but_not_a_revoked_lease() {
+    let cluster = &Cluster::start(1);
+    let revoked = grant(cluster, 1, HOUR_MS);
+    assert_eq!(cluster.client(1).retry(&format!("LEASE REVOKE {revoked}")), ":1");
+    assert_eq!(cluster.metrics(1).get("expired_leases_total"), 0.0);
+    grant(cluster, 1, 1);
+    cluster.wait_for_metrics(1, "a lease runs out", |it| it.get("expired_leases_total") == 1.0);
+}

@@ -37,7 +37,7 @@ pub(super) use self::keys::LeasedKeys;
 pub(in crate::kv) use self::locks::Place;
 pub(crate) use self::locks::{LockName, LockOutcome, LockResult};
 pub(in crate::kv) use self::parts::LeasePart;
-use super::{Class, Databases, EntryContext};
+use super::{Class, Databases, EntryContext, Tally};
 use crate::config::limits::EXPIRED_PER_CLOCK_ENTRY_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
@@ -100,11 +100,16 @@ pub(in crate::kv) struct Leases {
     sum: Sum,
     queues: locks::Queues,
     results: locks::EntryResults,
+    expirations: Tally,
 }
 
 impl Leases {
     pub(in crate::kv) fn len(&self) -> usize {
         self.by_id.len()
+    }
+
+    pub(in crate::kv) fn expirations(&self) -> u64 {
+        self.expirations.0
     }
 
     /// Whether a lease has ever been granted. Until then, entries skip all of this module.
@@ -216,6 +221,7 @@ impl Databases {
             let due_ms = clock.end_with_grace_ms(lease.deadline_ms, lease.renewed_index);
             if clock.has_passed(due_ms) {
                 work += self.lease_size(id);
+                self.leases.expirations.0 += 1;
                 self.end_lease(entry, id, (Class::Expired, "expired"));
             } else {
                 self.leases.insert(id, Lease { due_ms, ..lease });

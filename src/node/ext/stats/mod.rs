@@ -37,6 +37,7 @@ use crate::node::context::Setup;
 
 pub fn start(setup: &Setup) -> Arc<Stats> {
     let stats = Stats { expirations: setup.machine.expirations().into(), ..Stats::default() };
+    stats.lease_expirations.store(setup.machine.lease_expirations(), Relaxed);
     stats.slow_log.configure(&setup.config.log);
     stats.batch_applied(setup.machine, false);
     Arc::new(stats)
@@ -68,6 +69,9 @@ pub struct Stats {
     pub expired_keys: AtomicU64,
     /// The state machine's own count of them, after the last batch.
     expirations: AtomicU64,
+    /// The same two counts for leases.
+    pub expired_leases: AtomicU64,
+    lease_expirations: AtomicU64,
     /// For each database, its keys and those among them that have a deadline.
     key_counts: [(AtomicUsize, AtomicUsize); DATABASES],
 }
@@ -81,9 +85,13 @@ impl Stats {
 
     /// Copies the numbers that INFO reads, since it may not access the store.
     pub fn batch_applied(&self, machine: &StateMachine, is_restored: bool) {
-        let earlier = if is_restored { 0 } else { self.expirations.load(Relaxed) };
-        self.expirations.store(machine.expirations(), Relaxed);
-        self.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
+        let advance = |total: &AtomicU64, last: &AtomicU64, count: u64| {
+            let earlier = if is_restored { 0 } else { last.load(Relaxed) };
+            last.store(count, Relaxed);
+            total.fetch_add(count - earlier, Relaxed);
+        };
+        advance(&self.expired_keys, &self.expirations, machine.expirations());
+        advance(&self.expired_leases, &self.lease_expirations, machine.lease_expirations());
         // A database stays in use once it is, also in a later snapshot, so no count is left behind.
         for (database, store) in machine.databases() {
             let (keys, expiring) = &self.key_counts[usize::from(database.number())];

@@ -32,6 +32,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
 
     out.gauge("keys", "The keys in the store.", store.keys);
     out.counter("expired_keys", "Keys that have expired.", node.stats.expired_keys.load(Relaxed));
+    out.counter("expired_leases", "Leases that ran out.", node.stats.expired_leases.load(Relaxed));
     let memory_bytes = node.server.read(|server| server.store_memory_bytes());
     out.gauge("store_memory_bytes", "The memory of keys and values.", memory_bytes);
     out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
