@@ -284,3 +284,24 @@ fn a_key_with_an_implausible_deadline_is_listed_and_is_not_deleted() {
         assert_eq!(send(&cluster, &["SCARD set"]), ":2");
     }
 }
+
+#[test]
+fn a_lock_from_a_running_cluster_gets_a_deadline_or_the_report_warns() {
+    let (cluster, (source, url)) = (Cluster::start(1), stand_in_for_redis());
+    cluster.wait_until_settled();
+    let lease = send(&source, &["LEASE GRANT 600000"]).replace(':', "");
+    let (lock, set) = (format!("LOCK job a LEASE {lease}"), format!("SET short a LEASE {lease}"));
+    send(&source, &[&lock, &set, "EXPIRE short 300", "SET plain a"]);
+    // A tick of lease time during the last pass counts as a write, so the exit code may be 12.
+    for flag in ["--replace", "--dry-run"] {
+        let (_, report) = run(&cluster, &["import", &url, flag]);
+        assert_eq!((&report["keys"], &report["not_copied"]), (&json!(3), &json!([])), "{report}");
+    }
+    let mut target = Connection::open(&cluster.address(1));
+    assert!((301..=601).contains(&target.integer("TTL job")));
+    assert!((1..=301).contains(&target.integer("TTL short")));
+    assert_eq!(target.integer("TTL plain"), -1);
+
+    send(&source, &["ACL SETUSER narrow on nopass ~* +@all -lease"]);
+    fail(&cluster, &["import", &url, "--source-user", "narrow"], 12, "under a lease");
+}

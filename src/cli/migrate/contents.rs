@@ -31,6 +31,8 @@ pub struct Contents {
     pub is_before_7: bool,
     /// It is a hash with a field that expires. Those deadlines are not read.
     pub has_field_deadlines: bool,
+    /// The deadline is computed from the time that the key's lease has left.
+    pub ends_with_lease: bool,
 }
 
 impl Contents {
@@ -45,7 +47,13 @@ impl Contents {
             Value::Hash(fields) => fields.dedup_by(|a, b| a.0 == b.0),
             Value::Stream(stream) => count_pending_deletions(stream),
         }
-        Contents { value, expires_at_ms, is_before_7: false, has_field_deadlines: false }
+        Contents {
+            value,
+            expires_at_ms,
+            is_before_7: false,
+            has_field_deadlines: false,
+            ends_with_lease: false,
+        }
     }
 
     pub fn has_expired(&self, now_ms: u64) -> bool {
@@ -55,7 +63,7 @@ impl Contents {
     /// Names the first thing in which `copy` differs, if there is any.
     pub fn difference(&self, copy: &Contents) -> Option<&'static str> {
         let is_exact = !self.is_before_7 && !copy.is_before_7;
-        let tolerance_ms = if is_exact { 0 } else { TOLERANCE_MS };
+        let tolerance_ms = if is_exact && !self.ends_with_lease { 0 } else { TOLERANCE_MS };
         let has_same_deadline = match (self.expires_at_ms, copy.expires_at_ms) {
             (Some(one), Some(other)) => one.abs_diff(other) <= tolerance_ms,
             (one, other) => one == other,

@@ -14,6 +14,7 @@
 
 mod commands;
 mod endpoint;
+mod leases;
 mod link;
 mod read;
 mod source;

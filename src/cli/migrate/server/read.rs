@@ -145,15 +145,20 @@ fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
     Ok(all)
 }
 
+/// The reply to TIME, in Unix milliseconds.
+pub fn time_ms(reply: Received) -> Option<i64> {
+    let time = reply.into_strings();
+    let part = |at: usize| time.get(at).and_then(|it| parse::<i64>(it));
+    Some(part(0)?.saturating_mul(1000).saturating_add(part(1)? / 1000))
+}
+
 /// A key's type and deadline if it exists, or the server's error.
 type Description = Result<Option<(String, Option<i64>)>, String>;
 
 fn describe(link: &mut Link, keys: &[Key]) -> Result<Vec<Description>, Interruption> {
     let (mut origin_ms, mut command) = (0, &b"PEXPIRETIME"[..]);
     if link.features.is_before_7 {
-        let time = link.require(&[b"TIME"])?.into_strings();
-        let part = |at: usize| time.get(at).and_then(|it| parse::<i64>(it)).unwrap_or(0);
-        origin_ms = part(0).saturating_mul(1000).saturating_add(part(1) / 1000);
+        origin_ms = time_ms(link.require(&[b"TIME"])?).unwrap_or(0);
         command = b"PTTL";
     }
     let mut pipeline = Pipeline::default();

@@ -4,8 +4,8 @@ use crate::cli::client::resp::Received;
 
 use super::endpoint::Endpoint;
 use super::link::{Link, Pipeline};
-use super::read;
 use super::survey::{self, Info, MOVING_SLOTS, Scan, Sharding};
+use super::{leases, read};
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::Key;
 use crate::cli::migrate::report::{Remark, Report};
@@ -15,6 +15,7 @@ use crate::cli::migrate::source::{Batch, Caveats, Source, Visit, batches};
 pub struct ServerSource {
     link: Link,
     sharding: Sharding,
+    reports_leases: bool,
 }
 
 impl ServerSource {
@@ -44,7 +45,8 @@ impl ServerSource {
         if let Sharding::Shard(slots) = &sharding {
             report.not_copied.extend(scope.limit_to_shard(slots, "import"))?;
         }
-        Ok(ServerSource { link, sharding })
+        let reports_leases = leases::detect(&mut link, report)?;
+        Ok(ServerSource { link, sharding, reports_leases })
     }
 
     /// Reads INFO, and notes any reason not to rely on the server.
@@ -69,7 +71,13 @@ impl Source for ServerSource {
             let mut scan = Scan::new(database, scope);
             while let Some(page) = scan.next_page(link)? {
                 for keys in batches(&page) {
-                    let read = &mut |keys: &[Key]| Ok(read::keys(link, keys)?);
+                    let read = &mut |keys: &[Key]| {
+                        let mut found = read::keys(link, keys)?;
+                        if self.reports_leases {
+                            leases::add_deadlines(link, &keys[..found.len()], &mut found)?;
+                        }
+                        Ok(found)
+                    };
                     visit(Batch { database, keys_expected, keys, is_stored: false, read })?;
                 }
             }
