@@ -339,6 +339,10 @@ impl Action {
         }
     }
 
+    pub(crate) fn takes_lock(&self) -> bool {
+        matches!(self, Action::Call(call) if call.spec().has(Flag::TakesLock))
+    }
+
     /// See [`Cost::needs_space`].
     pub(crate) fn needs_space(&self) -> bool {
         match self {

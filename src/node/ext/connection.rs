@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::kv::reply::Reply;
-use crate::kv::request::{Annotations, Proposal, Statement};
+use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
 use crate::node::client::Connection;
 use crate::node::ext::auth::connection::AccessState;
 use crate::node::ext::blocking::connection::HeldUp;
@@ -88,7 +88,8 @@ impl Connection {
 
     /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
     pub fn on_write(&mut self, slot: Slot, proposal: &Proposal) -> Result<Annotations, Reply> {
-        let limit = proposal.drains().then(|| self.store_limit()).flatten();
+        let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
+        let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
         let is_held = self.ext.redelivery.is_enabled() && proposal.pops();
         let hold = if is_held { self.begin_pop(slot, proposal.statements())? } else { None };
         Ok(Annotations { hold, limit })
@@ -102,7 +103,16 @@ impl Connection {
     ) -> Result<Annotations, Reply> {
         let statements = std::slice::from_ref(attempt);
         let hold = if attempt.pops() { self.begin_pop(slot, statements)? } else { None };
-        Ok(Annotations { hold, limit: self.store_limit() })
+        Ok(Annotations { hold, limit: self.growth_limit(attempt.action.takes_lock()) })
+    }
+
+    /// Only the state machine knows whether a LOCK repeats an earlier request. So at `maxmemory` a
+    /// LOCK is proposed, with a limit that lets it add nothing.
+    fn growth_limit(&self, is_lock: bool) -> Option<StoreLimit> {
+        match is_lock && self.settings.is_at_max_memory() {
+            true => Some(StoreLimit { bytes_max: 0, reserve_bytes: 0 }),
+            false => self.store_limit(),
+        }
     }
 
     /// The request in `slot` is about to get this reply.

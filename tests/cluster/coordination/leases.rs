@@ -109,3 +109,16 @@ fn the_metric_counts_a_lease_that_ran_out_but_not_a_revoked_lease() {
     grant(cluster, 1, 1);
     cluster.wait_for_metrics(1, "a lease runs out", |it| it.get("expired_leases_total") == 1.0);
 }
+
+#[test]
+fn a_holder_repeats_its_lock_at_maxmemory() {
+    let cluster = &Cluster::start(1);
+    let (lease, token) = super::hold(cluster, 1);
+    let mut client = super::connect(cluster, 1);
+    assert_eq!(client.call("CONFIG SET maxmemory 1"), "+OK");
+    wait_until("the store is full", || client.call("SET k v").starts_with("-OOM"));
+    for wait in ["", " WAIT 0"] {
+        assert_eq!(client.integer(&format!("LOCK job first LEASE {lease}{wait}")), token);
+        assert!(client.call(&format!("LOCK new v LEASE {lease}{wait}")).starts_with("-NOSPACE"));
+    }
+}

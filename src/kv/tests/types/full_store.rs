@@ -275,3 +275,13 @@ fn only_version_7_may_have_a_draining_entry_in_its_log() {
         assert_eq!(encoding::decode_untagged(&bytes), Some(proposal.clone()));
     }
 }
+
+#[test]
+fn a_holder_repeats_its_lock_without_any_reserve() {
+    let mut store = FullStore::new();
+    let token = store.run("LOCK job v LEASE 2");
+    store.limit = StoreLimit { bytes_max: 0, reserve_bytes: 0 };
+    assert_eq!(store.run("LOCK job v LEASE 2"), token);
+    assert_eq!(store.run("LOCKQUEUE job v LEASE 2 WAIT 0"), token);
+    assert!(store.run("LOCK other v LEASE 2").starts_with("-NOSPACE"));
+}
