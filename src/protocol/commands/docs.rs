@@ -7,7 +7,7 @@
 use crate::config::limits::DESCRIBED_COMMANDS_MAX;
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
-use crate::kv::commands::{Arguments, Flag, Section, Spec, is};
+use crate::kv::commands::{Arguments, Flag, Keys, Section, Spec, is};
 use crate::kv::glob::Pattern;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
