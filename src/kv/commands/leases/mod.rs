@@ -80,7 +80,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write String Slow] [At(0): ReadAndWrite] Element,
         "sets the key, and puts it under a lease";
     "LOCKQUEUE" "key value LEASE id WAIT milliseconds", exactly(6), Grow(lock::lock_or_queue),
-        [Write String Slow] [At(0): ReadAndWrite] Arguments + MovesData,
+        [Write String Slow] [At(0): ReadAndWrite] Arguments + MovesData + TakesLock,
         "takes the lock, or a place in its queue";
     "LOCKLEAVE" "key id index", exactly(3), Shrink(lock::leave_queue),
         [Write String Fast] [At(0): ReadAndWrite] Arguments,
