@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `source`, `target` | the two roles |
 //! | `survey` | what a server says about itself: its health, databases, hash slots and key names |
-//! | `read`, `stream` | reads keys |
+//! | `read`, `stream`, `leases` | reads keys |
 //! | `write`, `commands` | writes keys |
 //! | `endpoint`, `url` | the options for a Redis, and the login |
 //! | `link` | pipelined RESP |
