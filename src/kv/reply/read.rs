@@ -20,7 +20,7 @@ pub(crate) enum ReadResult {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SlowQuery {
     pub(in crate::kv) store: Store,
-    /// A view of the whole state and the selected database, for a call that inspects a shared table.
+    /// A view of the whole state and the selected database, for a call that reads a shared table.
     pub(in crate::kv) databases: Option<(Databases, Database)>,
     pub(in crate::kv) action: Action,
     pub(in crate::kv) context: QueryContext,
