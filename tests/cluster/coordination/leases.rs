@@ -102,7 +102,9 @@ fn a_lease_is_open_only_to_its_user_and_to_users_who_may_write_all_keys() {
 
 #[test]
 fn the_metric_counts_a_lease_that_ran_out_but_not_a_revoked_lease() {
-    let cluster = &Cluster::start(1);
+    let cluster = &Cluster::prepare(1);
+    cluster.enable_http();
+    cluster.start_all();
     let revoked = grant(cluster, 1, HOUR_MS);
     assert_eq!(cluster.client(1).retry(&format!("LEASE REVOKE {revoked}")), ":1");
     assert_eq!(cluster.metrics(1).get("expired_leases_total"), 0.0);
