@@ -143,12 +143,6 @@ impl SettlementContext {
 }
 
 impl Server {
-    /// Whether the leader has been missing for so long that clients may be giving up. A transfer
-    /// of leadership is much shorter, and makes no request fail.
-    pub(crate) fn lacks_leader_for_long(&self) -> bool {
-        self.gateway.leaderless_ticks() > self.gateway.options().deadline_ticks / 4
-    }
-
     pub(crate) fn settlement_context(&self) -> SettlementContext {
         let id = self.raft.id();
         let is_live = |server: &_| self.contact(*server).is_some_and(|it| it != Contact::Silent);

@@ -41,6 +41,8 @@ pub struct Features {
     pub scripts: Arc<AppliedScripts>,
     pub sentinel: Arc<Sentinel>,
     pub tracking: Tracker,
+    /// For `sentinel`: the client has used this server as its master.
+    pub has_written: bool,
 }
 
 /// What the driver must know about the features after a call to `advance`.
@@ -89,6 +91,7 @@ impl Connection {
     /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
     pub fn on_write(&mut self, slot: Slot, proposal: &Proposal) -> Result<Annotations, Reply> {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
+        self.ext.has_written = true;
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
         let is_held = self.ext.redelivery.is_enabled() && proposal.pops();
         let hold = if is_held { self.begin_pop(slot, proposal.statements())? } else { None };

@@ -101,6 +101,7 @@ pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Insta
         scripts: Arc::clone(&node.scripts),
         sentinel: Arc::clone(&node.sentinel),
         tracking: Default::default(),
+        has_written: false,
     };
     let replies = ReplyQueue::new(limits, budget, &node.stats, now);
     Connection::new(id, session, limits, &node.settings, replies, features).with_users(&node.auth)

@@ -57,6 +57,13 @@ pub(crate) struct SessionReport {
 }
 
 impl Session {
+    /// Whether the client has named this library. Before CLIENT SETINFO existed, libraries put that
+    /// in the name of the connection.
+    pub(crate) fn uses_library(&self, library: &[u8]) -> bool {
+        let names = [&self.inspection.library_name, &self.name];
+        names.iter().any(|name| memchr::memmem::find(name, library).is_some())
+    }
+
     pub(crate) fn report(&self) -> SessionReport {
         let Inspection { library_name, library_version, .. } = &self.inspection;
         SessionReport {

@@ -32,6 +32,10 @@ impl Session {
     pub(crate) fn act_as_sentinel(&mut self) {
         self.mode = Mode::Sentinel;
     }
+
+    pub(crate) fn is_sentinel(&self) -> bool {
+        self.mode == Mode::Sentinel
+    }
 }
 
 /// Refuses a command or subcommand that this port does not have. The error starts like any

@@ -76,7 +76,7 @@ impl Server {
         self.space.transfer_leadership_if_full(&mut self.raft, &self.gateway);
         self.tick_roster();
         self.follow_store_limit();
-        self.health.tick(&self.raft);
+        self.measure_health();
     }
 
     /// The number of ticks until one may have an effect, where 1 means the next tick. The caller

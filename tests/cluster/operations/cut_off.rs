@@ -1,4 +1,4 @@
-//! A server that is cut off or removed disconnects its Redis clients, and nobody else.
+//! A server that cannot serve disconnects its Redis clients, and nobody else.
 
 use super::member::{run, says};
 use super::sentinel_port::{FIND_MASTER, add_sentinel, assert_closed_without_reply, connect};
@@ -48,6 +48,7 @@ fn only_applications_are_sent_away(driver: Driver) {
         (netcat.request(FIND_MASTER) == ["_"]).then_some(())
     });
     assert_closed_without_reply(connect(cluster, &sentinels[id - 1]), FIND_MASTER);
+    assert_closed_without_reply(connect(cluster, &sentinels[id - 1]), "HELLO 3");
     assert!(busy.line().starts_with('-'));
     assert_eq!([idle.read_to_end(), busy.read_to_end()], ["", ""]);
 
@@ -82,6 +83,36 @@ fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients() {
 #[test]
 fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients_when_polled() {
     only_applications_are_sent_away(Driver::Polling);
+}
+
+#[test]
+fn a_server_whose_disk_hangs_sends_its_redis_clients_away() {
+    let cluster = &crate::feeds::cluster_with_faults();
+    let id = cluster.leader();
+    let [mut idle, mut writer] = [(); 2].map(|()| after_request(cluster, id, "INCR n"));
+    let mut operator = after_request(cluster, id, "FAULT DISK 30000");
+    writer.send(&Protocol::Resp.encode("INCR n"));
+    assert_eq!(idle.read_to_end(), "");
+    assert_eq!(roles(&mut Connection::open(&cluster.address(id))), "slave replica slave");
+    assert_eq!(operator.call("PING"), "+PONG");
+}
+
+#[test]
+fn a_new_leader_closes_only_the_unused_connections_of_stackexchange_redis() {
+    let cluster = &Cluster::start(2);
+    let id = 3 - cluster.leader();
+    let [mut standby, mut writer, mut reader, mut other] =
+        ["PING", "INCR n", "PING", "PING"].map(|request| after_request(cluster, id, request));
+    for connection in [&mut standby, &mut writer, &mut reader] {
+        assert_eq!(connection.call("CLIENT SETINFO lib-name SE.Redis"), "+OK");
+    }
+    assert_eq!(reader.call("GET n"), "+1");
+    other.request(FIND_MASTER); // waits until this server has seen the old master
+    assert_eq!(other.call("SENTINEL FAILOVER mymaster"), "+OK");
+    assert_eq!(standby.read_to_end(), "");
+    for connection in [&mut writer, &mut reader, &mut other] {
+        assert_eq!(connection.call("PING"), "+PONG");
+    }
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl Connection {
             }
             Answer::Done(reply) => reply,
             Answer::Unknown => {
-                self.send_away_if_cut_off(); // ext::sentinel
+                self.send_away_if_unable_to_serve(); // ext::sentinel
                 to_reply(Answer::Unknown)
             }
             failure => to_reply(failure),

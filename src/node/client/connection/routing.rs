@@ -32,6 +32,11 @@ impl Connection {
         let mut pending = self.begin_request(&incoming);
         self.on_request_routed(); // ext::connection
         match incoming.step {
+            // ext::sentinel
+            _ if self.fails_handshake(incoming.command) => {
+                self.respond(Response::Nothing, pending, turn);
+                self.close_after_reply();
+            }
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), pending, turn),
                 None => {

@@ -1,39 +1,26 @@
 //! Whether this server is live, and whether it is ready for clients.
 //!
 //! A server is *ready* if it is a voter or a read replica, is in touch with a leader, has caught
-//! up, and is not stopping. It stays ready through an ordinary election, or a load balancer would
-//! drop all servers at once. The timeout is shorter than that of [`Server::health`], which ends
-//! feeds, and a server that has just started is not ready until it has heard from a leader.
-//!
-//! Readiness is about one server. All servers execute a slow entry at the same time, and a client
-//! gains nothing by moving. So once a server has caught up, its state machine is compared with
-//! those of the other voters, and not with the commit index. Their [state
-//! hashes](crate::server::divergence) show how far they are.
+//! up, and is not stopping. The [`Server`] measures all of that.
 //!
 //! The ticker publishes the result, so a probe never waits for the server mutex. A server whose
 //! ticker cannot get that mutex for many seconds is not *live*.
 
 mod stale_reads;
 
-use std::cmp::Reverse;
 use std::mem;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use thiserror::Error;
 
-use crate::config::RaftSection;
 use crate::config::limits::TICK_MS;
 use crate::node::clock;
 use crate::node::context::{Node, Setup};
 use crate::node::ext::problems::Problem;
 use crate::raft::types::Index;
-use crate::raft::{Raft, RoleName};
 use crate::server::divergence::StateHash;
 use crate::server::{Exclusion, Server, Unhealthy};
-
-/// The least time for which a ready server may be without a leader, or behind it.
-const READINESS_TIMEOUT_MS_MIN: u64 = 1000;
 
 /// A server is not live once it has been unable to tick for this long.
 const LIVENESS_TIMEOUT_MS: u64 = 10_000;
@@ -46,23 +33,36 @@ const TICK_WAIT: Duration = Duration::from_millis(500);
 const IDLE_TICKS: u32 = 25;
 
 pub fn start(setup: &Setup) -> Readiness {
-    let recovered_index = setup.server.read(|server| server.raft().log().last_index());
-    Readiness {
-        recovered_index,
-        has_joined: setup.has_joined,
-        ..Readiness::new(&setup.config.raft)
+    let (recovered_index, timeout_ticks) = (setup.server)
+        .read(|server| (server.raft().log().last_index(), server.health_timeouts().ready_ticks));
+    let timeout = Duration::from_millis(timeout_ticks * TICK_MS);
+    Readiness { recovered_index, has_joined: setup.has_joined, ..Readiness::new(timeout) }
+}
+
+/// Call it even for the ticks that slow motion leaves out, or the server would seem stalled.
+pub fn tick(node: &Node, has_ticked: bool) {
+    let (readiness, now) = (&node.readiness, clock::now());
+    let was_paused = now > readiness.state.lock().ticked_at + readiness.timeout;
+    if was_paused {
+        node.server.take(Server::observe_pause);
+    }
+    let (verdict, has_replayed, applied) =
+        node.server.read(|it| (verdict(it), it.has_replayed(), it.executed_index()));
+    readiness.publish(verdict, has_replayed, now);
+    if has_ticked {
+        stale_reads::tick(node);
+        announce_state_if_idle(node, applied);
     }
 }
 
-pub fn tick(node: &Node, has_ticked: bool) {
-    if !has_ticked {
-        return node.readiness.skip_tick(clock::now());
+fn verdict(server: &Server) -> Result<(), Unready> {
+    match server.exclusion() {
+        Some(exclusion) => Err(Unready::Excluded(exclusion)),
+        None if !server.has_joined() => Err(Unready::NotJoined),
+        None if !server.is_in_touch() => Err(Unready::NoLeader),
+        None if !server.keeps_pace() => Err(Unready::Behind),
+        None => Ok(()),
     }
-    let seen = node.server.read(Observation::of);
-    let keeps_pace = node.readiness.tick(&seen, clock::now());
-    node.server.take(|server| server.set_keeps_pace(keeps_pace));
-    stale_reads::tick(node, keeps_pace);
-    announce_state_if_idle(node, seen.applied);
 }
 
 /// Shows the peers where the state machine has stopped. The regular hashes cover only the first
@@ -119,115 +119,6 @@ pub enum Unready {
     Stalled(Duration),
 }
 
-/// What readiness depends on, at one tick.
-#[derive(Clone, Copy, Debug)]
-pub struct Observation {
-    exclusion: Option<Exclusion>,
-    has_joined: bool,
-    /// Ticks since a leader was last heard or, on a leader, a majority.
-    contact_ticks: Option<u32>,
-    /// The highest index known to be committed, whether or not this server has the entry.
-    committed: Index,
-    /// Until an entry of the current term is committed, `committed` may be far too low (§8).
-    has_committed_in_term: bool,
-    /// The last committed entry that this server has received.
-    received: Index,
-    /// The last entry that the state machine has finished.
-    pub applied: Index,
-    /// The highest index that another voter is known to have applied.
-    applied_elsewhere: Index,
-}
-
-impl Observation {
-    pub fn of(server: &Server) -> Observation {
-        let (raft, status) = (server.raft(), server.raft().status());
-        let incoming = raft.snapshots().incoming().map(|(snapshot, ..)| snapshot.last.index);
-        Observation {
-            exclusion: server.exclusion(),
-            has_joined: server.has_joined(),
-            contact_ticks: match status.role {
-                RoleName::Leader => majority_contact_ticks(raft, &status),
-                _ => status.leader_heard_ago_ticks,
-            },
-            committed: raft.leader_commit().max(incoming.unwrap_or_default()),
-            has_committed_in_term: status.committed_in_term,
-            received: raft.commit_index(),
-            applied: server.executed_index(),
-            applied_elsewhere: server.executed_by_other_voters(),
-        }
-    }
-}
-
-fn majority_contact_ticks(raft: &Raft, status: &crate::raft::Status) -> Option<u32> {
-    let Reverse(ticks) = raft.membership().majority_value(|voter| {
-        let follower = status.peers.iter().find(|peer| peer.id == voter);
-        Reverse(follower.map_or(0, |follower| follower.heard_ago_ticks))
-    });
-    Some(ticks)
-}
-
-/// Turns a sequence of observations into a verdict.
-#[derive(Default)]
-struct Tracker {
-    age_ticks: u64,
-    /// `None` before the first contact.
-    silent_ticks: Option<u64>,
-    /// The next sample is taken once this one is reached.
-    target: Option<Target>,
-    /// The server has applied what was committed when it got in touch.
-    has_replayed: bool,
-    is_caught_up: bool,
-}
-
-/// What a server must have received and applied, as of `age_ticks` ago.
-struct Target {
-    received: Index,
-    applied: Index,
-    age_ticks: u64,
-}
-
-impl Tracker {
-    fn tick(&mut self, seen: &Observation, timeout_ticks: u64) -> Result<(), Unready> {
-        self.age_ticks += 1;
-        let contact = seen.contact_ticks.map(u64::from).filter(|ago| *ago < self.age_ticks);
-        let silence = self.silent_ticks.map(|ticks| ticks + 1);
-        self.silent_ticks = contact.into_iter().chain(silence).min();
-        let is_in_touch = self.silent_ticks.is_some_and(|ticks| ticks <= timeout_ticks);
-        if is_in_touch {
-            self.measure_lag(seen, timeout_ticks);
-        } else {
-            (self.target, self.has_replayed, self.is_caught_up) = (None, false, false);
-        }
-        match seen.exclusion {
-            Some(exclusion) => Err(Unready::Excluded(exclusion)),
-            None if !seen.has_joined => Err(Unready::NotJoined),
-            None if !is_in_touch => Err(Unready::NoLeader),
-            None if !self.is_caught_up => Err(Unready::Behind),
-            None => Ok(()),
-        }
-    }
-
-    fn measure_lag(&mut self, seen: &Observation, timeout_ticks: u64) {
-        if self.target.is_none() && (self.is_caught_up || seen.has_committed_in_term) {
-            let (received, applied) = (seen.committed, seen.committed);
-            self.target = Some(Target { received, applied, age_ticks: 0 });
-        }
-        let Some(mut target) = self.target.take() else { return };
-        if self.has_replayed {
-            // At every tick, because the voter that was ahead may have gone.
-            target.applied = target.applied.min(seen.applied_elsewhere);
-        }
-        let is_in_time = target.age_ticks <= timeout_ticks;
-        if seen.received >= target.received && seen.applied >= target.applied {
-            (self.has_replayed, self.is_caught_up) = (true, is_in_time);
-        } else {
-            self.is_caught_up &= is_in_time;
-            target.age_ticks += 1;
-            self.target = Some(target);
-        }
-    }
-}
-
 /// The verdict of the last tick.
 pub struct Readiness {
     state: Mutex<State>,
@@ -242,19 +133,16 @@ pub struct Readiness {
 }
 
 struct State {
-    tracker: Tracker,
+    has_replayed: bool,
     verdict: Result<(), Unready>,
     ticked_at: Instant,
     is_stopping: bool,
 }
 
 impl Readiness {
-    /// The timeout allows for missing the leader, a split vote, and the election after it.
-    pub fn new(timings: &RaftSection) -> Readiness {
-        let [min_ms, max_ms] = timings.election_ms;
-        let timeout = Duration::from_millis(READINESS_TIMEOUT_MS_MIN.max(2 * max_ms + min_ms));
-        let (tracker, verdict) = (Tracker::default(), Err(Unready::NoLeader));
-        let state = State { tracker, verdict, ticked_at: clock::now(), is_stopping: false };
+    fn new(timeout: Duration) -> Readiness {
+        let (verdict, ticked_at) = (Err(Unready::NoLeader), clock::now());
+        let state = State { verdict, has_replayed: false, ticked_at, is_stopping: false };
         Readiness {
             state: Mutex::new(state),
             ticked: Condvar::new(),
@@ -265,27 +153,10 @@ impl Readiness {
         }
     }
 
-    /// Call after each tick of the server. Returns whether it keeps pace with the other servers.
-    pub fn tick(&self, seen: &Observation, now: Instant) -> bool {
-        let mut state = self.record_tick(now);
-        state.verdict = state.tracker.tick(seen, self.timeout.as_millis() as u64 / TICK_MS);
-        state.tracker.is_caught_up
-    }
-
-    /// Call for each tick that slow motion leaves out, so that the server does not seem stalled.
-    pub fn skip_tick(&self, now: Instant) {
-        drop(self.record_tick(now));
-    }
-
-    fn record_tick(&self, now: Instant) -> MutexGuard<'_, State> {
+    fn publish(&self, verdict: Result<(), Unready>, has_replayed: bool, ticked_at: Instant) {
         let mut state = self.state.lock();
-        // Missed ticks are not made up, so after a pause the server's own timers are outdated.
-        if now.saturating_duration_since(state.ticked_at) > self.timeout {
-            (state.tracker, state.verdict) = (Tracker::default(), Err(Unready::NoLeader));
-        }
-        state.ticked_at = now;
+        *state = State { verdict, has_replayed, ticked_at, ..*state };
         self.ticked.notify_all();
-        state
     }
 
     /// A graceful shutdown has begun.
@@ -295,7 +166,7 @@ impl Readiness {
 
     /// Whether the server has caught up at least once since it got in touch with a leader.
     pub fn has_replayed(&self) -> bool {
-        self.state.lock().tracker.has_replayed
+        self.state.lock().has_replayed
     }
 
     /// Whether clients should be sent to this server.
@@ -330,77 +201,14 @@ impl Readiness {
 mod tests {
     use super::*;
 
-    const TIMEOUT_TICKS: u64 = 130;
-
-    const CAUGHT_UP: Observation = Observation {
-        exclusion: None,
-        has_joined: true,
-        contact_ticks: Some(0),
-        committed: Index(9),
-        has_committed_in_term: true,
-        received: Index(9),
-        applied: Index(9),
-        applied_elsewhere: Index(9),
-    };
-
-    /// An entry is committed, and no server has finished it.
-    const SLOW: Observation =
-        Observation { committed: Index(10), received: Index(10), ..CAUGHT_UP };
-
-    fn after(tracker: &mut Tracker, ticks: u64, seen: Observation) -> Result<(), Unready> {
-        (0..ticks).map(|_| tracker.tick(&seen, TIMEOUT_TICKS)).last().expect("a tick")
-    }
-
     #[test]
-    fn a_restarted_server_is_ready_only_once_it_has_applied_what_is_committed() {
-        let tracker = &mut Tracker::default();
-        let alone = Observation { contact_ticks: None, ..CAUGHT_UP };
-        assert_eq!(after(tracker, 1, alone), Err(Unready::NoLeader));
-        let new_leader = Observation { has_committed_in_term: false, ..CAUGHT_UP };
-        assert_eq!(after(tracker, 2, new_leader), Err(Unready::Behind));
-        let replaying = Observation { applied: Index(8), applied_elsewhere: Index(0), ..CAUGHT_UP };
-        assert_eq!(after(tracker, 2, replaying), Err(Unready::Behind));
-        assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
-        let learner = Observation { has_joined: false, ..CAUGHT_UP };
-        assert_eq!(after(tracker, 1, learner), Err(Unready::NotJoined));
-    }
-
-    #[test]
-    fn a_server_stays_ready_through_an_election_or_a_lag_but_not_for_longer() {
-        let electing =
-            Observation { contact_ticks: None, has_committed_in_term: false, ..CAUGHT_UP };
-        let lagging = Observation { committed: Index(10), ..CAUGHT_UP };
-        let stuck = Observation { applied_elsewhere: Index(10), ..SLOW };
-        for (trouble, reason) in
-            [(electing, Unready::NoLeader), (lagging, Unready::Behind), (stuck, Unready::Behind)]
-        {
-            let tracker = &mut Tracker::default();
-            assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
-            assert_eq!(after(tracker, TIMEOUT_TICKS, trouble), Ok(()));
-            assert_eq!(after(tracker, 2, trouble), Err(reason));
-            assert_eq!(after(tracker, 2, Observation { applied: Index(10), ..stuck }), Ok(()));
-        }
-    }
-
-    #[test]
-    fn a_slow_entry_counts_only_from_when_another_server_has_finished_it() {
-        let tracker = &mut Tracker::default();
-        assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
-        assert_eq!(after(tracker, 100 * TIMEOUT_TICKS, SLOW), Ok(()));
-        let overtaken = Observation { applied_elsewhere: Index(10), ..SLOW };
-        assert_eq!(after(tracker, TIMEOUT_TICKS, overtaken), Ok(()));
-        assert_eq!(after(tracker, 2, overtaken), Err(Unready::Behind));
-        assert_eq!(after(tracker, 2, SLOW), Ok(()), "the faster server has gone");
-    }
-
-    #[test]
-    fn a_server_that_cannot_tick_is_not_live_and_afterwards_needs_a_new_contact() {
-        let readiness = Readiness::new(&RaftSection::default());
+    fn a_server_that_cannot_tick_is_neither_live_nor_ready() {
+        let readiness = Readiness::new(Duration::from_secs(1));
         let long_ago = Instant::now() - Duration::from_millis(LIVENESS_TIMEOUT_MS + 1);
-        readiness.tick(&CAUGHT_UP, long_ago);
+        readiness.publish(Ok(()), true, long_ago);
         assert!(matches!(readiness.check_live(), Err(Unready::Stalled(_))));
-        readiness.tick(&Observation { contact_ticks: Some(1), ..CAUGHT_UP }, Instant::now());
+        assert!(matches!(readiness.check_ready(), Err(Unready::Stalled(_))));
+        readiness.publish(Ok(()), true, Instant::now());
         assert_eq!(readiness.check_live(), Ok(()));
-        assert_eq!(readiness.check_ready(), Err(Unready::NoLeader));
     }
 }

@@ -9,18 +9,19 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use crate::node::context::Node;
 
-/// Call it at each tick. `is_caught_up` says that the server keeps pace with a leader.
-pub(super) fn tick(node: &Node, is_caught_up: bool) {
+/// Call it at each tick.
+pub(super) fn tick(node: &Node) {
     if node.settings.allows_stale_reads.load(Relaxed) {
         return;
     }
 
-    let (has_replayed, has_applied_admission) = node.server.read(|server| {
+    let (has_replayed, has_applied_admission, is_caught_up) = node.server.read(|server| {
         // If the log has become shorter, a leader has replaced entries that were never committed.
         let target = node.readiness.recovered_index.min(server.raft().log().last_index());
         (
             server.executed_index() >= target,
             server.roster().of_server(server.raft().id().0).is_some(),
+            server.keeps_pace(),
         )
     });
     // A replacement is admitted after everything that the former server had applied. A cluster of

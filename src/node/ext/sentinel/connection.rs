@@ -1,8 +1,9 @@
-//! How a server that is cut off from the majority, or has been removed, sends Redis clients away.
+//! How a server that cannot serve sends Redis clients away: it is cut off from the majority, has
+//! been removed, or is far behind, as with a hung disk.
 //!
 //! Many libraries pass an error to the application and keep their connection. They look for the
 //! master again only when it ends. So the server closes the connections that it has when it finds
-//! itself cut off, and from then on each one whose request fails. It first answers what it has
+//! that out, and from then on each one whose request fails. It first answers what it has
 //! accepted, so the client knows what was executed.
 //!
 //! A new connection that needs no leader stays open, for metrics or stale reads. So does a line
@@ -10,12 +11,13 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::kv::commands::Flag;
+use crate::kv::commands::{Flag, Keys};
 use crate::kv::reply::Reply;
 use crate::node::client::connection::blocked::Blocked;
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::Protocol;
+use crate::protocol::commands::CommandId;
 use crate::protocol::topology::Event;
 
 impl Connection {
@@ -40,7 +42,7 @@ impl Connection {
         is_subscribed
     }
 
-    /// The server has found itself cut off. Returns whether the connection has begun to close.
+    /// Returns whether the connection has begun to close.
     pub fn send_away(&mut self) -> bool {
         // These end by their own rules, which tell the client where to resume.
         let listens =
@@ -57,17 +59,18 @@ impl Connection {
     }
 
     /// A write has timed out. Its connection may have been spared, as too new or in a blocking
-    /// command, when the server found itself cut off.
-    pub fn send_away_if_cut_off(&mut self) {
-        if self.ext.sentinel.is_cut_off.load(Relaxed) {
+    /// command, when the server began to send clients away.
+    pub fn send_away_if_unable_to_serve(&mut self) {
+        if self.ext.sentinel.sends_clients_away.load(Relaxed) {
             self.send_away();
         }
     }
 
     /// A refused pipeline has ended. A removed server refuses even PING, with which tools begin.
-    pub fn close_if_cut_off(&mut self) {
+    pub fn close_if_unable_to_serve(&mut self) {
         let is_probe = self.is_excluded && self.last_command_has(Flag::IsProbe);
-        if self.ext.sentinel.is_cut_off.load(Relaxed) && self.is_application() && !is_probe {
+        if self.ext.sentinel.sends_clients_away.load(Relaxed) && self.is_application() && !is_probe
+        {
             self.close_after_reply();
         }
     }
@@ -81,6 +84,26 @@ impl Connection {
             self.replies.set_protocol(slot, Protocol::Silence);
             self.close_after_reply();
         }
+    }
+
+    /// Whether to close the connection instead of answering this command. Lettuce asks only the
+    /// first sentinel that completes a handshake, so one that knows no master must not.
+    pub fn fails_handshake(&self, command: Option<CommandId>) -> bool {
+        self.session.is_sentinel()
+            && self.session.is_redis_client()
+            && self.is_unavailable()
+            && command == CommandId::find(b"HELLO")
+    }
+
+    /// Whether this is the unused connection that StackExchange.Redis keeps to each replica. If its
+    /// sentinel has vanished with the master, only the end of that connection makes it ask again.
+    /// Redis closes all clients of a promoted replica, but here the others are being served.
+    pub(super) fn is_standby(&self) -> bool {
+        let is_idle = match self.replies.meter.last() {
+            Some((Some(command), ..)) => matches!(command.keys(), Keys::Keyless),
+            _ => true,
+        };
+        is_idle && !self.ext.has_written && self.session.uses_library(b"SE.Redis")
     }
 
     /// Before its first request, it is not known whether a connection is an application's.

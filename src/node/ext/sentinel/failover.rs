@@ -6,12 +6,14 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::topology::ELECTION_TIMEOUTS_AWAITED;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
 use crate::node::ext::membership::commands::relay;
 use crate::protocol::topology::unknown_master;
 use crate::protocol::{MemberOutcome, MemberRequest};
+
+/// One for the election, and one in case it splits the vote.
+const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 

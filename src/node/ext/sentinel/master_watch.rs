@@ -18,8 +18,8 @@ pub type Master = (ServerId, Endpoint);
 pub struct MasterWatch {
     /// The last live leader.
     master: Option<Master>,
-    /// Ticks since there was a live leader.
-    leaderless_ticks: u64,
+    /// It was live at the last tick.
+    is_live: bool,
     /// The wait for a leader has ended without one.
     is_down: bool,
     /// At most one query per connection.
@@ -32,16 +32,17 @@ impl MasterWatch {
         self.master.as_ref()
     }
 
-    /// Takes the live leader of this tick. The master is down after `wait_ticks` without one.
-    pub fn tick(&mut self, leader: Option<Master>, wait_ticks: u64) -> Option<MasterChange> {
+    /// Takes the live leader of this tick. Without one, the master is down unless the server
+    /// still `expects_leader`.
+    pub fn tick(&mut self, leader: Option<Master>, expects_leader: bool) -> Option<MasterChange> {
         let old = self.master.as_ref().map(|(_, endpoint)| endpoint.clone());
         let was_down = self.is_down;
+        self.is_live = leader.is_some();
         let Some((id, new)) = leader else {
-            self.leaderless_ticks += 1;
-            self.is_down |= self.leaderless_ticks > wait_ticks;
+            self.is_down |= !expects_leader;
             return old.filter(|_| self.is_down && !was_down).map(MasterChange::Down);
         };
-        (self.master, self.leaderless_ticks, self.is_down) = (Some((id, new.clone())), 0, false);
+        (self.master, self.is_down) = (Some((id, new.clone())), false);
         match old? {
             old if old != new => Some(MasterChange::Switched { old, new }),
             _ => was_down.then_some(MasterChange::Up(new)),
@@ -56,17 +57,12 @@ impl MasterWatch {
 
     /// Whether there was a live leader at the last tick.
     pub fn has_live_master(&self) -> bool {
-        self.master.is_some() && self.leaderless_ticks == 0
-    }
-
-    /// Ticks since there was a live leader.
-    pub fn leaderless_ticks(&self) -> u64 {
-        self.leaderless_ticks
+        self.is_live
     }
 
     /// The queries that can be answered after the last tick.
     pub fn take_settled(&mut self) -> Vec<(ClientId, TopologyQuery)> {
-        let is_settled = self.leaderless_ticks == 0 || self.is_down;
+        let is_settled = self.is_live || self.is_down;
         if is_settled { std::mem::take(&mut self.waiting) } else { Vec::new() }
     }
 }
@@ -74,8 +70,6 @@ impl MasterWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const WAIT_TICKS: u64 = 3;
 
     fn endpoint(port: u16) -> Endpoint {
         Endpoint { host: "a".to_owned(), port }
@@ -87,7 +81,7 @@ mod tests {
 
     fn watching_server_1() -> MasterWatch {
         let mut watch = MasterWatch::default();
-        assert_eq!(watch.tick(leader(1), WAIT_TICKS), None);
+        assert_eq!(watch.tick(leader(1), true), None);
         assert!(watch.is_settled(leader(1).as_ref()));
         watch
     }
@@ -97,10 +91,10 @@ mod tests {
         let mut watch = watching_server_1();
         assert!(!watch.is_settled(None));
         watch.waiting.push((ClientId(7), TopologyQuery::Role));
-        assert_eq!((watch.tick(None, WAIT_TICKS), watch.take_settled()), (None, vec![]));
+        assert_eq!((watch.tick(None, true), watch.take_settled()), (None, vec![]));
         assert!(!watch.is_settled(leader(2).as_ref()));
         let switch = MasterChange::Switched { old: endpoint(1), new: endpoint(2) };
-        assert_eq!(watch.tick(leader(2), WAIT_TICKS), Some(switch));
+        assert_eq!(watch.tick(leader(2), true), Some(switch));
         assert_eq!(watch.take_settled(), [(ClientId(7), TopologyQuery::Role)]);
     }
 
@@ -108,16 +102,16 @@ mod tests {
     fn without_a_leader_the_wait_ends_and_the_master_is_reported_down_once() {
         let mut watch = watching_server_1();
         watch.waiting.push((ClientId(7), TopologyQuery::Role));
-        let changes = [(); 5].map(|()| watch.tick(None, WAIT_TICKS));
-        assert_eq!(changes, [None, None, None, Some(MasterChange::Down(endpoint(1))), None]);
+        let changes = [true, false, false].map(|expects_leader| watch.tick(None, expects_leader));
+        assert_eq!(changes, [None, Some(MasterChange::Down(endpoint(1))), None]);
         assert!(watch.is_settled(None) && watch.take_settled().len() == 1);
-        assert_eq!(watch.tick(leader(1), WAIT_TICKS), Some(MasterChange::Up(endpoint(1))));
-        assert_eq!(watch.tick(leader(1), WAIT_TICKS), None);
+        assert_eq!(watch.tick(leader(1), true), Some(MasterChange::Up(endpoint(1))));
+        assert_eq!(watch.tick(leader(1), true), None);
     }
 
     #[test]
     fn a_replacement_at_the_same_address_is_no_switch() {
         let mut watch = watching_server_1();
-        assert_eq!(watch.tick(Some((ServerId(1001), endpoint(1))), WAIT_TICKS), None);
+        assert_eq!(watch.tick(Some((ServerId(1001), endpoint(1))), true), None);
     }
 }

@@ -6,13 +6,13 @@
 //! | [`failover`] | SENTINEL FAILOVER |
 //! | [`role`] | whether this server calls itself master |
 //! | [`master_watch`] | which server is named, and the queries that wait for an election |
-//! | [`cut_off`], [`connection`] | sending Redis clients away from a server that has no leader |
+//! | [`send_away`], [`connection`] | sending Redis clients away from a server that cannot serve |
 
 pub(crate) mod connection;
-pub(crate) mod cut_off;
 pub(crate) mod failover;
 pub mod master_watch;
 pub(crate) mod role;
+pub(crate) mod send_away;
 pub mod topology;
 
 use std::sync::Arc;
@@ -31,8 +31,8 @@ pub fn start() -> Arc<Sentinel> {
 #[derive(Default)]
 pub struct Sentinel {
     watch: Mutex<MasterWatch>,
-    /// The server is cut off from the majority or has been removed, and sends Redis clients away.
-    pub is_cut_off: AtomicBool,
+    /// The server is cut off from the majority, is far behind, or has been removed.
+    sends_clients_away: AtomicBool,
     /// The server's role at the last tick, for connections, which may not take its mutex.
     is_unavailable: AtomicBool,
 }
@@ -45,7 +45,7 @@ impl Sentinel {
 
 pub fn tick(node: &Node) {
     topology::tick(node);
-    cut_off::tick(node);
+    send_away::tick(node);
     let is_replica =
         node.config.redis.cluster_mode && !node.server.read(|it| it.raft().is_leader());
     node.pubsub.status.is_cluster_replica.store(is_replica, Relaxed);

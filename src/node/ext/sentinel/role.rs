@@ -11,11 +11,10 @@ use crate::node::context::Node;
 use crate::protocol::topology::RedisRole;
 use crate::server::Server;
 
-pub(super) fn role(node: &Node, server: &Server) -> RedisRole {
-    let is_cut_off = node.sentinel.is_cut_off.load(Relaxed);
+pub(super) fn role(server: &Server) -> RedisRole {
     if live_leader(server) == Some(server.raft().id()) {
         RedisRole::Leader
-    } else if is_cut_off || server.health().is_err() || server.gateway().refuses_all_writes() {
+    } else if server.reason_to_send_clients_away().is_some() || server.health().is_err() {
         RedisRole::Unavailable
     } else {
         RedisRole::Follower
@@ -24,7 +23,7 @@ pub(super) fn role(node: &Node, server: &Server) -> RedisRole {
 
 /// Passes the current role on to the connections, which answer HELLO by themselves.
 pub(super) fn publish(node: &Node) {
-    let is_unavailable = !node.server.read(|server| role(node, server)).accepts_writes();
+    let is_unavailable = !node.server.read(role).accepts_writes();
     if node.sentinel.is_unavailable.swap(is_unavailable, Relaxed) != is_unavailable {
         node.settings.advance_generation();
     }

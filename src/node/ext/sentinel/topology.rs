@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use super::master_watch::Master;
 use super::role::role;
+use super::send_away;
 use crate::config::{Member, TlsMode};
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, wake_all};
@@ -17,10 +18,6 @@ use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Introspection, SentinelQuery, TopologyQuery};
 use crate::raft::types::ServerId;
 use crate::server::{Server, Unhealthy};
-
-/// How many of the longest election timeouts a query waits for a leader: one for the election, and
-/// one in case it splits the vote.
-pub(super) const ELECTION_TIMEOUTS_AWAITED: u64 = 2;
 
 pub fn answer(node: &Node, client: &Client, query: &TopologyQuery) -> Reply {
     topology(node, client.socket.is_sentinel).answer(query)
@@ -35,7 +32,7 @@ pub fn take_query(node: &Node, client: &Client, command: &ServerCommand) -> bool
     if is_disabled || is_constant || !query.depends_on_master() {
         return false;
     }
-    let leader = live_master(node);
+    let leader = with_address(node, node.server.read(live_leader));
     let mut watch = node.sentinel.watch.lock();
     if watch.is_settled(leader.as_ref()) {
         drop(watch);
@@ -53,7 +50,7 @@ fn answer_now(node: &Node, client: &Client, query: &TopologyQuery, view: &mut To
     let must_ask_another =
         matches!(query, TopologyQuery::Sentinel { query: SentinelQuery::MasterAddress, .. })
             && view.live_master().is_none()
-            && (view.is_sentinel_port || node.sentinel.is_cut_off.load(Ordering::Relaxed));
+            && (view.is_sentinel_port || node.sentinel.sends_clients_away.load(Ordering::Relaxed));
     let reply = view.answer(query);
     client.with_connection(|connection| {
         connection.meter().set_time(Instant::now());
@@ -66,11 +63,12 @@ fn answer_now(node: &Node, client: &Client, query: &TopologyQuery, view: &mut To
 
 /// Publishes a change of the master, and then answers the queries that have waited for it.
 pub fn tick(node: &Node) {
-    let leader = live_master(node);
-    let wait_ticks = node.server.read(wait_ticks);
+    let (id, expects_leader) = node.server.read(|it| (live_leader(it), it.expects_leader()));
+    let leader = with_address(node, id);
     let (change, queries) = {
         let mut watch = node.sentinel.watch.lock();
-        let change = watch.tick(leader, wait_ticks);
+        // No query waits for a leader whose address is unknown.
+        let change = watch.tick(leader, expects_leader && id.is_none());
         node.pubsub.status.is_unavailable.store(watch.is_settled(None), Ordering::Relaxed);
         node.pubsub.status.has_master.store(watch.has_live_master(), Ordering::Relaxed);
         (change, watch.take_settled())
@@ -84,6 +82,9 @@ pub fn tick(node: &Node) {
         });
         let overflowed = clients.iter().filter(|it| it.with_connection(|it| it.is_closed()));
         overflowed.for_each(|client| client.abort());
+        if node.server.read(|server| server.raft().is_leader()) {
+            send_away::close_standby_connections(node);
+        }
     }
     let mut view = None;
     for (client, query) in queries {
@@ -94,35 +95,20 @@ pub fn tick(node: &Node) {
     wake_all(clients.iter().map(Arc::as_ref));
 }
 
-/// A server that is stopping or has been removed expects no leader.
-fn wait_ticks(server: &Server) -> u64 {
-    match server.health() {
-        Err(Unhealthy::Stopping | Unhealthy::Excluded(_)) => 0,
-        _ => ELECTION_TIMEOUTS_AWAITED * u64::from(server.raft().options().election_max_ticks),
-    }
-}
-
-fn live_master(node: &Node) -> Option<Master> {
-    let id = node.server.read(live_leader)?;
-    Some((id, Endpoint::of(&node.peers.member(id)?.client)))
+fn with_address(node: &Node, leader: Option<ServerId>) -> Option<Master> {
+    Some((leader?, Endpoint::of(&node.peers.member(leader?)?.client)))
 }
 
 /// The leader, unless it may have been replaced. No election starts before the shortest election
 /// timeout has passed without contact, but a leader steps down only after the longest.
 pub(super) fn live_leader(server: &Server) -> Option<ServerId> {
-    let (raft, status) = (server.raft(), server.raft().status());
-    let is_recent = |ticks: u32| ticks < raft.options().election_min_ticks;
-    let has_replied = |id: ServerId| {
-        id == status.id
-            || status.peers.iter().any(|it| it.id == id && is_recent(it.heard_ago_ticks))
-    };
+    let raft = server.raft();
     let is_live = match server.health() {
         Err(Unhealthy::Excluded(_)) => false,
         Err(Unhealthy::Stopping) if raft.is_leader() => false,
-        _ if raft.is_leader() => raft.membership().has_majority(has_replied),
-        _ => status.leader_heard_ago_ticks.is_some_and(is_recent),
+        _ => server.contact_ticks().is_some_and(|ticks| ticks < raft.options().election_min_ticks),
     };
-    status.leader.filter(|_| is_live)
+    raft.leader().filter(|_| is_live)
 }
 
 /// What the Raft state says about one server.
@@ -156,7 +142,7 @@ pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
         let master =
             leader.or(last_master).map(|id| Sighting { is_up: leader.is_some(), ..sighting(id) });
         let voters: Vec<Sighting> = raft.membership().servers().map(sighting).collect();
-        (sighting(status.id), role(node, server), master, voters, status.term.0)
+        (sighting(status.id), role(server), master, voters, status.term.0)
     });
     let replicas =
         voters.iter().filter(|it| master.as_ref().is_none_or(|master| master.id != it.id));

@@ -31,11 +31,6 @@ impl Gateway {
         self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
     }
 
-    /// Whether every write is refused on arrival, for a reason that another server may not have.
-    pub(crate) fn refuses_all_writes(&self) -> bool {
-        self.stopping || self.leader_wait_expired || self.is_stuck()
-    }
-
     fn is_stuck(&self) -> bool {
         self.behind_since.is_some_and(|since| self.now - since >= self.options.deadline_ticks)
     }

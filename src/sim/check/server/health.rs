@@ -3,9 +3,9 @@
 
 use std::collections::VecDeque;
 
+use crate::raft::Raft;
 use crate::raft::message::Message;
 use crate::raft::types::Index;
-use crate::raft::{Raft, Role};
 use crate::server::{Server, Unhealthy};
 use crate::sim::base::{CheckResult, ensure};
 
@@ -15,8 +15,10 @@ pub(super) struct HealthChecker {
     now_ticks: u64,
     /// The last tick at which the server led, or anything may have arrived from a leader.
     maybe_in_contact_at: u64,
-    /// The last tick at which it led, or its leader had just been heard on an open connection.
+    /// The last tick at which it heard from its leader or, as the leader, from a majority.
     surely_in_contact_at: u64,
+    /// The last tick at which no other server was far ahead of it.
+    kept_pace_at: u64,
     /// The commit indexes that it was sent and has not applied, with the ticks of their arrival.
     unapplied: VecDeque<(u64, Index)>,
 }
@@ -41,10 +43,12 @@ impl HealthChecker {
         if raft.is_leader() {
             self.maybe_in_contact_at = self.now_ticks;
         }
-        let has_just_heard =
-            matches!(raft.role(), Role::Follower(it) if it.heard_ago_ticks == Some(1));
-        if raft.is_leader() || has_just_heard {
-            self.surely_in_contact_at = self.now_ticks;
+        if let Some(ticks) = server.contact_ticks() {
+            let contact_at = self.now_ticks.saturating_sub(ticks.into());
+            self.surely_in_contact_at = self.surely_in_contact_at.max(contact_at);
+        }
+        if server.keeps_pace() {
+            self.kept_pace_at = self.now_ticks;
         }
         while self.unapplied.pop_front_if(|(_, index)| *index <= raft.last_applied()).is_some() {}
 
@@ -55,9 +59,10 @@ impl HealthChecker {
             format!("{id} reports good health after {silence} ticks without a leader")
         })?;
         // The server may notice an index only after it has applied the one before.
-        let lag = self.unapplied.front().map_or(0, |(at, _)| self.now_ticks - at);
+        let lag =
+            self.unapplied.front().map_or(0, |(at, _)| self.now_ticks - self.kept_pace_at.max(*at));
         ensure(
-            health.is_err() || server.keeps_pace() || lag <= 2 * (timeout_ticks + 1),
+            health.is_err() || lag <= 2 * (timeout_ticks + 1),
             "A stuck server says so",
             || format!("{id} reports good health, and lacks an entry committed {lag} ticks ago"),
         )?;
