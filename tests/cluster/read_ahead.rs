@@ -102,11 +102,16 @@ fn a_pipeline_beyond_the_limit_ends_with_an_error_and_its_rest_is_not_executed()
 fn assert_job_stays(other: &mut Connection) {
     assert_eq!(other.integer("RPUSH jobs a"), 1);
     wait_for_info(other, "blocked_clients:0");
-    assert_eq!(other.call("LPOP jobs"), "+a");
+    assert_job_is_available(other);
+}
+
+/// A job that was popped for a closed client returns after a moment.
+fn assert_job_is_available(other: &mut Connection) {
+    assert_eq!(other.request("BLPOP jobs 30"), ["*2", "+jobs", "+a"]);
 }
 
 #[test]
-fn a_closed_client_takes_no_job_however_much_it_has_queued() {
+fn a_closed_client_loses_no_job_however_much_it_has_queued() {
     on_both_drivers(8, |cluster, other| {
         for &protocol in Protocol::WITH_PROMPT_DISCONNECT {
             let request = protocol.encode(&format!("ECHO {}", "x".repeat(1000)));
@@ -132,7 +137,7 @@ fn a_closed_client_takes_no_job_however_much_it_has_queued() {
 }
 
 #[test]
-fn a_closed_client_takes_no_job_with_a_command_that_is_still_queued() {
+fn a_closed_client_loses_no_job_with_a_command_that_is_still_queued() {
     on_both_drivers(8, |cluster, other| {
         for &protocol in Protocol::WITH_PROMPT_DISCONNECT {
             assert_eq!(other.integer("RPUSH jobs a"), 1);
@@ -145,7 +150,7 @@ fn a_closed_client_takes_no_job_with_a_command_that_is_still_queued() {
                 let list = other.request(&format!("CLIENT LIST ID {id}")).concat();
                 (!list.contains("id=")).then_some(())
             });
-            assert_eq!(other.call("LPOP jobs"), "+a", "{protocol:?}");
+            assert_job_is_available(other);
         }
     });
 }
@@ -161,5 +166,26 @@ fn a_half_closed_line_client_gets_its_jobs_and_the_replies_behind_them() {
         assert_eq!(other.integer("RPUSH jobs a b"), 2);
         let echoes = echo.replace("ECHO ", "+").repeat(1000);
         assert!(netcat.read_to_end() == format!("*2\n+jobs\n+a\n{echoes}*2\n+jobs\n+b\n"));
+        // The client keeps its place until its pops are settled.
+        wait_for("the connection is gone", REPLY_TIMEOUT, || {
+            (!other.request("CLIENT LIST").concat().contains("cmd=blpop")).then_some(())
+        });
+        assert_eq!(other.call("BLPOP jobs 0.5"), "_", "a received job does not return");
+    });
+}
+
+/// The probe at the end of the input finds this client alive, like any netcat on another host.
+#[test]
+fn a_line_client_that_closes_unnoticed_loses_no_job() {
+    on_both_drivers(8, |cluster, other| {
+        let mut netcat = open(cluster, Protocol::Line);
+        netcat.send("BLPOP jobs 0\n");
+        netcat.half_close();
+        wait_for_info(other, "blocked_clients:1");
+        // Reading discards the probe. If it were unread, the close would reset the connection.
+        netcat.socket().set_read_timeout(Some(Duration::from_millis(200))).expect("set an option");
+        assert!(netcat.try_reply().is_err());
+        drop(netcat);
+        assert_job_stays(other);
     });
 }

@@ -11,7 +11,6 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
 use crate::node::client::Connection;
 use crate::node::ext::auth::connection::AccessState;
-use crate::node::ext::blocking::connection::HeldUp;
 use crate::node::ext::feed::connection::Feed;
 use crate::node::ext::memory::connection::MemoryUse;
 use crate::node::ext::monitor::connection::Monitoring;
@@ -32,7 +31,6 @@ pub const LISTENING_COMMANDS: [&str; 6] =
 #[cfg_attr(test, derive(Default))]
 pub struct Features {
     pub auth: AccessState,
-    pub blocking: HeldUp,
     pub feed: Option<Feed>,
     pub memory: MemoryUse,
     pub monitor: Monitoring,
@@ -93,7 +91,7 @@ impl Connection {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
         self.ext.has_written = true;
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
-        let is_held = self.ext.redelivery.is_enabled() && proposal.pops();
+        let is_held = self.ext.redelivery.is_enabled && proposal.pops();
         let hold = if is_held { self.begin_pop(slot, proposal.statements())? } else { None };
         Ok(Annotations { hold, limit })
     }
@@ -103,9 +101,12 @@ impl Connection {
         &mut self,
         slot: Slot,
         attempt: &Statement,
+        may_be_gone: bool,
     ) -> Result<Annotations, Reply> {
         let statements = std::slice::from_ref(attempt);
-        let hold = if attempt.pops() { self.begin_pop(slot, statements)? } else { None };
+        self.abandon_pop(slot); // an earlier attempt, which has found nothing
+        let is_held = (may_be_gone || self.ext.redelivery.is_enabled) && attempt.pops();
+        let hold = if is_held { self.begin_pop(slot, statements)? } else { None };
         Ok(Annotations { hold, limit: self.growth_limit(attempt.action.takes_lock()) })
     }
 

@@ -92,12 +92,11 @@ pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Insta
     let (limits, budget) = (&node.config.limits, &node.memory.budget);
     let features = Features {
         auth: Default::default(),
-        blocking: Default::default(),
         feed: None,
         memory: memory::connection::MemoryUse::new(budget, id, limits),
         monitor: monitor::connection::Monitoring::new(&node.monitor),
         pubsub: pubsub::connection::Subscriber::new(&node.pubsub.status),
-        redelivery: redelivery::connection::Pops::new(node.redelivery.ledger_if_enabled()),
+        redelivery: redelivery::connection::Pops::new(&node.redelivery),
         scripts: Arc::clone(&node.scripts),
         sentinel: Arc::clone(&node.sentinel),
         tracking: Default::default(),

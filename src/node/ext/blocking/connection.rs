@@ -5,7 +5,6 @@
 //! has ended. The server's [`Waiters`](crate::server::blocking::Waiters) decide what happens in
 //! between. The connection only checks that its client still has the right to each attempt.
 
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::kv::commands::{BlockingCall, Flag};
@@ -24,8 +23,7 @@ use crate::server::gateway::answer::Answer;
 /// The keys that one command may wait for. The applier looks at each when the wait begins.
 const WAITED_KEYS_MAX: usize = 10_000;
 
-/// A client counts as blocked once its command has been queued for this long, or a request of its
-/// wait has taken this long.
+/// A client counts as blocked once a request of its wait has taken this long.
 const DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// A blocking command that is ready to begin.
@@ -58,30 +56,6 @@ pub struct Wait {
     woken_at: Option<Instant>,
     /// The socket has been probed since the input ended.
     is_probed: bool,
-    /// For how long the connection was held up just before the command began, if it was.
-    queued_for: Option<Duration>,
-}
-
-/// The last period in which a connection has waited, with only short breaks. A request may have
-/// spent all of it in the socket, where its arrival cannot be seen.
-#[derive(Default)]
-pub struct HeldUp(Option<Range<Instant>>);
-
-impl HeldUp {
-    pub fn observe(&mut self, was_waiting: bool, is_waiting: bool, now: Instant) {
-        match &mut self.0 {
-            Some(period) if was_waiting || is_waiting && now < period.end + DELAY_MAX => {
-                period.end = now;
-            }
-            period if is_waiting => *period = Some(now..now),
-            _ => {}
-        }
-    }
-
-    /// The length of the period, unless it was over well before `now`.
-    fn until(&self, now: Instant) -> Option<Duration> {
-        self.0.as_ref().filter(|it| now < it.end + DELAY_MAX).map(|it| it.end - it.start)
-    }
 }
 
 /// What the end of its input means for a blocked client.
@@ -134,7 +108,6 @@ impl Connection {
             is_reading: false,
             woken_at: None,
             is_probed: false,
-            queued_for: None,
         })));
     }
 
@@ -157,9 +130,6 @@ impl Connection {
                 DriverAction::Read { deadline: None }
             });
         };
-        let now = self.replies.meter.now();
-        self.ext.blocking.observe(self.is_waiting, false, now);
-        wait.queued_for = self.ext.blocking.until(now);
         let authorized = match self.pipeline_refusal() {
             Some(refusal) => Err(refusal),
             None => self.authorize(&request::Action::Call(call.call().clone())),
@@ -182,6 +152,7 @@ impl Connection {
     pub fn admit_for_wait(
         &mut self,
         request: &Statement,
+        may_be_gone: bool,
         now: Instant,
     ) -> Option<(Slot, u64, Annotations)> {
         self.meter().set_time(now);
@@ -191,7 +162,8 @@ impl Connection {
         wait.is_reading = matches!(&request.action, request::Action::Call(it) if !it.writes());
         let (slot, lock) = (wait.slot, wait.lock.clone());
         let authorized = self.authorize(lock.as_ref().unwrap_or(&request.action));
-        let admitted = authorized.and_then(|it| Ok((slot, it, self.on_attempt(slot, request)?)));
+        let admitted =
+            authorized.and_then(|it| Ok((slot, it, self.on_attempt(slot, request, may_be_gone)?)));
         admitted.map_err(|it| self.end_wait_with(it)).ok()
     }
 
@@ -264,15 +236,6 @@ impl Connection {
         self.phase = Phase::Draining { then_linger: self.session.has_partial_request() };
     }
 
-    /// Ends the wait of a client whose input cannot be read to its end, so that it may have
-    /// disconnected unnoticed. Call it in place of an attempt.
-    pub fn refuse_attempt(&mut self) {
-        self.end_wait_with(Reply::busy(
-            "the requests behind this command do not fit in the memory for clients \
-             (limits.client_memory_bytes); nothing was taken, send fewer of them",
-        ));
-    }
-
     fn end_wait_with(&mut self, reply: Reply) {
         if let Some(slot) = self.waiting_slot() {
             self.forget_wait(None);
@@ -311,24 +274,20 @@ impl Connection {
         self.wait().is_some_and(|wait| wait.is_blocked && !wait.has_request)
     }
 
-    /// Whether the blocking command had to wait for earlier requests, and is not blocked yet.
-    pub fn is_wait_queued(&self) -> bool {
-        self.wait().is_some_and(|wait| wait.queued_for.is_some() && !wait.is_blocked)
-    }
-
     /// `None` unless the client counts as blocked and its input has ended. The connection knows
     /// that only if it has read everything, so the socket is asked too: `is_read_closed`.
     pub fn half_close(&mut self, is_read_closed: bool) -> Option<HalfClose> {
-        let has_ended =
-            is_read_closed || self.ext.memory.read_ahead.has_ended || self.phase != Phase::Open;
-        // The replies to a line client's earlier requests have probed its socket.
-        let is_delayed = |wait: &Wait| !wait.is_line_client && wait.queued_for >= Some(DELAY_MAX);
-        let wait = self.wait_mut().filter(|it| has_ended && (it.is_blocked || is_delayed(it)))?;
+        let has_ended = is_read_closed || self.has_read_end_of_input();
+        let wait = self.wait_mut().filter(|it| has_ended && it.is_blocked)?;
         Some(match (wait.is_line_client, std::mem::replace(&mut wait.is_probed, true)) {
             (false, _) => HalfClose::IsGone,
             (true, false) => HalfClose::Probe,
             (true, true) => HalfClose::IsProbed,
         })
+    }
+
+    pub(super) fn has_read_end_of_input(&self) -> bool {
+        self.ext.memory.read_ahead.has_ended || self.phase != Phase::Open
     }
 
     fn wait(&self) -> Option<&Wait> {

@@ -1,25 +1,17 @@
 //! Notices that a blocked client has disconnected, so that no element is popped for nobody.
-
-use std::io;
-use std::time::Instant;
+//!
+//! That is not always possible. `nc -N` ends its input and still listens, and a close can be hidden
+//! behind requests that the server has no memory for. The pop of such a client is held, and
+//! [returns](crate::node::ext::redelivery) to its key unless the reply arrives.
 
 use super::connection::HalfClose;
-use crate::node::client::{Client, ClientSocket, Connection};
-use crate::node::ext;
-use crate::node::ext::memory::read_ahead::ReadAheadStatus;
-
-/// The size of one read before a pop.
-const READ_BYTES: usize = 64 * 1024;
-
-/// The calls to [`Client::read_ahead`] before a pop. Each reads up to 1 MiB, or all that there is.
-/// A client that still has input afterwards is still sending.
-const READ_AHEAD_CALLS_MAX: usize = 16;
+use crate::node::client::Client;
 
 impl Client {
     /// Closes the connection of a blocked client that has disconnected, even if the driver has not
     /// read that far.
     pub fn abort_if_waiter_is_gone(&self) {
-        if !self.with_connection(|it| it.is_blocked_on_keys() || it.is_wait_queued()) {
+        if !self.with_connection(|it| it.is_blocked_on_keys()) {
             return;
         }
         let _probing = self.probing.lock();
@@ -35,36 +27,10 @@ impl Client {
         }
     }
 
-    /// Call it before a blocking command takes an element. Ends the wait if the client has
-    /// disconnected, or if requests that the server cannot read would hide that.
-    pub fn check_before_pop(&self, now: Instant) {
-        let (is_queued, is_blocked) =
-            self.with_connection(|it| (it.is_wait_queued(), it.is_blocked_on_keys()));
-        if is_queued {
-            // A closed socket answers the earlier replies with a reset.
-            self.flush(&mut Vec::new(), ClientSocket::send_nonblocking);
-            if self.take_socket_error() || self.with_connection(|it| it.is_closed()) {
-                return self.abort();
-            }
-            self.wake();
-        } else if is_blocked && self.socket.has_input() {
-            match self.read_ahead_to_end(now) {
-                Ok(ReadAheadStatus::Postponed(_)) => {
-                    self.with_connection(Connection::refuse_attempt);
-                }
-                Ok(_) => {}
-                Err(error) => {
-                    ext::socket_failed(self, error.kind());
-                    self.abort();
-                }
-            }
-        }
-    }
-
-    fn read_ahead_to_end(&self, now: Instant) -> io::Result<ReadAheadStatus> {
-        let mut scratch = vec![0; READ_BYTES];
-        let mut statuses = (0..READ_AHEAD_CALLS_MAX).map(|_| self.read_ahead(&mut scratch, now));
-        let last = statuses.find(|status| !matches!(status, Ok(ReadAheadStatus::More)));
-        last.unwrap_or(Ok(ReadAheadStatus::More))
+    /// Whether the input of a client with a blocking command has ended, or may have.
+    pub(super) fn may_be_gone(&self) -> bool {
+        let (has_ended, is_blocked) =
+            self.with_connection(|it| (it.has_read_end_of_input(), it.is_blocked_on_keys()));
+        has_ended || if is_blocked { self.socket.has_input() } else { self.socket.is_read_closed() }
     }
 }

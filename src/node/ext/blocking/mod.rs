@@ -142,11 +142,9 @@ fn carry_out(
 fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
     let now = clock::now();
     client.with_connection(|connection| connection.block_if_delayed(now));
-    if request.writes() {
-        client.check_before_pop(now);
-    }
     client.abort_if_waiter_is_gone();
-    let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, now);
+    let may_be_gone = request.statement.pops() && client.may_be_gone();
+    let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, may_be_gone, now);
     let (slot, revision, annotations) = client.with_connection(admit)?;
     Some((client.id, slot, request.encode(revision, annotations)))
 }

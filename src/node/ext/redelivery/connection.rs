@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::SharedLedger;
 use super::verdict::{Evidence, Link, Progress, Verdict, decide};
+use super::{Redelivery, SharedLedger};
 use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
@@ -29,8 +29,9 @@ const PIPELINED_POPS_MAX: usize = 2048;
 
 #[derive(Default)]
 pub struct Pops {
-    /// `None` unless `redeliver_pops` is set.
-    pub(super) ledger: Option<Arc<SharedLedger>>,
+    /// `redeliver_pops` is set.
+    pub is_enabled: bool,
+    pub(super) ledger: Arc<SharedLedger>,
     /// In the order of their slots, so no pop is at a later stage than the one before it.
     pub(super) in_transit: VecDeque<Pop>,
     /// The bytes that the socket has taken while a pop was in transit.
@@ -90,8 +91,7 @@ impl Connection {
         slot: Slot,
         statements: &[Statement],
     ) -> Result<Option<PopHold>, Reply> {
-        self.abandon_pop(slot); // an earlier attempt of a blocking pop, which has found nothing
-        let Some(ledger) = &self.ext.redelivery.ledger else { return Ok(None) };
+        let ledger = &self.ext.redelivery.ledger;
         let has_version = ledger.log_had_version || self.settings.version() >= since::REDELIVERY;
         if !has_version || self.replies.is_silent(slot) {
             return Ok(None);
@@ -119,10 +119,8 @@ impl Connection {
         }
     }
 
-    fn abandon_pop(&mut self, slot: Slot) {
-        let Pops { ledger: Some(ledger), in_transit, .. } = &mut self.ext.redelivery else {
-            return;
-        };
+    pub fn abandon_pop(&mut self, slot: Slot) {
+        let Pops { ledger, in_transit, .. } = &mut self.ext.redelivery;
         let position = in_transit.binary_search_by_key(&slot, |pop| pop.slot);
         if let Some(pop) = position.ok().and_then(|at| in_transit.remove(at)) {
             ledger.pops.lock().abandon(pop.number);
@@ -170,12 +168,9 @@ impl Connection {
 }
 
 impl Pops {
-    pub fn new(ledger: Option<Arc<SharedLedger>>) -> Pops {
-        Pops { ledger, ..Pops::default() }
-    }
-
-    pub fn is_enabled(&self) -> bool {
-        self.ledger.is_some()
+    pub fn new(redelivery: &Redelivery) -> Pops {
+        let ledger = Arc::clone(&redelivery.ledger);
+        Pops { is_enabled: redelivery.is_enabled, ledger, ..Pops::default() }
     }
 
     /// Whether the socket must be inspected after the driver's turn.
@@ -231,9 +226,8 @@ impl Pops {
     /// The driver is done with the connection, so the unsent replies will never be sent.
     pub(super) fn close(&mut self, is_outage: bool, now: Instant) {
         self.closing = Some(Closing { at: now, is_outage, has_ended: false });
-        let Some(ledger) = &self.ledger else { return };
         let (mut ledger, sent) =
-            (ledger.pops.lock(), self.in_transit.partition_point(Pop::is_sent));
+            (self.ledger.pops.lock(), self.in_transit.partition_point(Pop::is_sent));
         self.in_transit.drain(sent..).for_each(|pop| ledger.abandon(pop.number));
     }
 
@@ -253,7 +247,6 @@ impl Pops {
         let mut resets = Vec::new();
         while let Some(&Pop { number, stage, .. }) = self.in_transit.front()
             && let Stage::Sent { end, sent_at, acknowledged_at } = stage
-            && let Some(ledger) = &self.ledger
         {
             let progress = match acknowledged_at {
                 Some(at) if Some(at) <= silent_since => Progress::AcknowledgedLongAgo,
@@ -268,8 +261,8 @@ impl Pops {
                 was_closed_in_outage: self.closing.is_some_and(|closing| closing.is_outage),
             }) {
                 None => break,
-                Some(Verdict::Received) => ledger.pops.lock().mark_received(number),
-                Some(Verdict::DeliverAgain) => ledger.pops.lock().abandon(number),
+                Some(Verdict::Received) => self.ledger.pops.lock().mark_received(number),
+                Some(Verdict::DeliverAgain) => self.ledger.pops.lock().abandon(number),
                 Some(Verdict::DeliverAgainAfterReset) => resets.push((number, sent_at)),
             }
             self.in_transit.pop_front();

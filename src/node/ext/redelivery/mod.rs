@@ -1,4 +1,5 @@
 //! `redis.redeliver_pops`: a popped element returns to its key unless its client has received it.
+//! Without that setting, this applies only to the blocking pops of clients that may be gone.
 //!
 //! The store holds each popped element until this server confirms or returns it, by the rules in
 //! [`server::redelivery`](crate::server::redelivery).
@@ -90,6 +91,7 @@ pub struct Redelivery {
 }
 
 /// What the connections share.
+#[derive(Default)]
 pub struct SharedLedger {
     /// The recovered log allows held pops, even before the server has applied it.
     log_had_version: bool,
@@ -101,10 +103,6 @@ pub struct SharedLedger {
 }
 
 impl Redelivery {
-    pub fn ledger_if_enabled(&self) -> Option<Arc<SharedLedger>> {
-        self.is_enabled.then(|| Arc::clone(&self.ledger))
-    }
-
     pub fn used_bytes(&self) -> u64 {
         self.ledger.pops.lock().in_transit_bytes() as u64 + self.reset_count_bytes.load(Relaxed)
     }

@@ -55,11 +55,13 @@ pub fn before_write(client: &Client, connection: &mut Connection) {
 fn inspect(client: &Client, pops: &mut Pops, is_writing: bool, now: Instant) {
     pops.has_earlier_input = pops.has_earlier_input && client.socket.has_input();
     let follows_request = !is_writing && pops.take_new_input();
-    let Some(ledger) = pops.ledger.as_ref().filter(|_| pops.is_tcp_check_due(now)) else { return };
+    if !pops.is_tcp_check_due(now) {
+        return;
+    }
     let unacknowledged_bytes = match client.socket.as_simulated() {
         Some(socket) => socket.unacknowledged_bytes(),
         None if client.socket.is_relayed() => (!pops.is_closed()).then_some(0),
-        None => ledger.send_queues.unacknowledged_bytes(client.socket.tcp()),
+        None => pops.ledger.send_queues.unacknowledged_bytes(client.socket.tcp()),
     };
     match unacknowledged_bytes {
         Some(bytes) => pops.observe_acknowledgements(bytes, follows_request, now),

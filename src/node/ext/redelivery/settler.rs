@@ -19,9 +19,6 @@ use crate::server::{Server, Unhealthy};
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// The interval on a server whose own clients' pops are not held.
-const DISABLED_INTERVAL: Duration = Duration::from_millis(500);
-
 /// A client that sends nothing for this long after a reply has arrived is working on its job.
 const SILENCE: Duration = Duration::from_secs(3);
 
@@ -31,7 +28,7 @@ const SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
 pub fn run(node: &Node) {
     let mut settler = Settler::default();
     loop {
-        thread::sleep(if node.redelivery.is_enabled { INTERVAL } else { DISABLED_INTERVAL });
+        thread::sleep(INTERVAL);
         let (_, settlements) = settler.check(node);
         if node.has_leader() {
             settlements.into_iter().for_each(|settlement| propose(node, settlement));
@@ -77,7 +74,7 @@ impl Settler {
 /// delivered again.
 pub fn has_unsettled_pops(node: &Node) -> bool {
     let is_own = |table: &HeldPops| table.iter().any(|(id, _)| id.host == node.redelivery.host);
-    node.redelivery.is_enabled
+    node.redelivery.settler.is_started()
         && node.has_leader()
         && node.state_machine.try_lock().is_none_or(|it| it.held_pops().iter().any(is_own))
 }

@@ -157,7 +157,6 @@ impl Connection {
     /// Adjusts the result of parsing for a connection that waits, has waited or has read ahead. The
     /// bytes that it has read ahead come before those in its socket.
     pub fn after_wait(&mut self, action: DriverAction, now: Instant) -> DriverAction {
-        self.ext.blocking.observe(self.is_waiting, action == DriverAction::Wait, now);
         if action != DriverAction::Wait && self.ext.feed.is_none() {
             self.ext.memory.read_ahead.needs_memory = false;
             self.ext.memory.account.stop_waiting();
