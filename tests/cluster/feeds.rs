@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
 
 /// Feeds end after 1.5 s of trouble, which is three election timeouts.
 pub fn cluster_with_faults() -> Cluster {
@@ -106,6 +106,92 @@ fn progress_is_pushed_in_both_protocols_and_only_on_request() {
     for bad in ["PROGRESS 99", "PROGRESS", "PROGRESS x", "PROGRESS 100 PROGRESS 100"] {
         assert!(!writer.call(&format!("FEED a {bad}")).starts_with(':'), "{bad}");
     }
+}
+
+/// The second write fills several pages of the change buffer, and ends with another prefix.
+#[test]
+fn marks_follow_whole_entries_and_only_those_with_changes() {
+    let cluster = Cluster::start(1);
+    let mut writer = cluster.client(1);
+    writer.retry("MSET a1 x a2 x");
+    let mut watcher = watch(&cluster, 1, "FEED a INITIAL MARKS");
+    let pairs: String = (0..2500).map(|number| format!(" a{number} y")).collect();
+    for write in [&format!("MSET{pairs} b y"), "SET b z", "DEL a1 a2"] {
+        writer.retry(write);
+    }
+    for (count, change, mark) in [(2, "SET", "READY"), (2500, "SET", "END"), (2, "DEL", "END")] {
+        let lines: Vec<String> = (0..=count).map(|_| watcher.line()).collect();
+        assert!(lines[..count].iter().all(|line| push(line).1.starts_with(change)));
+        assert_eq!(push(&lines[count]).1, mark);
+        assert!(mark == "READY" || push(&lines[count]).0 == push(&lines[0]).0);
+    }
+}
+
+/// The next message of a feed's channel, without its index.
+fn feed_message(subscriber: &mut Connection) -> String {
+    let reply = subscriber.reply();
+    assert_eq!(reply[1], "+message", "{reply:?}");
+    let mut fields: serde_json::Value = serde_json::from_str(&reply[3][1..]).expect("JSON");
+    fields.as_object_mut().expect("an object").remove("index");
+    fields.to_string().replace('"', "")
+}
+
+#[test]
+fn a_subscriber_gets_the_same_feed_in_resp2() {
+    let cluster = Cluster::start(1);
+    let mut writer = cluster.client(1);
+    writer.retry("SET a:1 old");
+    let subscriber = Connection::try_open(&cluster.address(1), Protocol::Resp, REPLY_TIMEOUT);
+    let subscriber = &mut subscriber.expect("connect");
+    for bad in ["__feed__:a", "__feed__:SOON:a", "news __feed__::a"] {
+        assert!(subscriber.call(&format!("SUBSCRIBE {bad}")).starts_with("-ERR"), "{bad}");
+    }
+    let confirmation = subscriber.request("SUBSCRIBE __feed__:INITIAL:a:");
+    assert_eq!(confirmation, ["*3", "+subscribe", "+__feed__:INITIAL:a:", ":1"]);
+    for write in [r#"SET a:1 "\xff""#, "SET b 1", "DEL a:1", "RPUSH a:2 x"] {
+        writer.retry(write);
+    }
+    for expected in [
+        "{type:start}",
+        "{key:a:1,type:set,value:old}",
+        "{type:ready}",
+        "{key:a:1,type:set,value_base64:/w==}",
+        "{key:a:1,type:del}",
+        "{key:a:2,type:modified,value:list}",
+    ] {
+        assert_eq!(feed_message(subscriber), expected);
+    }
+    assert_eq!(subscriber.request("PING")[1], "+pong");
+    assert!(subscriber.call("SUBSCRIBE news").contains("of its own"));
+    assert_eq!(subscriber.request("UNSUBSCRIBE")[2..], ["+__feed__:INITIAL:a:", ":0"]);
+    assert_eq!(subscriber.call("SET a:1 unseen"), "+OK");
+
+    assert_eq!(subscriber.request("SUBSCRIBE __feed__::a")[1], "+subscribe");
+    assert_eq!(feed_message(subscriber), "{type:start}");
+    cluster.signal(1, Signal::TERM);
+    let last = feed_message(subscriber);
+    assert!(last.contains("resume at another server FROM") && last.ends_with("type:error}"));
+    assert_eq!(subscriber.read_to_end(), "");
+}
+
+#[test]
+fn a_subscriber_needs_the_rights_of_the_feed_and_none_to_its_channel() {
+    let cluster = Cluster::prepare_open(1);
+    cluster.enable_password("");
+    cluster.start_all();
+    let mut admin = cluster.client(1);
+    admin.retry("ACL SETUSER ann on >a-long-password ~a* resetchannels +subscribe");
+    let ann = &mut Connection::open_with(&cluster.address(1), &cluster.access(1));
+    assert_eq!(ann.call("AUTH ann a-long-password"), "+OK");
+    assert!(ann.call("SUBSCRIBE __feed__::a").starts_with("-NOPERM"));
+    admin.retry("ACL SETUSER ann +feed");
+    assert!(ann.call("SUBSCRIBE __feed__::").starts_with("-NOPERM"));
+    assert_eq!(ann.request("SUBSCRIBE __feed__::a")[1], "+subscribe");
+    assert_eq!(feed_message(ann), "{type:start}");
+    admin.retry("ACL SETUSER ann resetkeys");
+    admin.retry("SET a secret");
+    assert!(feed_message(ann).starts_with("{message:NOPERM"));
+    assert_eq!(ann.read_to_end(), "");
 }
 
 /// The watchers at the majority sit through an election, and through a transfer.

@@ -152,10 +152,11 @@ impl Session {
             Invocation::Session(SessionCommand::Track(_)) => {
                 return Err(InvalidRequest::Other("CLIENT TRACKING needs a server".to_owned()));
             }
-            Invocation::Request(request::ClientRequest::Server(ServerCommand::Feed {
-                from: FeedStart::Initial,
-                ..
-            })) => return Err(InvalidRequest::Other("FEED INITIAL needs a server".to_owned())),
+            Invocation::Request(request::ClientRequest::Server(ServerCommand::Feed(feed)))
+                if feed.from == FeedStart::Initial || feed.has_marks || feed.channel.is_some() =>
+            {
+                return Err(InvalidRequest::other("this form of FEED needs a server"));
+            }
             _ if !is_queued => return Ok(invocation),
             Invocation::Session(Select(database)) if database == self.database() => Reply::Ok,
             Invocation::Session(SetLibraryName(_) | SetLibraryVersion(_))
@@ -206,7 +207,8 @@ impl From<request::ClientRequest> for ClientRequest {
             New::Server(ServerCommand::Introspect(query)) => Self::Introspect(query),
             New::Server(ServerCommand::Admin(command)) => Self::Admin(command),
             New::Server(ServerCommand::Acl(command)) => Self::Acl(command),
-            New::Server(ServerCommand::Feed { database, prefix, from, progress_ms }) => {
+            New::Server(ServerCommand::Feed(feed)) => {
+                let request::FeedRequest { database, prefix, from, progress_ms, .. } = *feed;
                 let from = match from {
                     FeedStart::Now => None,
                     FeedStart::Index(index) => Some(index),

@@ -43,10 +43,7 @@ pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
         // ext::tracking
         ServerCommand::Track(options) => tracking::set(node, client, options.as_ref()),
         ServerCommand::Acl(command) => auth::commands::execute(node, client, command), // ext::auth
-        ServerCommand::Feed { database, prefix, from, progress_ms } => {
-            // ext::feed
-            feed::commands::subscribe(node, client, (*database, prefix), *from, *progress_ms)
-        }
+        ServerCommand::Feed(feed) => feed::commands::subscribe(node, client, feed),    // ext::feed
     }
 }
 

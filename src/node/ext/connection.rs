@@ -82,6 +82,7 @@ impl Connection {
     /// A request has been parsed that cannot go straight to the gateway.
     pub fn on_request_routed(&mut self) {
         self.ext.auth.is_settled = false; // the session may have logged out
+        self.drop_feed_if_unsubscribed();
         self.report_denial();
         self.count_unauthenticated_request();
     }

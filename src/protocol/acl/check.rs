@@ -53,6 +53,12 @@ impl Guard for Checker<'_> {
             Invocation::Request(ClientRequest::StaleRead(statement)) => {
                 rights.check_action(id, &statement.action, false)
             }
+            // It has been checked as a FEED.
+            Invocation::Request(ClientRequest::Server(ServerCommand::Feed(feed)))
+                if feed.channel.is_some() =>
+            {
+                Ok(())
+            }
             Invocation::Request(request) => rights.check_target(id, request_target(request)),
             Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
                 rights.check_channels(*kind, names)
@@ -138,7 +144,7 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
         }
         ClientRequest::Watch { keys, .. } => Target::Keys(keys),
         ClientRequest::MemoryUsage { key, .. } => Target::Keys(std::slice::from_ref(key)),
-        ClientRequest::Server(ServerCommand::Feed { prefix, .. }) => Target::Prefix(prefix),
+        ClientRequest::Server(ServerCommand::Feed(feed)) => Target::Prefix(&feed.prefix),
         ClientRequest::WaitIndex { .. }
         | ClientRequest::Server(
             ServerCommand::Introspect(_)

@@ -1,16 +1,17 @@
 //! SUBSCRIBE, UNSUBSCRIBE, and their forms for patterns and shard channels.
 
-use super::{Invocation, Parsed, Server, SessionCommand};
+use super::parse::parse_arguments;
+use super::{CommandId, Context, Invocation, Parsed, Server, SessionCommand};
 use crate::config::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
 use crate::kv::bytes::Bytes;
 pub(crate) use crate::kv::commands::SubscriptionKind;
 use crate::kv::commands::{Arguments, CommandRow, commands};
-use crate::protocol::types::InvalidRequest;
+use crate::protocol::types::{ClientRequest, InvalidRequest, ServerCommand};
 
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Connection;
     "SUBSCRIBE" "channel [channel ...]", at_least(1),
-        Server(|_, a| subscribe(a, SubscriptionKind::Channel)),
+        Server(subscribe_to_channels),
         [PubSub Slow] [Keyless] + OnSentinelPort,
         "receives the messages that are published on these channels, at any server",
         help: SUBSCRIBE_HELP;
@@ -41,6 +42,30 @@ const SUBSCRIBE_HELP: &[&str] = &[
     "There is no PUBLISH. A new leader causes +switch-master and +slave, and the lack of",
     "one +sdown. Except in RESP3, only subscriptions, PING, RESET and QUIT may follow.",
 ];
+
+const FEED_CHANNEL: &[u8] = b"__feed__:";
+
+/// The channel `__feed__:options:prefix` stands for `FEED prefix options`, and needs its rights.
+/// The prefix comes last, so that it can have any bytes.
+fn subscribe_to_channels(context: &Context<'_>, arguments: Arguments<'_>) -> Parsed<Invocation> {
+    let Some(channel) = arguments.rest().iter().find(|it| it.starts_with(FEED_CHANNEL)) else {
+        return subscribe(arguments, SubscriptionKind::Channel);
+    };
+    let mut parts = channel[FEED_CHANNEL.len()..].splitn(2, |byte| *byte == b':');
+    let (Some(options), Some(prefix), 1) = (parts.next(), parts.next(), names(arguments)?.len())
+    else {
+        let text = "a feed needs a SUBSCRIBE with the single channel __feed__:options:prefix";
+        return Err(InvalidRequest::other(text));
+    };
+    let options = options.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
+    let words: Vec<Bytes> = [prefix].into_iter().chain(options).map(Bytes::from).collect();
+    let feed = CommandId::find(b"FEED").expect("FEED is in the table");
+    let (_, mut invocation) = parse_arguments(feed, &words, context)?;
+    if let Invocation::Request(ClientRequest::Server(ServerCommand::Feed(feed))) = &mut invocation {
+        feed.channel = Some(channel.clone());
+    }
+    Ok(invocation)
+}
 
 /// SUBSCRIBE channel… | PSUBSCRIBE pattern… | SSUBSCRIBE channel…
 fn subscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed<Invocation> {

@@ -5,9 +5,8 @@ use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings,
 use crate::config::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::kv::bytes::parse_integer;
 use crate::kv::commands::{Arguments, CommandRow, Flag, Secrets, commands, is};
-use crate::kv::database::Database;
 use crate::kv::request::{Action, Query};
-use crate::protocol::types::request::FeedStart;
+use crate::protocol::types::request::{FeedRequest, FeedStart};
 use crate::protocol::types::{
     AclCommand, AdminCommand, ClientRequest, Introspection, InvalidRequest, Reply, Route,
     ServerCommand, excerpt,
@@ -15,7 +14,7 @@ use crate::protocol::types::{
 
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Scan;
-    "FEED" "prefix [FROM index|INITIAL] [PROGRESS ms]", between(1, 5), Server(feed),
+    "FEED" "prefix [FROM index|INITIAL] [PROGRESS ms] [MARKS]", between(1, 6), Server(feed),
         [Keyspace Read Slow] [Range],
         "streams every change to keys that start with the prefix",
         help: &[
@@ -28,7 +27,8 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
             "index to resume from, and PROGRESS 1000 sends one every second: >17 PROGRESS.",
             "Otherwise only PING and QUIT are accepted. An error ends the feed if the client reads",
             "too slowly, or if the server is cut off, falls behind or stops.",
-            "Redis clients need RESP3: send HELLO 3 first.",
+            "MARKS sends >15 END after the last change of each write or transaction.",
+            "Redis clients send HELLO 3 first, or use SUBSCRIBE __feed__:options:prefix.",
         ];
 
     since V1 in Server;
@@ -159,7 +159,7 @@ fn route_of(invocation: &Invocation) -> Route {
             ClientRequest::StaleRead(_) => Route::StaleRead,
             ClientRequest::WaitIndex { .. } => Route::AppliedLog,
             ClientRequest::Server(command) => match command {
-                ServerCommand::Feed { .. } => Route::AppliedLog,
+                ServerCommand::Feed(_) => Route::AppliedLog,
                 ServerCommand::Admin(_) => Route::Admin,
                 ServerCommand::Acl(AclCommand::SetUser { .. } | AclCommand::DeleteUsers { .. }) => {
                     Route::Write
@@ -261,21 +261,25 @@ fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
     }
 }
 
-/// FEED prefix [FROM index|INITIAL] [PROGRESS ms]
 fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let prefix = arguments.key(context.parse_limits())?;
-    let (mut from, mut is_initial, mut progress_ms) = (None, false, None);
+    let (mut from, mut is_initial, mut progress_ms, mut has_marks) = (None, false, None, false);
     while let Some(word) = arguments.optional() {
         let has_argument = !arguments.is_empty();
         if is(word, "FROM") && has_argument && from.is_none() {
             from = Some(arguments.position(1)?);
         } else if is(word, "INITIAL") && !is_initial {
             is_initial = true;
+        } else if is(word, "MARKS") && !has_marks {
+            has_marks = true;
         } else if is(word, "PROGRESS") && has_argument && progress_ms.is_none() {
             progress_ms = Some(arguments.position(0)?);
         } else {
-            let expected =
-                if is(word, "FROM") { "FROM index" } else { "FROM index, INITIAL or PROGRESS ms" };
+            let expected = if is(word, "FROM") {
+                "FROM index"
+            } else {
+                "FROM index, INITIAL, PROGRESS ms or MARKS"
+            };
             return Err(arguments.unexpected(expected, word));
         }
     }
@@ -291,10 +295,6 @@ fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocatio
         let (min, max) = FEED_PROGRESS_MS.into_inner();
         return Err(InvalidRequest::Other(format!("FEED: PROGRESS takes from {min} to {max} ms")));
     }
-    Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Feed {
-        database: Database::FIRST,
-        prefix,
-        from,
-        progress_ms,
-    })))
+    let feed = FeedRequest { prefix, from, progress_ms, has_marks, ..FeedRequest::default() };
+    Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Feed(Box::new(feed)))))
 }

@@ -5,7 +5,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
 use crate::kv::commands::Flag;
 use crate::kv::database::Database;
-use crate::kv::request::{Action, Query, Statement};
+use crate::kv::request::Statement;
 use crate::protocol::commands::{CommandId, Hello, Invocation, ReplyMode, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
@@ -71,10 +71,7 @@ impl Session {
         if (self.has_feed || self.transaction.is_open()) && !self.login.has_users {
             invocation.check_without_users()?;
         }
-        if self.has_feed && !is_allowed_during_feed(invocation) {
-            let text = "after FEED only PING and QUIT are accepted; open another connection";
-            return Err(InvalidRequest::other(text));
-        }
+        self.check_feed(invocation)?;
         self.check_subscribed_mode(id, invocation, framing)
     }
 
@@ -87,7 +84,7 @@ impl Session {
     pub(super) fn suppress_reply(&mut self, step: &Step, protocol: Protocol) -> Protocol {
         let is_pushed = matches!(
             step,
-            Step::Execute(ClientRequest::Server(ServerCommand::Feed { .. })) | Step::Push(_)
+            Step::Execute(ClientRequest::Server(ServerCommand::Feed(_))) | Step::Push(_)
         );
         let is_suppressed = self.reply_mode != ReplyMode::On && !is_pushed;
         self.reply_mode = match self.reply_mode {
@@ -172,13 +169,8 @@ impl Session {
             }
             Invocation::Session(command) => self.execute(command, framing),
             Invocation::Reply(reply) => Ok(Step::Reply(reply)),
-            Invocation::Request(request @ ClientRequest::Server(ServerCommand::Feed { .. })) => {
-                if self.protocol(framing) == Protocol::Resp2 {
-                    let text = "FEED needs RESP3, which has push messages: send HELLO 3 first";
-                    return Err(InvalidRequest::other(text));
-                }
-                self.has_feed = true;
-                Ok(Step::Execute(request))
+            Invocation::Request(ClientRequest::Server(ServerCommand::Feed(feed))) => {
+                self.begin_feed(feed, framing)
             }
             Invocation::Request(request) => Ok(Step::Execute(request)),
         }
@@ -313,20 +305,6 @@ impl Session {
         let user = user.map_or(String::new(), |it| format!(" user={}", it.name().escape_ascii()));
         format!("id={id} addr={peer} name={name}{user} resp={}", self.protocol(framing).number())
     }
-}
-
-fn is_allowed_during_feed(invocation: &Invocation) -> bool {
-    matches!(
-        invocation,
-        Invocation::Session(SessionCommand::Ping { .. })
-            | Invocation::Request(
-                ClientRequest::Quit
-                    | ClientRequest::Read(Statement {
-                        action: Action::Query(Query::AppliedIndex),
-                        ..
-                    })
-            )
-    )
 }
 
 /// Whether the command acts on an open transaction instead of being queued in it.

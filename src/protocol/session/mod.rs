@@ -11,6 +11,7 @@
 
 mod admit;
 mod dispatch;
+mod feed;
 mod inspection;
 mod login;
 pub(crate) mod queueing;
@@ -74,6 +75,8 @@ pub struct Session {
     subscriptions: Subscriptions,
     tracking: Tracking,
     has_feed: bool,
+    /// The channel of a feed that was requested with SUBSCRIBE.
+    feed_channel: Option<Bytes>,
     mode: Mode,
     /// The last SELECT was refused. Some clients carry on as if they had switched databases.
     select_failed: bool,
@@ -132,6 +135,7 @@ impl Session {
             subscriptions: Subscriptions::default(),
             tracking: Tracking::default(),
             has_feed: false,
+            feed_channel: None,
             mode: Mode::Standalone,
             select_failed: false,
             reply_mode: ReplyMode::On,
@@ -264,11 +268,6 @@ impl Session {
     /// Whether the connection is between MULTI and EXEC.
     pub(crate) fn is_in_transaction(&self) -> bool {
         self.transaction.is_open()
-    }
-
-    /// Records that the last FEED was refused, so all commands work again.
-    pub fn cancel_feed(&mut self) {
-        self.has_feed = false;
     }
 
     /// Sets why the server is not part of the cluster. While it is not, PING fails, so that health

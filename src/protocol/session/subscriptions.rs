@@ -209,6 +209,13 @@ impl Session {
 
     /// Without `names`, ends all subscriptions of this kind.
     pub(super) fn unsubscribe(&mut self, kind: SubscriptionKind, mut names: Vec<Bytes>) -> Step {
+        let is_named = |channel: &mut Bytes| names.is_empty() || names.contains(channel);
+        if kind == SubscriptionKind::Channel
+            && let Some(channel) = self.feed_channel.take_if(is_named)
+        {
+            self.cancel_feed();
+            names.extend(names.is_empty().then_some(channel));
+        }
         let (subscriptions, is_all) = (&mut self.subscriptions, names.is_empty());
         if is_all {
             names = subscriptions.of(kind).iter().cloned().collect();
@@ -241,7 +248,8 @@ impl Session {
 
     /// Whether the client takes every array for a push.
     fn is_in_subscribed_mode(&self, framing: Framing) -> bool {
-        self.subscriptions.len() > 0 && self.protocol(framing) != Protocol::Resp3
+        (self.subscriptions.len() > 0 || self.feed_channel.is_some())
+            && self.protocol(framing) != Protocol::Resp3
     }
 
     /// Refuses a command whose reply a subscriber could take for a message.

@@ -188,7 +188,7 @@ impl Server {
                 self.session.complete_select(Some(database));
                 Reply::Ok
             }
-            ClientRequest::Server(ServerCommand::Feed { .. } | ServerCommand::Track(_))
+            ClientRequest::Server(ServerCommand::Feed(_) | ServerCommand::Track(_))
             | ClientRequest::Quit => Reply::Ok,
             ClientRequest::Server(_) => Reply::Lines(vec!["fine".into()]),
             other => panic!("this server cannot execute {other:?}"),

@@ -295,12 +295,10 @@ fn after_feed_only_ping_and_quit_are_accepted() {
 
     let refused = "-ERR FEED needs RESP3, which has push messages: send HELLO 3 first\r\n:0\r\n";
     assert_eq!(replies([words("FEED x"), words("DBSIZE")].concat()), refused);
-    let feed = ServerCommand::Feed {
-        database: Database::FIRST,
+    let feed = ServerCommand::Feed(Box::new(crate::protocol::types::request::FeedRequest {
         prefix: bytes("x"),
-        from: crate::protocol::types::request::FeedStart::Now,
-        progress_ms: None,
-    };
+        ..Default::default()
+    }));
     let result = steps([words("HELLO 3"), words("FEED x")].concat());
     assert_eq!(result[1], Step::Execute(ClientRequest::Server(feed)));
 }
@@ -489,7 +487,7 @@ fn a_refused_feed_leaves_the_connection_as_it_was() {
     let mut client = session();
     assert!(matches!(
         next(&mut client, "FEED a\n"),
-        Step::Execute(ClientRequest::Server(ServerCommand::Feed { .. }))
+        Step::Execute(ClientRequest::Server(ServerCommand::Feed(_)))
     ));
     client.cancel_feed();
     assert!(matches!(next(&mut client, "GET a\n"), Step::Execute(ClientRequest::Read(_))));

@@ -54,8 +54,8 @@ pub(crate) enum ServerCommand {
     Admin(AdminCommand),
     /// A subcommand of ACL.
     Acl(AclCommand),
-    /// FEED prefix [FROM index|INITIAL] [PROGRESS ms]: subscribes to the changes of keys.
-    Feed { database: Database, prefix: Bytes, from: FeedStart, progress_ms: Option<u64> },
+    /// Subscribes to the changes of keys.
+    Feed(Box<FeedRequest>),
     /// CLIENT TRACKING ON with these options, or OFF.
     Track(Option<TrackingOptions>),
     /// Brings the server's cluster version up to date, because the next request depends on it. The
@@ -63,10 +63,24 @@ pub(crate) enum ServerCommand {
     LearnVersion,
 }
 
+/// FEED prefix [FROM index|INITIAL] [PROGRESS ms] \[MARKS\]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FeedRequest {
+    pub database: Database,
+    pub prefix: Bytes,
+    pub from: FeedStart,
+    pub progress_ms: Option<u64>,
+    /// The end of each entry's changes is marked.
+    pub has_marks: bool,
+    /// The feed was requested with SUBSCRIBE, and is sent as the messages of this channel.
+    pub channel: Option<Bytes>,
+}
+
 /// What a feed sends first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum FeedStart {
     /// The next change.
+    #[default]
     Now,
     /// The changes from this log index on.
     Index(u64),
@@ -274,8 +288,8 @@ impl ClientRequest {
             | ClientRequest::Read(Statement { database, .. })
             | ClientRequest::StaleRead(Statement { database, .. })
             | ClientRequest::Watch { database, .. }
-            | ClientRequest::MemoryUsage { database, .. }
-            | ClientRequest::Server(ServerCommand::Feed { database, .. }) => *database = selected,
+            | ClientRequest::MemoryUsage { database, .. } => *database = selected,
+            ClientRequest::Server(ServerCommand::Feed(feed)) => feed.database = selected,
             _ => {}
         }
     }
@@ -299,8 +313,8 @@ impl ServerCommand {
                 | AdminCommand::Save { waits: true }
                 | AdminCommand::Failover { .. },
             )
-            | Self::Feed { from: FeedStart::Initial, .. }
             | Self::LearnVersion => true,
+            Self::Feed(feed) => feed.from == FeedStart::Initial,
             Self::Introspect(Replicas { wait_ms, .. }) => *wait_ms > 0,
             Self::Introspect(ConfigGet { patterns }) => matches_replicated_setting(patterns),
             Self::Admin(AdminCommand::Configure(settings)) => settings.notifications.is_some(),
@@ -314,7 +328,7 @@ impl ServerCommand {
             Self::Admin(AdminCommand::Configure(settings)) => settings.have_effect(),
             Self::Admin(command) => *command != AdminCommand::Members,
             Self::Acl(command) => command.is_admin(),
-            Self::Introspect(_) | Self::Feed { .. } | Self::Track(_) | Self::LearnVersion => false,
+            Self::Introspect(_) | Self::Feed(_) | Self::Track(_) | Self::LearnVersion => false,
         }
     }
 

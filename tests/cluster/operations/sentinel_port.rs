@@ -84,6 +84,7 @@ fn the_port_is_a_sentinel_and_nothing_else_under_the_rules_of_the_client_port() 
         let reply = sentinel.call(request);
         assert!(reply.contains("' on a Sentinel port"), "{request}: {reply}");
     }
+    assert!(sentinel.call("SUBSCRIBE __feed__:INITIAL:").starts_with("-ERR"));
     await_others(cluster, &one, &[&two]);
     await_others(cluster, &cluster.address(1), &[&cluster.address(2)]);
 

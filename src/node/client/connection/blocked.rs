@@ -46,8 +46,8 @@ impl Connection {
             return Some(DriverAction::EndPipeline);
         }
         let is_ready = |blocked: &mut Blocked| match blocked {
-            Blocked::EarlierReplies(slot, command) => match **command {
-                ServerCommand::Feed { from, .. } if from != FeedStart::Initial => true,
+            Blocked::EarlierReplies(slot, command) => match &**command {
+                ServerCommand::Feed(feed) if feed.from != FeedStart::Initial => true,
                 _ => self.replies.has_reached(*slot),
             },
             _ => false,
@@ -98,8 +98,8 @@ impl Connection {
             return self.fail_to_learn_version(slot, reply);
         }
         // ext::feed: a feed that has started accepts no further commands, so this was its FEED.
-        if matches!(reply, Reply::Error(_)) && self.ext.feed.take().is_some() {
-            self.session.cancel_feed();
+        if self.ext.feed.is_some() {
+            return self.complete_feed_request(slot, reply);
         }
         self.reply(slot, reply);
         self.end_user_change(); // ext::auth

@@ -82,7 +82,7 @@ impl Connection {
                 self.session.refuse_held_request(refusal.clone())
             }
             ClientRequest::Select(_) => self.session.complete_select(None),
-            ClientRequest::Server(ServerCommand::Feed { .. }) => self.session.cancel_feed(),
+            ClientRequest::Server(ServerCommand::Feed(_)) => self.session.cancel_feed(),
             ClientRequest::Write(Proposal::Transaction { watches, .. }) if !watches.is_empty() => {
                 self.session.restore_watches(watches.clone());
             }

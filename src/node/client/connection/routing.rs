@@ -110,8 +110,8 @@ impl Connection {
                 turn.requests.push((self.id, self.replies.push(pending), request));
             }
             ClientRequest::Server(command) => {
-                if let ServerCommand::Feed { prefix, .. } = &command {
-                    self.ext.feed = Some(Feed::new(prefix.clone(), pending.protocol, slot));
+                if let ServerCommand::Feed(request) = &command {
+                    self.ext.feed = Some(Feed::new(request, pending.protocol, slot));
                 }
                 self.schedule(command, pending);
             }

@@ -3,25 +3,17 @@
 use super::Feeds;
 use super::initial::InitialKeys;
 use crate::config::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
-use crate::kv::database::Database;
 use crate::kv::reply::{Reply, integer};
 use crate::node::client::Client;
 use crate::node::client::answer::{refuse_listener, to_reply};
 use crate::node::context::Node;
-use crate::protocol::types::request::FeedStart;
+use crate::protocol::types::request::{FeedRequest, FeedStart};
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answer;
 
 /// FEED: replies with the first index that the feed covers.
-pub fn subscribe(
-    node: &Node,
-    client: &Client,
-    keys: (Database, &[u8]),
-    start: FeedStart,
-    progress_ms: Option<u64>,
-) -> Reply {
-    let progress_ticks = progress_ms.map(|ms| ms.div_ceil(TICK_MS));
-    match open(node, client.id, keys, start, progress_ticks) {
+pub fn subscribe(node: &Node, client: &Client, request: &FeedRequest) -> Reply {
+    match open(node, client.id, request) {
         Ok((from, initial)) => {
             client.with_connection(|it| it.read_changes_from(&node.feed.buffer, initial));
             integer(from)
@@ -33,13 +25,11 @@ pub fn subscribe(
 fn open(
     node: &Node,
     client: ClientId,
-    keys: (Database, &[u8]),
-    start: FeedStart,
-    progress_ticks: Option<u64>,
+    request: &FeedRequest,
 ) -> Result<(u64, Option<InitialKeys>), Reply> {
     let Feeds { buffer, views } = &node.feed;
     buffer.health().map_err(refuse_listener)?;
-    let (from, machine) = match start {
+    let (from, machine) = match request.from {
         FeedStart::Now => (next_uncommitted_index(node).ok_or_else(commit_unknown)?, None),
         FeedStart::Index(from) => (refuse_foreign_index(node, from).map_or(Ok(from), Err)?, None),
         FeedStart::Initial if !views.thread.start() => {
@@ -52,6 +42,8 @@ fn open(
             (machine.visible_index() + 1, Some(machine))
         }
     };
+    let keys = (request.database, &request.prefix[..]);
+    let progress_ticks = request.progress_ms.map(|ms| ms.div_ceil(TICK_MS));
     let subscribed = buffer.subscribe(client, keys, from, progress_ticks);
     subscribed.map_err(|gone| Reply::err(gone.to_string()))?;
     Ok((from, machine.map(|machine| views.open(machine.database(keys.0), keys, from))))

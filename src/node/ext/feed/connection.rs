@@ -6,15 +6,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use serde_json::json;
+
 use super::change_buffer::{ChangeBuffer, Gone, Page};
+use super::encoder::{Encoder, message};
 use super::initial::InitialKeys;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{InvalidRequest, Reply, integer};
-use crate::kv::store::{Change, Effect, Event};
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::protocol::Protocol;
-use crate::protocol::wire::Sink;
+use crate::protocol::types::request::FeedRequest;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
 
@@ -27,7 +29,7 @@ pub struct Feed {
     /// They are sent before anything is read from the change buffer.
     initial: Option<Box<InitialKeys>>,
     prefix: Bytes,
-    protocol: Protocol,
+    encoder: Encoder,
     /// The slot after the FEED request. Changes are sent only after that request's reply.
     start_slot: Slot,
     /// The change buffer may have something for this connection.
@@ -43,12 +45,12 @@ pub struct Feed {
 }
 
 impl Feed {
-    pub fn new(prefix: Bytes, protocol: Protocol, request_slot: Slot) -> Feed {
+    pub fn new(request: &FeedRequest, protocol: Protocol, request_slot: Slot) -> Feed {
         Feed {
             buffer: None,
             initial: None,
-            prefix,
-            protocol,
+            prefix: request.prefix.clone(),
+            encoder: Encoder::new(request, protocol),
             start_slot: Slot(request_slot.0 + 1),
             has_changes: true,
             is_postponed: false,
@@ -60,6 +62,36 @@ impl Feed {
 }
 
 impl Connection {
+    /// Takes the first index of the feed, or its refusal.
+    ///
+    /// A SUBSCRIBE is confirmed either way. Libraries subscribe again after a disconnection, but if
+    /// that gets an error, they stay silent. So a refusal is a message, and ends the connection.
+    pub fn complete_feed_request(&mut self, slot: Slot, reply: Reply) {
+        let Some(channel) = self.ext.feed.as_ref().and_then(|it| it.encoder.channel.clone()) else {
+            if matches!(reply, Reply::Error(_)) {
+                self.session.cancel_feed();
+                self.ext.feed = None;
+            }
+            return self.reply(slot, reply);
+        };
+        let [action, name] = ["subscribe".into(), channel.clone()].map(Reply::Value);
+        let mut pushes = vec![Reply::List(vec![action, name, Reply::Integer(1)])];
+        match reply {
+            Reply::Integer(index) => {
+                pushes.push(message(&channel, &json!({ "type": "start", "index": index })));
+            }
+            refusal => self.end_feed_with(refusal),
+        }
+        self.replies.respond(slot, Response::Pushes(pushes));
+    }
+
+    pub fn drop_feed_if_unsubscribed(&mut self) {
+        let feed = self.ext.feed.take_if(|_| !self.session.has_feed());
+        if let Some(buffer) = feed.and_then(|feed| feed.buffer) {
+            buffer.unsubscribe(self.id);
+        }
+    }
+
     /// Whether the driver should call `pull_changes`.
     pub fn wants_changes(&self) -> bool {
         self.ext.feed.is_some() && self.is_feed_ready()
@@ -81,10 +113,12 @@ impl Connection {
             let why = "the server has no memory to keep the unread keys";
             return self.end_feed(format!("has ended: {why}; start again with INITIAL"));
         };
-        self.push_changes(Ok(page));
         let Some(feed) = &mut self.ext.feed else { return };
+        (feed.has_changes, feed.is_postponed) = (!page.is_postponed, page.is_postponed);
+        let output = &mut self.replies.output;
+        page.changes.into_iter().for_each(|key| feed.encoder.key(key, output));
         match keys.ready_index() {
-            Some(index) => feed.protocol.encode_mark("ready", index, self.replies.output.buffer()),
+            Some(index) => feed.encoder.mark("ready", index, output),
             None => feed.initial = Some(keys),
         }
     }
@@ -147,22 +181,10 @@ impl Connection {
             };
         (feed.has_changes, feed.is_postponed) = (!is_caught_up && !is_postponed, is_postponed);
         let output = &mut self.replies.output;
-        for Event { index, key, effect, .. } in changes {
-            let value = match effect {
-                Effect::String(value) => Some(value),
-                Effect::Deleted => None,
-                Effect::Collection(type_name) => {
-                    feed.protocol.encode_modified(index, &key, type_name, output.buffer());
-                    continue;
-                }
-                Effect::Gap => unreachable!("a page ends before a gap"),
-                _ => unreachable!("the change buffer holds no messages"),
-            };
-            let change = Reply::Change(Box::new(Change { index, key, value }));
-            feed.protocol.encode_into(&change, output);
-        }
+        changes.into_iter().for_each(|change| feed.encoder.change(change, output));
+        feed.encoder.end_entry_before(resume_from, output);
         if is_progress_due {
-            feed.protocol.encode_mark("progress", resume_from, output.buffer());
+            feed.encoder.mark("progress", resume_from, output);
         }
         while let Some((slot, _)) = feed.held_replies.pop_front_if(|(_, read)| *read < resume_from)
         {
@@ -229,7 +251,14 @@ impl Connection {
             self.replies.fill(slot, error.clone());
         }
         (feed.end, feed.initial) = (Some(error.clone()), None);
-        self.replies.push(PendingReply::new(feed.protocol, 0, Some(Response::Reply(error))));
+        let response = match (&feed.encoder.channel, error) {
+            (Some(channel), Reply::Error(error)) => {
+                let fields = json!({ "type": "error", "message": error.resp_message() });
+                Response::Pushes(vec![message(channel, &fields)])
+            }
+            (_, error) => Response::Reply(error),
+        };
+        self.replies.push(PendingReply::new(feed.encoder.protocol, 0, Some(response)));
         self.phase = Phase::Draining { then_linger: false };
     }
 }

@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 /// `None` once it has been dropped for lack of memory.
 type View = Arc<Mutex<Option<Store>>>;
 
-/// The channel to the thread `feed-views`. A connection sends at most one view.
+/// The channel to the thread `feed-views`. A connection sends one view for each feed.
 pub struct Views {
     opened: Sender<View>,
     pub(super) thread: LazyThread,

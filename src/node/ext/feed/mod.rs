@@ -10,6 +10,7 @@
 pub mod change_buffer;
 pub mod commands;
 pub(crate) mod connection;
+mod encoder;
 mod initial;
 pub(crate) mod prefix_map;
 
