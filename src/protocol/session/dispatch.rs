@@ -5,7 +5,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
 use crate::kv::commands::Flag;
 use crate::kv::database::Database;
-use crate::kv::request::Statement;
+use crate::kv::request::{Proposal, Statement};
 use crate::protocol::commands::{CommandId, Hello, Invocation, ReplyMode, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
@@ -266,6 +266,12 @@ impl Session {
         let error = || InvalidRequest::Coded(OUT_OF_MEMORY.into());
         match invocation {
             _ if !self.is_at_max_memory => Ok(()),
+            // A holder may repeat its LOCK. The entry carries a limit that lets it add nothing.
+            Invocation::Request(ClientRequest::Write(Proposal::Single(it)))
+                if it.action.takes_lock() =>
+            {
+                Ok(())
+            }
             Invocation::Request(request) if request.statements().iter().any(grows) => Err(error()),
             Invocation::Session(SessionCommand::Exec)
                 if self.transaction.queued().any(|(_, statement)| grows(statement)) =>
