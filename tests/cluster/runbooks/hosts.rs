@@ -74,6 +74,10 @@ impl Hosts {
         }
     }
 
+    pub fn subnet(&self) -> &str {
+        &self.network.subnet
+    }
+
     fn ip(&self, host: usize) -> String {
         format!("{}.{host}", self.network.subnet)
     }

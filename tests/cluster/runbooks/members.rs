@@ -20,6 +20,7 @@ fn the_readme_deploys_a_cluster_that_is_closed_to_the_network() {
     (2..=3).for_each(|host| site.give_files(host));
     ALL.into_iter().for_each(|host| site.start(host, &site.serve));
     site.run(1, &runbook.next("--wait-ready"));
+    site.start_application(Some(site.credentials()));
 
     let insecure = "redis-cli --tls --insecure -h db1 -p 7001";
     assert_eq!(site.run(1, &format!("REDISCLI_AUTH=$(cat password) {insecure} SET k v")), "OK\n");
@@ -34,22 +35,20 @@ fn the_readme_deploys_a_cluster_that_is_closed_to_the_network() {
     let ask = format!("printf '{request}' | openssl s_client -quiet -connect db1:7201");
     let response = text(&site.try_run(4, &ask));
     assert!(response.contains("HTTP/1.1 401") || response.contains("HTTP/1.1 403"), "{response}");
+    site.assert_serves(&ALL);
 }
 
 #[test]
 #[ignore = "needs root"]
 fn members_are_restarted_replaced_moved_added_and_removed() {
-    let site = Site::deploy(5, 9);
+    let site = Site::deploy(6, 9);
     let mut check = Runbook::open(CHECK);
     assert!(site.run(2, &check.next("status")).contains("leader"));
     let list = check.next("member list");
     assert!(site.run(3, &list).contains("host2:7101"));
 
-    for host in ALL {
-        site.stop(host);
-        site.start(host, &site.serve);
-        site.wait_ready(host);
-    }
+    site.restart_one_at_a_time();
+    site.assert_serves(&ALL);
 
     site.run(1, &Runbook::open(MOVE_LEADER).next("leader transfer 2"));
     assert!(site.ask(2, "INFO raft").contains("raft_role:leader"));
@@ -63,6 +62,7 @@ fn members_are_restarted_replaced_moved_added_and_removed() {
     let members = site.run(4, &list);
     assert!(members.contains("host4:7101") && !members.contains("host3:7101"), "{members}");
     add_and_promote_a_replica(&site, &list);
+    replace_a_host(&site);
 }
 
 fn change_the_address(site: &Site) {
@@ -70,7 +70,9 @@ fn change_the_address(site: &Site) {
     let mut runbook = Runbook::open(CHANGE_ADDRESS);
     site.run(1, &runbook.inline("certs"));
     site.give_files(2);
+    site.processes.wait_for_log(2, &runbook.inline("reloaded"));
     site.run(1, &runbook.next("member update 2"));
+    site.application().check(&["new2:7001"]);
     site.stop(2);
     site.start(2, &site.serve);
     site.assert_serves(&ALL);
@@ -86,6 +88,20 @@ fn replace_disks(site: &Site) {
     site.run(1, &runbook.next("member replace 2"));
     site.start(2, &runbook.next("serve --join"));
     site.assert_serves(&ALL);
+}
+
+/// Host 6 takes the place of host 2.
+fn replace_a_host(site: &Site) {
+    let mut runbook = Runbook::open(REPLACE_DISK);
+    site.lose_disk(2);
+    site.run(1, &runbook.inline("certs").replace("new2", "new6"));
+    site.give_files_of(2, 6);
+    let replace = runbook.next("member replace 2");
+    site.run(1, &format!("{replace} --client new6:7001 --peer new6:7101 --http new6:7201"));
+    site.start(6, &runbook.next("serve --join"));
+    site.assert_serves(&[1, 4, 5, 6]);
+    site.run(1, &Runbook::open(MOVE_LEADER).next("leader transfer 2"));
+    site.assert_serves(&[6]);
 }
 
 fn add_and_remove(site: &Site) {

@@ -1,9 +1,12 @@
-//! The manual's runbooks, with their commands taken from the pages.
+//! The manual's runbooks, with their commands taken from the pages. Every cluster has TLS, and
+//! an [`application`] uses it meanwhile.
 //!
 //! These tests need root, iproute2, openssl and redis-cli:
 //! `cargo test --test cluster -- --ignored runbooks::`.
 
+mod application;
 mod backups;
+mod client;
 mod hosts;
 mod members;
 mod page;
@@ -58,6 +61,7 @@ runbooks! {
     RESTORE = BACKUPS, "Restore";
     PIPES = BACKUPS, "Use pipes";
     SECURE = SECURITY, "Secure an existing cluster";
+    SECURE_WITHOUT_DOWNTIME = SECURITY, "Without downtime";
     OTHER_CA = SECURITY, "From another CA";
     RENEW = SECURITY, "Renew and rotate";
     LOST_PASSWORD = USERS, "A lost password";

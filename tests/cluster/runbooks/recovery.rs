@@ -20,8 +20,8 @@ fn skip_an_entry(site: &Site) {
     // Each server has synced the entry once it has applied a later one and is ready.
     site.assert_serves(&ALL);
     ALL.into_iter().for_each(|host| site.processes.kill(host));
-    let log = site.run(1, &runbook.inline("log dump").replace("DIR", &Site::data(1)));
-    let line = log.lines().find(|line| line.contains("SET fatal")).expect("the entry");
+    let dump = runbook.inline("log dump").replace("DIR", &Site::data(1));
+    let line = site.run(1, &format!("{dump} | grep 'SET fatal'"));
     let entry = line.split_whitespace().find(|word| word.contains("@T")).expect("its id");
     let skip = runbook.next("skip-entry").replace("1234@T7", entry);
     for host in ALL {
@@ -35,12 +35,17 @@ fn skip_an_entry(site: &Site) {
 
 fn rebuild_from_a_survivor(site: &Site) {
     let mut runbook = Runbook::open(LOST_MAJORITY);
+    let on_survivor = site.application().progress();
+    // A read makes the survivor catch up with all writes so far.
+    assert_eq!(site.ask(1, "GET write:0"), "0");
     (2..=3).for_each(|host| site.lose_disk(host));
     site.stop(1);
+    site.application().allow_lost_writes(on_survivor);
+    site.application().allow_repeated_jobs(on_survivor);
     let verify = runbook.inline("log verify").replace("DIR", &Site::data(1));
     assert!(site.run(1, &verify).contains("last entry"));
     site.start(1, &runbook.next("--alone"));
-    assert_eq!(site.ask(1, "GET first"), "write");
+    site.application().check(&["host1:7001"]);
     (2..=3).for_each(|host| site.start(host, &runbook.inline("raft-server serve --bootstrap")));
-    site.assert_serves(&ALL);
+    site.assert_restored();
 }

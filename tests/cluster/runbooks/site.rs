@@ -1,18 +1,23 @@
 //! A cluster of three that was deployed as the manual says, which the other runbooks start from.
 
+use std::cell::OnceCell;
 use std::fs;
 use std::ops::Deref;
 
+use super::application::Application;
+use super::client::{Credentials, Settings};
 use super::hosts::{Hosts, TIMEOUT};
 use super::page::Runbook;
 use super::{DEPLOY, RESTART};
-use crate::support::wait_for;
+use crate::support::{Access, wait_for};
 
 pub const ALL: [usize; 3] = [1, 2, 3];
 
-const REDIS_CLI: &str = "redis-cli --tls --cacert tls/ca.pem -p 7001";
+pub const REDIS_CLI: &str = "redis-cli --tls --cacert tls/ca.pem -p 7001";
 
 pub struct Site {
+    /// Comes first, so that the clients stop before their network is removed.
+    application: OnceCell<Application>,
     hosts: Hosts,
     /// The command that starts a server, on any host.
     pub serve: String,
@@ -28,7 +33,7 @@ impl Deref for Site {
 
 impl Site {
     pub fn new(hosts: Hosts, serve: String) -> Site {
-        Site { hosts, serve }
+        Site { application: OnceCell::new(), hosts, serve }
     }
 
     /// Creates the files on host 1. Hosts beyond the third stay empty.
@@ -46,11 +51,38 @@ impl Site {
         site
     }
 
-    /// Hands out the files, starts the servers, and writes a key.
+    /// Hands out the files, and starts the servers and the application.
     pub fn launch(&self) {
         (2..=3).for_each(|host| self.give_files(host));
         self.start_all();
-        assert_eq!(self.ask(1, "SET first write"), "OK");
+        self.start_application(Some(self.credentials()));
+    }
+
+    pub fn start_application(&self, credentials: Option<Credentials>) {
+        let sentinels = ALL.map(|host| format!("{}{host}:7301", self.name));
+        let (subnet, credentials) = (self.subnet().to_owned(), credentials.into());
+        let application = Application::start(Settings { subnet, sentinels, credentials });
+        assert!(self.application.set(application).is_ok(), "the application starts once");
+    }
+
+    pub fn application(&self) -> &Application {
+        self.application.get().expect("a started application")
+    }
+
+    /// The CA and the password that host 1 has now.
+    pub fn credentials(&self) -> Credentials {
+        let access = Access { ca_file: Some(self.file(1, "tls/ca.pem")), ..Access::default() };
+        let password = fs::read_to_string(self.file(1, "password")).expect("a password");
+        Credentials { tls: access.tls_config().expect("a CA"), password: password.trim().into() }
+    }
+
+    pub fn restart_one_at_a_time(&self) {
+        for host in ALL {
+            self.stop(host);
+            self.application().wait_for_progress();
+            self.start(host, &self.serve);
+            self.wait_ready(host);
+        }
     }
 
     pub fn start_all(&self) {
@@ -64,7 +96,11 @@ impl Site {
 
     /// Copies what a host needs, and nothing else, from host 1.
     pub fn give_files(&self, host: usize) {
-        let own = ["pem", "key"].map(|extension| format!("tls/server-{host}.{extension}"));
+        self.give_files_of(host, host);
+    }
+
+    pub fn give_files_of(&self, place: usize, host: usize) {
+        let own = ["pem", "key"].map(|extension| format!("tls/server-{place}.{extension}"));
         for name in ["cluster.toml", "password", "tls/ca.pem", &own[0], &own[1]] {
             self.copy(name, 1, host);
         }
@@ -101,17 +137,26 @@ impl Site {
             let reply = [&output.stdout[..], &output.stderr].concat();
             let reply = String::from_utf8_lossy(&reply).trim().to_owned();
             let is_transient =
-                ["LOADING", "NOLEADER", "TRYAGAIN"].iter().any(|it| reply.contains(it));
+                ["LOADING", "CLUSTERDOWN", "TRYAGAIN"].iter().any(|it| reply.contains(it));
             (output.status.success() && !is_transient).then_some(reply)
         })
     }
 
-    /// The cluster is ready, and each of these servers has the first write and takes another.
+    /// The cluster is ready, and has kept its promises to the application. Each of these servers is
+    /// checked under the name that the cluster advertises for it.
     pub fn assert_serves(&self, hosts: &[usize]) {
         self.wait_ready(hosts[0]);
-        for &host in hosts {
-            assert_eq!(self.ask(host, "GET first"), "write", "host{host}");
-            assert_eq!(self.ask(host, "SET another write"), "OK", "host{host}");
-        }
+        let members = self.run(hosts[0], "raft-server member list");
+        let address = |host| {
+            let found = members.split_whitespace().find(|it| it.ends_with(&format!("{host}:7001")));
+            found.unwrap_or_else(|| panic!("host{host} is not a member: {members}"))
+        };
+        self.application().check(&hosts.iter().map(address).collect::<Vec<_>>());
+    }
+
+    /// The holder has kept its lock through a restore, and gets a new token by repeating `LOCK`.
+    pub fn assert_restored(&self) {
+        self.assert_serves(&ALL);
+        self.application().lock_with_higher_token();
     }
 }

@@ -36,7 +36,7 @@ fn the_servers_run_as_their_own_user_and_cannot_change_their_files() {
         assert!(!site.try_run(host, &format!("{as_other} ls /etc/raft-server")).status.success());
     }
     site.wait_ready(1);
-    assert_eq!(site.ask(1, "SET first write"), "OK");
-    site.assert_serves(&ALL);
+    site.start_application(Some(site.credentials()));
     site.run_all(1, Runbook::open(BENCHMARK).rest());
+    site.assert_serves(&ALL);
 }
