@@ -139,11 +139,15 @@ fn a_closed_client_loses_no_job_however_much_it_has_queued() {
 #[test]
 fn a_closed_client_loses_no_job_with_a_command_that_is_still_queued() {
     on_both_drivers(8, |cluster, other| {
-        for &protocol in Protocol::WITH_PROMPT_DISCONNECT {
+        for (protocol, command) in [
+            (Protocol::Line, "BLPOP jobs 0"),
+            (Protocol::Resp, "BLPOP jobs 0"),
+            (Protocol::Resp, "BLMOVE jobs taken LEFT LEFT 0"),
+        ] {
             assert_eq!(other.integer("RPUSH jobs a"), 1);
             let mut client = open(cluster, protocol);
             let id = client.integer("CLIENT ID");
-            let requests = ["WAITINDEX 99999999999 300", "BLPOP jobs 0"];
+            let requests = ["WAITINDEX 99999999999 300", command];
             client.send(&requests.map(|it| protocol.encode(it)).concat());
             drop(client);
             wait_for("the connection is closed", REPLY_TIMEOUT, || {

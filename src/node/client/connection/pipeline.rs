@@ -33,7 +33,7 @@ pub struct Pipeline {
     /// The reply to the rest of the pipeline, once a request has been refused.
     pub(super) refusal: Option<Refused>,
     pub(super) is_withholding: bool,
-    pub(super) last_input: Option<Instant>,
+    pub last_input: Option<Instant>,
     /// The deadline of the last [`DriverAction::Read`] was the end of a pause.
     pub(super) is_timing_pause: bool,
     /// When the connection is closed unless its input has paused.

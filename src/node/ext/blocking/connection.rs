@@ -197,8 +197,12 @@ impl Connection {
 
     /// Call it before the next request of a wait. The read that precedes blocking can take as long
     /// as an election. A client that has disconnected meanwhile must not pop what was pushed since.
-    pub fn block_if_delayed(&mut self, now: Instant) {
-        if self.wait().and_then(|wait| wait.woken_at).is_some_and(|at| now >= at + DELAY_MAX) {
+    ///
+    /// If the request `is_irrevocable`, like BLMOVE, the time behind earlier requests counts too.
+    pub fn block_if_delayed(&mut self, is_irrevocable: bool, now: Instant) {
+        let received_at = self.pipeline.last_input.filter(|_| is_irrevocable);
+        let since = self.wait().and_then(|wait| wait.woken_at).or(received_at);
+        if since.is_some_and(|at| now >= at + DELAY_MAX) {
             self.block_on_keys();
         }
     }

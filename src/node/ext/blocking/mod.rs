@@ -141,7 +141,8 @@ fn carry_out(
 /// `None` if the client has disconnected or has lost its right. Its wait is then over.
 fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
     let now = clock::now();
-    client.with_connection(|connection| connection.block_if_delayed(now));
+    let is_irrevocable = request.writes() && !request.statement.pops();
+    client.with_connection(|connection| connection.block_if_delayed(is_irrevocable, now));
     client.abort_if_waiter_is_gone();
     let may_be_gone = request.statement.pops() && client.may_be_gone();
     let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, may_be_gone, now);

@@ -18,9 +18,9 @@ mod resets;
 pub mod settler;
 mod verdict;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, LazyLock};
 
 use parking_lot::Mutex;
 
@@ -37,16 +37,13 @@ use crate::transport::send_queue::SendQueues;
 
 pub fn start(setup: &Setup) -> Redelivery {
     let is_enabled = setup.config.redis.redeliver_pops;
-    let asks_tcp = is_enabled && !setup.is_simulated();
-    let send_queues = asks_tcp.then(SendQueues::open).transpose().inspect_err(|error| {
-        log::warn!(
-            "redis.redeliver_pops cannot see TCP acknowledgements on this system, so a reply \
-             that is lost in the network may count as received: {error}"
-        );
-    });
+    let open = if setup.is_simulated() { SendQueues::default } else { open_send_queues };
+    let send_queues = LazyLock::new(open);
+    if is_enabled {
+        LazyLock::force(&send_queues);
+    }
     let log_had_version = setup.server.read(|it| it.log_has_version(since::REDELIVERY));
     let bytes_max = setup.plan.size(Pool::Pops);
-    let send_queues = send_queues.ok().flatten().unwrap_or_default();
     let ledger = SharedLedger { log_had_version, bytes_max, send_queues, pops: Mutex::default() };
     let redelivery = Redelivery {
         is_enabled,
@@ -61,6 +58,16 @@ pub fn start(setup: &Setup) -> Redelivery {
     };
     redelivery.start_settler_if_needed(setup.machine);
     redelivery
+}
+
+fn open_send_queues() -> SendQueues {
+    SendQueues::open().unwrap_or_else(|error| {
+        log::warn!(
+            "the redelivery of pops cannot see TCP acknowledgements on this system, so a reply \
+             that is lost in the network may count as received: {error}"
+        );
+        SendQueues::default()
+    })
 }
 
 /// The ticker never waits for the applier. A batch that keeps the lock for long checks for itself.
@@ -97,7 +104,7 @@ pub struct SharedLedger {
     log_had_version: bool,
     /// Further pops are refused while this much is in transit.
     bytes_max: usize,
-    send_queues: SendQueues,
+    send_queues: LazyLock<SendQueues>,
     /// No other lock is taken while this one is held.
     pops: Mutex<PopLedger>,
 }
