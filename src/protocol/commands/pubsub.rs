@@ -57,7 +57,8 @@ fn subscribe_to_channels(context: &Context<'_>, arguments: Arguments<'_>) -> Par
         let text = "a feed needs a SUBSCRIBE with the single channel __feed__:options:prefix";
         return Err(InvalidRequest::other(text));
     };
-    let options = options.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
+    // Every message repeats the channel, so padding with spaces is an error.
+    let options = options.split(|byte| *byte == b' ').filter(|_| !options.is_empty());
     let words: Vec<Bytes> = [prefix].into_iter().chain(options).map(Bytes::from).collect();
     let feed = CommandId::find(b"FEED").expect("FEED is in the table");
     let (_, mut invocation) = parse_arguments(feed, &words, context)?;

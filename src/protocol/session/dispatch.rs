@@ -20,7 +20,7 @@ const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client alre
     authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
     authenticate the client and select the RESP protocol version at the same time";
 
-const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 impl Session {
     /// Refuses a request by its command alone, before its arguments are parsed.
@@ -71,7 +71,7 @@ impl Session {
         if (self.has_feed || self.transaction.is_open()) && !self.login.has_users {
             invocation.check_without_users()?;
         }
-        self.check_feed(invocation)?;
+        self.check_feed_mode(invocation)?;
         self.check_subscribed_mode(id, invocation, framing)
     }
 
@@ -197,6 +197,7 @@ impl Session {
             SessionCommand::Unsubscribe(kind, names) => return Ok(self.unsubscribe(kind, names)),
             SessionCommand::Reset => {
                 self.clear_subscriptions();
+                self.cancel_feed();
                 self.set_tracking(None);
                 (self.inspection.is_no_evict, self.inspection.is_no_touch) = (false, false);
                 self.transaction = Transaction::default();

@@ -33,7 +33,7 @@ impl Session {
     }
 
     /// Refuses a command that the feed does not allow, or a feed that the session does not allow.
-    pub(super) fn check_feed(&self, invocation: &Invocation) -> Result<(), InvalidRequest> {
+    pub(super) fn check_feed_mode(&self, invocation: &Invocation) -> Result<(), InvalidRequest> {
         let is_subscription = self.feed_channel.is_some();
         let is_in_use = self.is_sentinel() || self.subscriptions.held_bytes() > 0;
         let error = match invocation {
@@ -45,7 +45,9 @@ impl Session {
             _ if !self.has_feed => return Ok(()),
             Invocation::Session(SessionCommand::Ping { .. })
             | Invocation::Request(ClientRequest::Quit) => return Ok(()),
-            Invocation::Session(SessionCommand::Unsubscribe(..)) if is_subscription => {
+            Invocation::Session(SessionCommand::Unsubscribe(..) | SessionCommand::Reset)
+                if is_subscription =>
+            {
                 return Ok(());
             }
             _ if is_subscription => NEEDS_CONNECTION,

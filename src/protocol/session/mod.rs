@@ -34,6 +34,7 @@ use crate::protocol::wire::{CloseReason, Framing, Parser};
 
 use admit::Envelope;
 pub(crate) use admit::Incoming;
+pub(crate) use dispatch::OUT_OF_MEMORY;
 use inspection::Inspection;
 pub(crate) use inspection::{SessionReport, UsageStep};
 use login::Login;

@@ -46,7 +46,7 @@ pub enum Unhealthy {
     /// It has heard neither from a leader nor, as the leader, from a majority for the timeout.
     #[error("this server is cut off from the majority")]
     CutOff,
-    /// It has not applied an entry that it has known to be committed for the timeout.
+    /// For the timeout, it has lacked a committed entry, or one that another voter has applied.
     #[error("this server has fallen behind the leader")]
     Behind,
     /// It is not part of the cluster.

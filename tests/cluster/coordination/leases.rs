@@ -121,6 +121,6 @@ fn a_holder_repeats_its_lock_at_maxmemory() {
     wait_until("the store is full", || client.call("SET k v").starts_with("-OOM"));
     for wait in ["", " WAIT 0"] {
         assert_eq!(client.integer(&format!("LOCK job first LEASE {lease}{wait}")), token);
-        assert!(client.call(&format!("LOCK new v LEASE {lease}{wait}")).starts_with("-NOSPACE"));
+        assert!(client.call(&format!("LOCK new v LEASE {lease}{wait}")).starts_with("-OOM"));
     }
 }

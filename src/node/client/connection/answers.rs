@@ -6,6 +6,7 @@ use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
 use crate::node::client::reply_queue::{ExecNotes, Purpose};
 use crate::protocol::acl::KeyFilter;
+use crate::protocol::session::OUT_OF_MEMORY;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
 
@@ -63,6 +64,13 @@ impl Connection {
             }
             Answer::Done(reply) if reply.children().len() > UNDROPPED_ELEMENTS_MAX => {
                 self.drop_if_far_over_budget(slot, reply) // ext::memory
+            }
+            // The state machine refuses a new LOCK at `maxmemory`, without knowing that setting.
+            Answer::Done(Reply::Error(error))
+                if self.settings.is_at_max_memory()
+                    && error.resp_message().starts_with("NOSPACE") =>
+            {
+                Reply::error(OUT_OF_MEMORY)
             }
             Answer::Done(reply) => reply,
             Answer::Unknown => {

@@ -16,9 +16,9 @@ const AGE_MIN: Duration = Duration::from_secs(1);
 
 pub fn tick(node: &Node) {
     let reason = node.server.read(Server::reason_to_send_clients_away);
-    let has_begun = node.sentinel.sends_clients_away.swap(reason.is_some(), Relaxed);
+    let was_sending_away = node.sentinel.sends_clients_away.swap(reason.is_some(), Relaxed);
     role::publish(node); // first, because a client that is sent away reconnects and asks for it
-    if let Some(reason) = reason.filter(|_| !has_begun) {
+    if let Some(reason) = reason.filter(|_| !was_sending_away) {
         close_connections(node, reason);
     }
 }
