@@ -8,6 +8,9 @@ use std::ops::{Deref, Range};
 use byteview::ByteView;
 use serde::{Deserialize, Serialize};
 
+/// The allocator gives a longer string pages of its own, so moving it would free nothing.
+const MOVED_BYTES_MAX: usize = 1 << 20;
+
 /// An immutable byte string that is cheap to clone: inline when short, reference-counted when long.
 ///
 /// Up to 20 bytes, enough for most keys, are stored inline. A longer string takes one allocation
@@ -43,6 +46,16 @@ impl Bytes {
     pub fn prefetch_ref_counts<'a>(all: impl Iterator<Item = &'a Bytes>) {
         // Without `black_box` the compiler would remove the reads.
         black_box(all.filter(|bytes| bytes.0.ref_count() == 1).count());
+    }
+
+    /// Moves to a new allocation, unless others than the caller hold references to the old one.
+    /// Returns the number of bytes copied.
+    pub(super) fn defragment(&mut self, own_references: u64) -> usize {
+        if self.0.ref_count() > own_references || self.len() > MOVED_BYTES_MAX {
+            return 0;
+        }
+        *self = Bytes::from(&self[..]);
+        self.len()
     }
 }
 

@@ -13,8 +13,8 @@ use super::request::{Action, Command, Proposal, RequestId, Statement};
 use super::scripting::ScriptLog;
 use super::store::leases::Author;
 use super::store::{
-    Change, Channels, Databases, EntryContext, Event, Garbage, HeldPops, Notifications,
-    ScriptTable, Store,
+    Change, Channels, Databases, DefragmentCursor, EntryContext, Event, Garbage, HeldPops,
+    Notifications, ScriptTable, Store,
 };
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
@@ -256,6 +256,11 @@ impl StateMachine {
     /// The memory of all that ONCE remembers.
     pub(crate) fn once_memory_bytes(&self) -> u64 {
         self.once.memory_bytes() as u64
+    }
+
+    /// See [`Databases::defragment`]. The state does not change.
+    pub(crate) fn defragment(&mut self, cursor: &mut DefragmentCursor, bytes: usize) -> bool {
+        self.databases.defragment(cursor, bytes)
     }
 
     /// The memory of the tombstones of all databases.

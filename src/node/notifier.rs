@@ -76,11 +76,19 @@ impl<T> Wakeups<T> {
     /// Blocks until there is a message. Returns `None` at the deadline, or once every [`Notifier`]
     /// has been dropped.
     pub fn receive(&self, deadline: Option<Instant>) -> Option<T> {
+        self.receive_with(deadline, || ())
+    }
+
+    /// Like `receive`. Without a deadline, it calls `on_idle` each time before the thread parks.
+    pub fn receive_with(&self, deadline: Option<Instant>, on_idle: impl Fn()) -> Option<T> {
         loop {
             // First, so that whoever sends after the check finds the thread.
             self.parked.lock().replace(thread::current());
             match (self.messages.try_recv(), deadline) {
-                (Err(TryRecvError::Empty), None) => thread::park(),
+                (Err(TryRecvError::Empty), None) => {
+                    on_idle();
+                    thread::park();
+                }
                 (Err(TryRecvError::Empty), Some(deadline)) => {
                     thread::park_timeout(deadline.checked_duration_since(Instant::now())?);
                 }

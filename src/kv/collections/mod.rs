@@ -38,6 +38,8 @@ pub(super) use stream::{
 pub use stream::{Delivery, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart};
 pub(super) use table::Hash;
 
+use triomphe::Arc;
+
 use super::digest::{Digest, Kind, Sum};
 use sorted_set::Members;
 
@@ -52,6 +54,13 @@ pub(super) enum Collection {
     Set(Set),
     SortedSet(SortedSet),
     Stream(Stream),
+}
+
+/// How far a collection has been defragmented. It is safe to use with any other collection.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Progress {
+    position: usize,
+    last_block: Option<StreamId>,
 }
 
 /// One of the types in a [`Collection`].
@@ -201,6 +210,32 @@ impl Collection {
             }
             Collection::Stream(stream) => stream.memory_bytes(),
         }
+    }
+
+    /// Moves a small part to new allocations. Returns where to continue, or `None` at the end.
+    pub(super) fn defragment(
+        &mut self,
+        from: Progress,
+        work_bytes: &mut usize,
+    ) -> Option<Progress> {
+        let position = match self {
+            Collection::Hash(hash) => hash.0.0.defragment(from.position, work_bytes),
+            Collection::List(list) => list.0.defragment(from.position, work_bytes),
+            Collection::Set(set) => set.table.0.defragment(from.position, work_bytes),
+            Collection::SortedSet(SortedSet(Members::Packed(it))) => it.defragment(work_bytes),
+            Collection::SortedSet(SortedSet(Members::Trees(trees))) => {
+                let (len, trees) = (trees.by_score.len(), Arc::get_mut(trees)?);
+                match from.position.checked_sub(len) {
+                    None => trees.by_score.defragment(from.position, work_bytes),
+                    Some(position) => Some(len + trees.by_name.defragment(position, work_bytes)?),
+                }
+            }
+            Collection::Stream(stream) => {
+                let last_block = Some(stream.defragment(from.last_block, work_bytes)?);
+                return Some(Progress { last_block, ..from });
+            }
+        }?;
+        Some(Progress { position, ..from })
     }
 }
 

@@ -233,7 +233,8 @@ pub(crate) enum Refused {
     #[error(
         "{used_bytes}/{limit_bytes} bytes of memory used by keys and values (limits.store_bytes, \
          by default a third of the memory: the rest is the reserve for the log, snapshots and \
-         clients); nothing was executed, reads still work, deletions free memory"
+         clients; less while memory is fragmented); nothing was executed, reads still work, \
+         deletions free memory"
     )]
     StoreFull {
         /// The memory in use.

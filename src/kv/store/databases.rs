@@ -7,6 +7,7 @@
 use std::{iter, mem};
 
 use super::leases::Leases;
+use super::table::DefragmentCursor;
 use super::{Channels, EntryContext, Notifications, Reserve, ScriptTable, Store, Tally};
 use crate::config::limits::{DATABASES, SWAP_LISTED_KEYS_MAX};
 use crate::kv::cluster::{ClusterVersion, since};
@@ -322,5 +323,19 @@ impl Databases {
 
     fn position(&self, database: Database) -> Result<usize, usize> {
         self.used.binary_search_by_key(&database, |(database, _)| *database)
+    }
+
+    /// Moves about this many bytes to new allocations. Returns whether the pass is complete.
+    pub(in crate::kv) fn defragment(
+        &mut self,
+        cursor: &mut DefragmentCursor,
+        bytes: usize,
+    ) -> bool {
+        let end_bytes = cursor.work_bytes + bytes;
+        while cursor.work_bytes < end_bytes {
+            let Some((_, store)) = self.used.get_mut(cursor.store) else { return true };
+            store.table.defragment(cursor);
+        }
+        false
     }
 }

@@ -73,6 +73,7 @@ pub(super) use reserve::{Claim, Deliveries, Reserve};
 pub(super) use scan_order::scan_position;
 pub(crate) use scripts::ScriptTable;
 pub(super) use scripts::{ScriptStatus, StoredScript};
+pub(crate) use table::DefragmentCursor;
 pub use value::Versioned;
 pub(super) use value::{Found, StoredString, Value};
 

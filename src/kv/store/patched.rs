@@ -147,6 +147,22 @@ impl PatchedString {
         let digest = Digest::of(Kind::PatchedPair).bytes(key).number(self.len() as u64);
         digest.number(self.0.page_hashes.value())
     }
+
+    /// Moves the base to a new allocation, unless it is shared. Returns the number of bytes copied.
+    pub(super) fn defragment(&mut self) -> usize {
+        let Some(&mut Version { len, page_hashes, new_bytes, edited_at, .. }) =
+            Arc::get_mut(&mut self.0)
+        else {
+            return 0;
+        };
+        let parts = self.0.parts.upgrade().map(Arc::unwrap_or_clone);
+        let mut parts = parts.unwrap_or_else(|| Parts::new(self.joined().clone()));
+        let copied_bytes = parts.base.defragment(2);
+        if copied_bytes > 0 {
+            *self = PatchedString::of_parts(parts, len, page_hashes, new_bytes, edited_at);
+        }
+        copied_bytes
+    }
 }
 
 impl Parts {

@@ -136,3 +136,52 @@ fn keys_with_one_deadline_expire_at_once_and_are_removed_in_key_order() {
     let first = store.skip_keys(0).map(|(key, found)| (key.get(), found.is_some())).take(2);
     assert!(first.eq([(&b"0"[..], true), (b"10", false)]));
 }
+
+/// A packed string, a long string, and a list with short and long elements.
+fn values_to_defragment() -> Databases {
+    let (mut applier, mut list) = (Applier::new(ClusterVersion::V6), List::default());
+    (0..400).for_each(|at| list.insert(at, &vec![at as u8; 3 * at + 1]));
+    applier.fill(40, None);
+    applier.apply(0, |store, entry| {
+        store.put(entry, Bytes::from("long"), Bytes::from(vec![7_u8; 5000]), None);
+        store.put_collection(entry, &Bytes::from("list"), list.into(), None);
+    });
+    Databases::from(applier.store)
+}
+
+fn addresses(databases: &Databases) -> Vec<*const u8> {
+    let of_row = |row: Row<'_>| match row.found.value {
+        Value::String(string) => vec![string.joined().get().as_ptr()],
+        Value::Collection(collection) => {
+            let list = List::of(collection).expect("a list");
+            (0..list.len()).map(|at| list.nth(at).get().as_ptr()).collect()
+        }
+    };
+    databases.first().table.rows().flat_map(of_row).collect()
+}
+
+/// Returns the number of steps.
+fn defragment(databases: &mut Databases) -> usize {
+    let mut cursor = DefragmentCursor::default();
+    (1..10_000).find(|_| databases.defragment(&mut cursor, 4096)).expect("a pass ends")
+}
+
+#[test]
+fn defragmenting_moves_every_value_in_small_steps_and_changes_no_state() {
+    let (mut databases, expected) = (values_to_defragment(), values_to_defragment());
+    let before = addresses(&databases);
+    assert!(defragment(&mut databases) > 30);
+    assert!(addresses(&databases).iter().zip(&before).all(|(new, old)| new != old));
+    assert!(databases == expected);
+    assert_eq!(databases.memory_bytes(), expected.memory_bytes());
+    assert_eq!(databases.first().recomputed_sum(), expected.first().totals.hashes);
+    databases.first().check();
+}
+
+#[test]
+fn defragmenting_leaves_shared_values_in_place() {
+    let mut databases = values_to_defragment();
+    let view = databases.clone();
+    defragment(&mut databases);
+    assert_eq!(addresses(&databases), addresses(&view));
+}

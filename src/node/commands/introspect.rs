@@ -44,6 +44,10 @@ pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
         Introspection::LastSave => Reply::Integer(saving::last_save_unix_s(node)),
         Introspection::LatencyHistogram { commands } => latency_histograms(node, commands),
         Introspection::MemoryStats => memory_stats(node),
+        Introspection::MemoryPurge => {
+            node.memory.defragmenter.request(); // ext::memory
+            Reply::Ok
+        }
         Introspection::Replicas { replicas, on_disk, wait_ms } => {
             replicas::wait(node, *replicas, *on_disk, *wait_ms)
         }

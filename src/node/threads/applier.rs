@@ -14,7 +14,9 @@ pub const STACK_BYTES: usize = 2 << 20;
 
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
     scripts::limit_cache(node); // ext::scripts
-    while let Some(batch) = batches.receive(None) {
+    let defragmenter = &node.memory.defragmenter; // ext::memory
+    defragmenter.applier.get_or_init(std::thread::current);
+    while let Some(batch) = batches.receive_with(None, || defragmenter.collect_if_due()) {
         apply::execute(node, batch, true, &|clients| fast_path::send_replies(node, clients));
     }
 }

@@ -49,7 +49,8 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
         help: &[
             "MEMORY USAGE key [SAMPLES n]  the bytes that the key counts against the memory limit",
             "MEMORY STATS                  the memory of this server",
-            "DOCTOR and MALLOC-STATS have nothing to report, and PURGE has no effect.",
+            "MEMORY PURGE                  starts to defragment the memory of this server",
+            "DOCTOR and MALLOC-STATS have nothing to report.",
         ];
 };
 
@@ -91,9 +92,9 @@ fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
         }
         "STATS" => introspect(Introspection::MemoryStats),
         "DOCTOR" => text("This server makes no diagnosis. See MEMORY STATS and INFO memory."),
-        // These two are the replies of a Redis that uses the C library's allocator.
+        // This is the reply of a Redis that uses the C library's allocator.
         "MALLOC-STATS" => text("Stats not supported for the current allocator"),
-        "PURGE" => Ok(Invocation::Reply(Reply::Ok)),
+        "PURGE" => introspect(Introspection::MemoryPurge),
         _ => Ok(Invocation::Reply(help::subcommands(arguments.spec))),
     }
 }

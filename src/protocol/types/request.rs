@@ -137,6 +137,8 @@ pub enum Introspection {
     SlowLogLength,
     /// MEMORY STATS
     MemoryStats,
+    /// MEMORY PURGE
+    MemoryPurge,
     /// WAIT or WAITAOF: how many other servers hold the connection's acknowledged writes.
     Replicas {
         /// The number to wait for.

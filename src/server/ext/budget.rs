@@ -41,6 +41,8 @@ pub(in crate::server) struct Budgets {
     own: Option<MemberBudget>,
     /// The applied record of this server is missing, or has another budget.
     pub(in crate::server) is_unrecorded: bool,
+    /// A lower limit on the store, while this server's memory is fragmented.
+    store_cap_bytes: Option<u64>,
     /// The latest report of each peer since it has connected.
     pub(in crate::server) reported: BTreeMap<ServerId, MemberBudget>,
     /// The term in which this server last led, and the last records in its log during that term.
@@ -72,7 +74,13 @@ impl Server {
         let voters = self.raft.membership().peers_of(self.raft.id());
         let limits = voters.filter_map(|it| self.cluster.member_budgets().store_bytes(it.0));
         let bytes = limits.fold(own.store_bytes, u64::min);
-        self.gateway.set_store_limit(bytes);
+        self.gateway.set_store_limit(bytes.min(self.budgets.store_cap_bytes.unwrap_or(bytes)));
+    }
+
+    /// Makes this server's gateway treat the store as full at its present size, or ends that.
+    pub(crate) fn cap_store(&mut self, is_capped: bool) {
+        self.budgets.store_cap_bytes = is_capped.then(|| self.store_memory_bytes().max(1));
+        self.follow_store_limit();
     }
 
     /// Must run whenever the applied records may have changed.

@@ -36,7 +36,7 @@ pub struct Layout {
 /// A string with an allocation of its own. It is hashed once, and shared instead of copied.
 #[derive(Clone, Debug)]
 pub struct Long {
-    bytes: Bytes,
+    pub(super) bytes: Bytes,
     digest: u64,
 }
 

@@ -100,6 +100,13 @@ impl Leaf {
     pub(super) fn append(&mut self, next: &Leaf) {
         *self = Leaf::join(self.layout, self.entries(), next.entries());
     }
+
+    /// Moves the pair of long strings with this index, and returns the number of bytes copied.
+    /// There are no more pairs than entries.
+    pub(super) fn defragment_pair(&mut self, index: usize) -> Option<usize> {
+        let pair = self.long.chunks_mut(2).nth(index)?;
+        Some(pair.iter_mut().map(|long| long.bytes.defragment(1)).sum())
+    }
 }
 
 /// The spare capacity that a column of this length gets. Doubling, as `Vec` does, would waste a

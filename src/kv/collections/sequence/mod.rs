@@ -97,6 +97,14 @@ impl Sequence {
             }
         }
     }
+
+    /// See [`Tree::defragment`].
+    pub(super) fn defragment(&mut self, position: usize, work_bytes: &mut usize) -> Option<usize> {
+        match self {
+            Sequence::Packed(packed) => packed.defragment(work_bytes),
+            Sequence::Tree(it) => Arc::get_mut(it)?.0.defragment(position, work_bytes),
+        }
+    }
 }
 
 /// The sum (8 bytes), the number of strings (2), and whether there are values (1).
@@ -202,6 +210,15 @@ impl Packed {
         let lengths = [before.lengths, &new_lengths[..strings], after.lengths];
         let inline = [before.inline, name, value, after.inline];
         *self = Packed::join(old.has_values, sum, &lengths, &inline);
+    }
+
+    /// Like [`Tree::defragment`], but there is only one part.
+    pub fn defragment(&mut self, work_bytes: &mut usize) -> Option<usize> {
+        if self.0.is_unique() {
+            *work_bytes += self.0.len();
+            self.0 = Arc::from(&self.0[..]);
+        }
+        None
     }
 }
 

@@ -196,6 +196,28 @@ impl Subtree {
         let shapes = children.iter().map(Subtree::shape);
         shapes.fold((0, 0), |(_, leaves), child| (child.0 + 1, leaves + child.1))
     }
+
+    /// Moves what is at this position and not shared. Returns how many positions that completes.
+    pub(super) fn defragment(&mut self, position: usize, work_bytes: &mut usize) -> usize {
+        if position == 0 && self.node.is_unique() {
+            *work_bytes += self.node.fill();
+            self.node = Arc::new(Node::clone(&self.node));
+        }
+        match Arc::get_mut(&mut self.node) {
+            Some(Node::Branch(children)) => {
+                let (child, position) = locate(children, self.len, position);
+                children[child].defragment(position, work_bytes)
+            }
+            Some(Node::Leaf(leaf)) => {
+                let Some(bytes) = leaf.defragment_pair(position) else {
+                    return self.len - position;
+                };
+                *work_bytes += bytes;
+                1
+            }
+            None => self.len - position,
+        }
+    }
 }
 
 /// The child that holds a position, and the position within it. `len` is the number of entries in

@@ -184,6 +184,11 @@ impl Tree {
     pub fn shape(&self) -> (usize, usize) {
         self.root.shape()
     }
+
+    /// Moves a part to new allocations. Returns the position to continue at, or `None` at the end.
+    pub fn defragment(&mut self, position: usize, work_bytes: &mut usize) -> Option<usize> {
+        (position < self.len()).then(|| position + self.root.defragment(position, work_bytes))
+    }
 }
 
 /// Iterates over a range of a sequence from both ends, descending from the root once per leaf.

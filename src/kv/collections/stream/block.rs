@@ -104,7 +104,7 @@ impl<'a> StreamBlock<'a> {
 pub(super) struct Block {
     pub(super) base: StreamId,
     added: u32,
-    bytes: Bytes,
+    pub(super) bytes: Bytes,
     // Derived from the fields above.
     len: u32,
     pub(super) last_id: StreamId,

@@ -228,6 +228,22 @@ impl Stream {
         let groups = self.groups().map(|(name, it)| it.recomputed_totals(name).hashes.value());
         blocks.chain(groups).chain([self.0.counters.hash()]).collect()
     }
+
+    /// Moves the next block to a new allocation, and returns its base.
+    ///
+    /// The map cannot tell whether a node is shared with a copy that has since changed. Such a node
+    /// is copied, but its blocks stay shared.
+    pub(super) fn defragment(
+        &mut self,
+        after: Option<StreamId>,
+        work_bytes: &mut usize,
+    ) -> Option<StreamId> {
+        let blocks = &mut Arc::get_mut(&mut self.0)?.blocks;
+        let rest = after.unwrap_or(StreamId::MIN)..=StreamId::MAX;
+        let base = blocks.range(rest).map(|(base, _)| *base).find(|base| Some(*base) > after)?;
+        *work_bytes += blocks.get_mut(&base)?.bytes.defragment(1);
+        Some(base)
+    }
 }
 
 impl Contents {

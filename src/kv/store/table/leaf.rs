@@ -188,11 +188,11 @@ pub(super) struct Leaf {
     len: u8,
     /// Row `at` is `bytes[offsets[at]..offsets[at + 1]]`.
     offsets: [u16; LEAF_ROWS + 1],
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
     /// The bits [`key_bit`] and [`value_bit`] are set for what is large.
     large_bits: u32,
     /// One item for each bit that is set, in the order of the bits.
-    large: Vec<Large>,
+    pub(super) large: Vec<Large>,
     /// Copies of the rows for `Store::get`, which returns a reference. A write drops them.
     unpacked: OnceLock<Box<Unpacked>>,
 }

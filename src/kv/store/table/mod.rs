@@ -23,6 +23,7 @@
 //! afterwards, but they share pages with live ones, so that memory stays resident until it is
 //! reused.
 
+mod defragment;
 mod leaf;
 mod order;
 mod prefetch;
@@ -44,6 +45,7 @@ use crate::kv::digest;
 use leaf::{LEAF_ROWS, Leaf};
 use tree::Tree;
 
+pub(crate) use defragment::DefragmentCursor;
 pub(super) use leaf::{Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader};
 pub(super) use leaf::{collection_digest, finish_hash, pair_digest};
 

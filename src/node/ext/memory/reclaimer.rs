@@ -1,15 +1,16 @@
 //! The reclaimer: frees the large values that the applier has removed, and returns free memory to
-//! the system.
+//! the system. The [`defragmenter`] runs on the same thread.
 //!
 //! It frees a value in parts and pauses in between, because other threads allocate too.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
+use crossbeam_channel::{Receiver, Sender, unbounded};
 
+use super::defragmenter;
 use super::gauge::Gauge;
 use crate::config::memory::Pool;
 use crate::kv::store::Garbage;
@@ -21,9 +22,6 @@ const FREED_BYTES_PER_SECOND: f64 = 256.0 * 1024.0 * 1024.0;
 
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// The allocator returns free pages only while it is being used, so an idle server must ask it to.
-const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
-
 /// The channel to the reclaimer. Its pool limits it.
 #[derive(Clone)]
 pub struct Reclaimer {
@@ -33,8 +31,10 @@ pub struct Reclaimer {
 
 impl Reclaimer {
     pub fn start(setup: &Setup, gauge: &Arc<Gauge>) -> Result<Reclaimer, ServeError> {
-        let ((queue, garbage), own_gauge) = (unbounded(), Arc::clone(gauge));
-        setup.threads.spawn("reclaimer", move |_| run(&own_gauge, &garbage))?;
+        let (queue, garbage) = unbounded();
+        setup.threads.spawn("reclaimer", move |node| {
+            defragmenter::run(node, &|duration| free_for(&node.memory.gauge, &garbage, duration));
+        })?;
         Ok(Reclaimer { queue, gauge: Arc::clone(gauge) })
     }
 
@@ -49,16 +49,10 @@ impl Reclaimer {
     }
 }
 
-fn run(gauge: &Gauge, queue: &Receiver<(Garbage, u64)>) {
-    loop {
-        let (mut garbage, total_bytes) = match queue.recv_timeout(COLLECT_INTERVAL) {
-            Ok(garbage) => garbage,
-            Err(RecvTimeoutError::Timeout) => {
-                mimalloc::collect(false);
-                continue;
-            }
-            Err(RecvTimeoutError::Disconnected) => return,
-        };
+/// Frees the garbage that arrives within `duration`.
+fn free_for(gauge: &Gauge, queue: &Receiver<(Garbage, u64)>, duration: Duration) {
+    let deadline = Instant::now() + duration;
+    while let Ok((mut garbage, total_bytes)) = queue.recv_deadline(deadline) {
         while !garbage.is_empty() {
             let bytes = garbage.free_part();
             let is_last = garbage.is_empty() && queue.is_empty();
@@ -68,5 +62,8 @@ fn run(gauge: &Gauge, queue: &Receiver<(Garbage, u64)>) {
             }
         }
         gauge.garbage_bytes.fetch_sub(total_bytes, Relaxed);
+        if Instant::now() >= deadline {
+            return;
+        }
     }
 }

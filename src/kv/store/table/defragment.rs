@@ -1,0 +1,59 @@
+//! Moves rows and their values to new allocations, so that the allocator can free sparse pages.
+//!
+//! No content or counted size changes. Shared memory is skipped, because the original would remain
+//! beside the copy. The table may change between two steps, and a pass then misses some values.
+
+use triomphe::Arc;
+
+use super::{BRANCH_LEAVES, LEAF_ROWS, Large, Leaf, Table};
+use crate::kv::collections::Progress;
+
+/// Finding a value takes about as long as copying this much.
+const VISIT_BYTES: usize = 256;
+
+/// How far a pass over all databases has come.
+#[derive(Default)]
+pub(crate) struct DefragmentCursor {
+    /// The bytes copied so far, plus a charge for each visit.
+    pub(crate) work_bytes: usize,
+    pub(in crate::kv) store: usize,
+    leaf: usize,
+    large: usize,
+    collection: Progress,
+}
+
+impl Table {
+    /// Moves one leaf, long string or part of a collection, and advances the cursor.
+    pub(in crate::kv::store) fn defragment(&mut self, cursor: &mut DefragmentCursor) {
+        cursor.work_bytes += VISIT_BYTES;
+        if cursor.leaf * LEAF_ROWS >= self.len() {
+            (cursor.store, cursor.leaf, cursor.large) = (cursor.store + 1, 0, 0);
+        } else if self.defragment_leaf(cursor).is_none() {
+            (cursor.leaf, cursor.large) = (cursor.leaf + 1, 0);
+        }
+    }
+
+    /// Returns `None` if the leaf is complete or shared.
+    fn defragment_leaf(&mut self, cursor: &mut DefragmentCursor) -> Option<()> {
+        let progress = std::mem::take(&mut cursor.collection);
+        let branch = Arc::get_mut(&mut self.rows.branches[cursor.leaf / BRANCH_LEAVES])?;
+        let leaf = branch[cursor.leaf % BRANCH_LEAVES].as_mut()?;
+        match Arc::get_mut(leaf)?.large.get_mut(cursor.large) {
+            Some(Large::String(string)) => cursor.work_bytes += string.defragment(1),
+            Some(Large::Patched(string)) => cursor.work_bytes += string.defragment(),
+            Some(Large::Collection(collection)) => {
+                if let Some(next) = collection.defragment(progress, &mut cursor.work_bytes) {
+                    cursor.collection = next;
+                    return Some(());
+                }
+            }
+            None => {
+                cursor.work_bytes += leaf.bytes.len();
+                *leaf = Arc::new(Leaf::clone(leaf));
+                return None;
+            }
+        }
+        cursor.large += 1;
+        Some(())
+    }
+}

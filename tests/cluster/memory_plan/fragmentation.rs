@@ -1,0 +1,44 @@
+//! Each round stores longer values than the last and deletes most of them. Unless the survivors are
+//! moved, they keep the pages of all rounds resident.
+
+use super::client::{Outcome, Request, request, request_with};
+use super::servers::Servers;
+
+const DATA_BYTES: usize = 24_000_000;
+const SURVIVOR_INTERVAL: usize = 20;
+
+fn assert_survives_drift(set: &str, delete: &str, get: &str) {
+    let servers = Servers::start(1, 128, &[]);
+    let send = |requests: Vec<Request>| {
+        for batch in requests.chunks(200) {
+            assert_eq!(servers.pipeline(1, batch.to_vec()), Outcome::Done);
+        }
+    };
+    let (mut value_bytes, mut kept_bytes) = (1000, 0);
+    for round in 0..10 {
+        let count = (DATA_BYTES - kept_bytes) / (value_bytes + 100);
+        let write =
+            |at: usize| request_with(&format!("{set} {round}:{at}"), [vec![b'v'; value_bytes]]);
+        send((0..count).map(write).collect());
+        let deleted = (0..count).filter(|at| at % SURVIVOR_INTERVAL > 0);
+        send(deleted.map(|at| request(&format!("{delete} {round}:{at}"))).collect());
+        kept_bytes += count / SURVIVOR_INTERVAL * (value_bytes + 100);
+        value_bytes = value_bytes * 135 / 100;
+    }
+    servers.call(1, "MEMORY PURGE");
+    let is_compact = || servers.info(1, "used_memory_rss") < servers.cap_bytes * 3 / 4;
+    servers.wait_for("memory is returned", || is_compact().then_some(()));
+    assert_eq!(servers.call(1, &format!("{get} 0:0")).text(), "v".repeat(1000));
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn strings_of_drifting_sizes_fit() {
+    assert_survives_drift("SET", "DEL", "GET");
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn hash_values_of_drifting_sizes_fit() {
+    assert_survives_drift("HSET hash", "HDEL hash", "HGET hash");
+}
