@@ -120,6 +120,11 @@ impl<'a> Dataset<'a> {
         self.write(&Vec::from_iter((0..count).map(set_filler)));
     }
 
+    /// Deletes filler if the store is too full for a small write.
+    pub fn make_space(&mut self) {
+        self.write(&[request_with("SET probe", [vec![b'p'; 4096]]), request("DEL probe")]);
+    }
+
     /// Repeats the requests until all are done, and deletes filler if they do not fit.
     fn write(&mut self, requests: &[Request]) {
         let servers = self.servers;

@@ -3,7 +3,10 @@
 //! | file | contents |
 //! |---|---|
 //! | [`random_load`] | the seeded test, which repeats commands drawn from the command table |
+//! | [`bystanders`] | well-behaved clients, which the seeded test must not disturb |
+//! | [`fairness`] | bursts and long reads, which must not harm other clients |
 //! | [`known_loads`] | loads that each fill one pool |
+//! | [`fragmentation`] | values whose sizes drift |
 //! | [`reports`] | what a server tells its operator about its memory |
 //! | [`cap`], [`servers`], [`client`] | the kernel's limit, the servers under it, and a client |
 //! | [`table`], [`arguments`] | the commands' syntax, and random arguments that follow it |
@@ -18,9 +21,12 @@
 //! | `RAFT_TEST_CGROUP` | the directory to create cgroups in, instead of the test's own cgroup |
 
 mod arguments;
+mod bystanders;
 mod cap;
 mod client;
 mod dataset;
+mod fairness;
+mod fragmentation;
 mod known_loads;
 mod listeners;
 mod random_load;

@@ -4,14 +4,18 @@
 //! middle third of the time, and returns by a snapshot. At the end all servers are killed and
 //! restarted. A seed fixes the order of the commands, but the clock decides how many rounds there
 //! are. The test prints each round before it runs, so a failure shows the last ones.
+//!
+//! The servers may refuse any request of the load, but must go on serving the [`Bystanders`].
 
 use std::collections::VecDeque;
-use std::env;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use std::{env, thread};
 
 use fastrand::Rng;
 use raft_server::protocol::introspect::PeerState;
 
+use super::bystanders::{Bystanders, LONG_DEADLINE};
 use super::client::{Background, Outcome};
 use super::dataset::Dataset;
 use super::listeners::Listener;
@@ -19,6 +23,7 @@ use super::round::{self, DRAWS_MAX, Round};
 use super::servers::Servers;
 use super::table::{self, Command};
 use super::{MIB, arguments};
+use crate::support::{Driver, fast_paths};
 
 /// For this many rounds, listeners and clients that do not read stay connected.
 const LINGER_ROUNDS: usize = 4;
@@ -51,37 +56,58 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
     let start = Instant::now();
     let step = |what: &str| println!("{:.1?}: {what}", start.elapsed());
 
-    let servers = Servers::start(3, cap_mib, &[("redis", &redelivery)]);
+    let servers = start_servers(seed, cap_mib, &redelivery);
     if listeners.contains(&Listener::Subscriber) {
         servers.call(1, "CONFIG SET notify-keyspace-events KEA");
     }
     let commands = table::read(&servers);
-    let mut load = Load::new(&servers, &commands, listeners, random);
-    step("the store is nearly full");
-    load.run_for(duration / 3);
+    let _idle = Driver::Polling.select(&servers.cluster);
+    let revokes_leases = AtomicBool::new(false);
+    let (rounds, invalid) = thread::scope(|scope| {
+        let start_bystanders = |id| Bystanders::start(scope, &servers, id, &revokes_leases);
+        let mut bystanders = Vec::from_iter((1..=3).map(start_bystanders));
+        bystanders.iter().for_each(|it| it.wait_for_progress(|| ()));
+        let mut load = Load::new(&servers, &commands, listeners, &revokes_leases, random);
+        step("the store is nearly full");
+        load.run_for(duration / 3);
 
-    let away = servers.leader() % 3 + 1;
-    step(&format!("server {away} is {}", if pauses { "paused" } else { "killed" }));
-    if pauses {
-        servers.pause(away)
-    } else {
-        servers.kill(away)
-    }
-    load.run_for(duration / 3);
-    load.compact_the_log_beyond(away);
+        let away = servers.leader() % 3 + 1;
+        load.finish(bystanders.remove(away - 1));
+        step(&format!("server {away} is {}", if pauses { "paused" } else { "killed" }));
+        if pauses {
+            servers.pause(away)
+        } else {
+            servers.kill(away)
+        }
+        load.run_for(duration / 3);
+        load.compact_the_log_beyond(away);
 
-    step(&format!("server {away} returns"));
-    let installed = || servers.cluster.log_text(away).matches("installed snapshot=").count();
-    let installed_before = installed();
-    servers.bring_back(away);
-    load.run_for(duration / 3);
-    servers.wait_for("a snapshot is installed", || (installed() > installed_before).then_some(()));
+        step(&format!("server {away} returns"));
+        let installed_before = servers.installed_snapshots(away);
+        servers.bring_back(away);
+        bystanders.push(start_bystanders(away));
+        load.run_for(duration / 3);
+        let is_installed = || (servers.installed_snapshots(away) > installed_before).then_some(());
+        servers.wait_for("a snapshot is installed", is_installed);
+        bystanders.into_iter().for_each(|it| load.finish(it));
 
-    let (rounds, invalid) = (load.rounds, load.invalid_rounds);
+        step("all servers restart");
+        servers.assert_survive_a_restart();
+        (load.rounds, load.invalid_rounds)
+    });
     assert!(2 * invalid <= rounds, "{invalid} of {rounds} rounds got mostly errors");
-    step("all servers restart");
-    servers.assert_survive_a_restart();
     step(&format!("seed {seed} has passed {rounds} rounds"));
+}
+
+/// Seeds alternate between one polling thread and four, unless the environment has chosen.
+fn start_servers(seed: u64, cap_mib: usize, redelivery: &str) -> Servers {
+    let threads = format!("client_threads = {}", [4, 1][seed as usize % 2]);
+    let mut sections = vec![("redis", redelivery), ("limits", LONG_DEADLINE)];
+    if fast_paths() && env::var_os("RAFT_TEST_CLIENT_THREADS").is_none() {
+        println!("{threads}");
+        sections.push(("tuning", &threads));
+    }
+    Servers::start(3, cap_mib, &sections)
 }
 
 struct Load<'a> {
@@ -91,6 +117,7 @@ struct Load<'a> {
     queues: [VecDeque<&'a Command>; 2],
     listeners: Vec<Listener>,
     lingering: VecDeque<Vec<Background>>,
+    revokes_leases: &'a AtomicBool,
     random: Rng,
     rounds: usize,
     invalid_rounds: usize,
@@ -101,6 +128,7 @@ impl<'a> Load<'a> {
         servers: &'a Servers,
         commands: &'a [Command],
         listeners: Vec<Listener>,
+        revokes_leases: &'a AtomicBool,
         mut random: Rng,
     ) -> Load<'a> {
         let heavy = commands.iter().filter(|command| command.is_heavy()).collect();
@@ -117,10 +145,17 @@ impl<'a> Load<'a> {
             queues,
             listeners,
             lingering,
+            revokes_leases,
             random,
             rounds: 0,
             invalid_rounds: 0,
         }
+    }
+
+    /// Checks that the bystanders still work, because a full store can hide that a feed has ended.
+    fn finish(&mut self, bystanders: Bystanders<'_>) {
+        bystanders.wait_for_progress(|| self.dataset.make_space());
+        bystanders.stop();
     }
 
     fn run_for(&mut self, duration: Duration) {
@@ -136,6 +171,7 @@ impl<'a> Load<'a> {
         queue.rotate_left(1);
         let command = queue[0];
         self.rounds += 1;
+        self.revokes_leases.fetch_or(command.name == "lease", Ordering::SeqCst);
 
         let ids = servers.running();
         let id = ids[random.u8(..6) as usize % ids.len()];

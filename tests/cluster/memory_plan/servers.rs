@@ -172,6 +172,10 @@ impl Servers {
         outcomes.into_iter().find(|it| *it != Outcome::Done).unwrap_or(Outcome::Done)
     }
 
+    pub fn installed_snapshots(&self, id: usize) -> usize {
+        self.cluster.log_text(id).matches("installed snapshot=").count()
+    }
+
     /// A number in `INFO`.
     pub fn info(&self, id: usize, name: &str) -> usize {
         let (info, label) = (self.call(id, "INFO").text(), format!("{name}:"));
