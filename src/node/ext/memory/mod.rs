@@ -14,6 +14,7 @@
 //! | [`enforcer`] | the thread that grants reservations and evicts stalled clients |
 //! | [`slow_reads`] | the threads that run slow reads |
 //! | [`reclaimer`] | the thread that frees large values |
+//! | [`defragmenter`] | moving values out of sparse pages |
 //! | [`loading`] | a snapshot that does not fit |
 //! | `problems` | what is full, or too small |
 
@@ -21,6 +22,7 @@ pub(crate) mod available;
 pub(crate) mod budget;
 mod cgroup;
 pub(crate) mod connection;
+pub(crate) mod defragmenter;
 pub mod enforcer;
 pub(crate) mod gauge;
 pub(crate) mod loading;
@@ -62,6 +64,7 @@ pub fn start(setup: &Setup, snapshot_urgency: Urgency) -> Result<Memory, ServeEr
             notify_enforcer,
             Some(gauge.clone()),
         ),
+        defragmenter: defragmenter::Defragmenter::default(),
         reclaimer: Reclaimer::start(setup, &gauge)?,
         slow_reads: Arc::new(SlowReads::new(setup)),
         enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),
@@ -74,6 +77,7 @@ pub fn start(setup: &Setup, snapshot_urgency: Urgency) -> Result<Memory, ServeEr
 pub struct Memory {
     pub gauge: Arc<Gauge>,
     pub budget: Arc<MemoryBudget>,
+    pub defragmenter: defragmenter::Defragmenter,
     pub reclaimer: Reclaimer,
     pub slow_reads: Arc<SlowReads>,
     enforcer: LazyThread,

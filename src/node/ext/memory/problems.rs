@@ -9,6 +9,7 @@ use crate::server::Server;
 const NEARLY_FULL_PERCENT: u64 = 80;
 
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    out.extend(node.memory.defragmenter.problem());
     out.extend(node.server.read(full_store));
     out.extend(node.server.read(small_read_replicas));
     let excess = node.memory.gauge.plan.warning();
