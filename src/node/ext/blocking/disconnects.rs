@@ -2,7 +2,7 @@
 //!
 //! That is not always possible. `nc -N` ends its input and still listens, and a close can be hidden
 //! behind requests that the server has no memory for. The pop of such a client is held, and
-//! [returns](crate::node::ext::redelivery) to its key unless the reply arrives.
+//! returns to its key unless the reply arrives.
 
 use super::connection::HalfClose;
 use crate::node::client::Client;
