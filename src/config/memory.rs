@@ -4,9 +4,8 @@
 //! The others divide the rest by weight. Most pools have a ceiling, and what the ceilings leave
 //! over on a large server goes to the snapshots. The shares add up to less than the memory.
 //!
-//! A pool that drops or refuses does so at its share. A pool that waits may first use memory that
-//! the others leave free, because the size of a reply, or of what a snapshot keeps alive, is not
-//! known beforehand. So may the connections. `node/ext/memory` measures what is free.
+//! A share is a floor. Unless a pool decides the results of entries, it may also use memory that
+//! the others leave free. `node/ext/memory/shares.rs` has that rule.
 //!
 //! A setting replaces its pool's share and changes no other, so the sum can exceed the memory.
 
@@ -98,8 +97,10 @@ const UNLIMITED: u64 = u64::MAX;
 /// The pool, its name, its share, the floor and the ceiling of that share, and its behaviour.
 type Row = (Pool, &'static str, Share, u64, u64, WhenFull);
 
+pub(crate) const POOLS: usize = 18;
+
 /// In the order of [`Pool`].
-const TABLE: [Row; 18] = {
+const TABLE: [Row; POOLS] = {
     use {Pool::*, Share::*, WhenFull::*};
     [
         (Store, "store", Fraction(3), 0, UNLIMITED, Refuse),
@@ -155,6 +156,7 @@ pub(crate) struct MemoryPlan {
     pub(crate) memory_bytes: u64,
     limits: [u64; TABLE.len()],
     pub(crate) log: LogShares,
+    has_fixed_history: bool,
 }
 
 /// How the log is kept within its pool.
@@ -185,7 +187,12 @@ impl MemoryPlan {
 
     fn by_default(memory_bytes: u64) -> MemoryPlan {
         let limits = [0; TABLE.len()];
-        let mut plan = MemoryPlan { memory_bytes, limits, log: LogShares::default() };
+        let mut plan = MemoryPlan {
+            memory_bytes,
+            limits,
+            log: LogShares::default(),
+            has_fixed_history: false,
+        };
         let mut rest_bytes = memory_bytes;
         for (pool, _, share, floor, ceiling, _) in TABLE {
             let bytes = match share {
@@ -224,6 +231,7 @@ impl MemoryPlan {
         }
         if is_set(config, "limits.feed_history_bytes") {
             self.set(Pool::Changes, set.feed_history_bytes as u64);
+            self.has_fixed_history = true;
         }
     }
 
@@ -259,6 +267,18 @@ impl MemoryPlan {
     /// Like [`bytes`](Self::bytes), to compare with sizes in memory.
     pub(crate) fn size(&self, pool: Pool) -> usize {
         usize::try_from(self.bytes(pool)).unwrap_or(usize::MAX)
+    }
+
+    /// The most that a pool may hold while memory is free.
+    pub(crate) fn ceiling_bytes(&self, pool: Pool) -> usize {
+        let bytes = match pool {
+            Pool::Changes if self.has_fixed_history => 0,
+            // It gives memory back only when a client reads, so it may borrow little.
+            Pool::Tracking => self.bytes(Pool::Clients) / 8 * 5,
+            Pool::Log => 4 * LOG_CATCH_UP_BYTES_MAX,
+            _ => TABLE[pool as usize].4,
+        };
+        self.size(pool).max(bytes as usize)
     }
 
     pub(crate) fn total_bytes(&self) -> u64 {

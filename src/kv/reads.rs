@@ -4,17 +4,22 @@
 //! measured before they are built, and a read that would visit many keys or elements is *deferred*:
 //! it is returned with a copy-on-write view of its database, for another thread to run.
 
+use std::rc::Rc;
+
 use super::cluster::ClusterVersion;
-use super::commands::{Budget, READ_COPY_BYTES_MAX, Random, finished};
+use super::commands::{Budget, Failure, READ_COPY_BYTES_MAX, Random, finished};
 use super::digest::mix;
 use super::machine::StateMachine;
-use super::read_context::{QueryContext, ReadClock};
-use super::reply::{InvalidRequest, ReadResult, Reply, SlowQuery};
+use super::read_context::{QueryContext, ReadClock, Supervisor};
+use super::reply::{ReadResult, Reply, SlowQuery};
 use super::request::{Action, KeySubset, Query, Statement};
 use crate::config::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
 
 /// Short keys and values exist as the reply and as its encoding, whose buffer doubles as it grows.
 const MEMORY_PER_REPLY_BYTE: usize = 3;
+
+/// The limit on the reply of a query in its first attempt.
+const FIRST_REPLY_BYTES: usize = 256 * 1024;
 
 impl StateMachine {
     /// Runs a statement that only reads, and marks a result that depends on an entry still to
@@ -85,8 +90,7 @@ impl StateMachine {
         let databases = inspects.then(|| (self.databases.clone(), database));
         let seed = seed ^ mix(self.databases.next_read() ^ now_ms << 20);
         let context = QueryContext { work_left: DEFERRED_WORK_MAX, ..context };
-        let query =
-            SlowQuery { store, databases, action, context, seed, memory_bytes_max: usize::MAX };
+        let query = SlowQuery { store, databases, action, context, seed };
         ReadResult::Slow(Box::new(query))
     }
 }
@@ -105,66 +109,63 @@ impl ReadResult {
 impl SlowQuery {
     /// Runs the query to completion.
     pub(crate) fn run(&self) -> Reply {
-        self.execute(&self.action, None)
+        self.execute(None, None)
     }
 
-    /// Runs a SCAN, KEYS or RANDOMKEY on a subset of the keys, in place of the KEYS that was
-    /// deferred, on its view.
-    pub(crate) fn list(&self, listing: &Action, subset: &KeySubset<'_>) -> Reply {
-        self.execute(listing, Some(subset))
-    }
-
-    /// Calls one of those with a limit on its memory. `None` if it needs more.
-    pub(crate) fn run_within(
-        &mut self,
-        memory_bytes: usize,
-        run: impl FnOnce(&SlowQuery) -> Reply,
-    ) -> Option<Reply> {
-        self.memory_bytes_max = memory_bytes;
-        let reply = run(self);
-        let is_stopped = matches!(reply.as_invalid(), Some(InvalidRequest::CreatesTooMuch { .. }));
-        (!is_stopped).then_some(reply)
-    }
-
-    fn execute(&self, action: &Action, subset: Option<&KeySubset<'_>>) -> Reply {
-        let call = match action {
-            Action::Query(query) => return self.query(query, subset),
-            Action::Call(call) => call,
-            Action::Command(_) | Action::Script(_) => unreachable!("only reads are deferred"),
-        };
+    /// A `listing` is a SCAN, KEYS or RANDOMKEY on a subset of the keys. It runs in place of the
+    /// KEYS that was deferred, on its view.
+    pub(crate) fn execute(
+        &self,
+        listing: Option<(&Action, &KeySubset<'_>)>,
+        supervisor: Option<Rc<dyn Supervisor>>,
+    ) -> Reply {
         let QueryContext { now_ms, work_left, reply_bytes_max, version, .. } = self.context;
-        let budget = &Budget::of_read(work_left, reply_bytes_max, self.memory_bytes_max);
-        let random = &Random::new(self.seed);
-        let executed = match &self.databases {
-            Some((databases, selected)) => call.read(version, databases, *selected, budget, random),
-            None => call.evaluate_at(now_ms, version, &self.store, subset, budget, random),
+        let budget = &mut Budget::of_read(work_left, reply_bytes_max, usize::MAX);
+        budget.supervisor = supervisor;
+        let ((action, subset), random) = (listing.unzip(), &Random::new(self.seed));
+        let executed = match (action.unwrap_or(&self.action), &self.databases) {
+            (Action::Query(query), _) => self.query(query, subset, budget),
+            (Action::Call(call), Some((databases, selected))) => {
+                call.read(version, databases, *selected, budget, random)
+            }
+            (Action::Call(call), None) => {
+                call.evaluate_at(now_ms, version, &self.store, subset, budget, random)
+            }
+            (Action::Command(_) | Action::Script(_), _) => unreachable!("only reads are deferred"),
         };
         executed.unwrap_or_else(Reply::from)
     }
 
-    /// A query has no budget, so the limit on its reply stands in for the limit on its memory.
-    fn query(&self, query: &Query, subset: Option<&KeySubset<'_>>) -> Reply {
-        let (mut context, bytes_max) = (self.context.clone(), self.memory_bytes_max);
-        let stopped = || InvalidRequest::CreatesTooMuch { bytes: bytes_max, bytes_max }.into();
-        let (list_bytes, copied_bytes) = match query {
+    /// Only KEYS charges the budget as it goes. For the other queries, which are shorter, the limit
+    /// on the reply stands in for a limit on their memory, and doubles until it is enough.
+    fn query(
+        &self,
+        query: &Query,
+        subset: Option<&KeySubset<'_>>,
+        budget: &Budget,
+    ) -> Result<Reply, Failure> {
+        let copied_bytes_max = match query {
+            Query::Keys { .. } => 0,
             Query::GetMany { keys } => {
-                (keys.len() * 2 * size_of::<Reply>(), keys.len() * READ_COPY_BYTES_MAX)
+                budget.keep(keys.len() * 2 * size_of::<Reply>())?;
+                keys.len() * READ_COPY_BYTES_MAX
             }
-            _ => (0, usize::MAX),
+            _ => usize::MAX,
         };
-        let Some(left_bytes) = bytes_max.checked_sub(list_bytes) else { return stopped() };
-        let share_bytes = left_bytes / MEMORY_PER_REPLY_BYTE;
-        let is_lowered = share_bytes < copied_bytes.min(context.reply_bytes_max);
-        if is_lowered {
-            context.reply_bytes_max = share_bytes;
-        }
-        let executed = match subset {
-            Some(subset) => self.store.list(query, subset, &mut context),
-            None => self.store.evaluate(query, &mut context),
-        };
-        match executed.map_or_else(Reply::from, |it| context.bounded(it)) {
-            reply if is_lowered && reply == Reply::reply_too_big(share_bytes) => stopped(),
-            reply => reply,
+        let mut bytes = FIRST_REPLY_BYTES;
+        loop {
+            budget.check_memory(bytes.min(copied_bytes_max) * MEMORY_PER_REPLY_BYTE)?;
+            let mut context = self.context.clone();
+            let is_lowered = bytes < copied_bytes_max.min(context.reply_bytes_max);
+            if is_lowered {
+                context.reply_bytes_max = bytes;
+            }
+            let executed = self.store.evaluate_slowly(query, subset, &mut context, budget);
+            let reply = executed.map_or_else(Reply::from, |it| context.bounded(it));
+            if !is_lowered || reply != Reply::reply_too_big(bytes) {
+                return Ok(reply);
+            }
+            bytes *= 2;
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use super::client::{Clients, Pollers, RuntimeSettings};
+use super::ext::memory::shares::{PoolLimit, Shares};
 use super::ext::{
     auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
     monitor, problems, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats,
@@ -20,7 +21,7 @@ use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
 use super::spawner::Spawner;
 use crate::config::ServerConfig;
-use crate::config::memory::MemoryPlan;
+use crate::config::memory::{MemoryPlan, Pool};
 use crate::kv::StateMachine;
 use crate::kv::store::Host;
 use crate::server::Unhealthy;
@@ -94,6 +95,7 @@ impl<T> Deref for RealOnly<T> {
 pub struct Setup<'a> {
     pub config: &'a ServerConfig,
     pub plan: &'a MemoryPlan,
+    pub shares: &'a Arc<Shares>,
     /// This server and its incarnation.
     pub host: Host,
     /// It has joined a running cluster.
@@ -105,6 +107,10 @@ pub struct Setup<'a> {
 }
 
 impl Setup<'_> {
+    pub fn limit(&self, pool: Pool) -> PoolLimit {
+        self.shares.limit(pool, self.plan)
+    }
+
     pub fn is_simulated(&self) -> bool {
         self.server.probe.is_on()
     }

@@ -91,6 +91,7 @@ impl SimulatedNode {
         shared.probe = Probe::on();
         let (id, incarnation) = (loan.server.raft().id(), loan.server.gateway().incarnation());
         let setup = Setup {
+            shares: &Arc::default(),
             config: &config,
             plan: &MemoryPlan::new(MEMORY_BYTES, &config),
             host: Host { server: id.0, incarnation },

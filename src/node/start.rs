@@ -60,6 +60,7 @@ pub fn start_threads(
     let server = Arc::new(SharedServer::new(server, channels));
     let has_joined = identity.has_joined;
     let setup = &Setup {
+        shares: &Arc::default(),
         config,
         plan: &plan,
         host,

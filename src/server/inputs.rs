@@ -265,6 +265,11 @@ impl Server {
         self.raft.request_snapshot();
     }
 
+    /// See [`crate::raft::Raft::set_log_retention`].
+    pub(crate) fn set_log_retention(&mut self, tail_bytes: u64, catch_up_bytes: u64) {
+        self.raft.set_log_retention(tail_bytes, catch_up_bytes);
+    }
+
     /// See [`crate::raft::Raft::retry_snapshot`].
     pub fn retry_snapshot(&mut self) {
         self.raft.retry_snapshot();

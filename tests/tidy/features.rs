@@ -24,11 +24,11 @@ const USES: &[(&str, &str)] = &[
     ("http", "auth dashboard faults readiness stats"),
     ("membership", "problems rollback"),
     ("memory", "auth blocking feed problems"),
-    ("monitor", "auth stats"),
+    ("monitor", "auth memory stats"),
     ("problems", "stats"),
     ("pubsub", "auth blocking memory tracking"),
     ("readiness", "problems"),
-    ("redelivery", "stats"),
+    ("redelivery", "memory stats"),
     ("scripts", "memory"),
     ("sentinel", "blocking feed membership problems pubsub tracking"),
     (

@@ -118,7 +118,7 @@ impl Session {
 impl KeyFilter {
     #[doc(hidden)]
     pub fn run(&self, deferred: &DeferredQuery) -> Outcome {
-        self.list(deferred.slow().expect("KEYS is always deferred")).into()
+        self.list(deferred.slow().expect("KEYS is always deferred"), None).into()
     }
 }
 

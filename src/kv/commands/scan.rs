@@ -4,8 +4,8 @@
 //! SCAN's cursors.
 
 use super::support::{
-    self, Arguments, CommandRow, Executed, Failure, ParseLimits, Parsed, Reader, Step, commands,
-    form, is,
+    self, Arguments, Budget, CommandRow, Executed, Failure, ParseLimits, Parsed, Reader, Step,
+    commands, form, is,
 };
 use crate::config::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
@@ -105,7 +105,7 @@ fn work(key: &[u8], pattern: Option<&Bytes>) -> usize {
 impl Store {
     /// KEYS. Visits only the keys that start with the pattern's literal prefix.
     pub(super) fn keys(&self, pattern: &Bytes, context: &mut QueryContext) -> Executed {
-        matching(self.keys_with_prefix(&glob::literal_prefix(pattern)), pattern, context)
+        matching(self.keys_with_prefix(&glob::literal_prefix(pattern)), pattern, context, None)
     }
 
     /// Each key comes with whether it exists, which is false if it has expired.
@@ -199,6 +199,7 @@ fn matching<'a>(
     candidates: impl Iterator<Item = (Slice<'a>, bool)>,
     pattern: &Bytes,
     context: &mut QueryContext,
+    slow_read: Option<&Budget>,
 ) -> Executed {
     let is_old = context.version < since::LARGE_LISTINGS;
     let glob = glob::Pattern::new(pattern);
@@ -206,6 +207,7 @@ fn matching<'a>(
     for (key, exists) in candidates {
         let work_left = context.work_left.checked_sub(work(&key, Some(pattern)));
         context.work_left = work_left.ok_or(Failure::QUERY_OUT_OF_WORK)?;
+        slow_read.map_or(Ok(()), |budget| budget.visit(work(&key, Some(pattern))))?;
         if exists && glob.matches(&key) {
             if is_old && keys.len() == RANGE_PAIRS_MAX {
                 return Ok(Reply::too_many_keys(RANGE_PAIRS_MAX));
@@ -214,6 +216,8 @@ fn matching<'a>(
             if bytes > context.reply_bytes_max {
                 return Ok(Reply::reply_too_big(context.reply_bytes_max));
             }
+            let memory_bytes = 2 * Budget::size_of_elements(1, key.len()); // also encoded
+            slow_read.map_or(Ok(()), |budget| budget.keep(memory_bytes))?;
             keys.push(Reply::Value(key.to_bytes()));
         }
     }
@@ -244,31 +248,36 @@ fn scan_type(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 impl Store {
-    /// SCAN and KEYS on a subset of the keys, such as those that a user may read.
+    /// A deferred query. SCAN and KEYS may be limited to a subset, such as what a user may read.
     ///
     /// Keys outside the subset are skipped before anything is counted, so no limit and no cursor
     /// depends on them. Any number may have to be skipped, so this runs only on a deferred view.
-    pub(in crate::kv) fn list(
+    pub(in crate::kv) fn evaluate_slowly(
         &self,
-        listing: &Query,
-        subset: &KeySubset<'_>,
+        query: &Query,
+        subset: Option<&KeySubset<'_>>,
         context: &mut QueryContext,
+        budget: &Budget,
     ) -> Executed {
-        let contains = subset.contains;
-        match listing {
-            Query::Scan { cursor, pattern, count } => {
+        match (query, subset) {
+            (Query::Scan { cursor, pattern, count }, Some(KeySubset { contains, .. })) => {
                 let keys = self.keys_from(*cursor).filter(|(_, key, _)| contains(key));
                 page(keys, pattern.as_ref(), *count, context)
             }
-            Query::Keys { pattern } => {
+            (Query::Keys { pattern }, Some(KeySubset { contains, prefixes })) => {
                 // Other ranges are not visited, or the duration would reveal how many keys they
                 // have.
                 let wanted = glob::literal_prefix(pattern);
-                let prefixes = subset.prefixes.iter().filter_map(|it| intersection(it, &wanted));
+                let prefixes = prefixes.iter().filter_map(|it| intersection(it, &wanted));
                 let keys = prefixes.flat_map(|prefix| self.keys_with_prefix(prefix));
-                matching(keys.filter(|(key, _)| contains(key)), pattern, context)
+                matching(keys.filter(|(key, _)| contains(key)), pattern, context, Some(budget))
             }
-            _ => unreachable!("only SCAN and KEYS list keys"),
+            (Query::Keys { pattern }, None) => {
+                let prefix = glob::literal_prefix(pattern);
+                matching(self.keys_with_prefix(&prefix), pattern, context, Some(budget))
+            }
+            (_, None) => self.evaluate(query, context),
+            (_, Some(_)) => unreachable!("only SCAN and KEYS list keys"),
         }
     }
 }

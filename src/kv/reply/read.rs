@@ -26,8 +26,6 @@ pub(crate) struct SlowQuery {
     pub(in crate::kv) context: QueryContext,
     /// The seed of its random choices.
     pub(in crate::kv) seed: u64,
-    /// What it may allocate, including the encoding of its reply.
-    pub(in crate::kv) memory_bytes_max: usize,
 }
 
 /// The execution of a query on a state that is too old for a linearizable read.

@@ -153,7 +153,10 @@ pub fn run_tasks(
     let (handoff, mut watch) = (&mut &node.snapshot_handoff, node.replay.lock_watch());
     let observer = replay::Observer { watch: watch.as_deref_mut(), timer };
     let gauge = &node.memory.gauge;
-    timer.inspect(|_| gauge.entry.begin(gauge));
+    if timer.is_some() {
+        gauge.entry.begin(gauge);
+        node.scripts.limit_cache();
+    }
     let results = if node.tracking.is_idle() {
         apply::run_tasks(machine, tasks, clock, limits, handoff, observer)
     } else {
@@ -253,6 +256,7 @@ pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
             sentinel::tick(node);
         }
         rollback::tick(node);
+        memory::lend_to_log(node);
     }
     node.auth.tick();
     node.memory.tick();
@@ -310,7 +314,7 @@ pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::Poo
         Pool::Connections => node.clients.count() as u64 * memory::pressure::CONNECTION_BYTES,
         Pool::Log => server.log_bytes,
         Pool::Changes => node.feed.buffer.bytes() as u64,
-        Pool::SlowReads => gauge.reserved_bytes.load(Relaxed),
+        Pool::SlowReads => memory.slow_reads.charged_bytes(),
         Pool::Garbage => gauge.garbage_bytes.load(Relaxed),
         Pool::Pops => node.redelivery.used_bytes(),
         Pool::Tracking => node.tracking.update(|table| table.bytes()) as u64,

@@ -4,7 +4,6 @@
 //! in the meantime arrive together as its next batch.
 
 use crate::node::context::Node;
-use crate::node::ext::scripts;
 use crate::node::notifier::Wakeups;
 use crate::node::shared_server::ApplyBatch;
 use crate::node::{apply, fast_path};
@@ -13,7 +12,6 @@ use crate::node::{apply, fast_path};
 pub const STACK_BYTES: usize = 2 << 20;
 
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
-    scripts::limit_cache(node); // ext::scripts
     let defragmenter = &node.memory.defragmenter; // ext::memory
     defragmenter.applier.get_or_init(std::thread::current);
     while let Some(batch) = batches.receive_with(None, || defragmenter.collect_if_due()) {

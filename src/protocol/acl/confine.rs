@@ -8,10 +8,12 @@
 //! ONCE gets a client name that no other user can produce, or one user could read another's cached
 //! replies and use up its sequence numbers.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use super::rights::Rights;
 use crate::kv::bytes::Bytes;
+use crate::kv::read_context::Supervisor;
 use crate::kv::reply::{Reply, SlowQuery};
 use crate::kv::request::{Action, KeySubset, Proposal, Query};
 use crate::kv::users::DEFAULT_USER;
@@ -70,13 +72,17 @@ fn scope(client: &mut Bytes, rights: &Rights) {
 impl KeyFilter {
     /// Use this in place of [`SlowQuery::run`]. Returns the reply that the user's query would
     /// have if the view held only readable keys.
-    pub(crate) fn list(&self, deferred: &SlowQuery) -> Reply {
+    pub(crate) fn list(
+        &self,
+        deferred: &SlowQuery,
+        supervisor: Option<Rc<dyn Supervisor>>,
+    ) -> Reply {
         let patterns = &self.rights.permissions.keys;
         let readable = KeySubset {
             prefixes: &patterns.readable_prefixes(),
             contains: &|key| patterns.allows(key, KeyAccess::Read),
         };
-        deferred.list(&self.listing, &readable)
+        deferred.execute(Some((&self.listing, &readable)), supervisor)
     }
 }
 

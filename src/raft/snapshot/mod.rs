@@ -67,6 +67,9 @@ pub struct Snapshots {
     compact_to: Index,
     /// The caller still needs the entries after this one.
     kept_after: Option<Index>,
+    /// See `set_log_retention`.
+    tail_bytes: u64,
+    catch_up_bytes: u64,
     /// All entries up to here are known to be committed and on the disks of all servers.
     pub(super) fully_replicated: Index,
 
@@ -96,6 +99,8 @@ impl Snapshots {
             next_stagger: Stagger::FULL,
             compact_to: newest.last.index,
             kept_after: None,
+            tail_bytes: 0,
+            catch_up_bytes: 0,
             fully_replicated: Index::ZERO,
             incoming: None,
             last_transfer: SnapshotTransferId(0),

@@ -5,12 +5,14 @@
 //! steps then have [prices](super::prices), and all that it allocates shares one limit.
 
 use std::cell::Cell;
+use std::rc::Rc;
 
 use super::{BLOCK_BYTES, Failure, Step, VISITS_PER_MS};
 use crate::config::limits::ENTRY_REPLY_BYTES_MAX;
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Slice;
 use crate::kv::collections::Member;
+use crate::kv::read_context::Supervisor;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::store::{Deliveries, EntryContext, Found, PAGES_DIVISOR, StoredString, Value};
 
@@ -28,13 +30,15 @@ pub(in crate::kv) const READ_COPY_BYTES_MAX: usize = 512;
 const MARGIN_DIVISOR: u64 = 16;
 
 /// The budget of one command, or of all those in a transaction.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Budget {
     work: Allowance,
     reply_bytes: Allowance,
     created_bytes: Allowance,
     /// `None` below cluster version 7, and for a read on the applier.
     memory: Option<Memory>,
+    /// Only a slow read has one.
+    pub(in crate::kv) supervisor: Option<Rc<dyn Supervisor>>,
     /// The pending entries that the store has space for.
     pub(in crate::kv) deliveries: Cell<Deliveries>,
 }
@@ -79,7 +83,7 @@ impl Budget {
         let [work, reply_bytes, created_bytes] =
             [work, reply_bytes, created_bytes].map(|max| Allowance { max, used: Cell::new(0) });
         let deliveries = Cell::new(Deliveries::UNLIMITED);
-        Budget { work, reply_bytes, created_bytes, memory: None, deliveries }
+        Budget { work, reply_bytes, created_bytes, memory: None, supervisor: None, deliveries }
     }
 
     /// The budget of an entry from cluster version 7 on.
@@ -147,7 +151,8 @@ impl Budget {
     /// Charges for visiting this many stored elements.
     #[inline]
     pub(in crate::kv) fn visit(&self, elements: usize) -> Result<(), Failure> {
-        match self.work.take(elements) {
+        let is_allowed = |it: &Rc<dyn Supervisor>| it.allows_work(self.work.used.get());
+        match self.work.take(elements) && self.supervisor.as_ref().is_none_or(is_allowed) {
             true => Ok(()),
             false => Err(Failure::OutOfWork { keys_max: self.work.max }),
         }
@@ -205,7 +210,9 @@ impl Budget {
 
     fn allocate(&self, bytes: usize, part: fn(&Memory) -> &Cell<usize>) -> Result<(), Failure> {
         let Some(memory) = &self.memory else { return Ok(()) };
-        if bytes > memory.left() {
+        let total_bytes = || memory.bytes_max - memory.left() + bytes;
+        let is_refused = |it: &Rc<dyn Supervisor>| !it.allows_memory(total_bytes());
+        if bytes > memory.left() || self.supervisor.as_ref().is_some_and(is_refused) {
             let bytes_max = memory.bytes_max;
             return Err(Failure::Error(InvalidRequest::CreatesTooMuch { bytes, bytes_max }.into()));
         }

@@ -1,6 +1,9 @@
 //! From the gateway's answers to a [`Connection`]'s replies.
 
+use std::rc::Rc;
+
 use super::Connection;
+use crate::kv::read_context::Supervisor;
 use crate::kv::reply::{Reply, SlowQuery};
 use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
@@ -21,12 +24,11 @@ pub struct LongQuery {
 }
 
 impl LongQuery {
-    /// `None` if the query needs more than this much memory.
-    pub fn run(&mut self, memory_bytes: usize) -> Option<Reply> {
-        self.query.run_within(memory_bytes, |query| match &self.filter {
-            Some(filter) => filter.list(query),
-            None => query.run(),
-        })
+    pub fn run(&self, supervisor: Rc<dyn Supervisor>) -> Reply {
+        match &self.filter {
+            Some(filter) => filter.list(&self.query, Some(supervisor)),
+            None => self.query.execute(None, Some(supervisor)),
+        }
     }
 }
 

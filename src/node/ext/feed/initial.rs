@@ -1,9 +1,8 @@
 //! The keys that a feed with INITIAL sends before its first change.
 //!
 //! They come from a copy-on-write view of the store, as fast as the client reads them. A view keeps
-//! alive whatever is overwritten meanwhile. When memory is short, the applier waits for the views
-//! of slow reads, but it must not wait for a client. So the thread `feed-views` then drops the
-//! view, which ends the feed. That thread also frees the finished views, because that can take
+//! alive whatever is overwritten meanwhile. When memory is short, the thread `feed-views` drops
+//! the view, which ends the feed. That thread also frees the finished views, because that can take
 //! long.
 
 use std::sync::Arc;

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 pub use self::change_buffer::ChangeBuffer;
+use crate::config::memory::Pool;
 use crate::kv::store::Event;
 use crate::node::client::{Client, Connection};
 use crate::node::context::{Node, Setup};
@@ -30,8 +31,8 @@ pub struct Feeds {
 }
 
 pub fn start(setup: &Setup) -> Feeds {
-    let bytes_max = setup.config.limits.feed_history_bytes;
-    let buffer = Arc::new(ChangeBuffer::new(setup.machine.visible_index(), bytes_max));
+    let limit = setup.limit(Pool::Changes);
+    let buffer = Arc::new(ChangeBuffer::new(setup.machine.visible_index(), limit));
     Feeds { buffer, views: initial::Views::new(setup) }
 }
 

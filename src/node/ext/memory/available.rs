@@ -30,7 +30,7 @@ pub fn fit_to_memory(mut config: ServerConfig) -> ServerConfig {
     for (bytes, _) in sizes.into_iter().zip(defaults).filter(|(_, is_default)| *is_default) {
         *bytes = plan.request_bytes_max().min(*bytes);
     }
-    config.limits.feed_history_bytes = plan.size(Pool::Changes);
+    config.limits.feed_history_bytes = plan.ceiling_bytes(Pool::Changes);
     config.limits.uncommitted_bytes = plan.log.backlog_bytes as usize;
     config
 }

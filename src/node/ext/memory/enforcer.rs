@@ -44,6 +44,9 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
             continue;
         }
         sampled_at = now;
+        if budget.waiting() > 0 {
+            node.memory.shares.report_full(Pool::Clients);
+        }
         if now - evicted_at > STALL_TIMEOUT {
             timeout = STALL_TIMEOUT;
         }
@@ -147,6 +150,7 @@ fn is_caused_by_client(client: &Client, stall: Stall, now: Instant) -> bool {
 fn evict(node: &Node, client: &Client, bytes: usize, cause: &'static str, now: Instant) {
     let budget = &node.memory.budget;
     budget.count_eviction();
+    node.memory.shares.report_full(Pool::Clients);
     if let Some(times) = node.client_warnings.count(cause, now) {
         log::warn!(
             "evicting client {} times={times}: it holds {bytes} bytes and {cause}, while \

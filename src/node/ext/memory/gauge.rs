@@ -19,8 +19,10 @@ pub struct Gauge {
     pub snapshots: Activity,
     /// The batch that is being applied, unless it has only short commands.
     pub entry: Activity,
-    /// What the running slow reads may allocate.
+    /// What the running slow reads are about to allocate.
     pub reserved_bytes: AtomicU64,
+    /// The most that a large request has waited for since the last tick.
+    wanted_bytes: AtomicU64,
     /// What the reclaimer has yet to free.
     pub garbage_bytes: AtomicU64,
 }
@@ -51,6 +53,7 @@ impl Gauge {
             snapshots: Activity::default(),
             entry: Activity::default(),
             reserved_bytes: AtomicU64::new(0),
+            wanted_bytes: AtomicU64::new(0),
             garbage_bytes: AtomicU64::new(0),
         }
     }
@@ -78,7 +81,23 @@ impl Gauge {
     /// Whether a large request may take this much. A snapshot that is being written may need as
     /// much again at any moment, to copy a long value.
     pub fn admits_large(&self, bytes: u64) -> bool {
-        self.free_bytes() >= if self.snapshots.is_running() { 2 * bytes } else { bytes }
+        let bytes = if self.snapshots.is_running() { 2 * bytes } else { bytes };
+        self.demand(bytes);
+        self.free_bytes() >= bytes
+    }
+
+    /// Has the pools give back what they have borrowed, until this much is free.
+    pub fn demand(&self, bytes: u64) {
+        self.wanted_bytes.fetch_max(bytes, Relaxed);
+    }
+
+    /// What the pools may borrow until the next tick. The margin keeps them from making memory
+    /// short.
+    pub(super) fn take_spare_bytes(&self) -> isize {
+        let wanted_bytes = self.wanted_bytes.swap(0, Relaxed).max(self.plan.bytes(Pool::Entry));
+        let kept_bytes = wanted_bytes + self.plan.bytes(Pool::Process) / 4;
+        let signed = |bytes: u64| isize::try_from(bytes).unwrap_or(isize::MAX);
+        signed(self.free_bytes()) - signed(kept_bytes)
     }
 }
 

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`available`], [`cgroup`] | how much memory the server has |
 //! | [`gauge`] | how much of it is free |
+//! | [`shares`] | how the pools borrow what is free |
 //! | [`pressure`] | when the applier must wait |
 //! | [`budget`] | the one budget of all connections, and each connection's account |
 //! | [`connection`] | what a connection holds, and when it must wait for more |
@@ -30,6 +31,7 @@ pub(crate) mod pressure;
 mod problems;
 pub(crate) mod read_ahead;
 pub mod reclaimer;
+pub(crate) mod shares;
 pub(crate) mod slow_reads;
 
 use std::sync::Arc;
@@ -42,11 +44,12 @@ use self::budget::MemoryBudget;
 use self::gauge::Gauge;
 pub use self::problems::problems;
 use self::reclaimer::Reclaimer;
+use self::shares::{PoolLimit, Shares};
 use self::slow_reads::SlowReads;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::node::client::Clients;
-use crate::node::context::Setup;
+use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
 use crate::node::notifier::notifier;
 use crate::node::spawner::LazyThread;
@@ -68,10 +71,23 @@ pub fn start(setup: &Setup, snapshot_urgency: Urgency) -> Result<Memory, ServeEr
         reclaimer: Reclaimer::start(setup, &gauge)?,
         slow_reads: Arc::new(SlowReads::new(setup)),
         enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),
+        shares: Arc::clone(setup.shares),
+        log: setup.limit(Pool::Log),
         snapshot_urgency,
         state_bytes: Mutex::default(),
         gauge,
     })
+}
+
+/// While memory is free, the log keeps a longer tail, and more for a follower that catches up.
+pub fn lend_to_log(node: &Node) {
+    let plan = &node.memory.gauge.plan;
+    let tail_bytes_max = node.config.storage.log_tail_bytes.min(plan.memory_bytes / 32);
+    node.server.take(|server| {
+        let bytes = node.memory.log.bytes_max(ServerBytes::of(server).log_bytes as usize) as u64;
+        let tail_bytes = tail_bytes_max.min(bytes - plan.bytes(Pool::Log));
+        server.set_log_retention(tail_bytes, bytes);
+    });
 }
 
 pub struct Memory {
@@ -80,6 +96,8 @@ pub struct Memory {
     pub defragmenter: defragmenter::Defragmenter,
     pub reclaimer: Reclaimer,
     pub slow_reads: Arc<SlowReads>,
+    shares: Arc<Shares>,
+    log: PoolLimit,
     enforcer: LazyThread,
     snapshot_urgency: Urgency,
     /// The last result of [`state_bytes`](Self::state_bytes).
@@ -112,6 +130,8 @@ pub struct PoolReport {
 
 impl Memory {
     pub fn tick(&self) {
+        self.slow_reads.tick();
+        self.shares.tick(self.gauge.take_spare_bytes());
         self.enforcer.start_if(|| !self.budget.is_plentiful(0) || self.budget.is_exhausted());
     }
 

@@ -7,7 +7,7 @@
 //! | pool | is freed when |
 //! |---|---|
 //! | snapshots, log | the snapshot is complete, which is then written at full speed |
-//! | slow reads | they have finished, and dropped their views of the store |
+//! | slow reads | they have noticed that they must stop |
 //! | garbage | the reclaimer has freed it |
 //! | clients | they have read their replies, or have been evicted |
 
@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::enforcer;
+use super::{enforcer, slow_reads};
 use crate::config::memory::Pool;
 use crate::node::context::Node;
 
@@ -28,10 +28,21 @@ const UNREAD_WAIT_MAX: Duration = Duration::from_secs(1);
 /// What an idle connection takes, including the kernel's record of its socket.
 pub const CONNECTION_BYTES: u64 = 8 * 1024;
 
-/// Whether another connection would leave too little memory for an entry.
+/// Whether another connection would leave too little memory for an entry. A shortage that passes
+/// by itself is no reason, unless nearly nothing is left.
 pub fn refuses_connection(node: &Node) -> bool {
     let (gauge, bytes) = (&node.memory.gauge, node.clients.count() as u64 * CONNECTION_BYTES);
-    bytes > gauge.plan.bytes(Pool::Connections) && gauge.is_short_for(Pool::Entry)
+    let is_passing = node.memory.slow_reads.has_work()
+        || gauge.snapshots.is_running()
+        || gauge.entry.is_running()
+        || may_have_excess(node);
+    let kept_bytes = if is_passing { 0 } else { gauge.plan.bytes(Pool::Entry) };
+    let refuses =
+        bytes > gauge.plan.bytes(Pool::Connections) && gauge.free_or_reserved_bytes() <= kept_bytes;
+    if refuses {
+        node.memory.shares.report_full(Pool::Connections);
+    }
+    refuses
 }
 
 /// Whether the applier must wait before it goes on. `is_simple` says that it has only reads and
@@ -39,15 +50,24 @@ pub fn refuses_connection(node: &Node) -> bool {
 pub fn must_wait(node: &Node, is_simple: bool) -> bool {
     let (memory, gauge) = (&node.memory, &node.memory.gauge);
     let is_short = || gauge.is_short_for(if is_simple { Pool::Process } else { Pool::Entry });
+    let log_bytes = || node.server.read(|server| server.raft().bytes_after_snapshot());
     // Even a short command can have a long reply.
-    if may_have_excess(node) && gauge.is_short_for(Pool::Entry) && has_unread_excess(node) {
-        return true;
-    }
-    if gauge.snapshots.is_running() {
-        let log_bytes = || node.server.read(|server| server.raft().bytes_after_snapshot());
-        return is_short() || log_bytes() > gauge.plan.replay_bytes_max();
-    }
-    (memory.slow_reads.has_work() || gauge.garbage_bytes.load(Relaxed) > 0) && is_short()
+    let pool =
+        if may_have_excess(node) && gauge.is_short_for(Pool::Entry) && has_unread_excess(node) {
+            Pool::Clients
+        } else if memory.slow_reads.has_work() && is_short() && slow_reads::recall_memory(node) {
+            Pool::SlowReads
+        } else if gauge.snapshots.is_running()
+            && (is_short() || log_bytes() > gauge.plan.replay_bytes_max())
+        {
+            Pool::Snapshots
+        } else if gauge.garbage_bytes.load(Relaxed) > 0 && is_short() {
+            Pool::Garbage
+        } else {
+            return false;
+        };
+    memory.shares.report_full(pool);
+    true
 }
 
 /// Waits while `is_blocked`, and frees what can be freed meanwhile.

@@ -1,5 +1,8 @@
 //! The problems with memory, and with the other limit on clients: their connections.
 
+use std::time::Duration;
+
+use crate::config::memory::{Pool, WhenFull};
 use crate::node::context::Node;
 use crate::node::ext::problems::Problem;
 use crate::raft::types::ServerId;
@@ -8,10 +11,14 @@ use crate::server::Server;
 /// A warning is due once this much of a limit is used.
 const NEARLY_FULL_PERCENT: u64 = 80;
 
+/// For how long a pool is listed after it was full.
+const FULL_POOL_LISTED: Duration = Duration::from_secs(15);
+
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
     out.extend(node.memory.defragmenter.problem());
     out.extend(node.server.read(full_store));
     out.extend(node.server.read(small_read_replicas));
+    out.extend(full_pools(node));
     let excess = node.memory.gauge.plan.warning();
     out.extend(excess.map(|(what, advice)| Problem::warning("memory-settings", what, advice)));
 
@@ -30,6 +37,18 @@ pub fn problems(node: &Node, out: &mut Vec<Problem>) {
         let advice = "raise `ulimit -n` or lower the setting, and restart the server";
         out.push(Problem::warning("open-files", what, advice));
     }
+}
+
+fn full_pools(node: &Node) -> Option<Problem> {
+    let describe = |pool: Pool| match pool.when_full() {
+        WhenFull::Wait => format!("requests have waited for the pool {}", pool.name()),
+        WhenFull::Drop => format!("the pool {} has dropped data for clients", pool.name()),
+        WhenFull::Refuse => format!("the pool {} has refused clients", pool.name()),
+    };
+    let full = Pool::all().filter(|pool| node.memory.shares.was_full(*pool, FULL_POOL_LISTED));
+    let what = Vec::from_iter(full.map(describe)).join(", and ");
+    let advice = "find the load with `INFO memory` and `SLOWLOG GET` and reduce it, or add memory";
+    (!what.is_empty()).then(|| Problem::warning("memory-pool", what, advice))
 }
 
 fn is_nearly_full(used: u64, limit: u64) -> bool {

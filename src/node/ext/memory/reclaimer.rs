@@ -12,6 +12,7 @@ use crossbeam_channel::{Receiver, Sender, unbounded};
 
 use super::defragmenter;
 use super::gauge::Gauge;
+use super::shares::PoolLimit;
 use crate::config::memory::Pool;
 use crate::kv::store::Garbage;
 use crate::node::context::Setup;
@@ -27,6 +28,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 pub struct Reclaimer {
     queue: Sender<(Garbage, u64)>,
     gauge: Arc<Gauge>,
+    limit: Arc<PoolLimit>,
 }
 
 impl Reclaimer {
@@ -35,14 +37,19 @@ impl Reclaimer {
         setup.threads.spawn("reclaimer", move |node| {
             defragmenter::run(node, &|duration| free_for(&node.memory.gauge, &garbage, duration));
         })?;
-        Ok(Reclaimer { queue, gauge: Arc::clone(gauge) })
+        Ok(Reclaimer {
+            queue,
+            gauge: Arc::clone(gauge),
+            limit: Arc::new(setup.limit(Pool::Garbage)),
+        })
     }
 
     /// If the pool is full, the caller frees the garbage itself. Until then the pool takes any
     /// amount, so that a FLUSHALL takes no time.
     pub fn discard(&self, garbage: Garbage) {
         let (bytes, waiting_bytes) = (garbage.memory_bytes(), &self.gauge.garbage_bytes);
-        if bytes > 0 && waiting_bytes.load(Relaxed) < self.gauge.plan.bytes(Pool::Garbage) {
+        let used_bytes = waiting_bytes.load(Relaxed) as usize;
+        if bytes > 0 && used_bytes < self.limit.bytes_max(used_bytes) {
             waiting_bytes.fetch_add(bytes, Relaxed);
             let _freed_here_if_simulated = self.queue.send((garbage, bytes));
         }

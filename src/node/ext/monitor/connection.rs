@@ -91,7 +91,8 @@ impl Connection {
         if !self.session.rights().is_some_and(|rights| rights.may_run_monitor()) {
             return Err("its user has lost the right to MONITOR");
         }
-        let bytes_max = self.ext.monitor.monitors.bytes_max.min(self.replies.budget().limit_bytes);
+        let bytes_max =
+            self.ext.monitor.monitors.limit.ceiling_bytes.min(self.replies.budget().limit_bytes);
         let lines = lines.filter(|_| self.replies.backlog_bytes() <= bytes_max);
         let lines = lines.ok_or("it reads too slowly")?;
         if !lines.is_empty() {

@@ -17,6 +17,7 @@ use crate::config::memory::Pool;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::node::context::Setup;
+use crate::node::ext::memory::shares::PoolLimit;
 use crate::node::ext::stats::slow_log;
 use crate::node::notifier::Notifier;
 
@@ -24,7 +25,7 @@ use crate::node::notifier::Notifier;
 const LATE_ARGUMENT_BYTES_MAX: usize = 128;
 
 pub fn start(setup: &Setup) -> Arc<Monitors> {
-    Arc::new(Monitors { queues: RwLock::default(), bytes_max: setup.plan.size(Pool::Monitors) })
+    Arc::new(Monitors { queues: RwLock::default(), limit: setup.limit(Pool::Monitors) })
 }
 
 /// The monitors of one server. Its locks are taken after a connection's, never before.
@@ -32,7 +33,7 @@ pub fn start(setup: &Setup) -> Arc<Monitors> {
 pub struct Monitors {
     pub queues: RwLock<Vec<Arc<MonitorQueue>>>,
     /// A monitor that falls this far behind is disconnected.
-    bytes_max: usize,
+    limit: PoolLimit,
 }
 
 /// The lines that one monitor has yet to take.
@@ -61,7 +62,7 @@ impl Monitors {
         let mut line = format!("{seconds}.{micros:06} [{} {address}]", database.number());
         arguments.iter().for_each(|argument| append_quoted(argument, &mut line));
         let line = Bytes::from(line);
-        self.queues.read().iter().for_each(|queue| queue.push(&line, self.bytes_max));
+        self.queues.read().iter().for_each(|queue| queue.push(&line, &self.limit));
     }
 
     /// The queues share their lines, so the longest has them all.
@@ -72,10 +73,10 @@ impl Monitors {
 }
 
 impl MonitorQueue {
-    fn push(&self, line: &Bytes, bytes_max: usize) {
+    fn push(&self, line: &Bytes, limit: &PoolLimit) {
         let mut pending = self.pending.lock();
         match &mut *pending {
-            Some((lines, bytes)) if *bytes < bytes_max => {
+            Some((lines, bytes)) if limit.allows(*bytes) => {
                 lines.push(line.clone());
                 *bytes += size_of::<Bytes>() + line.len();
             }

@@ -33,6 +33,7 @@ use crate::kv::store::{Channels, Effect, Event, Host};
 use crate::node::client::Client;
 use crate::node::clock;
 use crate::node::context::{Node, Setup};
+use crate::node::ext::memory::shares::PoolLimit;
 use crate::node::notifier::{Notifier, notifier};
 use crate::node::spawner::LazyThread;
 use crate::server::Unhealthy;
@@ -50,7 +51,7 @@ pub fn start(setup: &Setup) -> PubSub {
         delivered: AtomicU64::new(0),
         disconnected: AtomicU64::new(0),
         undelivered_bytes: AtomicUsize::new(0),
-        undelivered_bytes_max: setup.plan.size(Pool::Subscribers),
+        limit: setup.limit(Pool::Subscribers),
         queue: Mutex::default(),
         closed: Mutex::default(),
         hosts: Mutex::new(setup.machine.channels().hosts()),
@@ -94,7 +95,7 @@ pub struct PubSub {
     pub disconnected: AtomicU64,
     /// The messages in the queue, and those that the publisher has taken and not yet passed on.
     pub undelivered_bytes: AtomicUsize,
-    undelivered_bytes_max: usize,
+    limit: PoolLimit,
     queue: Mutex<Queue>,
     /// The closed connections whose subscriptions the cluster may still count.
     closed: Mutex<BTreeSet<u64>>,
@@ -143,7 +144,7 @@ struct Queue {
 
 impl PubSub {
     fn is_full(&self) -> bool {
-        self.undelivered_bytes.load(Relaxed) > self.undelivered_bytes_max
+        !self.limit.allows(self.undelivered_bytes.load(Relaxed))
     }
 
     /// Whether the applier should give the publisher time to catch up.

@@ -96,10 +96,11 @@ impl Connection {
         if !has_version || self.replies.is_silent(slot) {
             return Ok(None);
         }
-        let (mut pops, bytes_max) = (ledger.pops.lock(), ledger.bytes_max);
-        if pops.in_transit_bytes() >= bytes_max {
+        let mut pops = ledger.pops.lock();
+        let bytes = pops.in_transit_bytes();
+        if !ledger.limit.allows(bytes) {
             return Err(Reply::error(&format!(
-                "OOM the pops whose replies this server's clients have not read take {bytes_max} \
+                "OOM the pops whose replies this server's clients have not read take {bytes} \
                  bytes (redis.redeliver_pops); nothing was executed, send shorter pipelines"
             )));
         }

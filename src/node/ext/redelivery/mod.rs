@@ -30,6 +30,7 @@ use crate::kv::StateMachine;
 use crate::kv::cluster::since;
 use crate::kv::store::Host;
 use crate::node::context::{Node, Setup};
+use crate::node::ext::memory::shares::PoolLimit;
 use crate::node::ext::stats::metrics::scrape::Scrape;
 use crate::node::spawner::LazyThread;
 use crate::server::redelivery::PopLedger;
@@ -43,8 +44,8 @@ pub fn start(setup: &Setup) -> Redelivery {
         LazyLock::force(&send_queues);
     }
     let log_had_version = setup.server.read(|it| it.log_has_version(since::REDELIVERY));
-    let bytes_max = setup.plan.size(Pool::Pops);
-    let ledger = SharedLedger { log_had_version, bytes_max, send_queues, pops: Mutex::default() };
+    let limit = setup.limit(Pool::Pops);
+    let ledger = SharedLedger { log_had_version, limit, send_queues, pops: Mutex::default() };
     let redelivery = Redelivery {
         is_enabled,
         host: setup.host,
@@ -103,7 +104,7 @@ pub struct SharedLedger {
     /// The recovered log allows held pops, even before the server has applied it.
     log_had_version: bool,
     /// Further pops are refused while this much is in transit.
-    bytes_max: usize,
+    limit: PoolLimit,
     send_queues: LazyLock<SendQueues>,
     /// No other lock is taken while this one is held.
     pops: Mutex<PopLedger>,

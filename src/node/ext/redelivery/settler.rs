@@ -59,7 +59,8 @@ impl Settler {
         drop(machine);
         resets.iter().for_each(|reset| self.reset_counts.settle(redelivery, &held, reset));
         let in_transit_bytes = redelivery.ledger.pops.lock().in_transit_bytes();
-        self.reset_counts.shrink_to(redelivery.ledger.bytes_max.saturating_sub(in_transit_bytes));
+        let bytes_max = redelivery.ledger.limit.bytes_max(redelivery.used_bytes() as usize);
+        self.reset_counts.shrink_to(bytes_max.saturating_sub(in_transit_bytes));
         redelivery.reset_count_bytes.store(self.reset_counts.bytes() as u64, Relaxed);
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);

@@ -20,21 +20,21 @@ use crate::kv;
 use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
-use crate::node::context::{Node, Setup};
+use crate::node::context::Setup;
+use crate::node::ext::memory::shares::PoolLimit;
 use crate::node::logging::sampler::LogSampler;
 use crate::server::gateway::Gateway;
 
 /// What the writes that take jobs from a queue may add to the store while a disk is full.
 const FULL_DISK_RESERVE_BYTES: u64 = 1024 * 1024;
 
-/// Call it on the thread that runs the scripts.
-pub fn limit_cache(node: &Node) {
-    kv::limit_script_cache(node.memory.gauge.plan.size(Pool::CompiledScripts));
-}
-
 pub fn start(setup: &Setup) -> Arc<AppliedScripts> {
     let table = RwLock::new(setup.machine.scripts().clone());
-    let scripts = AppliedScripts { table, ..AppliedScripts::default() };
+    let scripts = AppliedScripts {
+        table,
+        compiled_limit: setup.limit(Pool::CompiledScripts),
+        ..AppliedScripts::default()
+    };
     scripts.observe_store(setup.machine);
     Arc::new(scripts)
 }
@@ -43,6 +43,7 @@ pub fn start(setup: &Setup) -> Arc<AppliedScripts> {
 #[derive(Default)]
 pub struct AppliedScripts {
     table: RwLock<ScriptTable>,
+    compiled_limit: PoolLimit,
     pub cache: Arc<cache::Scripts>,
     /// The nominal size of the store minus its memory, to convert a limit on one to the other.
     nominal_excess_bytes: AtomicI64,
@@ -96,6 +97,12 @@ impl AppliedScripts {
     /// Call after a batch that may have run scripts, on its thread.
     pub fn measure_cache(&self) {
         self.compiled_bytes.store(kv::script_cache_bytes() as u64, Relaxed);
+    }
+
+    /// Call it on the thread that is about to run scripts.
+    pub fn limit_cache(&self) {
+        let bytes = self.compiled_bytes.load(Relaxed) as usize;
+        kv::limit_script_cache(self.compiled_limit.bytes_max(bytes));
     }
 
     /// Call after each batch of entries.

@@ -27,7 +27,7 @@ use crate::protocol::types::{Invalidation, TrackingOptions};
 use crate::server::gateway::ClientId;
 
 pub fn start(setup: &Setup) -> SharedTracking {
-    SharedTracking::new(setup.plan.size(Pool::Tracking))
+    SharedTracking::new(setup.limit(Pool::Tracking))
 }
 
 /// CLIENT TRACKING: on with these options, or else off.

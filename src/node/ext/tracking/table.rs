@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use crate::config::limits::TRACKED_KEY_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
 use crate::node::ext::feed::prefix_map::{PrefixMap, for_each_match};
+use crate::node::ext::memory::shares::PoolLimit;
 use crate::server::gateway::ClientId;
 
 /// The table behind its lock. No other lock is taken while it is held.
@@ -23,12 +24,9 @@ pub struct SharedTracking {
 
 impl SharedTracking {
     /// The prefixes may take a fifth of the pool, and the keys the rest.
-    pub fn new(pool_bytes: usize) -> SharedTracking {
-        let table = TrackingTable {
-            read_bytes_max: pool_bytes / 5 * 4,
-            prefix_bytes_max: pool_bytes / 5,
-            ..TrackingTable::default()
-        };
+    pub fn new(limit: PoolLimit) -> SharedTracking {
+        let prefix_bytes_max = limit.ceiling_bytes / 5;
+        let table = TrackingTable { limit, prefix_bytes_max, ..TrackingTable::default() };
         SharedTracking { table: Mutex::new(table), is_idle: AtomicBool::new(true) }
     }
 
@@ -50,7 +48,7 @@ pub struct TrackingTable {
     reads: Reads,
     /// Reads are numbered in the order of their execution.
     next_read: u64,
-    read_bytes_max: usize,
+    limit: PoolLimit,
     prefixes: PrefixMap<BTreeSet<ClientId>>,
     prefix_bytes: usize,
     prefix_bytes_max: usize,
@@ -130,7 +128,7 @@ impl TrackingTable {
             self.next_read += 1;
         }
         let mut evicted = Vec::new();
-        while self.reads.bytes > self.read_bytes_max
+        while !self.limit.allows(self.reads.bytes / 4 * 5)
             && let Some((&number, _)) = self.reads.by_number.first_key_value()
         {
             let (key, client) = self.reads.remove(number);

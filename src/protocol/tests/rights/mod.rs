@@ -131,7 +131,7 @@ impl Secured {
             {
                 let result = self.server.read(&statement);
                 let ReadResult::Slow(view) = result else { panic!("{result:?}") };
-                (filter.list(&view), incoming.protocol)
+                (filter.list(&view, None), incoming.protocol)
             }
             Step::Execute(request) => (self.server.execute(request), incoming.protocol),
         };

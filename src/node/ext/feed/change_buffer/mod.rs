@@ -7,7 +7,7 @@
 //! every feed of its database that reaches it.
 //!
 //! A change is kept about as long as its entry stays in the in-memory log, whose memory the value
-//! shares. There is also a limit in bytes, from the memory plan.
+//! shares, and a little longer if a subscriber has yet to read it. Its pool also limits the buffer.
 //!
 //! Everything that a subscriber is told comes from `read_if`, under one lock. That is why a report
 //! of its progress can never overtake a change.
@@ -27,6 +27,7 @@ use crate::config::limits::DATABASES;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::store::{Effect, Event};
+use crate::node::ext::memory::shares::PoolLimit;
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 
@@ -39,6 +40,10 @@ const READ_BYTES_MAX: usize = 256 * 1024;
 /// Compacted changes dropped at once, or two per new change if that is more. Bounds the pause for
 /// the applier and the ticker.
 const DROPPED_MAX: usize = 4096;
+
+/// For how long compacted changes are kept for subscribers that lag behind. That must end, because
+/// a change keeps its whole entry alive, which is not counted.
+const UNREAD_TICKS_MAX: u64 = 500;
 
 /// A tick that cannot get the lock within this time is skipped.
 const TICK_WAIT_MAX: std::time::Duration = std::time::Duration::from_millis(2);
@@ -78,7 +83,7 @@ pub struct Page {
 /// Recent changes in log order, and their subscribers.
 pub struct ChangeBuffer {
     state: Mutex<State>,
-    bytes_max: usize,
+    limit: PoolLimit,
 }
 
 #[derive(Default)]
@@ -97,6 +102,12 @@ struct State {
     /// The server's trouble, as of the last tick.
     unhealthy: Option<Unhealthy>,
     now_ticks: u64,
+    /// The position from which compacted changes are kept, because they may be unread.
+    first_unread: Option<u64>,
+    /// For how many ticks that has been necessary.
+    unread_ticks: u64,
+    /// The last change was dropped for lack of memory.
+    has_overflowed: bool,
     /// Each [`Progress::due_at`] that has not passed.
     progress_timers: BTreeSet<(u64, ClientId)>,
 }
@@ -129,9 +140,9 @@ struct Group {
 
 impl ChangeBuffer {
     /// An empty buffer for a store that has applied the log up to `applied_index`.
-    pub fn new(applied_index: u64, bytes_max: usize) -> ChangeBuffer {
+    pub fn new(applied_index: u64, limit: impl Into<PoolLimit>) -> ChangeBuffer {
         let state = State { complete_from: applied_index + 1, applied_index, ..State::default() };
-        ChangeBuffer { state: Mutex::new(state), bytes_max }
+        ChangeBuffer { state: Mutex::new(state), limit: limit.into() }
     }
 
     /// Appends the changes of the entries up to `applied_index`, and drops old ones whose entries
@@ -157,14 +168,15 @@ impl ChangeBuffer {
             state.changes.push(change);
         }
         state.applied_index = applied_index;
-        state.drop_old(compacted_index, dropped_max, self.bytes_max);
+        state.drop_old(compacted_index, dropped_max, &self.limit);
         woken
     }
 
     /// Drops old changes like `append`, which an idle server never calls. Never waits.
     pub fn drop_compacted(&self, compacted_index: u64) {
         if let Some(mut state) = self.state.try_lock() {
-            state.drop_old(compacted_index, DROPPED_MAX, self.bytes_max);
+            state.find_unread(compacted_index);
+            state.drop_old(compacted_index, DROPPED_MAX, &self.limit);
         }
     }
 
@@ -277,7 +289,11 @@ impl ChangeBuffer {
         client: ClientId,
         has_memory: impl FnOnce(usize) -> bool,
     ) -> Result<Page, Gone> {
-        let mut page = self.state.lock().read(client, has_memory)?;
+        let page = self.state.lock().read(client, has_memory);
+        if page.is_err() && self.state.lock().has_overflowed {
+            self.limit.report_full();
+        }
+        let mut page = page?;
         // Copy, or a slow client would keep whole log entries alive after their compaction.
         for change in &mut page.changes {
             change.key = Bytes::from(&change.key[..]);
@@ -315,7 +331,25 @@ impl State {
         self.bytes + self.versions.bytes - if is_spared { oldest_bytes } else { 0 } > bytes_max
     }
 
-    fn drop_old(&mut self, compacted_index: u64, dropped_max: usize, bytes_max: usize) {
+    /// Looks at every subscriber, so it runs only once per tick.
+    fn find_unread(&mut self, compacted_index: u64) {
+        let has_compacted = self.changes.front().is_some_and(|it| it.index <= compacted_index);
+        if !has_compacted && self.first_unread.is_some() {
+            return;
+        }
+        // A subscriber whose position has been dropped may have stopped reading for good.
+        let positions = self.subscribers.values().map(|it| it.position.unwrap_or(self.end()));
+        let first = positions.filter(|position| *position >= self.start).min();
+        let compacted = || self.changes.count_before(compacted_index + 1) as u64;
+        let is_lagging = first.is_some_and(|first| first - self.start < compacted());
+        self.unread_ticks = if is_lagging { self.unread_ticks + 1 } else { 0 };
+        self.first_unread = first.filter(|_| self.unread_ticks <= UNREAD_TICKS_MAX);
+    }
+
+    fn drop_old(&mut self, compacted_index: u64, dropped_max: usize, limit: &PoolLimit) {
+        let bytes_max = limit.bytes_max(self.bytes + self.versions.bytes);
+        let read = self.first_unread.map_or(u64::MAX, |first| first.saturating_sub(self.start));
+        let dropped_max = dropped_max.min(read as usize);
         if self.versions.bytes > 0 {
             // Long strings are dropped before other changes, but may keep half of the space.
             self.versions.trim(self.start, bytes_max.saturating_sub(self.bytes).max(bytes_max / 2));
@@ -340,6 +374,9 @@ impl State {
                 self.versions.trim(self.start, bytes_max);
             }
             dropped += 1;
+        }
+        if dropped > 0 {
+            self.has_overflowed = dropped > dropped_max || self.complete_from > compacted_index + 1;
         }
     }
 

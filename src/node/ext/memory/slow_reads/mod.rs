@@ -1,0 +1,181 @@
+//! The threads that run reads which are too slow for the applier.
+//!
+//! The cost of a read is not known beforehand, so this is a multilevel feedback queue. Each level
+//! runs a few reads at a time. A read starts at the first level, and moves on once it has done that
+//! level's work. If the next level is busy, the read stops and waits for it. So no read waits
+//! behind much longer ones. A connection has one read at a time here.
+//!
+//! [`attempt`] follows a running read, and charges its memory.
+
+mod attempt;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::time::Instant;
+
+use parking_lot::{Condvar, Mutex};
+
+use super::shares::PoolLimit;
+use crate::config::memory::Pool;
+use crate::node::client::connection::answers::LongQuery;
+use crate::node::client::{Client, Connection};
+use crate::node::clock;
+use crate::node::context::{Node, Setup};
+use crate::node::spawner::LazyThread;
+
+/// The keys or elements that a read may visit at each level.
+const LEVEL_VISITS_MAX: [usize; LEVELS] = [1 << 15, 1 << 19, usize::MAX];
+const LEVELS: usize = 3;
+
+/// A level has a thread for each this many bytes of the pool.
+const BYTES_PER_THREAD: usize = 1 << 20;
+const THREADS_PER_LEVEL_MAX: usize = 6;
+
+#[derive(Default)]
+pub struct SlowReads {
+    levels: Mutex<[Level; LEVELS]>,
+    has_changed: Condvar,
+    threads: Vec<LazyThread>,
+    /// The connections that have a read here.
+    pending: AtomicUsize,
+    limit: PoolLimit,
+    charged_bytes: AtomicU64,
+    /// One read uses memory that is kept free for an entry.
+    is_overdrawn: AtomicBool,
+    /// How often the applier has asked for memory back.
+    recalls: AtomicU64,
+    /// The resident memory when the first of the current views was taken.
+    start_bytes: Mutex<Option<u64>>,
+    /// The views keep too much alive, so all current reads are refused.
+    must_drop_views: AtomicBool,
+}
+
+#[derive(Default)]
+struct Level {
+    waiting: VecDeque<Read>,
+    running: usize,
+}
+
+struct Read {
+    client: Arc<Client>,
+    query: LongQuery,
+    queued_at: Instant,
+}
+
+impl SlowReads {
+    pub fn new(setup: &Setup) -> SlowReads {
+        let per_level = setup.plan.size(Pool::SlowReads) / BYTES_PER_THREAD;
+        let count = LEVELS * per_level.clamp(1, THREADS_PER_LEVEL_MAX);
+        let thread = |number| setup.threads.lazy(&format!("slow-read-{number}"), |node| run(node));
+        let (threads, limit) = ((1..=count).map(thread).collect(), setup.limit(Pool::SlowReads));
+        SlowReads { threads, limit, ..SlowReads::default() }
+    }
+
+    /// Whether any connection has a slow read, and with it a view of the store.
+    pub fn has_work(&self) -> bool {
+        self.pending.load(Relaxed) > 0
+    }
+
+    pub fn charged_bytes(&self) -> u64 {
+        self.charged_bytes.load(SeqCst)
+    }
+
+    /// Reports what the reads have borrowed, so that smaller borrowers need not give way for them.
+    pub(super) fn tick(&self) {
+        self.limit.bytes_max(self.charged_bytes() as usize);
+    }
+
+    /// Queues a connection that [`needs_query_thread`](Connection::needs_query_thread).
+    pub fn submit(&self, client: &Arc<Client>) {
+        let pending = self.pending.fetch_add(1, Relaxed) + 1;
+        if pending == 1 {
+            *self.start_bytes.lock() = None;
+            self.must_drop_views.store(false, Relaxed);
+        }
+        if self.threads.iter().take(pending).filter(|thread| thread.start()).count() == 0 {
+            log::warn!("closing client {}: cannot start a thread for its read", client.address);
+            client.abort();
+        }
+        self.queue_next_read(client);
+    }
+
+    fn queue_next_read(&self, client: &Arc<Client>) {
+        match client.with_connection(Connection::next_long_query) {
+            Some(query) => {
+                self.queue(0, Read { client: Arc::clone(client), query, queued_at: clock::now() });
+            }
+            None => _ = self.pending.fetch_sub(1, Relaxed),
+        }
+    }
+
+    fn queue(&self, level: usize, read: Read) {
+        self.levels.lock()[level].waiting.push_back(read);
+        self.has_changed.notify_one();
+    }
+
+    fn has_capacity(&self, level: &Level) -> bool {
+        level.running < self.threads.len() / LEVELS
+    }
+
+    fn take(&self, levels: &mut [Level]) -> Option<(usize, Read)> {
+        let level = levels.iter().position(|it| self.has_capacity(it) && !it.waiting.is_empty())?;
+        levels[level].running += 1;
+        Some((level, levels[level].waiting.pop_front()?))
+    }
+
+    /// Moves a running read to another level, unless that is busy.
+    fn try_move(&self, from: usize, to: usize) -> bool {
+        let mut levels = self.levels.lock();
+        let is_free = self.has_capacity(&levels[to]) && levels[to].waiting.is_empty();
+        if is_free {
+            levels[to].running += 1;
+            levels[from].running -= 1;
+            self.has_changed.notify_one();
+        }
+        is_free
+    }
+
+    fn leave(&self, level: usize) {
+        self.levels.lock()[level].running -= 1;
+        self.has_changed.notify_one();
+    }
+}
+
+/// The applier is short of memory. Stops the reads that hold it, and returns whether there are any.
+///
+/// What the views keep alive cannot be counted, so they are charged with the growth of the process
+/// that nothing else explains. A read cannot move to a newer view, because later writes of its
+/// pipeline may have been applied.
+pub(super) fn recall_memory(node: &Node) -> bool {
+    let (reads, gauge) = (&node.memory.slow_reads, &node.memory.gauge);
+    if reads.charged_bytes() > gauge.plan.bytes(Pool::SlowReads) {
+        reads.recalls.fetch_add(1, Relaxed);
+        return true;
+    }
+    let explained = node.memory.budget.used_bytes() as u64 + gauge.snapshots.grown_bytes(gauge);
+    let has_grown =
+        |start| gauge.used_bytes() > start + explained + gauge.plan.bytes(Pool::Process);
+    let has_grown = reads.start_bytes.lock().is_some_and(has_grown);
+    reads.must_drop_views.fetch_or(has_grown, Relaxed) || has_grown
+}
+
+fn run(node: &Arc<Node>) {
+    let reads = &node.memory.slow_reads;
+    loop {
+        let mut next = None;
+        reads.has_changed.wait_while(&mut reads.levels.lock(), |levels| {
+            next = reads.take(levels);
+            next.is_none()
+        });
+        next.into_iter().for_each(|(level, read)| attempt::run(node, level, read));
+    }
+}
+
+/// Runs all queued reads on this thread.
+pub fn run_queued(node: &Arc<Node>) {
+    let reads = &node.memory.slow_reads;
+    let next = || reads.take(&mut *reads.levels.lock());
+    std::iter::from_fn(next).for_each(|(level, read)| attempt::run(node, level, read));
+}
