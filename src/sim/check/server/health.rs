@@ -61,6 +61,9 @@ impl HealthChecker {
         // The server may notice an index only after it has applied the one before.
         let lag =
             self.unapplied.front().map_or(0, |(at, _)| self.now_ticks - self.kept_pace_at.max(*at));
+        // Slow entries are no excuse for not even having one.
+        let missing = self.unapplied.iter().find(|(_, index)| *index > raft.commit_index());
+        let lag = lag.max(missing.map_or(0, |(at, _)| self.now_ticks - at));
         ensure(
             health.is_err() || lag <= 2 * (timeout_ticks + 1),
             "A stuck server says so",
