@@ -16,15 +16,6 @@ pub(in crate::kv) struct QueryContext {
     pub(in crate::kv) version: ClusterVersion,
 }
 
-/// Follows a slow read while it runs, and may stop it. The reply of a stopped read means nothing.
-pub(crate) trait Supervisor {
-    /// The read is about to have visited this many keys or elements in all.
-    fn allows_work(&self, visits: usize) -> bool;
-
-    /// It is about to need this much in all, including the encoding of its reply.
-    fn allows_memory(&self, bytes: usize) -> bool;
-}
-
 /// What a server knows about the time beyond the entries that it has applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ReadClock {

@@ -10,8 +10,8 @@ use super::cluster::ClusterVersion;
 use super::commands::{Budget, Failure, READ_COPY_BYTES_MAX, Random, finished};
 use super::digest::mix;
 use super::machine::StateMachine;
-use super::read_context::{QueryContext, ReadClock, Supervisor};
-use super::reply::{ReadResult, Reply, SlowQuery};
+use super::read_context::{QueryContext, ReadClock};
+use super::reply::{ReadResult, Reply, SlowQuery, Supervisor};
 use super::request::{Action, KeySubset, Query, Statement};
 use crate::config::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
 

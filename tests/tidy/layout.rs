@@ -21,18 +21,18 @@ const TOP_LEVEL: [&str; 9] = [
 /// The most lines of code in each entry of `src`, without tests, comments and blank lines. Each is
 /// just above the module's size. To raise one, say in the commit why the module must grow.
 const CODE_LINES_MAX: [(&str, usize); 17] = [
-    ("cli", 14_850),
+    ("cli", 14_900),
     ("compat", 3_700),
     ("config", 2_600),
     ("dashboard", 900),
     ("docs", 70),
-    ("kv", 32_050),
+    ("kv", 32_350),
     ("lab", 4_000),
     ("lib", 40),
     ("main", 50),
     ("mini", 2_600),
-    ("node", 26_900),
-    ("protocol", 8_800),
+    ("node", 27_450),
+    ("protocol", 8_900),
     ("raft", 4_100),
     ("server", 7_800),
     ("sim", 17_300),

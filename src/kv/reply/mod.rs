@@ -20,7 +20,7 @@ mod read;
 
 pub use error::TransactionError;
 pub(crate) use error::{Error, InvalidRequest, Refused, Unknown};
-pub(crate) use read::{ReadResult, SlowQuery, TooOld};
+pub(crate) use read::{ReadResult, SlowQuery, Supervisor, TooOld};
 
 use super::bytes::Bytes;
 use super::store::Change;

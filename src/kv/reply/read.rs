@@ -28,6 +28,15 @@ pub(crate) struct SlowQuery {
     pub(in crate::kv) seed: u64,
 }
 
+/// Follows a slow read while it runs, and may stop it. The reply of a stopped read means nothing.
+pub(crate) trait Supervisor {
+    /// The read is about to have visited this many keys or elements in all.
+    fn allows_work(&self, visits: usize) -> bool;
+
+    /// It is about to need this much in all, including the encoding of its reply.
+    fn allows_memory(&self, bytes: usize) -> bool;
+}
+
 /// The execution of a query on a state that is too old for a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct TooOld {

@@ -13,8 +13,7 @@ use std::sync::Arc;
 
 use super::rights::Rights;
 use crate::kv::bytes::Bytes;
-use crate::kv::read_context::Supervisor;
-use crate::kv::reply::{Reply, SlowQuery};
+use crate::kv::reply::{Reply, SlowQuery, Supervisor};
 use crate::kv::request::{Action, KeySubset, Proposal, Query};
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;

@@ -12,8 +12,7 @@ use crate::config::limits::ENTRY_REPLY_BYTES_MAX;
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Slice;
 use crate::kv::collections::Member;
-use crate::kv::read_context::Supervisor;
-use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::reply::{InvalidRequest, Reply, Supervisor};
 use crate::kv::store::{Deliveries, EntryContext, Found, PAGES_DIVISOR, StoredString, Value};
 
 /// What each item of a reply counts in addition to its length.

@@ -64,6 +64,9 @@ thread_local! {
 /// Limits the compiled scripts that this thread keeps.
 pub(crate) fn limit_script_cache(bytes_max: usize) {
     CACHE_BYTES_MAX.set(bytes_max);
+    if script_cache_bytes() > bytes_max {
+        INTERPRETER.take();
+    }
 }
 
 /// The memory of the compiled scripts that this thread keeps.

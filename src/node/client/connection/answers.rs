@@ -3,8 +3,7 @@
 use std::rc::Rc;
 
 use super::Connection;
-use crate::kv::read_context::Supervisor;
-use crate::kv::reply::{Reply, SlowQuery};
+use crate::kv::reply::{Reply, SlowQuery, Supervisor};
 use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
 use crate::node::client::reply_queue::{ExecNotes, Purpose};

@@ -3,7 +3,7 @@
 //! A page of the allocator holds values of one size, and stays resident while any of them lives.
 //! When sizes drift, a few survivors keep many pages, which no pool counts. A *pass* copies all
 //! values in small steps, on the reclaimer's thread. What is still uncounted afterwards is the
-//! *baseline*. Only growth beyond it starts another pass, so a useless pass is not repeated.
+//! *baseline*. Only growth beyond it starts another pass, unless a slow read has shared the values.
 
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;

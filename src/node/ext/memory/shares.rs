@@ -59,7 +59,7 @@ impl Shares {
 }
 
 impl PoolLimit {
-    /// The most that the pool may hold, given that it holds `used_bytes` now.
+    /// Records that the pool holds `used_bytes`, and returns the most that it may hold.
     pub fn bytes_max(&self, used_bytes: usize) -> usize {
         let (shares, borrowed) = (&self.shares, used_bytes.saturating_sub(self.share_bytes));
         let growth =
@@ -79,6 +79,10 @@ impl PoolLimit {
             self.report_full();
         }
         fits
+    }
+
+    pub fn is_memory_short(&self) -> bool {
+        self.shares.spare_bytes.load(Relaxed) < 0
     }
 
     pub fn report_full(&self) {

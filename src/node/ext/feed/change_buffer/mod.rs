@@ -348,7 +348,8 @@ impl State {
 
     fn drop_old(&mut self, compacted_index: u64, dropped_max: usize, limit: &PoolLimit) {
         let bytes_max = limit.bytes_max(self.bytes + self.versions.bytes);
-        let read = self.first_unread.map_or(u64::MAX, |first| first.saturating_sub(self.start));
+        let first_unread = self.first_unread.filter(|_| !limit.is_memory_short());
+        let read = first_unread.map_or(u64::MAX, |first| first.saturating_sub(self.start));
         let dropped_max = dropped_max.min(read as usize);
         if self.versions.bytes > 0 {
             // Long strings are dropped before other changes, but may keep half of the space.

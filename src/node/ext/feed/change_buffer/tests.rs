@@ -29,6 +29,20 @@ fn read_from(buffer: &ChangeBuffer, from: u64) -> Result<Vec<u64>, Gone> {
 }
 
 #[test]
+fn a_compacted_change_waits_for_its_subscriber_but_not_forever() {
+    for (ticks, is_kept) in [(UNREAD_TICKS_MAX, true), (UNREAD_TICKS_MAX + 1, false)] {
+        let buffer = ChangeBuffer::new(0, usize::MAX);
+        buffer.subscribe(A, (Database::FIRST, b""), 1, None).expect("nothing is gone");
+        buffer.drop_compacted(0);
+        buffer.append(vec![change(1, "a")], 1, 1);
+        (0..ticks).for_each(|_| buffer.drop_compacted(1));
+        assert_eq!(buffer.read(A).is_ok(), is_kept);
+        buffer.drop_compacted(1);
+        assert_eq!(buffer.bytes(), 0);
+    }
+}
+
+#[test]
 fn an_idle_buffer_drops_the_changes_of_compacted_entries() {
     let buffer = ChangeBuffer::new(0, usize::MAX);
     let deletion = |index| Event {

@@ -11,10 +11,9 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{LEVEL_VISITS_MAX, Read};
+use super::{LEVEL_VISITS_MAX, Read, unexplained_bytes};
 use crate::config::memory::Pool;
-use crate::kv::read_context::Supervisor;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, Supervisor};
 use crate::node::client::Client;
 use crate::node::clock;
 use crate::node::context::Node;
@@ -60,7 +59,6 @@ struct Attempt {
     progress: Progress,
 }
 
-/// What a restart resets.
 #[derive(Default)]
 struct Progress {
     next_check: Cell<usize>,
@@ -75,7 +73,7 @@ struct Progress {
 /// Runs a read that has been taken from this level, until it is answered or queued again.
 pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
     let (reads, client) = (&node.memory.slow_reads, &Arc::clone(&read.client));
-    reads.start_bytes.lock().get_or_insert_with(|| node.memory.gauge.used_bytes());
+    reads.start_bytes.lock().get_or_insert_with(|| unexplained_bytes(node));
     if clock::since(read.queued_at) > LONG_WAIT {
         reads.limit.report_full();
     }
@@ -114,6 +112,8 @@ impl Attempt {
             self.check(0)?;
             let reply = read.query.run(Rc::clone(self) as Rc<dyn Supervisor>);
             match self.progress.stop.take() {
+                // It must not keep the short reads from their threads while it waits.
+                Some(Stop::Memory) if self.level.get() == 0 => return Err(Stop::Level(1)),
                 Some(Stop::Memory) => {}
                 stop => return stop.map_or(Ok(reply), Err),
             }
@@ -124,7 +124,7 @@ impl Attempt {
     /// Waits until this read is the only large one.
     fn prepare_restart(&self) {
         let (memory, wanted_bytes) = (&self.node.memory, self.release());
-        let has_others = || memory.slow_reads.charged_bytes() > self.share_bytes();
+        let has_others = || memory.slow_reads.charged_bytes() > self.floor_bytes();
         memory.slow_reads.limit.report_full();
         pressure::wait_while(&self.node, || !self.take_overdraft() || has_others());
         memory.gauge.demand(wanted_bytes.saturating_add(memory.gauge.plan.bytes(Pool::Entry)));
@@ -172,7 +172,7 @@ impl Attempt {
         gauge.reserved_bytes.fetch_sub(reserved_bytes.replace(unused_bytes), SeqCst);
 
         let is_spare = || !reads.is_overdrawn.load(SeqCst) && !gauge.is_short_for(Pool::Entry);
-        if !self.is_large() || all_bytes <= self.share_bytes() || is_spare() {
+        if !self.is_large() || all_bytes <= self.floor_bytes() || is_spare() {
             return Ok(());
         }
         if !self.take_overdraft() {
@@ -191,20 +191,20 @@ impl Attempt {
         self.has_overdraft.get()
     }
 
-    fn share_bytes(&self) -> u64 {
-        self.node.memory.gauge.plan.bytes(Pool::SlowReads)
+    fn floor_bytes(&self) -> u64 {
+        self.node.memory.slow_reads.floor_bytes
     }
 
-    /// Whether the read has more than its thread's part of the share.
+    /// Whether the read has more than its thread's part of the floor.
     fn is_large(&self) -> bool {
         let threads = self.node.memory.slow_reads.threads.len() as u64;
-        self.progress.charged_bytes.get() > self.share_bytes() / threads
+        self.progress.charged_bytes.get() > self.floor_bytes() / threads
     }
 
     /// Returns what was charged.
     fn release(&self) -> u64 {
         let (memory, bytes) = (&self.node.memory, self.progress.charged_bytes.take());
-        if bytes > self.share_bytes() {
+        if bytes > self.floor_bytes() {
             mimalloc::collect(true);
         }
         memory.gauge.reserved_bytes.fetch_sub(self.progress.reserved_bytes.take(), SeqCst);

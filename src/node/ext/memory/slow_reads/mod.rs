@@ -41,12 +41,14 @@ pub struct SlowReads {
     /// The connections that have a read here.
     pending: AtomicUsize,
     limit: PoolLimit,
+    /// What the reads may always use: the share, or more if that is too little for all threads.
+    floor_bytes: u64,
     charged_bytes: AtomicU64,
     /// One read uses memory that is kept free for an entry.
     is_overdrawn: AtomicBool,
     /// How often the applier has asked for memory back.
     recalls: AtomicU64,
-    /// The resident memory when the first of the current views was taken.
+    /// The [`unexplained_bytes`] when the first of the current reads began to run.
     start_bytes: Mutex<Option<u64>>,
     /// The views keep too much alive, so all current reads are refused.
     must_drop_views: AtomicBool,
@@ -70,7 +72,8 @@ impl SlowReads {
         let count = LEVELS * per_level.clamp(1, THREADS_PER_LEVEL_MAX);
         let thread = |number| setup.threads.lazy(&format!("slow-read-{number}"), |node| run(node));
         let (threads, limit) = ((1..=count).map(thread).collect(), setup.limit(Pool::SlowReads));
-        SlowReads { threads, limit, ..SlowReads::default() }
+        let floor_bytes = setup.plan.size(Pool::SlowReads).max(count * BYTES_PER_THREAD) as u64;
+        SlowReads { threads, limit, floor_bytes, ..SlowReads::default() }
     }
 
     /// Whether any connection has a slow read, and with it a view of the store.
@@ -150,15 +153,23 @@ impl SlowReads {
 /// pipeline may have been applied.
 pub(super) fn recall_memory(node: &Node) -> bool {
     let (reads, gauge) = (&node.memory.slow_reads, &node.memory.gauge);
-    if reads.charged_bytes() > gauge.plan.bytes(Pool::SlowReads) {
+    if reads.charged_bytes() > reads.floor_bytes {
         reads.recalls.fetch_add(1, Relaxed);
         return true;
     }
-    let explained = node.memory.budget.used_bytes() as u64 + gauge.snapshots.grown_bytes(gauge);
-    let has_grown =
-        |start| gauge.used_bytes() > start + explained + gauge.plan.bytes(Pool::Process);
-    let has_grown = reads.start_bytes.lock().is_some_and(has_grown);
+    let margin_bytes = gauge.plan.bytes(Pool::Process);
+    let tolerated_bytes = margin_bytes.min(margin_bytes / 4 + gauge.free_bytes());
+    let start_bytes = *reads.start_bytes.lock();
+    let has_grown = start_bytes.is_some_and(|it| unexplained_bytes(node) > it + tolerated_bytes);
     reads.must_drop_views.fetch_or(has_grown, Relaxed) || has_grown
+}
+
+fn unexplained_bytes(node: &Node) -> u64 {
+    let (gauge, client_bytes) = (&node.memory.gauge, node.memory.budget.used_bytes() as u64);
+    let store_bytes = node.server.read(|server| server.store_memory_bytes());
+    gauge
+        .used_bytes()
+        .saturating_sub(store_bytes + client_bytes + gauge.snapshots.grown_bytes(gauge))
 }
 
 fn run(node: &Arc<Node>) {
