@@ -11,6 +11,7 @@ import subprocess
 import termios
 import time
 
+from feed import check_feed
 from report import Report, addresses, same
 from resp import array
 
@@ -225,6 +226,19 @@ def terminal_protocol_3():
         typist.type(b"exit\r")
 
 
+def feed():
+    def subscribe(server, channel):
+        host, port = addresses()[server % len(addresses())]
+        command = ["timeout", "60", "redis-cli", "-h", host, "-p", str(port), "SUBSCRIBE", channel]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+            try:
+                yield from (line for line in process.stdout if line.startswith(b"{"))
+            finally:
+                process.terminate()
+
+    check_feed(cli, RUN + "feed:", subscribe)
+
+
 def main():
     report = Report("redis-cli")
     for function in (one_command, errors, protocol_3, piped_lines, value_from_stdin, binary, repeat,
@@ -232,6 +246,7 @@ def main():
                      terminal_protocol_3):
         report.check(function.__name__.replace("_", " "), function)
     report.check("hints from our docs", hints_from_our_docs, ours_only=True)
+    report.check("feed", feed, ours_only=True)
     report.end()
 
 

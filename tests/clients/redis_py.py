@@ -8,6 +8,7 @@ import time
 
 import redis
 
+from feed import check_feed
 from report import Report, addresses, same
 
 EVERY_BYTE = bytes(range(256))
@@ -317,6 +318,17 @@ def as_installed(protocol, key):
     same(store.delete(key), 1)
 
 
+def feed(protocol, key):
+    def subscribe(server, channel):
+        with client(protocol, server).pubsub(push_handler_func=lambda push: push) as subscriber:
+            subscriber.subscribe(channel)
+            same(subscriber.get_message(timeout=20)["type"], "subscribe")
+            while True:
+                yield subscriber.get_message(timeout=20)["data"]
+
+    check_feed(client(protocol).execute_command, key, subscribe)
+
+
 def main():
     report = Report(f"redis-py {redis.__version__}")
     same(redis.__version__, sys.argv[1], "redis-py")
@@ -325,6 +337,7 @@ def main():
             name = function.__name__.replace("_", " ")
             key = f"{RUN}{function.__name__}:{protocol}:"
             report.check(f"{name} (RESP{protocol})", function, protocol, key)
+        report.check(f"feed (RESP{protocol})", feed, protocol, RUN + "feed:", ours_only=True)
     report.check("as installed", as_installed, None, RUN + "default")
     report.end()
 

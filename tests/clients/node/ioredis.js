@@ -7,6 +7,7 @@ const { readFileSync } = require('node:fs');
 const { Redis } = require('ioredis');
 const { Mutex } = require('redis-semaphore');
 const { default: Redlock } = require('redlock');
+const checkFeed = require('./feed.js');
 const { addresses, fails, run, soon, version } = require('./report.js');
 
 const RUN = `ioredis:${process.pid}:`;
@@ -184,6 +185,14 @@ async function errors() {
   assert.equal(await store.del(key), 1);
 }
 
+function feed(protocol) {
+  return checkFeed(store, `${RUN}feed:`, async (server, channel, listener) => {
+    const subscriber = client(server, { protocol }).on('message', (_, text) => listener(text));
+    await subscriber.subscribe(channel);
+    return () => subscriber.quit();
+  });
+}
+
 async function main() {
   const suite = `ioredis ${version('ioredis')}${SECURE ? ', secure' : ''}`;
   await run(suite, [
@@ -200,6 +209,8 @@ async function main() {
     ['locks of redlock', redlock],
     ['locks of redis-semaphore', semaphore],
     ['errors', errors],
+    ['feed (RESP2)', () => feed(2), { oursOnly: true }],
+    ['feed (RESP3)', () => feed(3), { oursOnly: true }],
   ]);
 }
 

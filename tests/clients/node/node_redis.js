@@ -2,6 +2,7 @@
 // node-redis, in RESP2 and RESP3: commands, pipelines, transactions, WATCH, iterating over keys.
 const assert = require('node:assert/strict');
 const { createClient, createClientPool, RESP_TYPES, WatchError } = require('redis');
+const checkFeed = require('./feed.js');
 const { addresses, fails, run, soon, version } = require('./report.js');
 
 const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
@@ -165,14 +166,24 @@ async function cache(store, other, key) {
   }
 }
 
+function feed(store, other, key, protocol) {
+  return checkFeed(store, key, async (server, channel, listener) => {
+    const subscriber = await client(protocol, server);
+    await subscriber.subscribe(channel, listener);
+    return () => subscriber.destroy();
+  });
+}
+
 async function main() {
   const suite = `node-redis ${version('redis')}`;
   const checks = Object.entries({
     plain, bytes, pipeline, multi, watch, scan, 'times to live': timesToLive, errors, questions,
     pool, cache,
   });
-  await run(suite, [2, 3].flatMap((protocol) => (
-    checks.map(([name, check]) => checked(protocol, name, check)))));
+  await run(suite, [2, 3].flatMap((protocol) => [
+    ...checks.map(([name, check]) => checked(protocol, name, check)),
+    [...checked(protocol, 'feed', feed), { oursOnly: true }],
+  ]));
 }
 
 main();

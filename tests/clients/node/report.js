@@ -40,7 +40,11 @@ function within(ms, promise) {
 /** Runs checks, each to its end whatever the others did, and exits. */
 async function run(suite, checks) {
   let failed = 0;
-  for (const [name, check] of checks) {
+  for (const [name, check, { oursOnly } = {}] of checks) {
+    if (oursOnly && process.env.CLIENTS_AGAINST === 'redis') {
+      console.log(`ours    [${suite}] ${name}`);
+      continue;
+    }
     try {
       await within(60_000, check());
       console.log(`ok      [${suite}] ${name}`);
