@@ -1,4 +1,4 @@
-"""Runs the Python recipes of the page "Coordination", from src/docs/recipes."""
+"""Runs the recipes of the page "Coordination" on a healthy cluster. See also tests/failures."""
 
 import sqlite3
 import time
@@ -21,27 +21,6 @@ POOL = ThreadPoolExecutor()
 def connect(server: int) -> Redis:
     host, port = addresses()[server % len(addresses())]
     return Redis(host, port, socket_timeout=None)
-
-
-class FailingOver(Redis):
-    """Executes each command, but replaces its first replies with the errors of a failover."""
-
-    ERRORS = (
-        exceptions.ConnectionError("closed"),
-        exceptions.TimeoutError("no reply"),
-        exceptions.TryAgainError("busy"),
-        *map(exceptions.ResponseError, ["CLUSTERDOWN", "TRYAGAIN", "UNKNOWN", "UNBLOCKED"]),
-    )
-
-    def __init__(self, *commands: str) -> None:
-        super().__init__(*addresses()[0], socket_timeout=None)
-        self.errors = {command: list(self.ERRORS) for command in commands}
-
-    def execute_command(self, *command, **options):
-        reply = super().execute_command(*command, **options)
-        if errors := self.errors.get(command[0]):
-            raise errors.pop(0)
-        return reply
 
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
@@ -83,24 +62,6 @@ def the_next_candidate_leads_when_the_leader_leaves() -> None:
     del first
     assert successor.result(TIMEOUT_S) > token
     same(r.get("recipe/leader"), None)
-
-
-def a_holder_renews_through_a_failover() -> None:
-    r = FailingOver("LEASE RENEW", "LEASE REVOKE")
-
-    def work(_token: int) -> None:
-        wait_until("it has retried", lambda: not r.errors["LEASE RENEW"])
-        wait_for_renewal(r)
-
-    run_locked(r, "recipe/lock", "a", work)
-    same(r.get("recipe/lock"), None)
-
-
-def a_candidate_survives_a_failover() -> None:
-    r = FailingOver("LEASE RENEW", "LOCK")
-    turns = lead(r, "recipe/leader", "a")
-    same(next(turns), r.execute_command("GETV", "recipe/leader")[1])
-    turns.close()
 
 
 def a_leader_gets_no_turn_from_a_late_reply() -> None:
@@ -156,8 +117,6 @@ if __name__ == "__main__":
         the_next_candidate_leads_when_the_leader_leaves,
         a_service_is_listed_until_it_stops,
         a_watcher_gets_the_configuration_and_each_change,
-        a_holder_renews_through_a_failover,
-        a_candidate_survives_a_failover,
         a_leader_gets_no_turn_from_a_late_reply,
         the_page_shows_the_helper,
     ):

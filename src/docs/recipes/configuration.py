@@ -1,25 +1,22 @@
 from collections.abc import Iterator
+from typing import Any
 
-from redis import Connection
+from redis import Redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 
-def watch(host: str, port: int, prefix: str) -> Iterator[dict[bytes, bytes]]:
-    feed = Connection(host=host, port=port, protocol=3, socket_timeout=10)
-    feed.send_command("FEED", prefix, "INITIAL", "PROGRESS", 1000)
+def watch(host: str, port: int, prefix: str, **options: Any) -> Iterator[dict[bytes, bytes]]:
+    r = Redis(host, port, protocol=3, socket_timeout=3, retry=Retry(NoBackoff(), 0), **options)
+    feed = r.connection_pool.make_connection()
+    feed.send_command("FEED", prefix, "INITIAL", "MARKS", "PROGRESS", 1000)
     feed.read_response()
     config: dict[bytes, bytes] = {}
-    is_ready = False
     while True:
-        kind, *fields = feed.read_response(push_request=True)
-        if kind == b"feed":
-            _, key, value = fields
-            if value is None:
-                config.pop(key, None)
-            else:
-                config[key] = value
-        elif kind == b"ready":
-            is_ready = True
-        else:
-            continue
-        if is_ready:
+        kind, _, *fields = feed.read_response(push_request=True)
+        if kind == b"feed" and fields[1] is not None:
+            config[fields[0]] = fields[1]
+        elif kind in (b"feed", b"modified"):  # the key is deleted, or is not a string
+            config.pop(fields[0], None)
+        elif kind in (b"ready", b"end"):
             yield dict(config)

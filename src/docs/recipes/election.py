@@ -11,7 +11,7 @@ def lead(r: Redis, key: str, me: str) -> Iterator[int]:
         while True:
             renewed_at = monotonic()
             call(r, "LEASE RENEW", lease)
-            token = call(r, "LOCK", key, me, "LEASE", lease, "WAIT", 3000)
+            token = call(r, "LOCK", key, me, "LEASE", lease, "WAIT", 1000)
             if token and monotonic() - renewed_at < 4:  # the lease must outlast the turn
                 yield token
     finally:

@@ -1,4 +1,4 @@
-"""Celery through Sentinel, with the manual's settings: lists, BRPOP, transactions, channels."""
+"""Celery through Sentinel: lists, BRPOP, transactions, channels."""
 
 import contextlib
 import os

@@ -1,9 +1,8 @@
-//! The recipes of the page "Coordination". `tests/clients/recipes.py` runs the Python recipes.
+//! The recipes of the page "Coordination". `tests/failures` runs the programs.
 
 use std::collections::BTreeMap;
-use std::thread;
 
-use super::{connect, recipe, wait_until};
+use super::connect;
 use crate::support::Cluster;
 
 const PAGE: &str = include_str!("../../../src/docs/use/coordination.md");
@@ -64,21 +63,6 @@ fn the_page_shows_the_programs_that_are_tested() {
     ];
     assert_eq!(blocks(PAGE, "python"), python);
     assert!(python.iter().all(|program| program.lines().count() <= 25));
-    let (_, rust) = include_str!("recipe.rs").split_once("\n\n").expect("a module comment");
-    assert_eq!(blocks(PAGE, "rust"), [rust]);
-}
-
-#[test]
-fn the_rust_recipe_registers_a_service_until_its_lease_ends() {
-    let cluster = &Cluster::prepare_open(1);
-    cluster.start_all();
-    let (address, mut client) = (cluster.address(1), connect(cluster, 1));
-    let service = thread::spawn(move || recipe::register(&address, "api/1", "10.0.0.7"));
-    wait_until("it has registered", || client.call("GET api/1") == "+10.0.0.7");
-    let lease = super::number(&client.request("LEASE LIST")[1]);
-    assert_eq!(client.call(&format!("LEASE REVOKE {lease}")), ":1");
-    assert_eq!(client.call("GET api/1"), "_");
-    wait_until("it has tried to renew", || service.is_finished());
-    let error = service.join().expect("no panic").expect_err("its lease has ended");
-    assert!(error.to_string().starts_with("-NOLEASE"), "{error}");
+    let rust = include_str!("../../failures/programs/rust/recipe.rs");
+    assert_eq!(blocks(PAGE, "rust,ignore"), [rust]);
 }

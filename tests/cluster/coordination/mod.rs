@@ -5,7 +5,6 @@ mod leases;
 mod lock_command;
 mod locks;
 mod manual;
-mod recipe;
 
 use std::time::Duration;
 

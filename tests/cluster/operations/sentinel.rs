@@ -1,4 +1,4 @@
-//! SENTINEL, CLUSTER and ROLE on real servers. `tests/clients/failover.py` tries real clients.
+//! SENTINEL, CLUSTER and ROLE on real servers. `tests/failures` tries real clients.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,6 @@
 <?php
 
-// Writes with Predis or phpredis until it is killed. failover.py describes its argument and its
-// output.
+// Writes with Predis or phpredis until it is killed. workload.py gives it its settings as JSON.
 
 declare(strict_types=1);
 
@@ -37,19 +36,16 @@ if ($task['client'] === 'phpredis') {
 
 $client = null;
 while (true) {
-    usleep(20_000);
+    usleep(500_000);
     try {
         $client ??= $connect();
         if (!$client->set('php', 'x')) {
             throw new RedisException((string) $client->getLastError());
         }
-        echo $client instanceof Redis
-            ? $client->getPort()
-            : $client->getConnection()->getCurrent()->getParameters()->port, "\n";
-    } catch (RedisException $error) {
+        echo "ok\n";
+    } catch (RedisException | Predis\PredisException $error) {
         echo $error->getMessage(), "\n";
+        // A Predis client never asks a sentinel again that has failed once, so it runs out of them.
         $client = null;
-    } catch (Predis\PredisException $error) {
-        echo $error->getMessage(), "\n";
     }
 }

@@ -9,7 +9,7 @@ import redis.clients.jedis.Jedis;
 import redis.clients.jedis.JedisSentinelPool;
 import redis.clients.jedis.exceptions.JedisException;
 
-/** Writes with Jedis until it is killed. failover.py describes its argument and its output. */
+/** Writes with Jedis until it is killed. workload.py gives it its settings as JSON. */
 final class Writer {
   private Writer() {}
 
@@ -24,10 +24,10 @@ final class Writer {
     var config = DefaultJedisClientConfig.builder().timeoutMillis(timeoutMillis).build();
     try (var pool = new JedisSentinelPool("mymaster", sentinels, config, config)) {
       while (true) {
-        Thread.sleep(20);
+        Thread.sleep(500);
         try (Jedis jedis = pool.getResource()) {
           jedis.set("java", "x");
-          System.out.println(jedis.info("server").replaceAll("(?s).*tcp_port:(\\d+).*", "$1"));
+          System.out.println("ok");
         } catch (JedisException error) {
           System.out.println(error);
         }

@@ -1,7 +1,6 @@
 # frozen_string_literal: true
 
-# Writes with redis-rb or redis-client until it is killed. failover.py describes its argument and
-# its output.
+# Writes with redis-rb or redis-client until it is killed. workload.py gives it its settings as JSON.
 
 require 'json'
 
@@ -17,9 +16,9 @@ end
 
 $stdout.sync = true
 loop do
-  sleep 0.02
+  sleep 0.5
   client.call('SET', 'ruby', 'x')
-  puts client.call('INFO', 'server')[/tcp_port:(\d+)/, 1]
+  puts 'ok'
 rescue StandardError => e
   puts e.inspect
 end
