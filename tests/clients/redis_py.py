@@ -320,7 +320,7 @@ def as_installed(protocol, key):
 
 def feed(protocol, key):
     def subscribe(server, channel):
-        with client(protocol, server).pubsub(push_handler_func=lambda push: push) as subscriber:
+        with client(protocol, server).pubsub() as subscriber:
             subscriber.subscribe(channel)
             same(subscriber.get_message(timeout=20)["type"], "subscribe")
             while True:
