@@ -1,9 +1,13 @@
 //! The budget of an entry and the limits on the state follow the smallest member.
 
 use super::cluster::{Cluster, Setup};
+use super::support::{ALICE, write};
 use crate::kv::budget::{EntryBudget, StateLimits};
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::request::{Command, Condition};
 use crate::raft::types::ServerId;
+use crate::server::gateway::{Answer, Refusal, Slot};
 
 fn budget(time_ms: u32, memory_mib: u64) -> EntryBudget {
     EntryBudget::new(time_ms, memory_mib << 20)
@@ -155,4 +159,38 @@ fn a_voter_that_has_never_reported_does_not_limit_the_store() {
     assert_eq!(store_limits(&mut cluster), [7000, 7000, 5000]);
     cluster.reconnect(3);
     cluster.run_until("it has reported", |it| store_limits(it) == [5000; 3]);
+}
+
+/// Returns false if the leader refuses the command because the store is full.
+fn is_admitted(cluster: &mut Cluster, command: Command) -> bool {
+    let slot = Slot(cluster.next_number());
+    cluster.leader().submit_requests([(ALICE, slot, write(command))]);
+    cluster.run(10);
+    match cluster.leader().drain_answers().pop().expect("it is answered").answer {
+        Answer::Done(_) => true,
+        Answer::Refused(Refusal::StoreFull { .. }) => false,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_capped_store_refuses_growth_but_not_deletions_until_the_cap_ends() {
+    let set = |key: &str| Command::set(Bytes::from(key), Bytes::from(&[0; 100]), Condition::Always);
+    let mut cluster = cluster_at(ClusterVersion::V8);
+    (1..=3).for_each(|id| declare(&mut cluster, id, 1 << 30));
+    cluster.run(30);
+    assert!(is_admitted(&mut cluster, set("a")));
+
+    cluster.leader().cap_store(true);
+    for _ in 0..2 {
+        assert!(!is_admitted(&mut cluster, set("b")), "the cap holds at once, and after ticks");
+    }
+    assert_eq!(store_limits(&mut cluster)[1..], [1 << 30; 2], "the cap is not replicated");
+    cluster.leader().cap_store(false);
+    assert!(is_admitted(&mut cluster, set("b")));
+
+    cluster.leader().cap_store(true);
+    assert!(cluster.leader().gateway().store_is_full());
+    assert!(is_admitted(&mut cluster, Command::Delete { keys: vec![Bytes::from("a")] }));
+    assert_eq!(cluster.machine(1).key_count(), 1);
 }

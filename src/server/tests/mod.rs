@@ -8,6 +8,7 @@ mod growth;
 mod identity;
 mod large;
 mod leases;
+mod log_retention;
 mod log_time;
 mod message_loss;
 mod ordering;

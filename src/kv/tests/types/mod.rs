@@ -15,6 +15,7 @@ mod blocking;
 mod capped;
 mod channels;
 mod databases;
+mod defragment;
 mod dump;
 mod entries;
 mod entry_budget;

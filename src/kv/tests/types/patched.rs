@@ -17,7 +17,7 @@ fn with_long_string() -> Client {
     client.with_budget(SHORT)
 }
 
-fn is_patched(client: &Client, key: &[u8]) -> bool {
+pub(super) fn is_patched(client: &Client, key: &[u8]) -> bool {
     let found = client.server.machine.store().find(key);
     found.is_some_and(|found| matches!(found.value, Value::String(it) if it.is_patched()))
 }
