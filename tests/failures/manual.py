@@ -42,7 +42,7 @@ def write_settings(mode):
     """Writes the files that the programs load."""
     servers, ioredis, node_redis = block("clients", "createSentinel").split("\n\n")
     files = {
-        "connect.py": block("clients", "redis.Sentinel(") + span("coordination", "r = sentinel"),
+        "connect.py": block("clients", "redis.Sentinel") + span("coordination", "r = sentinel"),
         "ioredis.js": f"{servers}\n{ioredis}\nreturn ioredis;",
         "node-redis.js": f"{servers}\n{node_redis}\nreturn nodeRedis;",
         "celeryconfig.py": block("applications", "task_acks_late"),

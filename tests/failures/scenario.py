@@ -19,10 +19,13 @@ FAILURE_S_MIN = 10 + 3
 # Together, the two exceed every limit in the manual, but not the time for which a disk can hang.
 RESUME_S_MAX = 40
 START_S_MAX = 120
+# The whole form needs a quiet machine. The short form runs beside compilers.
+CLIENT_MARGIN_S = {"whole": 0, "short": 3}
 
 
 class Scenario:
     def __init__(self, binary, form, mode):
+        self.client_margin_s = CLIENT_MARGIN_S[form]
         self.mode, self.has_failed = mode, False
         self.cluster = Cluster(binary, mode)
         self.programs = workload.start(self.cluster, mode, form == "whole")
@@ -72,7 +75,8 @@ class Scenario:
             problems += [(program, it) for it in program.problems(failure)]
             pause_s = max(0, program.longest_pause_s(since) - (outage_s or 0))
             pauses.append(f"{program.name} {pause_s:.1f}")
-            if pause_s > (limit_s := manual.pause_s_max(program.row, failure)):
+            margin_s = self.client_margin_s if program.row == "Clients" else 0
+            if pause_s > (limit_s := manual.pause_s_max(program.row, failure) + margin_s):
                 problems.append((program, f"has paused for more than {limit_s} s"))
         self.report(f"{failure}; pauses in seconds: {', '.join(pauses)}", problems)
         # Each later failure would wait for them in vain.
