@@ -69,6 +69,10 @@ impl Profile {
                 Action::Query(Get { .. } | GetVersioned { .. } | GetMany { .. }) => {
                     profile.is_lookup = is_plain;
                 }
+                // Outside a transaction it is a slow read, which is charged as it runs.
+                Action::Query(Query::Keys { .. }) if is_plain => {
+                    (profile.cost.memory_bytes, profile.returns_values) = (0, true);
+                }
                 Action::Command(_) | Action::Query(_) => {}
                 Action::Call(call) => {
                     let is_in = |category| call.spec().is_in(category);
