@@ -66,13 +66,6 @@ impl Connection {
             Answer::Done(reply) if reply.children().len() > UNDROPPED_ELEMENTS_MAX => {
                 self.drop_if_far_over_budget(slot, reply) // ext::memory
             }
-            // The state machine refuses a new LOCK at `maxmemory`, without knowing that setting.
-            Answer::Done(Reply::Error(error))
-                if self.settings.is_at_max_memory()
-                    && error.resp_message().starts_with("NOSPACE") =>
-            {
-                Reply::error(OUT_OF_MEMORY)
-            }
             Answer::Done(reply) => reply,
             Answer::Unknown => {
                 self.send_away_if_unable_to_serve(); // ext::sentinel
@@ -84,8 +77,12 @@ impl Connection {
     }
 
     /// Puts a reply in its place in the queue.
-    pub fn reply(&mut self, slot: Slot, reply: Reply) {
-        if matches!(reply, Reply::Error(_)) {
+    pub fn reply(&mut self, slot: Slot, mut reply: Reply) {
+        if let Reply::Error(error) = &reply {
+            // The state machine refuses a new LOCK at `maxmemory`, without knowing that setting.
+            if self.settings.is_at_max_memory() && error.resp_message().starts_with("NOSPACE") {
+                reply = Reply::error(OUT_OF_MEMORY);
+            }
             self.pipeline.observe_reply(&reply);
         }
         self.on_reply(slot, &reply); // ext::connection
