@@ -23,6 +23,10 @@ use crate::node::ext::problems::Problem;
 /// A fast writer must not fill a small server between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Unless the resident memory changes by this much, the pools are counted only at this interval.
+const CHANGE_BYTES: u64 = 1 << 20;
+const QUIET_INTERVAL: Duration = Duration::from_secs(1);
+
 /// What is copied at a time under the state machine's lock.
 const STEP_BYTES: usize = 256 * 1024;
 const STEP_PAUSE: Duration = Duration::from_micros(500);
@@ -113,7 +117,17 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
             } else {
                 baseline_bytes = uncounted_bytes; // the next check lowers it by what was freed
             }
+        } else if !gauge.is_short_for(Pool::Entry) {
+            wait_for_change(node, pause);
         }
+    }
+}
+
+fn wait_for_change(node: &Node, pause: &dyn Fn(Duration)) {
+    let (gauge, start) = (&node.memory.gauge, Instant::now());
+    let bytes = gauge.used_bytes();
+    while start.elapsed() < QUIET_INTERVAL && gauge.used_bytes().abs_diff(bytes) < CHANGE_BYTES {
+        pause(CHECK_INTERVAL);
     }
 }
 

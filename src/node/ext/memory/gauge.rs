@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use super::available;
 use crate::config::memory::{MemoryPlan, Pool};
+use crate::kv::bytes::parse_integer;
 
 pub struct Gauge {
     pub plan: MemoryPlan,
@@ -106,9 +107,9 @@ impl Gauge {
 pub fn resident_bytes(statm: Option<&File>) -> u64 {
     let mut text = [0; 160];
     let length = statm.and_then(|file| file.read_at(&mut text, 0).ok());
-    let fields = str::from_utf8(&text[..length.unwrap_or(0)]).unwrap_or_default().split(' ');
-    let pages = |field| fields.clone().nth(field).and_then(|it| it.parse::<u64>().ok());
-    let (resident, of_files) = (pages(1).unwrap_or(0), pages(2).unwrap_or(0));
+    let mut fields = text[..length.unwrap_or(0)].split(|byte| *byte == b' ').skip(1);
+    let mut pages = || fields.next().and_then(parse_integer).unwrap_or(0).unsigned_abs();
+    let (resident, of_files) = (pages(), pages());
     resident.saturating_sub(of_files) * rustix::param::page_size() as u64
 }
 
