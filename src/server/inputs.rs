@@ -265,9 +265,12 @@ impl Server {
         self.raft.request_snapshot();
     }
 
-    /// See [`crate::raft::Raft::set_log_retention`].
+    /// Raises the log's tail, and what is kept for a follower that catches up, above the options.
     pub(crate) fn set_log_retention(&mut self, tail_bytes: u64, catch_up_bytes: u64) {
-        self.raft.set_log_retention(tail_bytes, catch_up_bytes);
+        let mut options = self.snapshot_options.clone();
+        options.tail_bytes = options.tail_bytes.max(tail_bytes);
+        options.settled_tail_bytes = options.settled_tail_bytes.max(tail_bytes);
+        self.raft.set_log_retention(options, catch_up_bytes);
     }
 
     /// See [`crate::raft::Raft::retry_snapshot`].

@@ -133,6 +133,8 @@ pub struct Server {
     foreign: ext::foreign::ForeignEntries,
     exclusion: ext::exclusion::ExclusionState,
     health: ext::health::Health,
+    /// As they were at the start. The core has larger ones while memory is free.
+    snapshot_options: raft::SnapshotOptions,
     divergence: ext::divergence::Divergence,
     rollback: ext::rollback::Rollback,
 }
@@ -155,6 +157,7 @@ impl Server {
         let raft = Raft::new(id, membership, raft_options, recovered, seed);
         Server {
             gateway: Gateway::new(id, incarnation, gateway_options),
+            snapshot_options: raft.options().snapshots.clone(),
             clock: LogClock::new(raft.last_timestamp()),
             last_entry: raft.log().last(),
             leadership: (None, raft.current_term()),

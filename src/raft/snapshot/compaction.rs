@@ -7,7 +7,7 @@
 use super::Snapshots;
 use crate::raft::progress::{Mode, Progress};
 use crate::raft::types::Index;
-use crate::raft::{Raft, Role};
+use crate::raft::{Raft, Role, SnapshotOptions};
 
 /// How often `catch_up_bytes_max` doubles for a follower that needs one snapshot after another.
 const CATCH_UP_DOUBLINGS_MAX: u32 = 2;
@@ -23,8 +23,7 @@ impl Raft {
         if snapshot_index <= self.log.base().index {
             return;
         }
-        let tail_bytes = self.options.snapshots.tail_bytes.max(self.snapshots.tail_bytes);
-        let before_tail = self.log.index_before(snapshot_index, tail_bytes);
+        let before_tail = self.log.index_before(snapshot_index, self.options.snapshots.tail_bytes);
         // Other servers' disks can commit an entry that this server has yet to write.
         let mut target = before_tail.min(self.durable.index()).min(snapshot_index);
         if let Role::Leader(leader) = &self.role {
@@ -47,22 +46,18 @@ impl Raft {
             _ => progress.match_index,
         };
         let index = follower_index.max(self.log.base().index);
-        let bytes_max = self.catch_up_bytes_max(doublings);
+        let bytes_max = self.options.snapshots.catch_up_bytes_max << doublings;
+        let bytes_max = bytes_max.max(self.snapshots.spare_bytes);
         (self.log.bytes_between(index, self.log.last_index()) <= bytes_max).then_some(index)
-    }
-
-    fn catch_up_bytes_max(&self, doublings: u32) -> u64 {
-        (self.options.snapshots.catch_up_bytes_max << doublings).max(self.snapshots.catch_up_bytes)
-    }
-
-    /// Raises the tail, and what is kept for a follower that catches up, above their options. The
-    /// caller does that while it has memory to spare.
-    pub(crate) fn set_log_retention(&mut self, tail_bytes: u64, catch_up_bytes: u64) {
-        (self.snapshots.tail_bytes, self.snapshots.catch_up_bytes) = (tail_bytes, catch_up_bytes);
     }
 
     pub(in crate::raft) fn has_compaction_work(&self) -> bool {
         self.snapshots.compact_to > self.log.base().index || self.can_compact_early()
+    }
+
+    /// Lets the caller keep more of the log while it has memory to spare.
+    pub(crate) fn set_log_retention(&mut self, options: SnapshotOptions, spare_bytes: u64) {
+        (self.options.snapshots, self.snapshots.spare_bytes) = (options, spare_bytes);
     }
 
     /// Keeps the entries after `index` in memory, for a caller that copies them elsewhere.
@@ -74,8 +69,8 @@ impl Raft {
     fn compaction_limit(&self) -> Index {
         let Snapshots { compact_to, kept_after, .. } = self.snapshots;
         let Some(kept_after) = kept_after.filter(|it| *it < compact_to) else { return compact_to };
-        let bound = self.log.index_before(compact_to, self.catch_up_bytes_max(0));
-        kept_after.max(bound)
+        let bytes_max = self.options.snapshots.catch_up_bytes_max.max(self.snapshots.spare_bytes);
+        kept_after.max(self.log.index_before(compact_to, bytes_max))
     }
 
     /// Drops a bounded number of entries towards `compact_to`. Freeing a long log at once would

@@ -31,7 +31,7 @@ impl Raft {
             return;
         }
         let done = self.last_applied.min(self.durable.index());
-        let before_tail = self.log.index_before(done, self.replicated_tail_bytes());
+        let before_tail = self.log.index_before(done, self.options.snapshots.settled_tail_bytes);
         let target = before_tail.min(self.snapshots.fully_replicated);
         self.snapshots.compact_to = self.snapshots.compact_to.max(target);
     }
@@ -42,12 +42,8 @@ impl Raft {
         let first = self.log.base().index.next();
         !self.has_follower_catching_up()
             && first <= done
-            && self.log.bytes_between(first, done) >= self.replicated_tail_bytes()
+            && self.log.bytes_between(first, done) >= self.options.snapshots.settled_tail_bytes
             && self.fully_replicated_index() >= first
-    }
-
-    fn replicated_tail_bytes(&self) -> u64 {
-        self.options.snapshots.settled_tail_bytes.max(self.snapshots.tail_bytes)
     }
 
     /// Whether a learner, or a follower that was sent a snapshot, may lack fully replicated entries
