@@ -70,7 +70,7 @@ impl SlowReads {
     pub fn new(setup: &Setup) -> SlowReads {
         let per_level = setup.plan.size(Pool::SlowReads) / BYTES_PER_THREAD;
         let count = LEVELS * per_level.clamp(1, THREADS_PER_LEVEL_MAX);
-        let thread = |number| setup.threads.lazy(&format!("slow-read-{number}"), |node| run(node));
+        let thread = |number| setup.threads.lazy(&format!("slow-read-{number}"), run);
         let (threads, limit) = ((1..=count).map(thread).collect(), setup.limit(Pool::SlowReads));
         let floor_bytes = setup.plan.size(Pool::SlowReads).max(count * BYTES_PER_THREAD) as u64;
         SlowReads { threads, limit, floor_bytes, ..SlowReads::default() }
