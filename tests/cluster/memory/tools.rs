@@ -30,6 +30,11 @@ fn run(cluster: &Cluster, line: &str, [input, output]: [&str; 2], code: i32) {
     command.stdin(File::open(input).expect("a file")).stdout(File::create(output).expect("a file"));
     let mut child =
         command.stderr(File::create(&errors).expect("a file")).spawn().expect("it runs");
+    // `spawn` can return while the child still shares the memory of this process.
+    let executable = || fs::read_link(format!("/proc/{}/exe", child.id())).ok();
+    while executable() == std::env::current_exe().ok() {
+        thread::yield_now();
+    }
     let (path, mut peak_kib) = (format!("/proc/{}/status", child.id()), 0);
     while child.try_wait().expect("its status").is_none() {
         let status = fs::read_to_string(&path).unwrap_or_default();
