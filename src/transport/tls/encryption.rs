@@ -47,7 +47,7 @@ struct Input {
     incomplete_bytes: usize,
     /// What follows `plaintext`: the end of the input, or an error.
     end: Option<Result<(), rustls::Error>>,
-    /// The last socket call filled its buffer, so the socket may hold more.
+    /// The last read made no socket call, or that filled its buffer. The socket may hold more.
     may_have_more: bool,
 }
 
@@ -88,6 +88,7 @@ impl Encryption {
         receive: impl FnOnce(&mut [u8]) -> io::Result<usize>,
     ) -> io::Result<usize> {
         let mut input = self.input.lock();
+        input.may_have_more = true;
         if !input.is_readable() && !buffer.is_empty() {
             self.has_input.store(false, Relaxed);
             let bytes = receive(buffer)?;

@@ -10,7 +10,9 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 
 use super::{connect, expect_log, info, open, prepare, start, take_output};
-use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, Stream, wait_for, wide};
+use crate::support::{
+    Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, Stream, wait_for, wide,
+};
 
 /// So long that a test fails if it has to wait for the deadline.
 const NO_DEADLINE: &str = "handshake_ms = 60000";
@@ -42,6 +44,30 @@ fn stalled_clients(cluster: &Cluster, count: usize) -> Vec<TcpStream> {
         socket
     };
     (0..count).map(stall).collect()
+}
+
+/// The handshake's last read takes the first request, and leaves most of the second in the socket.
+#[test]
+fn requests_right_behind_the_handshake_are_all_answered() {
+    let cluster = start("");
+    for driver in [Driver::Blocking, Driver::Polling] {
+        let _idle = driver.select(&cluster);
+        let (mut socket, mut tls) = (connect(&cluster), new_client(&config(&cluster)));
+        socket.write_all(&take_output(&mut tls)).expect("an open socket");
+        while tls.is_handshaking() {
+            assert!(tls.read_tls(&mut socket).expect("the server's messages") > 0);
+            tls.process_new_packets().expect("a valid handshake");
+        }
+        let padding = "x".repeat(10_000);
+        for request in ["PING\n", &format!("ECHO {padding}\n")] {
+            tls.writer().write_all(request.as_bytes()).expect("space in the buffer");
+        }
+        socket.write_all(&take_output(&mut tls)).expect("an open socket");
+        let expected = format!("+PONG\n+{padding}\n");
+        let mut replies = vec![0; expected.len()];
+        rustls::Stream::new(&mut tls, &mut socket).read_exact(&mut replies).expect("both replies");
+        assert!(replies == expected.as_bytes());
+    }
 }
 
 #[test]
