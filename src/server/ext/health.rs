@@ -189,8 +189,8 @@ impl Server {
         self.gateway.leaderless_ticks() > self.gateway.options().deadline_ticks / 4
     }
 
-    /// Whether a missing leader may be no more than an election that this server will see the end
-    /// of.
+    /// Whether to wait for a new leader: an election may still be running, and this server is
+    /// neither stopping nor removed.
     pub(crate) fn expects_leader(&self) -> bool {
         let is_leaving = self.health.is_stopping || self.exclusion().is_some();
         !is_leaving && self.health.silent_ticks <= self.health_timeouts().ready_ticks

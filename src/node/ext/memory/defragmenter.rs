@@ -140,7 +140,7 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
         gauge.used_bytes() + gauge.free_bytes() + gauge.plan.bytes(Pool::Process) / 2;
     let (mut cursor, mut copying_time) = (DefragmentCursor::default(), Duration::ZERO);
     let (mut is_complete, mut met_slow_read) = (false, false);
-    // While there is garbage and memory is short, the applier waits.
+    // The pass counts as one byte of garbage, so the applier waits for it while memory is short.
     gauge.garbage_bytes.fetch_add(1, Relaxed);
     while !is_complete {
         if gauge.snapshots.is_running() {

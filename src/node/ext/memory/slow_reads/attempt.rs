@@ -63,7 +63,7 @@ struct Attempt {
 struct Progress {
     next_check: Cell<usize>,
     charged_bytes: Cell<u64>,
-    /// The part of that which is not resident yet.
+    /// The part of `charged_bytes` that is not resident yet.
     reserved_bytes: Cell<u64>,
     /// The count of recalls at the last check.
     recalls: Cell<u64>,
