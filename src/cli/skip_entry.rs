@@ -1,6 +1,6 @@
 //! `raft-server skip-entry`: the way past a log entry that kills every server.
 //!
-//! The command only records the decision. [`crate::storage::state_file::replace_skipped`]
+//! The command only records the decision. [`crate::storage::state_file::replace_if_skipped`]
 //! carries it out, and the server then corrects its archived log.
 
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use super::exit::{FALSE, Failure, OK, failure};
 use super::{files, journal, output, stored_log, values};
 use crate::kv::request::encoding;
 use crate::raft::types::{EntryId, Index, Payload, Term};
-use crate::storage::directory::{self, Applying, ApplyingFile, Identity};
+use crate::storage::directory::{self, Applying, ApplyingFile, CommittedFile, Identity};
 
 #[derive(Args)]
 pub struct SkipEntryArguments {
@@ -40,7 +40,7 @@ pub fn run(arguments: &SkipEntryArguments) -> Result<i32, Failure> {
         output::confirm(&format!("{server} {state} entry {entry}; nothing was changed"));
         return Ok(OK);
     }
-    let request = find_request(directory, &owner, entry)?;
+    let (request, previous) = find_request(directory, &owner, entry)?;
     let done = if undo {
         if !force {
             return Err(refusal(format!(
@@ -66,13 +66,20 @@ pub fn run(arguments: &SkipEntryArguments) -> Result<i32, Failure> {
              on every other server before you start any"
         )
     };
+    // The archiver can correct only the entries that the next start keeps in memory.
+    CommittedFile::of_compaction(directory).lower_to(previous).map_err(failure)?;
     directory::write_skipped(directory, &skipped).map_err(failure)?;
     output::confirm(&done);
     Ok(OK)
 }
 
-/// Describes the entry, if it is a client's request that the next start would apply.
-fn find_request(directory: &Path, owner: &Identity, id: EntryId) -> Result<String, Failure> {
+/// Describes the entry, if it is a client's request that the next start would apply. Also returns
+/// the entry before it.
+fn find_request(
+    directory: &Path,
+    owner: &Identity,
+    id: EntryId,
+) -> Result<(String, EntryId), Failure> {
     let server = owner.server_id;
     let snapshot = files::newest_snapshot(directory, &owner.cluster_id)?.id();
     if id.index <= snapshot.last.index {
@@ -83,8 +90,10 @@ fn find_request(directory: &Path, owner: &Identity, id: EntryId) -> Result<Strin
     }
     let (log, error) = stored_log::read(directory, owner, snapshot)?;
     error.map_or(Ok(()), Err).map_err(failure)?;
-    let Some(entry) = log.entries.iter().find(|entry| entry.id == id) else {
-        let last = log.entries.last().map_or(snapshot.last, |entry| entry.id);
+    let mut found = None;
+    log.for_each(|entry| found = found.take().or((entry.id == id).then_some(entry)))?;
+    let Some(entry) = found else {
+        let last = log.outline.last();
         return Err(refusal(format!(
             "the log of {server}, which ends at {last}, has no entry {id}. If the index and the \
              term are right, this server needs no change: it gets the failed request from the \
@@ -93,7 +102,7 @@ fn find_request(directory: &Path, owner: &Identity, id: EntryId) -> Result<Strin
     };
     match &entry.payload {
         Payload::Command(command) if encoding::failed_in_place_of(&command.0).is_some() => {
-            Ok(journal::render(command))
+            Ok((journal::render(command), log.outline.id_at(id.index.previous())))
         }
         _ => Err(refusal(format!(
             "entry {id} is not a client's request, and the cluster depends on its own entries. \

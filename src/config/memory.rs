@@ -164,7 +164,7 @@ pub(crate) struct MemoryPlan {
 pub(crate) struct LogShares {
     /// What the leader accepts before it has been applied and synced.
     pub(crate) backlog_bytes: u64,
-    /// The growth at which a snapshot is due.
+    /// The growth in memory at which a snapshot is due.
     pub(crate) snapshot_bytes: u64,
     /// What is kept for followers that lag slightly.
     pub(crate) tail_bytes: u64,
@@ -243,7 +243,7 @@ impl MemoryPlan {
             true => config.limits.uncommitted_bytes as u64,
             false => (pool_bytes / 6).clamp(usual_bytes, UNCOMMITTED_BYTES_MAX as u64),
         };
-        // A setting may raise these, but a restart must still be able to read the log.
+        // A setting may raise these, but the log must fit in memory while a voter is absent.
         let ceiling = |key, bytes| if is_set(config, key) { self.memory_bytes / 16 } else { bytes };
         let snapshot_bytes =
             storage.log_bytes_max().min(ceiling("storage.snapshot_bytes", pool_bytes / 3));
@@ -285,7 +285,7 @@ impl MemoryPlan {
         self.limits.into_iter().fold(0, u64::saturating_add)
     }
 
-    /// The longest log after the snapshot. A restart reads all of it, before any client connects.
+    /// The most that a restart may read into memory from the journal, before any client connects.
     pub(crate) fn replay_bytes_max(&self) -> u64 {
         let pools = [Pool::Log, Pool::Clients, Pool::Snapshots];
         pools.map(|pool| self.bytes(pool)).into_iter().fold(0, u64::saturating_add)
@@ -317,7 +317,7 @@ impl MemoryPlan {
     }
 }
 
-fn is_set(config: &ServerConfig, key: &str) -> bool {
+pub(crate) fn is_set(config: &ServerConfig, key: &str) -> bool {
     config.origin(key).is_some_and(|origin| origin != Origin::Default)
 }
 

@@ -101,7 +101,7 @@ pub struct Setup<'a> {
     /// It has joined a running cluster.
     pub has_joined: bool,
     pub server: &'a Arc<SharedServer>,
-    /// The store as of the newest snapshot.
+    /// The store as recovery has left it.
     pub machine: &'a StateMachine,
     pub threads: &'a Arc<Spawner<Node>>,
 }

@@ -47,7 +47,7 @@ pub fn start_threads(
     Started { inputs, budget, faults, http, shutdown }: Started,
 ) -> Result<Arc<Node>, ServeError> {
     let RecoveredState { server, machine, identity, known_peers, founding, snapshot, plan } = state;
-    let Storage { log_files, snapshots } = storage;
+    let Storage { log_files, snapshots, replay_watch } = storage;
     let threads = &Arc::new(Spawner::new());
 
     // The channels, and the mutex.
@@ -92,6 +92,7 @@ pub fn start_threads(
         faults,
         http,
         tls: inputs.tls,
+        replay: replay::start(Some(replay_watch)),
         membership: RealOnly(Some(membership::start(setup, &peers)?)),
         rollback: RealOnly(Some(rollback::start(setup)?)),
         peers: RealOnly(Some(peers)),
@@ -142,7 +143,7 @@ pub fn assemble(
         pubsub: pubsub::start(setup),
         readiness: readiness::start(setup),
         redelivery: redelivery::start(setup),
-        replay: replay::start(setup),
+        replay: replay::start(None),
         rollback: RealOnly(None),
         scripts: scripts::start(setup),
         sentinel: sentinel::start(),

@@ -158,6 +158,11 @@ impl Log {
         }
     }
 
+    pub(super) fn count_bytes_before_base(&mut self, bytes: u64) {
+        self.bytes_through_base += bytes;
+        self.bytes_through.iter_mut().for_each(|total| *total += bytes);
+    }
+
     /// Sets the membership at `base`. A server that joined by receiving the whole log may not know
     /// it, because no entry holds the cluster's initial membership.
     pub fn set_membership_at_base(&mut self, membership: Membership) {

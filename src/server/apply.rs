@@ -189,7 +189,7 @@ pub(crate) fn run_tasks(
     (executed, events)
 }
 
-fn apply(
+pub(super) fn apply(
     machine: &mut StateMachine,
     committed: CommittedEntry,
     executed: &mut Executed,

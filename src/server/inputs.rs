@@ -265,14 +265,6 @@ impl Server {
         self.raft.request_snapshot();
     }
 
-    /// Raises the log's tail, and what is kept for a follower that catches up, above the options.
-    pub(crate) fn set_log_retention(&mut self, tail_bytes: u64, catch_up_bytes: u64) {
-        let mut options = self.snapshot_options.clone();
-        options.tail_bytes = options.tail_bytes.max(tail_bytes);
-        options.settled_tail_bytes = options.settled_tail_bytes.max(tail_bytes);
-        self.raft.set_log_retention(options, catch_up_bytes);
-    }
-
     /// See [`crate::raft::Raft::retry_snapshot`].
     pub fn retry_snapshot(&mut self) {
         self.raft.retry_snapshot();

@@ -81,6 +81,7 @@ mod tests;
 mod write;
 
 use self::clock::LogClock;
+pub(crate) use self::ext::long_journal::{Restart, ScaledThresholds};
 pub(crate) use self::ext::time::{CLOCK_OFFSET_EXCESS_MS_MAX, may_set_deadline};
 use self::gateway::Gateway;
 #[doc(hidden)]
@@ -135,6 +136,7 @@ pub struct Server {
     health: ext::health::Health,
     /// As they were at the start. The core has larger ones while memory is free.
     snapshot_options: raft::SnapshotOptions,
+    scaled_thresholds: ScaledThresholds,
     divergence: ext::divergence::Divergence,
     rollback: ext::rollback::Rollback,
 }
@@ -178,6 +180,7 @@ impl Server {
             foreign: ext::foreign::ForeignEntries::new(id, incarnation),
             exclusion: Default::default(),
             health: Default::default(),
+            scaled_thresholds: Default::default(),
             divergence: Default::default(),
             rollback: Default::default(),
         }

@@ -3,6 +3,7 @@
 //! `kv` encodes and validates a state, and `storage` writes and verifies a file. Neither depends on
 //! the other, and this module joins them.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use thiserror::Error;
@@ -13,7 +14,7 @@ use crate::kv::request::encoding;
 use crate::kv::snapshot::{self, Restore, RestoreError};
 use crate::kv::users::Users;
 use crate::raft::types::{Entry, EntryId, Payload, ServerId, SnapshotId};
-use crate::storage::directory::{DirectoryError, read_skipped, unreleased_version};
+use crate::storage::directory::{DirectoryError, unreleased_version};
 use crate::storage::disk::{Disk, DiskReader};
 use crate::storage::snapshot::{
     Header, Options, Reader, Receiver, SnapshotError, SnapshotFile, Snapshots,
@@ -56,25 +57,20 @@ pub fn check_log_versions(path: &Path, entries: &[Entry]) -> Result<(), Director
     Ok(())
 }
 
-/// Replaces the entries that `raft-server skip-entry` has named for the data directory at `path` by
-/// requests that fail, and returns their positions. The journal keeps the originals.
+/// Replaces the entry by a request that fails, if `raft-server skip-entry` has named it. Returns
+/// whether it did. The journal keeps the original.
 ///
 /// A leader replicates the log that it has in memory. So a server that gets such an entry later
 /// gets the replacement, and needs to know nothing about the decision.
-pub(crate) fn replace_skipped(
-    path: &Path,
-    entries: &mut [Entry],
-) -> Result<Vec<EntryId>, DirectoryError> {
-    let (skipped, mut replaced) = (read_skipped(path)?, Vec::new());
-    for entry in entries.iter_mut().filter(|entry| skipped.contains(&entry.id)) {
-        if let Payload::Command(command) = &mut entry.payload
-            && let Some(failed) = encoding::failed_in_place_of(&command.0)
-        {
-            command.0 = failed;
-            replaced.push(entry.id);
-        }
+pub(crate) fn replace_if_skipped(skipped: &BTreeSet<EntryId>, entry: &mut Entry) -> bool {
+    if skipped.contains(&entry.id)
+        && let Payload::Command(command) = &mut entry.payload
+        && let Some(failed) = encoding::failed_in_place_of(&command.0)
+    {
+        command.0 = failed;
+        return true;
     }
-    Ok(replaced)
+    false
 }
 
 /// Applies a committed entry outside a server, where nobody needs its reply or its events.

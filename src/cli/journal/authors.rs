@@ -45,7 +45,8 @@ impl Authors {
         let owner = directory::read_identity(directory).map_err(failure)?;
         let authors = Authors::in_snapshot(directory, &owner.cluster_id);
         let (journal, _) = stored_log::read(directory, &owner, SnapshotId::NONE)?;
-        journal.entries.iter().for_each(|entry| authors.add_entry(entry));
+        // A running server may remove segments meanwhile. Some names are then unknown.
+        let _ = journal.for_each(|entry| authors.add_entry(&entry));
         Ok(authors)
     }
 

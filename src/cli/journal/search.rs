@@ -100,19 +100,23 @@ impl Printer {
         let (journal, _) = stored_log::read(directory, &owner, SnapshotId::NONE)?;
         let snapshot = newest_snapshot(directory, &owner.cluster_id)?.unwrap_or_default();
         // Of the offsets before the journal's first entry, only the snapshot has a trace.
-        let mut position =
-            if journal.base.index == Index::ZERO { Position::default() } else { snapshot };
+        let mut position = if journal.outline.base().index == Index::ZERO {
+            Position::default()
+        } else {
+            snapshot
+        };
+        let mut end = position;
+        journal.for_each(|entry| end = end.then(&entry))?;
         let log = Log {
             cluster: &owner.cluster_id,
-            end: journal.entries.iter().fold(position, Position::then),
-            committed: stored_log::committed_index(directory, &owner, &journal, snapshot.id),
+            end,
+            committed: journal.committed_index(snapshot.id)?,
             authors: Authors::in_snapshot(directory, &owner.cluster_id),
         };
-        for entry in &journal.entries {
-            position = position.then(entry);
-            self.print(&log, entry, position, output)?;
-        }
-        Ok(())
+        journal.try_for_each(|entry| {
+            position = position.then(&entry);
+            Ok(self.print(&log, &entry, position, output)?)
+        })
     }
 
     /// Prints the entry if it is selected. It must be called with each entry, in order.

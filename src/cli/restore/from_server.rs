@@ -1,15 +1,16 @@
 //! Restores from the data directory of a stopped server.
 
 use std::path::Path;
+use std::slice;
 
-use crate::raft::types::{Entry, Index, SnapshotId};
+use crate::raft::types::{Index, SnapshotId};
 use crate::storage::archive::{Point, Position, Range, index_at};
 use crate::storage::directory::{self, DIRECTORY_FORMAT_MAX, Identity};
-use crate::storage::journal::RecoveredState;
 use crate::storage::state_file;
 
 use super::source::{Check, INDEX_OR_VERSION, Kind, Request, Source, unreachable};
 use crate::cli::exit::{DAMAGED, FAILED, Failure, failure};
+use crate::cli::stored_log::StoredLog;
 use crate::cli::{files, output, stored_log};
 
 /// Reads the server's newest snapshot, and applies its log.
@@ -31,16 +32,23 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     let mut source = newest_snapshot(directory, &owner)?;
     let (mut log, error) = stored_log::read(directory, &owner, source.header.id)?;
     error.map_or(Ok(()), Err).map_err(failure)?;
-    if source.header.id == SnapshotId::NONE && log.entries.is_empty() {
+    if source.header.id == SnapshotId::NONE && log.outline.last().index == Index::ZERO {
         let text = format!("{} has no log entries and no snapshot", directory.display());
         return Err(Failure::new(FAILED, text));
     }
+    let mut last = log.outline.last().index;
     if let Some(point) = request.until {
-        (source, log) = cut(request, point, &owner, source, log)?;
+        (source, log, last) = cut(request, point, &owner, source, log)?;
     }
-    state_file::check_log_versions(directory, &log.entries).map_err(failure)?;
-    state_file::replace_skipped(directory, &mut log.entries).map_err(failure)?;
-    log.entries.into_iter().for_each(|entry| source.apply(entry));
+    let skipped = directory::read_skipped(directory).map_err(failure)?;
+    log.try_for_each(|mut entry| {
+        if entry.id.index <= last {
+            state_file::check_log_versions(directory, slice::from_ref(&entry)).map_err(failure)?;
+            state_file::replace_if_skipped(&skipped, &mut entry);
+            source.apply(entry);
+        }
+        Ok(())
+    })?;
     source.finish(request.until.map_or(Kind::Directory, |_| Kind::Point), request.until)
 }
 
@@ -57,48 +65,43 @@ fn newest_snapshot(directory: &Path, owner: &Identity) -> Result<Source, Failure
     Ok(Source { header: file.header().clone(), state, kind: Kind::Directory, command: None })
 }
 
-/// Returns the state to start from, and the log from there up to `point`.
-fn cut(
-    request: Request,
+/// Returns the state to start from, the log from there on, and the index of `point`.
+fn cut<'a>(
+    request: Request<'a>,
     point: Point,
-    owner: &Identity,
+    owner: &'a Identity,
     snapshot: Source,
-    log: RecoveredState,
-) -> Result<(Source, RecoveredState), Failure> {
+    log: StoredLog<'a>,
+) -> Result<(Source, StoredLog<'a>, Index), Failure> {
     let (directory, snapshot_id) = (request.path, snapshot.header.id);
     // A journal that has not lost its first segment yet also reaches the points before a snapshot.
     let whole = match snapshot_id == SnapshotId::NONE {
         true => None,
         false => match stored_log::read(directory, owner, SnapshotId::NONE)? {
-            (whole, None) if whole.contains(snapshot_id.last) => Some(whole),
+            (whole, None) if whole.outline.contains(snapshot_id.last) => Some(whole),
             _ => None,
         },
     };
     let (start, reach) =
         whole.as_ref().map_or((snapshot.position(), &log), |it| (Position::default(), it));
     let committed = match request.assume_committed {
-        true => reach.last().index,
-        false => stored_log::committed_index(directory, owner, reach, snapshot_id),
+        true => reach.outline.last().index,
+        false => reach.committed_index(snapshot_id)?,
     };
-    let index = find(point, &positions(start, &reach.entries), committed, directory)?;
-    let (source, mut log) = match whole {
+    let index = find(point, &positions(start, reach)?, committed, directory)?;
+    Ok(match whole {
         Some(whole) if index < snapshot_id.last.index => {
-            (Source::empty(&owner.cluster_id, owner.membership.clone()), whole)
+            (Source::empty(&owner.cluster_id, owner.membership.clone()), whole, index)
         }
-        _ => (snapshot, log),
-    };
-    log.entries.retain(|entry| entry.id.index <= index);
-    Ok((source, log))
+        _ => (snapshot, log, index),
+    })
 }
 
 /// Every position that the log reaches. The empty state before its first entry is none of them.
-fn positions(start: Position, entries: &[Entry]) -> Vec<Position> {
-    let mut position = start;
-    let later = entries.iter().map(|entry| {
-        position = position.then(entry);
-        position
-    });
-    [start].into_iter().filter(|it| it.id != SnapshotId::NONE).chain(later).collect()
+fn positions(start: Position, log: &StoredLog) -> Result<Vec<Position>, Failure> {
+    let mut positions = Vec::from_iter(Some(start).filter(|it| it.id != SnapshotId::NONE));
+    log.for_each(|entry| positions.push(positions.last().unwrap_or(&start).then(&entry)))?;
+    Ok(positions)
 }
 
 /// The index of the last entry that `point` includes.

@@ -64,11 +64,11 @@ pub const TIME_OF_DAY_TOLERANCE_MS: u64 = 5;
 /// divergence is detected within one period, at a cost that does not grow with the write rate.
 pub const STATE_HASH_EVERY_MS: u64 = 100;
 
-/// Log size that triggers a snapshot. It bounds the time and memory to replay the log at startup.
-/// A smaller value means more frequent snapshots, which cost write throughput and tail latency.
+/// Log size that triggers a snapshot of a small store. It also bounds the log in memory while a
+/// voter is absent. Otherwise a larger store waits until its log is as large as its last snapshot.
 pub const SNAPSHOT_LOG_BYTES: u64 = 128 * 1024 * 1024;
 
-/// Number of log entries that triggers a snapshot, however small they are.
+/// Number of log entries in memory that triggers a snapshot, however small they are.
 pub const SNAPSHOT_LOG_ENTRIES: u64 = 1_000_000;
 
 /// Age of the last snapshot that triggers a new one, if the log has grown since.

@@ -2,10 +2,10 @@
 
 use crate::config::ServerConfig;
 use crate::config::limits::{self, TICK_MS};
-use crate::config::memory::{MemoryPlan, Pool};
+use crate::config::memory::{MemoryPlan, Pool, is_set};
 use crate::raft;
 use crate::raft::types::ServerId;
-use crate::server::gateway;
+use crate::server::{ScaledThresholds, gateway};
 use crate::storage::directory::ExpectedIdentity;
 
 /// The identity that the data directory must have according to the configuration.
@@ -64,6 +64,16 @@ fn snapshot_options(config: &ServerConfig, plan: &MemoryPlan) -> raft::SnapshotO
         catch_up_bytes_max: log.catch_up_bytes,
         chunk_bytes: limits::SNAPSHOT_CHUNK_BYTES,
         window_bytes_max: limits::SNAPSHOT_WINDOW_BYTES_MAX.min(window_bytes(plan) as u64),
+    }
+}
+
+/// A setting keeps its meaning, whether it comes from a file or from a program that embeds us.
+pub fn scaled_thresholds(config: &ServerConfig) -> ScaledThresholds {
+    ScaledThresholds {
+        bytes: config.storage.snapshot_bytes == limits::SNAPSHOT_LOG_BYTES
+            && !is_set(config, "storage.snapshot_bytes"),
+        entries: config.storage.snapshot_entries == limits::SNAPSHOT_LOG_ENTRIES
+            && !is_set(config, "storage.snapshot_entries"),
     }
 }
 

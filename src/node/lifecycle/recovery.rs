@@ -8,16 +8,19 @@ use super::progress::Progress;
 use crate::config::memory::{MemoryPlan, Pool};
 use crate::config::naming::{place, replaces_cluster};
 use crate::config::{Reads, ServerConfig};
-use crate::kv::StateMachine;
 use crate::kv::budget::{EntryBudget, StateLimits};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::restore_index::Backup;
 use crate::kv::snapshot::RestoreError;
+use crate::kv::{self, StateMachine};
 use crate::node::error::ServeError;
 use crate::node::ext::membership::founding::FoundingFacts;
 use crate::node::ext::memory::available;
 use crate::node::ext::memory::gauge::Gauge;
 use crate::node::ext::memory::loading::{self, LoadError};
+use crate::node::ext::replay::Observer;
+use crate::node::ext::replay::time::ReplayTime;
+use crate::node::ext::replay::watch::ReplayWatch;
 use crate::node::ext::rollback;
 use crate::node::logging::logger;
 use crate::node::shared_server::unix_ms;
@@ -25,12 +28,14 @@ use crate::raft;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId, SnapshotId};
 use crate::server::executed::Executed;
-use crate::server::{Server, StoreStats};
+use crate::server::{Restart, Server, StoreStats};
 use crate::storage::directory::{
     ClockFile, CommittedFile, Conflicts, DIRECTORY_FORMAT_OF_VERSION_6, DataDirectory,
-    DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, unreleased_version,
+    DirectoryError, FormatMarker, KnownPeers, check_log_end, random_id, read_skipped,
+    unreleased_version,
 };
 use crate::storage::disk::{RealDisk, Throttle, Urgency};
+use crate::storage::journal::outline::Outline;
 use crate::storage::journal::{Journal, recovery};
 use crate::storage::snapshot::{self, SnapshotFile, Snapshots};
 use crate::storage::state_file::{self, StateFileError};
@@ -43,8 +48,8 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(5500);
 /// The state that the threads will share.
 pub struct RecoveredState {
     pub server: Server,
-    /// The store as of the newest snapshot. The log after it is applied once it is known to be
-    /// committed.
+    /// The store as of the beginning of the log in memory. That log is applied once it is known to
+    /// be committed.
     pub machine: StateMachine,
     /// What this server presents in a handshake.
     pub identity: Identity,
@@ -60,6 +65,7 @@ pub struct RecoveredState {
 pub struct Storage {
     pub log_files: LogFiles,
     pub snapshots: Snapshots<RealDisk>,
+    pub replay_watch: ReplayWatch,
 }
 
 pub struct LogFiles {
@@ -112,7 +118,7 @@ pub fn recover(
     let (snapshots, snapshot) = open_snapshots(config, directory, snapshot_urgency.clone())?;
     progress.set_stage("building the state from its snapshot");
     let plan = available::plan(config); // ext::memory
-    let machine = load_state(config, &plan, snapshot.as_ref())?;
+    let mut machine = load_state(config, &plan, snapshot.as_ref())?;
     progress.set_stage("reading the journal");
     let run_id = random_id()?;
     let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
@@ -126,7 +132,7 @@ pub fn recover(
         log::error!("cannot remove older snapshots: {error}");
     }
     let committed = CommittedFile::in_directory(&config.data).read_index();
-    let (journal, log) = open_journal(config, directory, run_id, snapshot_id, committed)?;
+    let (journal, log, outline) = open_journal(config, directory, run_id, snapshot_id, committed)?;
     match directory.measure_sync_latency() {
         Ok(latency) => log::info!("disk probe sync_micros={}", latency.as_micros()),
         Err(error) => log::warn!("cannot probe the disk: {error}"),
@@ -146,7 +152,27 @@ pub fn recover(
     let founding = FoundingFacts::new(directory, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
-    let mut server = build_server(config, &plan, members, log, snapshot_bytes, run_id);
+    progress.set_stage("applying the journal");
+    let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index); // ext::replay
+    let mut restart = begin_restart(config, members, &log, &outline, snapshot_bytes);
+    let (skipped, start) = (read_skipped(&config.data)?, Instant::now());
+    kv::limit_script_cache(plan.size(Pool::CompiledScripts));
+    journal.read_entries(&outline, &mut |mut entry| {
+        if state_file::replace_if_skipped(&skipped, &mut entry) {
+            log::warn!(
+                "skipping entry={}, as an operator has decided: it counts as failed",
+                entry.id
+            );
+        }
+        restart.push(entry, &mut machine, Observer { watch: Some(&mut replay_watch), timer: None });
+    })?;
+    kv::limit_script_cache(0); // the applier runs the scripts from now on
+    replay_watch.pause(Index(machine.applied_index()));
+    let mut server = build_server(config, &plan, restart, &log);
+    // ext::replay
+    if ReplayTime::default().add(start.elapsed(), machine.memory_bytes()) {
+        server.request_snapshot();
+    }
     server.restore_commit_index(committed);
     let clock = open_clock(config, directory, &mut server, &machine)?;
     declare_restore(directory, &mut server, &machine);
@@ -156,7 +182,7 @@ pub fn recover(
     let identity = handshake_identity;
     prepare_server(config, &plan, &mut server, &machine, &identity, &known_peers);
     let state = RecoveredState { server, machine, identity, known_peers, founding, snapshot, plan };
-    Ok((state, Storage { log_files, snapshots }))
+    Ok((state, Storage { log_files, snapshots, replay_watch }))
 }
 
 fn open_snapshots(
@@ -202,8 +228,14 @@ fn check_log_versions(
     snapshot: SnapshotId,
 ) -> Result<(), DirectoryError> {
     let (disk, options) = (directory.journal_disk()?, directory.identity().journal_options(0));
-    let (log, _) = recovery::inspect(&disk, &options, snapshot, &mut |_| {});
-    state_file::check_log_versions(&config.data, &log.entries)
+    let (log, _) = recovery::outline(&disk, &options, snapshot, &mut |_| {});
+    let mut result = Ok(());
+    log.read_entries(&disk, options.journal_id, &mut |entry| {
+        if result.is_ok() {
+            result = state_file::check_log_versions(&config.data, &[entry]);
+        }
+    })?;
+    result
 }
 
 fn open_journal(
@@ -212,11 +244,11 @@ fn open_journal(
     run_id: u64,
     snapshot: SnapshotId,
     committed: Index,
-) -> Result<(Journal<RealDisk>, recovery::Recovered), ServeError> {
+) -> Result<(Journal<RealDisk>, recovery::Recovered, Outline), ServeError> {
     let start = Instant::now();
     let mut options = directory.identity().journal_options(run_id);
     options.segment_bytes = config.storage.segment_bytes;
-    let (journal, mut log) =
+    let (journal, log, outline) =
         recovery::open_if(directory.journal_disk()?, options, snapshot, |last| {
             check_log_end(&config.data, committed, last).map_err(ServeError::from)
         })?;
@@ -227,9 +259,6 @@ fn open_journal(
             log.report.cut_bytes
         );
     }
-    for entry in state_file::replace_skipped(&config.data, &mut log.entries)? {
-        log::warn!("skipping entry={entry}, as an operator has decided: it counts as failed");
-    }
     warn_of_unknown_files("journal", &log.report.unrecognised);
     log::info!(
         "recovered term={} vote={:?} snapshot={} entries={} last={} segments={} incarnation={} \
@@ -237,34 +266,45 @@ fn open_journal(
         log.hard_state.current_term,
         log.hard_state.voted_for.map(|vote| vote.0),
         log.snapshot,
-        log.entries.len(),
-        log.entries.last().map_or(log.snapshot.last, |entry| entry.id),
+        outline.last().index.0 - snapshot.last.index.0,
+        outline.last(),
         log.report.segments,
         log.incarnation,
         start.elapsed().as_millis(),
     );
-    Ok((journal, log))
+    Ok((journal, log, outline))
 }
 
 /// `members` is empty for a server that joins an existing cluster.
-fn build_server(
+fn begin_restart(
     config: &ServerConfig,
-    plan: &MemoryPlan,
     members: &[ServerId],
-    log: recovery::Recovered,
+    log: &recovery::Recovered,
+    outline: &Outline,
     snapshot_bytes: u64,
-    seed: u64,
-) -> Server {
+) -> Restart {
     let membership = match members {
         [] => Membership::default(),
         members => Membership::new(members.iter().copied()),
     };
-    let recovery::Recovered { hard_state, snapshot, entries, incarnation, .. } = log;
-    let recovered = raft::Recovered { hard_state, snapshot, snapshot_bytes, entries };
-    let (raft_options, gateway_options) = options::server_options(config, plan);
+    let recovery::Recovered { hard_state, snapshot, .. } = *log;
+    let recovered = raft::Recovered { hard_state, snapshot, snapshot_bytes, entries: Vec::new() };
+    let compacted = CommittedFile::of_compaction(&config.data).read();
+    Restart::new(recovered, membership, compacted.filter(|entry| outline.contains(*entry)))
+}
+
+fn build_server(
+    config: &ServerConfig,
+    plan: &MemoryPlan,
+    restart: Restart,
+    log: &recovery::Recovered,
+) -> Server {
+    let (options, gateway) = options::server_options(config, plan);
     let id = ServerId(config.id);
-    let mut server =
-        Server::new(id, membership, raft_options, gateway_options, recovered, incarnation, seed);
+    let mut server = restart.finish(|members, recovered| {
+        Server::new(id, members, options, gateway, recovered, log.incarnation, log.run_id)
+    });
+    server.scale_thresholds(options::scaled_thresholds(config));
     server.init_log_time(unix_ms());
     server
 }

@@ -1,8 +1,7 @@
 //! Dropping the entries that a snapshot covers from memory (§7).
 //!
-//! The server itself no longer needs them, and after a restart its log begins at the snapshot. But
-//! a follower that is only slightly behind should not need a whole snapshot, so a bounded tail of
-//! covered entries stays in memory.
+//! The server itself no longer needs them. But a follower that is only slightly behind should not
+//! need a whole snapshot, so a bounded tail of covered entries stays in memory.
 
 use super::Snapshots;
 use crate::raft::progress::{Mode, Progress};

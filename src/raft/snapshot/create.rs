@@ -42,8 +42,7 @@ impl Raft {
     }
 
     /// Whether the log has grown enough for another snapshot while one is still being written. The
-    /// writer should then stop throttling itself, because a restart reads the whole log into
-    /// memory. With a very large store, that can be the case with each snapshot.
+    /// writer should then stop throttling itself.
     pub fn snapshot_is_late(&self) -> bool {
         let log_bytes_max = self.options.snapshots.log_bytes_max;
         let due_at_bytes = self.snapshots.stagger.scale(log_bytes_max);

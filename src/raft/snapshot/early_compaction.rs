@@ -13,7 +13,7 @@
 use super::Snapshots;
 use crate::raft::message::FullyReplicated;
 use crate::raft::progress::Progress;
-use crate::raft::types::{Index, ServerId};
+use crate::raft::types::{Index, ServerId, SnapshotId};
 use crate::raft::{Leader, Raft, Role};
 
 impl Snapshots {
@@ -24,6 +24,14 @@ impl Snapshots {
 }
 
 impl Raft {
+    /// Reports that the recovered log was compacted early: it begins `bytes` after `snapshot`.
+    pub(crate) fn resume_early_compaction(&mut self, snapshot: SnapshotId, bytes: u64) {
+        self.log.count_bytes_before_base(bytes);
+        self.snapshots.newest = snapshot;
+        self.snapshots.fully_replicated = self.log.base().index;
+        self.snapshots.last_command = self.log.base().index;
+    }
+
     /// Extends `compact_to` over the entries that are fully replicated and applied, except a tail.
     pub(super) fn plan_early_compaction(&mut self) {
         self.snapshots.fully_replicated = self.fully_replicated_index();

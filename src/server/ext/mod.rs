@@ -14,6 +14,7 @@
 //! | `foreign` | tells this server's entries from those of an earlier server with its id |
 //! | `exclusion` | notices that this server is not a member |
 //! | `health` | notices that this server is cut off or behind |
+//! | `long_journal` | makes the snapshots of a large store rare, and restarts from its long log |
 //! | `archive` | hands executed entries to the log archiver |
 //! | `divergence` | compares state hashes |
 //! | `rollback` | keeps committed entries from a leader that lacks them |
@@ -32,6 +33,7 @@ pub(super) mod health;
 pub(super) mod large_writes;
 pub(super) mod lease;
 pub(super) mod lease_time;
+pub(super) mod long_journal;
 mod replicas;
 pub(super) mod restore;
 pub(super) mod rollback;

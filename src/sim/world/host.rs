@@ -14,9 +14,9 @@ use crate::kv::StateMachine;
 use crate::kv::cluster::since;
 use crate::node::simulated::{ApplyBatch, Loan, SimulatedNode};
 use crate::raft::event::Event as RaftEvent;
-use crate::raft::types::{Index, ServerId};
+use crate::raft::types::{EntryId, Index, ServerId};
 use crate::server::gateway::{ClientId, Slot};
-use crate::server::{RemovalNotice, Server};
+use crate::server::{RemovalNotice, Restart, Server};
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, Micros, PerTenThousand, Random, TICK, Violation, ensure, id_of,
     stream,
@@ -30,6 +30,9 @@ use crate::sim::plan::Plan;
 /// In this share of the runs, a leader treats a write above this size as large.
 const LARGE_WRITE_RUNS: PerTenThousand = 1_200;
 const LARGE_WRITE_BYTES: usize = 50;
+
+/// In this share of the runs, a restart applies what the server had compacted early.
+const COMPACTION_RUNS: PerTenThousand = 5_000;
 
 /// A simulated machine. It survives the crashes of its process.
 #[derive(Debug)]
@@ -51,6 +54,8 @@ pub(super) struct Host {
     pub(super) clock_offset_ms: Option<i64>,
     /// The highest `last_durable_commit` at any tick.
     pub(super) committed: Index,
+    /// The latest result of `last_compacted` at any tick.
+    pub(super) compacted: Option<EntryId>,
 }
 
 /// A running server: everything that a crash destroys.
@@ -112,6 +117,7 @@ impl Host {
             wall_clock: WallClock::new(plan.seed, host),
             clock_offset_ms: None,
             committed: Index::ZERO,
+            compacted: None,
         }
     }
 
@@ -133,16 +139,19 @@ impl World {
             return Ok(());
         }
         let Some(startup) = self.recover_disk(host)? else { return Ok(()) };
-        let Startup { recovered, incarnation, mut state, membership, snapshotter } = startup;
-        let mut server = Server::new(
-            self.id(host),
-            membership.unwrap_or_else(|| self.initial_membership(host)),
-            self.plan.raft.clone(),
-            self.plan.gateway.clone(),
-            recovered,
-            incarnation,
-            self.random.bits(),
-        );
+        let Startup { mut recovered, incarnation, mut state, membership, snapshotter } = startup;
+        let entries = std::mem::take(&mut recovered.entries);
+        let membership = membership.unwrap_or_else(|| self.initial_membership(host));
+        // In the other runs, each crash loses the record of the compaction.
+        let is_kept = Random::stream(self.plan.seed, stream::COMPACTION).chance(COMPACTION_RUNS);
+        let mut restart =
+            Restart::new(recovered, membership, self.host(host).compacted.filter(|_| is_kept));
+        entries.into_iter().for_each(|entry| restart.push(entry, &mut state, ()));
+        let (options, gateway) = (self.plan.raft.clone(), self.plan.gateway.clone());
+        let (id, seed) = (self.id(host), self.random.bits());
+        let mut server = restart.finish(|members, recovered| {
+            Server::new(id, members, options, gateway, recovered, incarnation, seed)
+        });
         let version = self.rollout.start(host);
         server.support_version(version);
         if Random::stream(self.plan.seed, stream::LARGE_WRITES).chance(LARGE_WRITE_RUNS) {

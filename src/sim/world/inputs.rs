@@ -42,6 +42,8 @@ impl World {
         process.server.check_invariants();
 
         let committed = process.server.last_durable_commit().index;
+        let compacted = process.server.last_compacted();
+        self.host_mut(host).compacted = compacted.or(self.host(host).compacted);
         self.host_mut(host).committed = self.host(host).committed.max(committed);
         let durable_term = self.host(host).disk.durable().hard_state.current_term;
         self.rules(host).check_recorded_commit(durable_term);

@@ -1,4 +1,4 @@
-//! The two files that say what is committed, and that keep it from being lost in silence.
+//! The files that say what is committed, and that keep it from being lost in silence.
 //!
 //! Raft does not persist the commit index. `committed.json` holds an entry of the journal that the
 //! server has known to be committed. With it, a server notices that the end of its own journal is
@@ -6,6 +6,10 @@
 //! which has no cluster to ask, reads it too. A committed entry stays committed, so an outdated,
 //! torn or missing file only means that less is known. The file is therefore overwritten in place
 //! and never synced, and errors are ignored.
+//!
+//! `compacted.json` has the same format. It holds the last entry that the server has dropped from
+//! memory without a snapshot (`server/ext/long_journal.rs`). If it is outdated, a start takes more
+//! memory, so it is synced now and then.
 //!
 //! `rollback.txt` says that a leader did lack such entries. The server does not start while that
 //! file exists, because its log may be the only copy of them.
@@ -19,9 +23,10 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{DirectoryError, io_error};
 use super::fs::open_disk;
-use super::layout::{COMMITTED, JOURNAL, ROLLBACK, ROLLBACK_NEW};
+use super::layout::{COMMITTED, COMPACTED, JOURNAL, ROLLBACK, ROLLBACK_NEW};
 use super::small_files;
 use crate::raft::types::{EntryId, Index};
+use crate::storage::disk::failure;
 use crate::storage::disk::replace::replace;
 
 /// Every version is padded with spaces to this length.
@@ -33,7 +38,7 @@ struct Stored {
     crc32: u32,
 }
 
-/// The file of one data directory.
+/// A file that names one committed entry.
 #[derive(Debug)]
 pub(crate) struct CommittedFile {
     path: PathBuf,
@@ -44,6 +49,26 @@ pub(crate) struct CommittedFile {
 impl CommittedFile {
     pub(crate) fn in_directory(directory: &Path) -> CommittedFile {
         CommittedFile { path: directory.join(COMMITTED), file: None, written: EntryId::default() }
+    }
+
+    pub(crate) fn of_compaction(directory: &Path) -> CommittedFile {
+        CommittedFile { path: directory.join(COMPACTED), file: None, written: EntryId::default() }
+    }
+
+    /// A failure stops the server, as with any other file of its directory.
+    pub(crate) fn sync(&self) {
+        if let Some(file) = &self.file {
+            let _is_reported = failure::synced(&self.path, file.sync_data());
+        }
+    }
+
+    /// Makes sure that the file names no entry after `entry`.
+    pub(crate) fn lower_to(mut self, entry: EntryId) -> Result<(), DirectoryError> {
+        if self.read_index() > entry.index {
+            fs::remove_file(&self.path).map_err(io_error("removing", &self.path))?;
+            self.record(entry);
+        }
+        Ok(())
     }
 
     pub(crate) fn read(&self) -> Option<EntryId> {

@@ -27,6 +27,7 @@ pub(super) const SKIPPED: &str = "skipped.json";
 pub(super) const SKIPPED_NEW: &str = "skipped.json.new";
 pub(super) const CLOCK: &str = "clock.json";
 pub(super) const COMMITTED: &str = "committed.json";
+pub(super) const COMPACTED: &str = "compacted.json";
 pub(super) const ROLLBACK: &str = "rollback.txt";
 pub(super) const ROLLBACK_NEW: &str = "rollback.txt.new";
 pub(super) const CONFLICTS: &str = "conflicts.json";
@@ -43,7 +44,7 @@ pub(super) const LOCK: &str = "LOCK";
 pub(super) const TMP: &str = "tmp";
 
 /// The server's own entries, apart from the lock. Each file may have a `.new` beside it.
-pub(super) const OWN_NAMES: [&str; 16] = [
+pub(super) const OWN_NAMES: [&str; 17] = [
     IDENTITY,
     JOURNAL,
     SNAPSHOTS,
@@ -56,6 +57,7 @@ pub(super) const OWN_NAMES: [&str; 16] = [
     SKIPPED,
     CLOCK,
     COMMITTED,
+    COMPACTED,
     ROLLBACK,
     CONFLICTS,
     FOUNDERS,

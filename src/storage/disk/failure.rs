@@ -20,7 +20,7 @@ pub(crate) fn on_failure(handler: impl Fn(&'static str, &Path, io::Error) + Send
 }
 
 /// Passes on the result of a sync. Any error is a failure, even a lack of space.
-pub(super) fn synced(path: &Path, result: io::Result<()>) -> io::Result<()> {
+pub(crate) fn synced(path: &Path, result: io::Result<()>) -> io::Result<()> {
     result.inspect_err(|error| report("syncing", path, error))
 }
 

@@ -109,13 +109,13 @@ pub fn dump<D: Disk>(
     output: &mut dyn Write,
 ) -> io::Result<Verdict> {
     let mut printed = Ok(());
-    let (state, report) = recovery::inspect(disk, options, snapshot, &mut |batch| {
+    let (log, report) = recovery::outline(disk, options, snapshot, &mut |batch| {
         if printed.is_ok() {
             printed = print_batch(batch, render, format, output);
         }
     });
     printed?;
-    Ok(verdict(&state, snapshot, report))
+    Ok(verdict(&log.state, snapshot, report))
 }
 
 fn print_batch(

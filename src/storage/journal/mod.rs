@@ -23,7 +23,7 @@
 //! | format | [`batch`], [`record`] |
 //! | writing | [`Journal`]; [`reserve`] preallocates; [`maintenance`] recycles segments |
 //! | reading | [`scan`] within a segment, [`reader`] across segments; [`RecoveredState`] |
-//! | startup | [`recovery`]; [`dump`] prints what it would find |
+//! | startup | [`recovery`], which streams the log with `outline`; [`dump`] prints what it would find |
 //! | while running | `scrub` reads the segments again |
 
 #[doc(hidden)]
@@ -33,6 +33,7 @@ pub mod dump;
 mod error;
 #[doc(hidden)]
 pub mod maintenance;
+pub(crate) mod outline;
 #[doc(hidden)]
 pub mod reader;
 #[doc(hidden)]

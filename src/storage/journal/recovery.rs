@@ -24,6 +24,7 @@ use std::io;
 
 use super::batch::{FORMAT_VERSION_WITH_HEADS, HEADER_BYTES};
 use super::error::{Damage, JournalError, io_error};
+use super::outline::{Location, Outline};
 use super::reader::{BatchRef, ReadOutcome, Report, damaged, no_beginning, read_batches};
 use super::record::{self, Record};
 use super::replay::RecoveredState;
@@ -68,44 +69,62 @@ pub fn open<D: Disk>(
     options: Options,
     snapshot: SnapshotId,
 ) -> Result<(Journal<D>, Recovered), JournalError> {
-    open_if(disk, options, snapshot, |_| Ok(()))
+    let (journal, mut recovered, log) =
+        open_if::<_, JournalError>(disk, options, snapshot, |_| Ok(()))?;
+    journal.read_entries(&log, &mut |entry| recovered.entries.push(entry))?;
+    Ok((journal, recovered))
 }
 
-/// Like [`open`], but changes nothing unless `check_end` accepts the log's last index.
+/// Like [`open`], but changes nothing unless `check_end` accepts the log's last index. The entries
+/// stay on disk, for [`Journal::read_entries`].
 pub(crate) fn open_if<D: Disk, E: From<JournalError>>(
     disk: D,
     options: Options,
     snapshot: SnapshotId,
     check_end: impl FnOnce(Index) -> Result<(), E>,
-) -> Result<(Journal<D>, Recovered), E> {
+) -> Result<(Journal<D>, Recovered, Outline), E> {
     let Options { journal_id, run_id, .. } = options;
-    let mut state = RecoveredState::default();
-    let (outcome, mut closed) = replay(&disk, journal_id, &mut state)?;
+    let mut log = Outline::default();
+    let (outcome, mut closed) = replay(&disk, journal_id, &mut log, &mut |_| {})?;
     let ReadOutcome { report, newest_bytes, leftovers, chain } = outcome;
     let Report { oldest_segment, newest_segment, .. } = report;
     let (previous, previous_run_id) =
-        state.start.ok_or_else(|| no_beginning(&disk, oldest_segment))?;
+        log.state.start.ok_or_else(|| no_beginning(&disk, oldest_segment))?;
     let incarnation = previous.checked_add(1).expect("fewer than 2^64 starts");
 
     let mut records: Vec<Record<&Entry>> = Vec::new();
     if newest_bytes.is_empty() && newest_segment > 1 {
         // The newest segment's first batch was torn. Repeat the rotation.
-        let (hard_state, last) = (state.hard_state, state.last());
+        let (hard_state, last) = (log.state.hard_state, log.last());
         let run_id = previous_run_id;
         records.push(Record::Head { incarnation: previous, run_id, hard_state, last });
         closed.push(ClosedSegment::new(newest_segment - 1, last.index));
     }
-    records.extend(join_snapshot(&disk, &options, oldest_segment, &mut state, snapshot)?);
-    check_end(state.last().index)?;
-    note_log_end(&mut closed, state.last().index);
+    records.extend(join_snapshot(&disk, &options, oldest_segment, &mut log.state, snapshot)?);
+    if log.begin_after(snapshot) {
+        records.push(Record::Base(snapshot));
+    }
+    check_end(log.last().index)?;
+    note_log_end(&mut closed, log.last().index);
     records.push(Record::Start { incarnation, run_id });
     let active = rewrite_segment(&disk, journal_id, newest_segment, newest_bytes, chain, &records)?;
 
     // The snapshot covers the segments before a gap, or `join_snapshot` would have failed.
     closed.splice(..0, leftovers.into_iter().map(|it| ClosedSegment::new(it, Index::ZERO)));
-    let journal = Journal::resume(disk, options, active, closed, incarnation, &state);
-    let RecoveredState { hard_state, entries, .. } = state;
-    Ok((journal, Recovered { hard_state, snapshot, entries, incarnation, run_id, report }))
+    let journal = Journal::resume(disk, options, active, closed, incarnation, &log);
+    let (hard_state, entries) = (log.state.hard_state, Vec::new());
+    Ok((journal, Recovered { hard_state, snapshot, entries, incarnation, run_id, report }, log))
+}
+
+impl<D: Disk> Journal<D> {
+    /// Shows the entries that [`open_if`] has found to `visit`. Call it before the first write.
+    pub(crate) fn read_entries(
+        &self,
+        log: &Outline,
+        visit: &mut dyn FnMut(Entry),
+    ) -> Result<(), JournalError> {
+        log.read_entries(&self.disk, self.options.journal_id, visit)
+    }
 }
 
 /// A dry run of [`open`] that changes nothing and shows each batch to `visit`. After an error, the
@@ -123,25 +142,45 @@ pub fn inspect<D: Disk>(
     });
     let report = outcome.and_then(|ReadOutcome { report, .. }| {
         join_snapshot(disk, options, report.oldest_segment, &mut state, snapshot)?;
+        state.begin_after(snapshot);
         Ok(report)
     });
     (state, report)
 }
 
-/// Applies all batches to `state`, and collects the segments that have a successor.
+/// Like [`inspect`], but leaves the entries on disk.
+pub(crate) fn outline<D: Disk>(
+    disk: &D,
+    options: &Options,
+    snapshot: SnapshotId,
+    visit: &mut dyn FnMut(&BatchRef),
+) -> (Outline, Result<Report, JournalError>) {
+    let mut log = Outline::default();
+    let report = replay(disk, options.journal_id, &mut log, visit).and_then(|(outcome, _)| {
+        join_snapshot(disk, options, outcome.report.oldest_segment, &mut log.state, snapshot)?;
+        log.begin_after(snapshot);
+        Ok(outcome.report)
+    });
+    (log, report)
+}
+
+/// Applies all batches to `log`, and collects the segments that have a successor.
 fn replay<D: Disk>(
     disk: &D,
     journal_id: u64,
-    state: &mut RecoveredState,
+    log: &mut Outline,
+    visit: &mut dyn FnMut(&BatchRef),
 ) -> Result<(ReadOutcome, Vec<ClosedSegment>), JournalError> {
     let mut closed = Vec::new();
     let outcome = read_batches(disk, journal_id, &mut |batch| {
-        if batch.offset_bytes == 0 && state.start.is_some() {
-            let previous = ClosedSegment::new(batch.segment - 1, state.last().index);
+        visit(batch);
+        let is_first = log.state.start.is_none();
+        if batch.offset_bytes == 0 && !is_first {
+            let previous = ClosedSegment::new(batch.segment - 1, log.last().index);
             closed.push(ClosedSegment { followed_by_head: has_head(batch), ..previous });
         }
-        apply(disk, state, batch)?;
-        note_log_end(&mut closed, state.last().index);
+        apply_records(disk, batch, is_first, |record, location| log.apply(record, location))?;
+        note_log_end(&mut closed, log.last().index);
         Ok(())
     })?;
     Ok((outcome, closed))
@@ -160,9 +199,18 @@ pub fn apply<D: Disk>(
     state: &mut RecoveredState,
     batch: &BatchRef,
 ) -> Result<(), JournalError> {
+    apply_records(disk, batch, state.start.is_none(), |record, _| state.apply(record))
+}
+
+fn apply_records<D: Disk>(
+    disk: &D,
+    batch: &BatchRef,
+    is_first: bool,
+    mut apply: impl FnMut(Record, Location) -> Result<(), &'static str>,
+) -> Result<(), JournalError> {
     let damaged = |damage| damaged(disk, batch.segment, batch.offset_bytes, damage);
     let has_head = has_head(batch);
-    if !has_head && batch.segment > 1 && state.start.is_none() {
+    if !has_head && batch.segment > 1 && is_first {
         return Err(damaged(Damage::MissingSegment(batch.segment - 1)));
     }
     for (at, record) in record::records(batch.payload).enumerate() {
@@ -170,7 +218,7 @@ pub fn apply<D: Disk>(
             if matches!(record, Record::Head { .. }) != (has_head && at == 0) {
                 return Err("a segment's head is missing or misplaced");
             }
-            state.apply(record)
+            apply(record, (batch.header.batch, at))
         });
         let batch = batch.header.batch;
         applied.map_err(|reason| damaged(Damage::Impossible { batch, reason }))?;
@@ -178,30 +226,27 @@ pub fn apply<D: Disk>(
     Ok(())
 }
 
-/// Makes the log begin after the snapshot, and returns the records that persist the change.
+/// Checks that the snapshot covers what the journal lacks, and adopts the snapshot's term. Returns
+/// the record that persists a new term.
 fn join_snapshot<D: Disk>(
     disk: &D,
     options: &Options,
     oldest_segment: u64,
     state: &mut RecoveredState,
     snapshot: SnapshotId,
-) -> Result<Vec<Record<&'static Entry>>, JournalError> {
+) -> Result<Option<Record<&'static Entry>>, JournalError> {
     // A restored server never had the entries that its backup covers.
     state.needs = state.needs.max(options.restored_at);
     if state.needs > snapshot.last.index {
         let damage = Damage::Uncovered { needed: state.needs, snapshot };
         return Err(damaged(disk, oldest_segment, 0, damage));
     }
-    let mut records = Vec::new();
     // A received snapshot can become durable before the term that it arrived in.
     if state.hard_state.current_term < snapshot.last.term {
         state.hard_state = HardState { current_term: snapshot.last.term, voted_for: None };
-        records.push(Record::HardState(state.hard_state));
+        return Ok(Some(Record::HardState(state.hard_state)));
     }
-    if state.begin_after(snapshot) {
-        records.push(Record::Base(snapshot));
-    }
-    Ok(records)
+    Ok(None)
 }
 
 /// Atomically replaces a segment with `bytes`, a batch of `records`, and a seal.

@@ -9,8 +9,8 @@ use std::io;
 use super::batch::{Chain, HEADER_BYTES};
 use super::error::{JournalError, io_error};
 use super::maintenance::SegmentTask;
+use super::outline::Outline;
 use super::record::{self, Record, check_base, check_entry, check_hard_state};
-use super::replay::RecoveredState;
 use super::reserve::ReservedSpace;
 use super::segment::segment_name;
 use crate::config::limits;
@@ -102,8 +102,9 @@ impl ClosedSegment {
 /// snapshot at 91 makes segment 2 obsolete. Otherwise a deposed leader with a long uncommitted tail
 /// could remove no segment until the log had grown that long again.
 pub(super) fn note_log_end(closed: &mut [ClosedSegment], last: Index) {
-    for segment in closed {
-        segment.last_index = segment.last_index.min(last);
+    // The indexes ascend, and a long journal has many segments.
+    for segment in closed.iter_mut().rev().take_while(|segment| segment.last_index > last) {
+        segment.last_index = last;
     }
 }
 
@@ -123,7 +124,7 @@ impl<D: Disk> Journal<D> {
         active: ActiveSegment<D::File>,
         closed: Vec<ClosedSegment>,
         incarnation: u64,
-        state: &RecoveredState,
+        log: &Outline,
     ) -> Journal<D> {
         Journal {
             disk,
@@ -135,10 +136,10 @@ impl<D: Disk> Journal<D> {
             sealed: true,
             poisoned: false,
             incarnation,
-            hard_state: state.hard_state,
-            compacted: state.base.index,
-            last: state.last(),
-            snapshot_index: state.base.index,
+            hard_state: log.state.hard_state,
+            compacted: log.base().index,
+            last: log.last(),
+            snapshot_index: log.base().index,
             written_bytes: 0,
             buffer: Vec::new(),
         }

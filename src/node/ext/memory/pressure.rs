@@ -50,7 +50,7 @@ pub fn refuses_connection(node: &Node) -> bool {
 pub fn must_wait(node: &Node, is_simple: bool) -> bool {
     let (memory, gauge) = (&node.memory, &node.memory.gauge);
     let is_short = || gauge.is_short_for(if is_simple { Pool::Process } else { Pool::Entry });
-    let log_bytes = || node.server.read(|server| server.raft().bytes_after_snapshot());
+    let log_bytes = || node.server.read(|server| server.reloaded_log_bytes());
     // Even a short command can have a long reply.
     let pool =
         if may_have_excess(node) && gauge.is_short_for(Pool::Entry) && has_unread_excess(node) {

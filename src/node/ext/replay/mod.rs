@@ -14,14 +14,13 @@ use self::time::ReplayTime;
 use self::watch::ReplayWatch;
 use crate::kv::StateMachine;
 use crate::node::clock;
-use crate::node::context::{Node, Setup};
+use crate::node::context::Node;
 use crate::raft::types::Index;
 use crate::server::Server;
 use crate::server::apply::{self, Task};
 
-pub fn start(setup: &Setup) -> Replay {
-    let start = || setup.server.read(|it| ReplayWatch::start(&setup.config.data, it.raft().log()));
-    let watch = (!setup.is_simulated()).then(|| Mutex::new(start()));
+pub fn start(watch: Option<ReplayWatch>) -> Replay {
+    let watch = watch.map(Mutex::new);
     Replay { time: ReplayTime::default(), watch, is_replaying: true.into() }
 }
 

@@ -9,7 +9,6 @@
 
 use std::path::Path;
 
-use crate::raft::log::Log;
 use crate::raft::types::Index;
 use crate::server::apply::Task;
 use crate::storage::directory::{Applying, ApplyingFile};
@@ -27,7 +26,7 @@ pub struct ReplayWatch {
 
 impl ReplayWatch {
     /// Logs the entry at which the previous process has ended, if there is one.
-    pub fn start(directory: &Path, log: &Log) -> ReplayWatch {
+    pub fn start(directory: &Path, last_index: Index) -> ReplayWatch {
         let file = ApplyingFile::in_directory(directory);
         let suspect_index = file.read().map(|applying| match applying {
             Applying::Entry(entry) => {
@@ -45,7 +44,7 @@ impl ReplayWatch {
                 entry.index
             }
         });
-        ReplayWatch { file, recorded: None, last_index: log.last_index(), suspect_index }
+        ReplayWatch { file, recorded: None, last_index, suspect_index }
     }
 
     /// Must be called right before each task runs.
@@ -79,18 +78,16 @@ impl ReplayWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::quorum::Membership;
-    use crate::raft::types::{Entry, EntryId, Payload, SnapshotId, Term, Timestamp};
+    use crate::raft::types::{Entry, EntryId, Payload, Term, Timestamp};
 
     #[test]
     fn a_death_among_short_entries_is_narrowed_down_at_the_next_start() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let id = |index| EntryId::new(Term(1), Index(index));
         let entry = |index| Entry { id: id(index), stamp: Timestamp(1), payload: Payload::Noop };
-        let log = Log::new(SnapshotId::NONE, Membership::default(), (1..=3).map(entry).collect());
         let recorded = || ApplyingFile::in_directory(directory.path()).read();
         let run_until_2 = || {
-            let mut watch = ReplayWatch::start(directory.path(), &log);
+            let mut watch = ReplayWatch::start(directory.path(), Index(3));
             (1..=2).for_each(|index| watch.before(&Task::Apply(entry(index).into())));
             watch
         };

@@ -1,8 +1,8 @@
 //! Notices that the cluster has lost committed entries. The thread `commit-recorder` stores how
 //! much of the log is committed, and stops the server if the leader lacks some of that
-//! (`server/ext/rollback.rs`).
+//! (`server/ext/rollback.rs`). It also stores how much of the log is compacted.
 //!
-//! The ticker wakes it when either has changed. No request waits for it, so after `kill -9` the
+//! The ticker wakes it when any of these has changed. No request waits for it, so after `kill -9` the
 //! file may be a tick behind.
 
 use std::path::Path;
@@ -16,17 +16,30 @@ use crate::node::context::{Node, Setup};
 use crate::node::error::{RolledBack, ServeError, ShutdownReason};
 use crate::node::notifier::{Notifier, notifier};
 use crate::raft::types::{EntryId, Index};
+use crate::server::Server;
 use crate::storage::directory::{CommittedFile, read_rollback, write_rollback};
 
 /// How long a server whose state has diverged waits for a leader to confirm its log.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// After a power loss, the entries of this much time are read into memory without need.
+const COMPACTION_SYNC_INTERVAL: Duration = Duration::from_secs(2);
+
 pub fn start(setup: &Setup) -> Result<CommitRecord, ServeError> {
     let (recorder, wakeups) = notifier();
     setup.threads.spawn("commit-recorder", move |node| {
+        let mut compacted = CommittedFile::of_compaction(&node.config.data);
+        let mut synced_at = Instant::now();
         while wakeups.wait() {
             if let Err(error) = record(node) {
                 return drop(node.server.channels.shutdown.send(ShutdownReason::RolledBack(error)));
+            }
+            if let Some(entry) = node.server.read(Server::last_compacted) {
+                compacted.record(entry);
+                if synced_at.elapsed() >= COMPACTION_SYNC_INTERVAL {
+                    compacted.sync();
+                    synced_at = Instant::now();
+                }
             }
         }
     })?;
@@ -37,13 +50,15 @@ pub fn start(setup: &Setup) -> Result<CommitRecord, ServeError> {
 pub struct CommitRecord {
     /// What the next start will know to be committed.
     pub file: Mutex<CommittedFile>,
-    /// At the last tick: the last durable committed entry, and whether the leader lacked entries.
-    seen: Mutex<Option<(EntryId, bool)>>,
+    /// At the last tick: the two entries to store, and whether the leader lacked entries.
+    seen: Mutex<Option<(EntryId, Option<EntryId>, bool)>>,
     recorder: Notifier,
 }
 
 pub fn tick(node: &Node) {
-    let state = node.server.read(|it| (it.last_durable_commit(), it.lost_entries().is_some()));
+    let state = node
+        .server
+        .read(|it| (it.last_durable_commit(), it.last_compacted(), it.lost_entries().is_some()));
     if node.rollback.seen.lock().replace(state) != Some(state) {
         node.rollback.recorder.notify();
     }

@@ -121,7 +121,7 @@ impl World {
         run.checker.on_wipe(id, machine.disk.durable(), token);
         machine.disk = Disk::new(token, host.into(), &self.plan.disk);
         (machine.directory, machine.clock_offset_ms) = (token, None);
-        machine.committed = Index::ZERO;
+        (machine.committed, machine.compacted) = (Index::ZERO, None);
         run.places[usize::from(host)] = place;
         if run.places.iter().all(|place| place.is_empty && !place.is_damaged) {
             run.checker.on_all_empty();

@@ -1,0 +1,132 @@
+//! A journal that is longer than the log in memory.
+//!
+//! A snapshot rewrites the whole store. If one were due after a fixed amount of log, the cost of a
+//! write would grow with the store. So a snapshot is due when the log is as large as the last
+//! snapshot (the dissertation, §5.1.2). Most of that log is only on disk, because the core drops
+//! fully replicated entries from memory.
+//!
+//! A restart must not bring those entries back into memory. The driver therefore stores
+//! [`Server::last_compacted`] now and then. At the next start, [`Restart`] applies the entries up
+//! to that one as they are read: they are committed, and no other server needs them. An outdated
+//! value only leaves more entries in memory.
+
+use crate::kv::StateMachine;
+use crate::raft::Recovered;
+use crate::raft::quorum::Membership;
+use crate::raft::types::{Entry, EntryId, Index, Payload, SnapshotId};
+use crate::server::Server;
+use crate::server::apply::{self, Observer, Task};
+use crate::server::executed::Executed;
+
+/// Which thresholds of the core's options give way to the size of the last snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ScaledThresholds {
+    pub(crate) bytes: bool,
+    pub(crate) entries: bool,
+}
+
+impl Server {
+    pub(crate) fn scale_thresholds(&mut self, scaled: ScaledThresholds) {
+        self.scaled_thresholds = scaled;
+        self.set_log_retention(0, 0);
+    }
+
+    /// Raises the log's tail, and what is kept for a follower that catches up, above the options.
+    /// It also sets the thresholds for the next snapshot, so call it at each tick.
+    pub(crate) fn set_log_retention(&mut self, tail_bytes: u64, catch_up_bytes: u64) {
+        let mut options = self.snapshot_options.clone();
+        options.tail_bytes = options.tail_bytes.max(tail_bytes);
+        options.settled_tail_bytes = options.settled_tail_bytes.max(tail_bytes);
+
+        // Only a snapshot frees the entries that an absent voter lacks. So the unscaled thresholds
+        // still limit the log in memory.
+        let log = self.raft.log();
+        let before_tail = log.index_before(log.last_index(), options.settled_tail_bytes);
+        let fits_in_memory = log.bytes_between(log.base().index, before_tail)
+            < options.log_bytes_max
+            && before_tail.0 - log.base().index.0 < options.log_entries_max;
+        if fits_in_memory && self.scaled_thresholds.bytes {
+            options.log_bytes_max = options.log_bytes_max.max(self.raft.snapshots().newest_bytes());
+        }
+        if fits_in_memory && self.scaled_thresholds.entries {
+            options.log_entries_max = u64::MAX;
+        }
+        self.raft.set_log_retention(options, catch_up_bytes);
+    }
+
+    /// The log at which a snapshot is due in a small store.
+    pub(crate) fn unscaled_log_bytes(&self) -> u64 {
+        self.snapshot_options.log_bytes_max
+    }
+
+    /// The applied entries that a restart would read into memory again.
+    pub(crate) fn reloaded_log_bytes(&self) -> u64 {
+        let log = self.raft.log();
+        let in_memory = log.bytes_between(log.base().index, self.raft.last_applied());
+        in_memory.min(self.raft.bytes_after_snapshot())
+    }
+
+    /// The last entry that is in neither memory nor a snapshot. As with the commit index, it may
+    /// be stored only once the current term is durable.
+    pub(crate) fn last_compacted(&self) -> Option<EntryId> {
+        let (base, snapshot) = (self.raft.log().base(), self.raft.snapshots().newest().last);
+        let is_safe = snapshot.index < base.index && base.index <= self.last_durable_commit().index;
+        is_safe.then_some(base)
+    }
+}
+
+/// Divides the entries after the newest snapshot between the state machine and the log in memory.
+#[derive(Debug)]
+pub(crate) struct Restart {
+    snapshot: SnapshotId,
+    compacted: Index,
+    applied_bytes: u64,
+    /// `recovered.snapshot` and `membership` advance with each applied entry.
+    recovered: Recovered,
+    membership: Membership,
+}
+
+impl Restart {
+    /// `recovered` has no entries yet, and `membership` is the one at its snapshot. `compacted` is
+    /// an earlier result of `last_compacted` that the journal holds.
+    pub(crate) fn new(
+        recovered: Recovered,
+        membership: Membership,
+        compacted: Option<EntryId>,
+    ) -> Restart {
+        let (snapshot, compacted) = (recovered.snapshot, compacted.unwrap_or_default().index);
+        Restart { snapshot, compacted, applied_bytes: 0, recovered, membership }
+    }
+
+    /// Takes the journal's next entry.
+    pub(crate) fn push(
+        &mut self,
+        entry: Entry,
+        machine: &mut StateMachine,
+        mut observer: impl Observer,
+    ) {
+        if entry.id.index > self.compacted {
+            return self.recovered.entries.push(entry);
+        }
+        self.recovered.snapshot = SnapshotId { last: entry.id, stamp: entry.stamp };
+        self.applied_bytes += entry.bytes() as u64;
+        if let Payload::Membership(members) = &entry.payload {
+            self.membership = members.clone();
+        }
+        let task = Task::Apply(entry.into());
+        observer.before(machine, &task);
+        if let Task::Apply(entry) = task {
+            apply::apply(machine, entry, &mut Executed::default(), &mut Vec::new());
+        }
+        drop(machine.take_garbage());
+    }
+
+    /// `create` passes its arguments to [`Server::new`].
+    pub(crate) fn finish(self, create: impl FnOnce(Membership, Recovered) -> Server) -> Server {
+        let mut server = create(self.membership, self.recovered);
+        if self.applied_bytes > 0 {
+            server.raft.resume_early_compaction(self.snapshot, self.applied_bytes);
+        }
+        server
+    }
+}
