@@ -22,6 +22,7 @@ use self::report::{Limit, SpaceReport};
 use self::usage::Usage;
 use crate::config::{ServerConfig, limits};
 use crate::node::shared_server::SharedServer;
+use crate::raft::types::SnapshotId;
 use crate::server::Server;
 use crate::server::gateway::{Level, Space};
 use crate::storage::disk::{Disk, Urgency};
@@ -63,7 +64,17 @@ pub struct DiskMonitor {
     /// The result of the last reservation step.
     is_reserving: bool,
     is_refused: bool,
-    snapshot_requested_at: Option<Instant>,
+    last_request: Option<SnapshotRequest>,
+}
+
+/// A request for a snapshot, made for lack of space.
+#[derive(Debug)]
+struct SnapshotRequest {
+    at: Instant,
+    /// While this is still the newest snapshot, the request has had no effect.
+    previous: SnapshotId,
+    /// The store's largest size since then.
+    store_bytes_max: u64,
 }
 
 /// The last check that found a snapshot being written.
@@ -119,7 +130,7 @@ impl DiskMonitor {
             check_at_bytes: 0,
             is_reserving: false,
             is_refused: false,
-            snapshot_requested_at: None,
+            last_request: None,
         }
     }
 
@@ -291,7 +302,7 @@ impl DiskMonitor {
         Free { bytes, on_disk_bytes: usage.free_bytes, is_refused: self.is_refused }
     }
 
-    fn needs(&self, server: &Server) -> Needs {
+    fn needs(&mut self, server: &Server) -> Needs {
         let (raft, snapshots) = (server.raft(), server.raft().snapshots());
         let Reservation { step_bytes, ahead_bytes, .. } = self.reservation;
         let store_bytes = server.store().snapshot_bytes();
@@ -299,9 +310,15 @@ impl DiskMonitor {
         let has_changed = snapshots.has_commands_after_newest() || has_shrunk;
         let log_bytes = if has_changed { raft.bytes_after_snapshot() } else { 0 };
         let accepts_only_deletions = server.gateway().full_server().is_some();
+        let deleted_bytes = self.last_request.as_mut().and_then(|request| {
+            request.store_bytes_max = request.store_bytes_max.max(store_bytes);
+            (request.previous != snapshots.newest()).then(|| request.store_bytes_max - store_bytes)
+        });
         Needs {
             snapshot_bytes: (snapshots.newest_bytes() + log_bytes).max(store_bytes),
             log_bytes,
+            unscaled_log_bytes: server.unscaled_log_bytes(),
+            deleted_bytes: deleted_bytes.unwrap_or(u64::MAX),
             reserve_bytes: ahead_bytes + 2 * step_bytes,
             journal_bytes: match (self.has_started, accepts_only_deletions) {
                 // `check` assumes that `DELETION_BYTES` are reserved, but nothing is yet.
@@ -333,8 +350,12 @@ impl DiskMonitor {
 
     /// If the snapshot fits, the core does not wait out the backoff after an earlier failure.
     fn request_snapshot(&mut self, server: &SharedServer, fits: bool) {
-        if self.snapshot_requested_at.is_none_or(|at| at.elapsed() >= SNAPSHOT_INTERVAL) {
-            self.snapshot_requested_at = Some(Instant::now());
+        if self.last_request.as_ref().is_none_or(|it| it.at.elapsed() >= SNAPSHOT_INTERVAL) {
+            self.last_request = Some(server.read(|server| SnapshotRequest {
+                at: Instant::now(),
+                previous: server.raft().snapshots().newest(),
+                store_bytes_max: server.store().snapshot_bytes(),
+            }));
             server.update(if fits { Server::retry_snapshot } else { Server::request_snapshot });
         }
     }

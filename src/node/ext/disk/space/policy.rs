@@ -25,6 +25,9 @@ const SLOW_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Space is plentiful if it is this many times what a snapshot and the reserve need.
 const PLENTIFUL_FACTOR: u64 = 8;
 
+/// A snapshot for lack of space must free one part in this many of the reserve.
+const FREED_DIVISOR: u64 = 16;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Free {
     /// Under the quota or on the disk, whichever is less.
@@ -44,6 +47,10 @@ pub struct Needs {
     pub snapshot_bytes: u64,
     /// The log that the next snapshot would free; 0 if it holds only timestamps.
     pub log_bytes: u64,
+    /// The log at which a snapshot is due in a small store.
+    pub unscaled_log_bytes: u64,
+    /// By how much the next snapshot may be smaller than the last.
+    pub deleted_bytes: u64,
     /// The reserve for writes that free space.
     pub reserve_bytes: u64,
     /// What the journal must have reserved in any case. While the cluster refuses growing writes,
@@ -84,8 +91,14 @@ pub fn decide(free: Free, needs: Needs, reserved_bytes: u64, previous: Level) ->
 
     let needed_bytes = needs.snapshot_bytes + needs.reserve_bytes;
     let is_nearly_low = free.bytes < 2 * needed_bytes;
-    let frees_much = needs.log_bytes >= free.bytes / 4;
-    let wants_snapshot = needs.log_bytes > 0 && (is_low || is_nearly_low && frees_much);
+    // A large store's log must leave space for the writes that arrive during the snapshot.
+    let log_bytes_max = (beyond_snapshot / 4).max(needs.unscaled_log_bytes).min(free.bytes / 4);
+    let frees_much = needs.log_bytes >= log_bytes_max;
+    // A few small entries, such as the ticks of lease time, are not worth rewriting the store.
+    let freed_bytes = needs.log_bytes.saturating_add(needs.deleted_bytes);
+    let frees_enough = level == Level::None || freed_bytes >= needs.reserve_bytes / FREED_DIVISOR;
+    let wants_snapshot =
+        needs.log_bytes > 0 && frees_enough && (is_low || is_nearly_low && frees_much);
 
     let (check_after_bytes, check_after) = if free.bytes / PLENTIFUL_FACTOR > needed_bytes {
         (free.bytes / (8 * PLENTIFUL_FACTOR), SLOW_CHECK_INTERVAL)
@@ -102,6 +115,8 @@ mod tests {
     const NEEDS: Needs = Needs {
         snapshot_bytes: 100,
         log_bytes: 50,
+        unscaled_log_bytes: 1000,
+        deleted_bytes: 0,
         reserve_bytes: 40,
         journal_bytes: 10,
         deletion_bytes: 4,
@@ -161,5 +176,23 @@ mod tests {
         assert!(!with_free(280, NEEDS, 10, Level::Ample).wants_snapshot);
         let nothing_new = Needs { log_bytes: 0, ..NEEDS };
         assert!(!with_free(10, nothing_new, 10, Level::Low).wants_snapshot);
+        let one_entry = Needs { log_bytes: 1, ..NEEDS };
+        assert!(!with_free(139, one_entry, 10, Level::Low).wants_snapshot);
+        assert!(with_free(139, one_entry, 0, Level::None).wants_snapshot);
+        let deletion = Needs { deleted_bytes: 30, ..one_entry };
+        assert!(with_free(139, deletion, 10, Level::Low).wants_snapshot);
+    }
+
+    #[test]
+    fn a_large_store_gets_its_snapshot_long_before_writes_are_refused() {
+        for free in [12_000, 15_000, 20_000, 25_000] {
+            let at = |log_bytes: u64| {
+                let snapshot_bytes = 10_000 + log_bytes;
+                let needs = Needs { snapshot_bytes, log_bytes, unscaled_log_bytes: 100, ..NEEDS };
+                with_free(free - log_bytes, needs, 10, Level::Ample)
+            };
+            let due_at = (0..free).find(|bytes| at(*bytes).wants_snapshot).expect("a snapshot");
+            assert_eq!(at(2 * due_at).level, Level::Ample, "free {free}");
+        }
     }
 }
