@@ -197,6 +197,27 @@ fn a_full_follower_recovers_through_a_snapshot() {
     assert_eq!(client.retry("INCR n"), ":1", "two of three are a majority");
 }
 
+/// The ticks of lease time are commands, but a snapshot of them would free next to nothing.
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_lease_does_not_make_an_idle_full_server_repeat_its_snapshot() {
+    let cluster = started(1, 2 * 1024 * 1024);
+    let mut client = cluster.client(1);
+    assert!(client.retry("LEASE GRANT 3600000").starts_with(':'));
+    let mut acknowledged = fill(&mut client, "k");
+    let saved = || cluster.log_text(1).matches("saved snapshot=").count();
+    let (before, applied) = (saved(), cluster.status(1).expect("a running server").applied);
+    wait_for("ticks of lease time", 4 * DETECTION_TIMEOUT, || {
+        cluster.status(1).filter(|status| status.applied >= applied + 20)
+    });
+    // The snapshot of the last writes may still have been due.
+    assert!(saved() <= before + 1, "{}", cluster.log_text(1));
+    let most = acknowledged.len() * 3 / 4;
+    delete(&mut client, &mut acknowledged, most);
+    serves_again(&mut client);
+    assert_readable(&mut client, &acknowledged);
+}
+
 /// A file system of a few megabytes.
 struct SmallDisk {
     path: PathBuf,

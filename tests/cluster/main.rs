@@ -31,6 +31,8 @@ mod identity;
 mod large_requests;
 mod limits;
 mod long_distance;
+#[cfg(target_os = "linux")]
+mod long_journal;
 mod many_clients;
 mod membership;
 #[cfg(target_os = "linux")]

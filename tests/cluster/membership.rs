@@ -20,7 +20,7 @@ fn three_of_four() -> Cluster {
 }
 
 /// Initializes server 4 with `--join` and starts it.
-fn start_fourth(cluster: &Cluster) {
+pub fn start_fourth(cluster: &Cluster) {
     let mut init = cluster.command("init", 4, &cluster.data(4));
     let output = init.arg("--join").output().expect("start the binary");
     assert!(output.status.success(), "{}", text(&output));
@@ -28,7 +28,7 @@ fn start_fourth(cluster: &Cluster) {
 }
 
 /// Repeats `command` at the leader until all `running` servers report this number of voters.
-fn change(cluster: &Cluster, command: &str, voters: usize, running: &[usize]) {
+pub fn change(cluster: &Cluster, command: &str, voters: usize, running: &[usize]) {
     let knows = |id: &usize| cluster.status(*id).is_some_and(|status| status.voters == voters);
     wait_for(command, LEADER_TIMEOUT, || {
         let leader = cluster.leader();

@@ -10,6 +10,7 @@ mod large;
 mod leases;
 mod log_retention;
 mod log_time;
+mod long_journal;
 mod message_loss;
 mod ordering;
 mod pipelines;

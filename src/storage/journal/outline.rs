@@ -121,3 +121,6 @@ impl Outline {
         Err(io_error(disk, "reading", "")(source))
     }
 }
+
+#[cfg(test)]
+mod tests;
