@@ -136,6 +136,7 @@ pub struct Server {
     health: ext::health::Health,
     /// As they were at the start. The core has larger ones while memory is free.
     snapshot_options: raft::SnapshotOptions,
+    journal_bytes_max: u64,
     scaled_thresholds: ScaledThresholds,
     divergence: ext::divergence::Divergence,
     rollback: ext::rollback::Rollback,
@@ -180,6 +181,7 @@ impl Server {
             foreign: ext::foreign::ForeignEntries::new(id, incarnation),
             exclusion: Default::default(),
             health: Default::default(),
+            journal_bytes_max: u64::MAX,
             scaled_thresholds: Default::default(),
             divergence: Default::default(),
             rollback: Default::default(),

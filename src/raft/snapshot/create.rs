@@ -44,10 +44,9 @@ impl Raft {
     /// Whether the log has grown enough for another snapshot while one is still being written. The
     /// writer should then stop throttling itself.
     pub fn snapshot_is_late(&self) -> bool {
-        let log_bytes_max = self.options.snapshots.log_bytes_max;
-        let due_at_bytes = self.snapshots.stagger.scale(log_bytes_max);
-        self.snapshots.is_being_written()
-            && self.bytes_after_snapshot() >= due_at_bytes.saturating_add(log_bytes_max)
+        let bytes = self.log.bytes_through(self.last_applied);
+        let growth = bytes.saturating_sub(self.snapshots.writing_log_bytes);
+        self.snapshots.is_being_written() && growth >= self.options.snapshots.log_bytes_max
     }
 
     pub(in crate::raft) fn start_snapshot(&mut self) -> SnapshotId {

@@ -8,7 +8,9 @@
 //! A restart must not bring those entries back into memory. The driver therefore stores
 //! [`Server::last_compacted`] now and then. At the next start, [`Restart`] applies the entries up
 //! to that one as they are read: they are committed, and no other server needs them. An outdated
-//! value only leaves more entries in memory.
+//! value leaves more entries in memory, up to [`Restart::limit_memory`].
+
+use std::collections::VecDeque;
 
 use crate::kv::StateMachine;
 use crate::raft::Recovered;
@@ -46,7 +48,9 @@ impl Server {
             < options.log_bytes_max
             && before_tail.0 - log.base().index.0 < options.log_entries_max;
         if fits_in_memory && self.scaled_thresholds.bytes {
-            options.log_bytes_max = options.log_bytes_max.max(self.raft.snapshots().newest_bytes());
+            // The store may have shrunk since its last snapshot.
+            let bytes = self.raft.snapshots().newest_bytes().min(2 * self.store_memory_bytes());
+            options.log_bytes_max = options.log_bytes_max.max(bytes.min(self.journal_bytes_max));
         }
         if fits_in_memory && self.scaled_thresholds.entries {
             options.log_entries_max = u64::MAX;
@@ -54,9 +58,9 @@ impl Server {
         self.raft.set_log_retention(options, catch_up_bytes);
     }
 
-    /// The log at which a snapshot is due in a small store.
-    pub(crate) fn unscaled_log_bytes(&self) -> u64 {
-        self.snapshot_options.log_bytes_max
+    /// Keeps the scaled threshold within what the disk can hold.
+    pub(crate) fn limit_journal(&mut self, bytes_max: u64) {
+        self.journal_bytes_max = bytes_max;
     }
 
     /// The applied entries that a restart would read into memory again.
@@ -81,6 +85,10 @@ pub(crate) struct Restart {
     snapshot: SnapshotId,
     compacted: Index,
     applied_bytes: u64,
+    kept: VecDeque<Entry>,
+    kept_bytes: u64,
+    /// The arguments of `limit_memory`.
+    limit: (u64, Index),
     /// `recovered.snapshot` and `membership` advance with each applied entry.
     recovered: Recovered,
     membership: Membership,
@@ -95,7 +103,23 @@ impl Restart {
         compacted: Option<EntryId>,
     ) -> Restart {
         let (snapshot, compacted) = (recovered.snapshot, compacted.unwrap_or_default().index);
-        Restart { snapshot, compacted, applied_bytes: 0, recovered, membership }
+        let (kept, limit) = (VecDeque::new(), (u64::MAX, Index::ZERO));
+        Restart {
+            snapshot,
+            compacted,
+            applied_bytes: 0,
+            kept,
+            kept_bytes: 0,
+            limit,
+            recovered,
+            membership,
+        }
+    }
+
+    /// Also applies entries up to `committed` while more than `bytes_max` would be kept. This is a
+    /// last resort, because a follower that lacks them must wait for a new snapshot.
+    pub(crate) fn limit_memory(self, bytes_max: u64, committed: Index) -> Restart {
+        Restart { limit: (bytes_max, committed), ..self }
     }
 
     /// Takes the journal's next entry.
@@ -105,9 +129,18 @@ impl Restart {
         machine: &mut StateMachine,
         mut observer: impl Observer,
     ) {
-        if entry.id.index > self.compacted {
-            return self.recovered.entries.push(entry);
+        self.kept_bytes += entry.bytes() as u64;
+        self.kept.push_back(entry);
+        let (bytes_max, committed) = self.limit;
+        while let Some(entry) = self.kept.pop_front_if(|Entry { id, .. }| {
+            id.index <= self.compacted || self.kept_bytes > bytes_max && id.index <= committed
+        }) {
+            self.apply(entry, machine, &mut observer);
         }
+    }
+
+    fn apply(&mut self, entry: Entry, machine: &mut StateMachine, observer: &mut impl Observer) {
+        self.kept_bytes -= entry.bytes() as u64;
         self.recovered.snapshot = SnapshotId { last: entry.id, stamp: entry.stamp };
         self.applied_bytes += entry.bytes() as u64;
         if let Payload::Membership(members) = &entry.payload {
@@ -123,7 +156,8 @@ impl Restart {
 
     /// `create` passes its arguments to [`Server::new`].
     pub(crate) fn finish(self, create: impl FnOnce(Membership, Recovered) -> Server) -> Server {
-        let mut server = create(self.membership, self.recovered);
+        let recovered = Recovered { entries: self.kept.into(), ..self.recovered };
+        let mut server = create(self.membership, recovered);
         if self.applied_bytes > 0 {
             server.raft.resume_early_compaction(self.snapshot, self.applied_bytes);
         }

@@ -11,7 +11,7 @@ use crate::server::Server;
 
 /// The users at the end of the log that a server has recovered.
 ///
-/// A restarted server's state machine starts from its snapshot, and applies the log only when it
+/// A restarted server's state machine starts in a past state, and applies the log only when it
 /// learns the commit index. Until then it has users that were deleted long ago, or no password at
 /// all. These users stand in for them, although the last entries may never commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl RecoveredUsers {
 }
 
 impl Server {
-    /// Call right after [`Server::new`], with the state of the recovered snapshot. Takes time
+    /// Call right after [`Server::new`], with the state that recovery has built. Takes time
     /// proportional to the number of entries, and executes no write.
     pub fn recovered_users(&self, machine: &StateMachine) -> RecoveredUsers {
         let log = self.raft.log();

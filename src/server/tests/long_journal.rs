@@ -112,3 +112,18 @@ fn a_restart_is_right_in_every_crash_state_and_with_any_earlier_compaction() {
     }
     assert!(journal.segment() >= 3, "the journal has several segments");
 }
+
+#[test]
+fn without_a_record_of_the_compaction_only_committed_entries_leave_memory() {
+    let log: Vec<Entry> = (1..=9).map(|index| entry(1, index)).collect();
+    let last_two = log[7..].iter().map(Entry::bytes).sum::<usize>() as u64;
+    for (bytes_max, committed, base) in [(u64::MAX, 9, 0), (last_two, 9, 7), (last_two, 4, 4)] {
+        let (mut machine, members) = state_after(&[]);
+        let hard_state = HardState { current_term: Term(1), voted_for: None };
+        let mut restart =
+            Restart::new(Recovered { hard_state, ..Recovered::default() }, members, None)
+                .limit_memory(bytes_max, Index(committed));
+        log.iter().for_each(|it| restart.push(it.clone(), &mut machine, ()));
+        assert_eq!(machine, state_after(&log[..base]).0);
+    }
+}

@@ -182,10 +182,15 @@ impl<D: Disk> Journal<D> {
     /// Rotates early if a snapshot covers the whole log, so that the active segment can be removed.
     /// Returns whether it rotated.
     pub fn rotate_obsolete(&mut self) -> Result<bool, JournalError> {
+        Ok(self.last.index <= self.snapshot_index && self.rotate_if_large()?)
+    }
+
+    /// Rotates early if the active segment is much larger than the spare that replaces it.
+    pub(crate) fn rotate_if_large(&mut self) -> Result<bool, JournalError> {
         let Some(space) = &self.space else { return Ok(false) };
         let frees_space = space.reserved_bytes > 2 * space.inline_bytes();
         let seal_fits = space.spare_bytes() >= 2 * WRITE_OVERHEAD_BYTES;
-        if !frees_space || !seal_fits || self.last.index > self.snapshot_index {
+        if !frees_space || !seal_fits {
             return Ok(false);
         }
         self.write_seal(true)?;

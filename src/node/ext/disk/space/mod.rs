@@ -258,11 +258,16 @@ impl DiskMonitor {
         let obtainable_bytes = if self.is_refused { 0 } else { decision.budget_bytes };
         let headroom_bytes = reserved.saturating_add(obtainable_bytes);
         server.take(|server| server.set_disk_headroom(space, headroom_bytes));
+        server.take(|server| server.limit_journal(decision.log_bytes_max));
         // A snapshot in progress has already taken its part of the reserve.
         let snapshot_bytes = needs.snapshot_bytes.saturating_sub(usage.partial_snapshot_bytes);
         self.report(server, space, snapshot_bytes + needs.reserve_bytes);
         if decision.wants_snapshot && !is_saving {
-            self.request_snapshot(server, free.bytes >= needs.snapshot_bytes);
+            let fits = free.bytes >= needs.snapshot_bytes;
+            if is_short && fits && !self.is_refused && !self.is_reserving {
+                journal.rotate_if_large()?; // or any later entry would keep the whole segment
+            }
+            self.request_snapshot(server, fits);
         }
         Ok(())
     }
@@ -317,7 +322,6 @@ impl DiskMonitor {
         Needs {
             snapshot_bytes: (snapshots.newest_bytes() + log_bytes).max(store_bytes),
             log_bytes,
-            unscaled_log_bytes: server.unscaled_log_bytes(),
             deleted_bytes: deleted_bytes.unwrap_or(u64::MAX),
             reserve_bytes: ahead_bytes + 2 * step_bytes,
             journal_bytes: match (self.has_started, accepts_only_deletions) {

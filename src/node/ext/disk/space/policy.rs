@@ -47,9 +47,7 @@ pub struct Needs {
     pub snapshot_bytes: u64,
     /// The log that the next snapshot would free; 0 if it holds only timestamps.
     pub log_bytes: u64,
-    /// The log at which a snapshot is due in a small store.
-    pub unscaled_log_bytes: u64,
-    /// By how much the next snapshot may be smaller than the last.
+    /// By how much the next snapshot may be smaller than the last; `u64::MAX` if unknown.
     pub deleted_bytes: u64,
     /// The reserve for writes that free space.
     pub reserve_bytes: u64,
@@ -69,6 +67,8 @@ pub struct Decision {
     pub level: Level,
     /// What the journal may still reserve.
     pub budget_bytes: u64,
+    /// The log at which an ordinary snapshot of a large store is due at the latest.
+    pub log_bytes_max: u64,
     /// A snapshot would free space that is needed.
     pub wants_snapshot: bool,
     /// The next check is due after this much log has been written, or after `check_after`.
@@ -91,9 +91,10 @@ pub fn decide(free: Free, needs: Needs, reserved_bytes: u64, previous: Level) ->
 
     let needed_bytes = needs.snapshot_bytes + needs.reserve_bytes;
     let is_nearly_low = free.bytes < 2 * needed_bytes;
-    // A large store's log must leave space for the writes that arrive during the snapshot.
-    let log_bytes_max = (beyond_snapshot / 4).max(needs.unscaled_log_bytes).min(free.bytes / 4);
-    let frees_much = needs.log_bytes >= log_bytes_max;
+    // A large store's log leaves half of its space for the writes during the snapshot. Each byte of
+    // log counts twice, because it may also enlarge that snapshot.
+    let log_bytes_max = (needs.log_bytes + beyond_snapshot / 2) / 2;
+    let frees_much = needs.log_bytes >= beyond_snapshot.min(free.bytes / 4);
     // A few small entries, such as the ticks of lease time, are not worth rewriting the store.
     let freed_bytes = needs.log_bytes.saturating_add(needs.deleted_bytes);
     let frees_enough = level == Level::None || freed_bytes >= needs.reserve_bytes / FREED_DIVISOR;
@@ -105,7 +106,7 @@ pub fn decide(free: Free, needs: Needs, reserved_bytes: u64, previous: Level) ->
     } else {
         (needs.reserve_bytes / 8, CHECK_INTERVAL)
     };
-    Decision { level, budget_bytes, wants_snapshot, check_after_bytes, check_after }
+    Decision { level, budget_bytes, log_bytes_max, wants_snapshot, check_after_bytes, check_after }
 }
 
 #[cfg(test)]
@@ -115,7 +116,6 @@ mod tests {
     const NEEDS: Needs = Needs {
         snapshot_bytes: 100,
         log_bytes: 50,
-        unscaled_log_bytes: 1000,
         deleted_bytes: 0,
         reserve_bytes: 40,
         journal_bytes: 10,
@@ -188,11 +188,13 @@ mod tests {
         for free in [12_000, 15_000, 20_000, 25_000] {
             let at = |log_bytes: u64| {
                 let snapshot_bytes = 10_000 + log_bytes;
-                let needs = Needs { snapshot_bytes, log_bytes, unscaled_log_bytes: 100, ..NEEDS };
+                let needs = Needs { snapshot_bytes, log_bytes, ..NEEDS };
                 with_free(free - log_bytes, needs, 10, Level::Ample)
             };
-            let due_at = (0..free).find(|bytes| at(*bytes).wants_snapshot).expect("a snapshot");
-            assert_eq!(at(2 * due_at).level, Level::Ample, "free {free}");
+            let due_at = at(0).log_bytes_max;
+            assert_eq!((at(due_at).log_bytes_max, at(due_at).wants_snapshot), (due_at, false));
+            let late = at(due_at * 3 / 2);
+            assert_eq!((late.level, late.wants_snapshot), (Level::Ample, true), "free {free}");
         }
     }
 }

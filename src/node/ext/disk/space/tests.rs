@@ -117,14 +117,19 @@ fn a_snapshot_in_progress_does_not_make_the_disk_full() {
 }
 
 /// The leader of a cluster of one, whose only entry has been handed to the state machine.
-fn leader_with(payload: Payload, snapshots: SnapshotOptions) -> Server {
-    let id = EntryId { index: Index(1), term: Term(1) };
-    let entries = vec![Entry { id, stamp: Timestamp(1), payload }];
+fn leader_with(payloads: Vec<Payload>, snapshots: SnapshotOptions) -> Server {
+    let entry = |(index, payload)| Entry {
+        id: EntryId::new(Term(1), Index(index)),
+        stamp: Timestamp(1),
+        payload,
+    };
+    let entries = (1..).zip(payloads).map(entry).collect();
     let hard_state = HardState { current_term: Term(1), voted_for: None };
     let mut server =
         server(1, 1, Recovered { hard_state, entries, ..Recovered::default() }, snapshots);
     elect(&mut server);
-    assert!(!server.take_apply_tasks(usize::MAX).is_empty());
+    assert!(!server.take_apply_tasks(1).is_empty());
+    server.take_apply_tasks(usize::MAX);
     server
 }
 
@@ -133,17 +138,19 @@ fn leader_with(payload: Payload, snapshots: SnapshotOptions) -> Server {
 fn timestamps_alone_are_no_reason_for_a_snapshot() {
     let command = Payload::Command(Command::from(&[1][..]));
     for (payload, is_reason) in [(Payload::Noop, false), (command, true)] {
-        let needs = Fixture::new().monitor.needs(&leader_with(payload, SnapshotOptions::NEVER));
+        let needs =
+            Fixture::new().monitor.needs(&leader_with(vec![payload], SnapshotOptions::NEVER));
         assert_eq!(needs.log_bytes > 0, is_reason);
     }
 }
 
-/// A restart reads the whole log into memory, so it must not grow during a throttled snapshot.
+/// Only the growth during the snapshot counts. A large store's log is long when it begins.
 #[test]
 fn a_snapshot_is_not_throttled_once_the_log_is_long() {
-    for (bytes, is_long) in [(1000, false), (2000, true)] {
+    for (bytes, is_long) in [(500, false), (1000, true)] {
         let snapshots = SnapshotOptions { log_bytes_max: 1000, ..SnapshotOptions::NEVER };
-        let server = leader_with(Payload::Command(Command::from(&vec![1; bytes][..])), snapshots);
+        let command = |bytes| Payload::Command(Command::from(&vec![1; bytes][..]));
+        let server = leader_with(vec![command(5000), command(bytes)], snapshots);
         assert!(server.raft().snapshots().is_being_written());
         let mut fixture = Fixture { harness: Harness::new(server), ..Fixture::new() };
         fixture.step();
