@@ -285,7 +285,7 @@ impl MemoryPlan {
         self.limits.into_iter().fold(0, u64::saturating_add)
     }
 
-    /// The most that a restart may read into memory from the journal, before any client connects.
+    /// The longest log in memory after the snapshot. A restart reads it before any client connects.
     pub(crate) fn replay_bytes_max(&self) -> u64 {
         let pools = [Pool::Log, Pool::Clients, Pool::Snapshots];
         pools.map(|pool| self.bytes(pool)).into_iter().fold(0, u64::saturating_add)

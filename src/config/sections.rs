@@ -102,10 +102,11 @@ pub struct LimitsSection {
 pub struct StorageSection {
     /// Size in bytes at which the journal (the write-ahead log) starts a new segment.
     pub segment_bytes: u64,
-    /// Take a snapshot when the log has grown by this many bytes. See also
-    /// [`StorageSection::log_bytes_max`].
+    /// Take a snapshot when the log has grown by this many bytes. The default rises to the size of
+    /// the last snapshot. See also [`StorageSection::log_bytes_max`].
     pub snapshot_bytes: u64,
-    /// Take a snapshot when the log has grown by this many entries.
+    /// Take a snapshot when the log has grown by this many entries. The default counts only the
+    /// entries in memory.
     pub snapshot_entries: u64,
     /// Take a snapshot when the log has grown at all and the last snapshot is this old, in seconds.
     pub snapshot_age_s: u64,

@@ -80,4 +80,5 @@ rules! {
     HeldLockIsNotGranted UnlockNeedsToken TokenIsIndexOfGrant LockWaiterKeepsItsPlace
     PlaceBelongsToLastRequest EndedLeaseLeavesQueues LeaseEndsWithAllKeys LockTimeoutIsCommitted
     RenewalCountsFromItsEntry LeaseTimeStopsInOutage OutageEarnsGrace GraceIsBounded
+    RestartKeepsWhatOthersNeed
 }

@@ -4,8 +4,7 @@
 //! two logs that have an entry in common are then identical up to that entry (Log Matching). Where
 //! the follower's log conflicts with the leader's, the leader's wins.
 //!
-//! The handler only changes the log in memory. `replies` acknowledges the entries later, when they
-//! are on disk.
+//! The handler only changes the log in memory. `replies` acknowledges the entries once durable.
 
 use super::Raft;
 use super::event::Event;

@@ -87,8 +87,7 @@ pub struct SnapshotOptions {
     pub age_ticks_max: u64,
     /// The backoff after a snapshot could not be written or received.
     pub retry_ticks: u64,
-    /// Bytes of entries before the snapshot that stay in memory for followers that are slightly
-    /// behind.
+    /// Bytes of entries before the snapshot that stay in memory for followers that lag slightly.
     pub tail_bytes: u64,
     /// Bytes of applied, fully replicated entries that stay in memory. With `u64::MAX`, only
     /// snapshots compact the log.

@@ -169,8 +169,7 @@ impl Log {
         self.memberships[0].1 = membership;
     }
 
-    /// The id of a snapshot that ends at `index`. `index` must be at or after `base` and not beyond
-    /// the end.
+    /// The id of a snapshot that ends at `index`, which must be `base` or an entry of the log.
     pub fn snapshot_id_at(&self, index: Index) -> SnapshotId {
         if index == self.base().index {
             return self.base;

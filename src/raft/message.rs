@@ -71,8 +71,7 @@ pub struct PreVoteReply {
     pub term: Term,
     /// Whether a vote would be granted.
     pub granted: bool,
-    /// The candidate's log is up-to-date, but the voter has a live leader. A retry may succeed
-    /// soon.
+    /// The candidate's log is up-to-date, but the voter has a live leader. A retry may succeed.
     pub leader_heard: bool,
 }
 

@@ -29,7 +29,7 @@ pub const RESERVED_FOR_VOTES_BYTES: u64 = 64 * 1024;
 pub const DELETION_BYTES: u64 = 4 * 1024;
 
 /// Maximum number of obsolete segments kept for recycling, slightly more than the log fills between
-/// two snapshots. A new segment must be zero-filled first, which slows a busy server.
+/// two snapshots of a small store. A new segment must be zero-filled, which slows a busy server.
 pub const RECYCLED_SEGMENTS_MAX: usize = 10;
 
 /// Segments are recycled and prepared in advance only while the disk has space for the next

@@ -26,7 +26,7 @@ use crate::node::logging::logger;
 use crate::node::shared_server::unix_ms;
 use crate::raft;
 use crate::raft::quorum::Membership;
-use crate::raft::types::{Index, ServerId, SnapshotId};
+use crate::raft::types::{EntryId, Index, ServerId, SnapshotId};
 use crate::server::executed::Executed;
 use crate::server::{Restart, Server, StoreStats};
 use crate::storage::directory::{
@@ -154,8 +154,15 @@ pub fn recover(
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     progress.set_stage("applying the journal");
     let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index); // ext::replay
-    let mut restart = begin_restart(config, members, &log, &outline, snapshot_bytes);
+    let in_log = |file: CommittedFile| file.read().filter(|entry| outline.contains(*entry));
+    let compacted = in_log(CommittedFile::of_compaction(&config.data));
+    let last_committed = in_log(CommittedFile::in_directory(&config.data)).unwrap_or_default();
+    let mut restart = begin_restart(members, &log, compacted, snapshot_bytes).limit_memory(
+        plan.replay_bytes_max().saturating_add(plan.bytes(Pool::Log)),
+        last_committed.index,
+    );
     let (skipped, start) = (read_skipped(&config.data)?, Instant::now());
+    let mut watch = replay_watch.unless_suspect_is_after(compacted.unwrap_or_default().index);
     kv::limit_script_cache(plan.size(Pool::CompiledScripts));
     journal.read_entries(&outline, &mut |mut entry| {
         if state_file::replace_if_skipped(&skipped, &mut entry) {
@@ -164,7 +171,7 @@ pub fn recover(
                 entry.id
             );
         }
-        restart.push(entry, &mut machine, Observer { watch: Some(&mut replay_watch), timer: None });
+        restart.push(entry, &mut machine, Observer { watch: watch.as_deref_mut(), timer: None });
     })?;
     kv::limit_script_cache(0); // the applier runs the scripts from now on
     replay_watch.pause(Index(machine.applied_index()));
@@ -277,10 +284,9 @@ fn open_journal(
 
 /// `members` is empty for a server that joins an existing cluster.
 fn begin_restart(
-    config: &ServerConfig,
     members: &[ServerId],
     log: &recovery::Recovered,
-    outline: &Outline,
+    compacted: Option<EntryId>,
     snapshot_bytes: u64,
 ) -> Restart {
     let membership = match members {
@@ -289,8 +295,7 @@ fn begin_restart(
     };
     let recovery::Recovered { hard_state, snapshot, .. } = *log;
     let recovered = raft::Recovered { hard_state, snapshot, snapshot_bytes, entries: Vec::new() };
-    let compacted = CommittedFile::of_compaction(&config.data).read();
-    Restart::new(recovered, membership, compacted.filter(|entry| outline.contains(*entry)))
+    Restart::new(recovered, membership, compacted)
 }
 
 fn build_server(
@@ -304,7 +309,6 @@ fn build_server(
     let mut server = restart.finish(|members, recovered| {
         Server::new(id, members, options, gateway, recovered, log.incarnation, log.run_id)
     });
-    server.scale_thresholds(options::scaled_thresholds(config));
     server.init_log_time(unix_ms());
     server
 }
@@ -331,6 +335,7 @@ fn prepare_server(
     server.observe_cluster(machine.cluster());
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
     server.observe_store_memory(machine.memory_bytes());
+    server.scale_thresholds(options::scaled_thresholds(config));
     let applied = Some((Index(machine.applied_index()), StoreStats::of(machine)));
     server.report_executed(Executed { applied, ..Executed::default() });
     if let Some(directory) = identity.directory {

@@ -35,15 +35,15 @@ impl Raft {
     }
 
     /// Holds a follower's acknowledgement at its previous value while more is waiting to be applied
-    /// than a restart could have to replay. The leader's window then fills, and it stops sending.
+    /// than two snapshot intervals hold. The leader's window then fills, and it stops sending.
     ///
     /// Otherwise two fast servers could commit faster than a slow third applies, until unapplied
     /// entries fill its memory. The cost is that it cannot help to commit until it has caught up,
     /// which it does without any further acknowledgement.
     pub(in crate::raft) fn throttle_ack(&self, match_index: Index) -> Index {
         let lag_bytes = self.log.bytes_between(self.last_applied, self.commit_index);
-        let replay_bytes_max = self.options.snapshots.log_bytes_max.saturating_mul(2);
-        if lag_bytes > replay_bytes_max.max(self.options.backlog_bytes_max as u64) {
+        let lag_bytes_max = self.options.snapshots.log_bytes_max.saturating_mul(2);
+        if lag_bytes > lag_bytes_max.max(self.options.backlog_bytes_max as u64) {
             match_index.min(self.acked_index)
         } else {
             match_index

@@ -131,8 +131,7 @@ impl Raft {
         self.record_membership_if_changed(old_membership_index);
     }
 
-    /// Requests a snapshot and skips the backoff after a failed one. Call it when space has become
-    /// available.
+    /// Requests a snapshot and skips the backoff after a failed one. Call it once space is free.
     ///
     /// Suppose another program briefly fills the disk and a snapshot fails. During the backoff, the
     /// log could use up the space that the snapshot needs, and only a snapshot frees any.

@@ -171,8 +171,7 @@ impl Raft {
         &self.durable
     }
 
-    /// The highest commit index that this server has learned of. It can be beyond the end of the
-    /// log.
+    /// The highest commit index that this server has learned of. It can be beyond the log's end.
     pub fn leader_commit(&self) -> Index {
         self.leader_commit.max(self.commit_index)
     }

@@ -24,10 +24,11 @@ impl Snapshots {
 }
 
 impl Raft {
-    /// Reports that the recovered log was compacted early: it begins `bytes` after `snapshot`.
+    /// Reports that `Recovered::snapshot` was only the log's base, `bytes` after this `snapshot`.
     pub(crate) fn resume_early_compaction(&mut self, snapshot: SnapshotId, bytes: u64) {
         self.log.count_bytes_before_base(bytes);
-        self.snapshots.newest = snapshot;
+        let file_bytes = self.snapshots.newest_file_bytes;
+        self.snapshots = Snapshots::recovered(self.id, &self.log, snapshot, file_bytes);
         self.snapshots.fully_replicated = self.log.base().index;
         self.snapshots.last_command = self.log.base().index;
     }

@@ -3,13 +3,11 @@
 //! All servers have the same log and the same thresholds, so they would all take a snapshot at the
 //! same moment, and every write would wait for a busy disk. Whenever they may be aligned, each
 //! therefore scales its thresholds once: of three servers, the first goes the full interval, the
-//! second a third of it, and the third two thirds. After that all use the full interval and stay
-//! apart.
+//! second a third of it, and the third two thirds. After that all use the full interval.
 //!
 //! Servers may be aligned when they start without a snapshot or with nothing after it (as from a
 //! backup), and after a requested snapshot, which was probably requested on all of them. A follower
-//! that installs a snapshot is aligned with the leader, so it counts the leader as the first
-//! server.
+//! that installs a snapshot is aligned with the leader, and counts the leader as the first.
 
 use crate::raft::log::Log;
 use crate::raft::quorum::Membership;

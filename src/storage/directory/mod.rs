@@ -10,6 +10,7 @@
 //! backups.json    the newest scheduled backups, to notice if their volume goes missing
 //! clock.json      the wall clock minus log time
 //! committed.json  how much of the log is known to be committed
+//! compacted.json  how much of the log a start need not keep in memory
 //! rollback.txt    only after the cluster has lost committed entries: keeps the server stopped
 //! token.json      only while `serve --bootstrap` or `--join` waits for a server id
 //! founders.json   the directories that founded the cluster, if `serve --bootstrap` did

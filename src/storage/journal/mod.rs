@@ -23,7 +23,7 @@
 //! | format | [`batch`], [`record`] |
 //! | writing | [`Journal`]; [`reserve`] preallocates; [`maintenance`] recycles segments |
 //! | reading | [`scan`] within a segment, [`reader`] across segments; [`RecoveredState`] |
-//! | startup | [`recovery`], which streams the log with `outline`; [`dump`] prints what it would find |
+//! | startup | [`recovery`] with `outline`; [`dump`] prints what it would find |
 //! | while running | `scrub` reads the segments again |
 
 #[doc(hidden)]

@@ -2,7 +2,7 @@
 //!
 //! They are the state machine's, with two exceptions:
 //!
-//! - A restarted server applies its log again from its snapshot. Until it has, the users as of the
+//! - A restarted server applies the end of its log again. Until it has, the users as of the
 //!   end of that log are in force, so that a removed password does not come back. They are
 //!   *provisional* if they differ from the snapshot's, because the last entries may never commit.
 //! - The password from `[auth] password_file` is in force before the cluster has stored one.

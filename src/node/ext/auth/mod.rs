@@ -15,7 +15,7 @@
 //! | case | mechanism |
 //! |---|---|
 //! | a lagging server allows a revoked right | the request's *revision* has ended (`kv::users`) |
-//! | a restarted server has its snapshot's users | *recovered users* stand in (`directory.rs`) |
+//! | a restarted server has outdated users | *recovered users* stand in (`directory.rs`) |
 //! | those hold a grant that never commits | they are *provisional* (`connection/confirm.rs`) |
 //! | a lagging server accepts a removed password | the login is *unconfirmed* (the same file) |
 //! | the first password is not stored yet | the *password file* is in force (`directory.rs`) |

@@ -1,6 +1,6 @@
 //! Decides when a server that has started may answer STALE reads from its own state.
 //!
-//! A server starts from its last snapshot, or empty after a repair, and applies its log only once a
+//! A server starts from an earlier state, or empty after a repair, and applies its log only once a
 //! leader says what is committed. Until then its state is older than what its clients have already
 //! read, and may lack keys that have existed for long. So a STALE read is linearizable meanwhile:
 //! it gets the current value, or an error.

@@ -47,6 +47,11 @@ impl ReplayWatch {
         ReplayWatch { file, recorded: None, last_index, suspect_index }
     }
 
+    /// Recovery must not erase the record of an entry that it does not reach.
+    pub fn unless_suspect_is_after(&mut self, index: Index) -> Option<&mut ReplayWatch> {
+        (self.suspect_index <= Some(index)).then_some(self)
+    }
+
     /// Must be called right before each task runs.
     pub fn before(&mut self, task: &Task) {
         let Task::Apply(committed) = task else { return self.record(None) };

@@ -2,8 +2,8 @@
 //! much of the log is committed, and stops the server if the leader lacks some of that
 //! (`server/ext/rollback.rs`). It also stores how much of the log is compacted.
 //!
-//! The ticker wakes it when any of these has changed. No request waits for it, so after `kill -9` the
-//! file may be a tick behind.
+//! The ticker wakes it after each change. No request waits for it, so after `kill -9` the files
+//! may be a tick behind.
 
 use std::path::Path;
 use std::thread;
