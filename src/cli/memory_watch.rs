@@ -11,7 +11,7 @@ use std::{process, thread};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
 use super::exit::{FAILED, Failure};
-use crate::node::ext::memory::{available, gauge};
+use crate::node::services::memory::{available, gauge};
 
 const INTERVAL: Duration = Duration::from_millis(2);
 

@@ -5,7 +5,7 @@
 //! over on a large server goes to the snapshots. The shares add up to less than the memory.
 //!
 //! A share is a floor. Unless a pool decides the results of entries, it may also use memory that
-//! the others leave free. `node/ext/memory/shares.rs` has that rule.
+//! the others leave free. `node/services/memory/shares.rs` has that rule.
 //!
 //! A setting replaces its pool's share and changes no other, so the sum can exceed the memory.
 

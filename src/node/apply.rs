@@ -8,17 +8,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::client::Client;
 use super::client::settings::RuntimeSettings;
 use super::context::Node;
-use super::ext::memory::pressure;
+use super::events;
+use super::events::Applied;
+use super::ext::feed;
 use super::ext::replay::BatchTimer;
-use super::ext::{self, Applied, feed};
 use super::probe::Observation;
+use super::services::memory::pressure;
 use super::shared_server::ApplyBatch;
-use crate::kv::ReadClock;
-use crate::kv::StateMachine;
+use crate::kv::{ReadClock, StateMachine};
 use crate::raft::types::Index;
 use crate::server::ApplyLimits;
-use crate::server::apply::Task;
-use crate::server::apply::split_after_hash;
+use crate::server::apply::{Task, split_after_hash};
 use crate::server::executed::Executed;
 
 /// Executes `batch` outside the server mutex. `wake` is called with the clients that then have
@@ -31,7 +31,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[A
     let mut execution = Execution::begin(node, batch, wake);
     loop {
         if may_wait {
-            pressure::wait_while(node, || ext::must_wait(node, execution.is_simple)); // ext::memory
+            pressure::wait_while(node, || events::must_wait(node, execution.is_simple)); // ext::memory
         }
         if execution.run_part(node, wake) {
             break;
@@ -54,7 +54,7 @@ impl Execution {
     pub fn begin(node: &Node, batch: ApplyBatch, wake: &dyn Fn(&[Arc<Client>])) -> Execution {
         let ApplyBatch { tasks, answers, clock, compacted_index } = batch;
         if !answers.is_empty() {
-            wake(&ext::answers_ready(node, answers));
+            wake(&events::answers_ready(node, answers));
         }
         let is_simple = tasks.iter().all(|task| task.reader().is_some() || task.is_short());
         let timer = (!is_simple).then(|| node.replay.time_batch(&tasks)); // ext::replay
@@ -70,19 +70,19 @@ impl Execution {
         let mut machine = node.state_machine.lock();
         let later = if is_simple { VecDeque::new() } else { split_after_hash(&machine, tasks) };
         let (executed, events) =
-            ext::run_tasks(node, &mut machine, tasks, (clock, limits), timer, wake);
+            events::run_tasks(node, &mut machine, tasks, (clock, limits), timer, wake);
         node.server.probe.note(|| Observation::Executed(executed.clone().into(), events.clone()));
         let memory_bytes = executed.applied.map(|_| machine.memory_bytes());
         let skipped_indexes = update_settings(&node.settings, &machine, &executed);
         let applied = Applied { executed: &executed, is_simple, compacted_index, skipped_indexes };
-        let feeds = ext::batch_applied(node, &mut machine, &applied, events);
+        let feeds = events::batch_applied(node, &mut machine, &applied, events);
         drop(machine);
 
         tasks.extend(later);
         let is_last = tasks.is_empty();
         let (answers, clock) = node.server.report_executed(executed, memory_bytes, is_last);
         self.clock = clock;
-        let mut clients = ext::answers_ready(node, answers);
+        let mut clients = events::answers_ready(node, answers);
         if !feeds.is_empty() {
             clients.extend(feed::announce(node, feeds)); // ext::feed
         }

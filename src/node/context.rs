@@ -7,15 +7,15 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use super::client::{Clients, Pollers, RuntimeSettings};
-use super::ext::memory::shares::{PoolLimit, Shares};
 use super::ext::{
-    auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
-    monitor, problems, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats,
-    tracking,
+    backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, monitor,
+    pubsub, redelivery, replay, rollback, scripts, sentinel, tracking,
 };
 use super::links::Links;
 use super::logging::sampler::LogSampler;
 use super::peers::Peers;
+use super::services::memory::shares::{PoolLimit, Shares};
+use super::services::{auth, memory, problems, readiness, stats};
 use super::shared_server::SharedServer;
 use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
@@ -48,8 +48,14 @@ pub struct Node {
     pub snapshot_files: SnapshotFiles,
     pub snapshot_handoff: SharedHandoff,
 
-    // ext::*: each field has the name of its folder in `ext`.
+    // Each of these fields has the name of its folder in `services`.
     pub auth: Arc<auth::Auth>,
+    pub memory: memory::Memory,
+    pub problems: problems::Problems,
+    pub readiness: readiness::Readiness,
+    pub stats: Arc<stats::Stats>,
+
+    // Each of these fields has the name of its folder in `ext`.
     pub backups: backups::Backups,
     pub blocking: blocking::SharedWaiters,
     pub client_list: client_list::Inquiries,
@@ -59,17 +65,13 @@ pub struct Node {
     pub feed: feed::Feeds,
     pub http: http::HttpPort,
     pub membership: RealOnly<membership::Discovery>,
-    pub memory: memory::Memory,
     pub monitor: Arc<monitor::Monitors>,
-    pub problems: problems::Problems,
     pub pubsub: pubsub::PubSub,
-    pub readiness: readiness::Readiness,
     pub redelivery: redelivery::Redelivery,
     pub replay: replay::Replay,
     pub rollback: RealOnly<rollback::CommitRecord>,
     pub scripts: Arc<scripts::AppliedScripts>,
     pub sentinel: Arc<sentinel::Sentinel>,
-    pub stats: Arc<stats::Stats>,
     pub tls: Option<Arc<TlsCredentials>>,
     pub tracking: tracking::SharedTracking,
 }

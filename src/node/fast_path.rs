@@ -20,7 +20,7 @@ use super::client::{Client, ClientSocket, wake_all};
 use super::context::Node;
 use super::links::Link;
 use super::shared_server::{ApplyBatch, Outputs, SharedServer};
-use super::{apply, ext};
+use super::{apply, events};
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use crate::server::apply::Task;
@@ -55,7 +55,8 @@ pub fn submit(node: &Node, input: impl FnOnce(&mut Server)) {
 
 fn perform(node: &Node, mut outputs: Outputs) {
     let peers = std::mem::take(&mut outputs.send);
-    let small_batch = outputs.apply.take_if(|batch| is_small(batch) && !ext::must_wait(node, true));
+    let small_batch =
+        outputs.apply.take_if(|batch| is_small(batch) && !events::must_wait(node, true));
     node.server.dispatch(outputs); // first, so that the disk works while this thread sends
     for peer in peers {
         if let Some(link) = node.links.get(peer)

@@ -39,6 +39,7 @@ mod clock;
 mod commands;
 mod context;
 pub(crate) mod error;
+mod events;
 pub(crate) mod ext;
 mod fast_path;
 pub(crate) mod lifecycle;
@@ -49,6 +50,7 @@ mod own_requests;
 pub(crate) mod peers;
 mod probe;
 mod run;
+pub(crate) mod services;
 mod shared_server;
 pub(crate) mod simulated;
 mod snapshots;
@@ -60,11 +62,11 @@ mod threads;
 
 pub(crate) use self::error::is_rolled_back;
 pub use self::error::{MajorityLost, ServeError};
-pub use self::ext::auth::passwords::reset::request_password_reset;
 pub use self::ext::faults::crash::allow_crash_fault;
 pub use self::ext::membership::bootstrap::WhenEmpty;
 pub use self::ext::scripts::cache::Scripts;
 pub use self::peers::addresses::cached_addresses;
 pub(crate) use self::run::run_server;
+pub use self::services::auth::passwords::reset::request_password_reset;
 #[doc(hidden)]
 pub use crate::compat::node::*;

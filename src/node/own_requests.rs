@@ -58,6 +58,11 @@ impl Node {
         deadline * DEADLINE_FACTOR * self.faults.slow_factor() // ext::faults
     }
 
+    /// Runs `work`, which may wait for the server, unless the server is paused or in slow motion.
+    pub fn unless_slowed<R>(&self, work: impl FnOnce() -> R) -> Option<R> {
+        (self.faults.slow_factor() == 1).then(|| self.faults.unless_paused(work))?
+    }
+
     /// Whether a request could succeed now. One that waits for a leader would delay a shutdown.
     pub fn has_leader(&self) -> bool {
         self.server.read(|server| server.raft().leader().is_some())

@@ -9,8 +9,9 @@ use crossbeam_channel::{Receiver, bounded, select};
 
 use super::context::Node;
 use super::error::{ServeError, ShutdownReason};
+use super::events;
 use super::ext::membership::bootstrap::{self, WhenEmpty};
-use super::ext::{self, faults, http, memory, rollback, tls};
+use super::ext::{faults, http, rollback, tls};
 use super::lifecycle::descriptors::Budget;
 use super::lifecycle::inputs::Inputs;
 use super::lifecycle::progress::Progress;
@@ -18,6 +19,7 @@ use super::lifecycle::{listen, recovery, service_manager, shutdown};
 use super::logging::logger::{self, Logger};
 use super::peers::port::PeerPort;
 use super::peers::{addresses, peer_tls};
+use super::services::memory;
 use super::spawner::spawn;
 use super::start::{Started, start_threads};
 use super::threads::client_port::ClientPort;
@@ -94,7 +96,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let reason = loop {
         select! {
             recv(reasons) -> reason => break reason.expect("the signal thread keeps its sender"),
-            recv(sighups) -> _ => ext::reload(&node),
+            recv(sighups) -> _ => events::reload(&node),
         }
     };
     match reason {
@@ -112,15 +114,15 @@ fn stop(
     port: &ClientPort,
     reasons: &Receiver<ShutdownReason>,
 ) -> Result<(), ServeError> {
-    ext::stopping(node);
+    events::stopping(node);
     log::info!("signal={signal}: stops accepting connections, finishing pending requests");
     service_manager::report_stopping();
     port.stop_accepting();
     node.links.say_goodbye();
-    let is_busy = || ext::has_unfinished_work(node);
+    let is_busy = || events::has_unfinished_work(node);
     let result = shutdown::stop_gracefully(&node.server, &node.clients, is_busy, reasons);
     node.links.wait_for_goodbyes();
-    ext::stopped(node, result)
+    events::stopped(node, result)
 }
 
 fn start_logger(config: &ServerConfig) -> Result<Logger, ServeError> {

@@ -18,11 +18,11 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::error::{Diverged, ShutdownReason};
 use super::ext::dashboard::records::timeline::Timeline;
-use super::ext::stats::measurements::{CommitTimer, Measurements};
 use super::links::Links;
 use super::logging::events::log_event_with;
 use super::notifier::Notifier;
 use super::probe::{Observation, Probe};
+use super::services::stats::measurements::{CommitTimer, Measurements};
 use crate::config::limits::APPLY_BYTES_MAX;
 use crate::kv::ReadClock;
 use crate::node::clock;

@@ -10,9 +10,8 @@ use super::client::{ClientIds, Clients, RuntimeSettings};
 use super::context::{Node, RealOnly, Setup};
 use super::error::{ServeError, ShutdownReason};
 use super::ext::{
-    auth, backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, memory,
-    monitor, problems, pubsub, readiness, redelivery, replay, rollback, scripts, sentinel, stats,
-    tracking,
+    backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, monitor,
+    pubsub, redelivery, replay, reports, rollback, scripts, sentinel, tracking,
 };
 use super::lifecycle::descriptors::Budget;
 use super::lifecycle::inputs::Inputs;
@@ -20,6 +19,7 @@ use super::lifecycle::recovery::{RecoveredState, Storage};
 use super::links::Links;
 use super::notifier::notifier;
 use super::peers::Peers;
+use super::services::{auth, memory, problems, readiness, stats};
 use super::shared_server::{Channels, SharedServer};
 use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
@@ -110,7 +110,7 @@ pub fn assemble(
     password: Option<Result<Password, ConfigError>>,
 ) -> Result<Node, ServeError> {
     let Setup { config, host, server, machine, .. } = *setup;
-    let memory = memory::start(setup, snapshot_urgency)?; // ext::memory
+    let memory = memory::start(setup, snapshot_urgency, reports::memory_pools)?;
     let ids = ClientIds::new(host.server, host.incarnation);
     Ok(Node {
         config: config.clone(),

@@ -73,12 +73,13 @@ fn only_known_files_read_the_wall_clock() {
         "src/config/times.rs", // only formats a time
         "src/node/ext/dashboard/records/report.rs",
         "src/node/ext/backups/backup_writer.rs",
-        "src/node/ext/auth/denials.rs",
-        "src/node/ext/stats/slow_log/mod.rs",
+        "src/node/services/auth/denials.rs",
+        "src/node/services/stats/slow_log/mod.rs",
         "src/node/ext/monitor/mod.rs",
         "src/node/commands/saving.rs",
         "src/node/snapshots/files.rs",
-        "src/node/ext/stats/metrics/operations.rs",
+        "src/node/ext/reports/metrics/operations.rs",
+        "src/node/services/stats/scrape.rs", // only converts a time
         "src/node/shared_server.rs",
         "src/node/lifecycle/recovery.rs",
         "src/cli/bench/stats.rs",

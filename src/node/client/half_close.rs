@@ -12,7 +12,7 @@ use rustix::net::{SendFlags, send};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::Client;
-use crate::node::ext;
+use crate::node::ext::redelivery::receipts;
 use crate::transport::socket::send_nonblocking;
 
 /// The idle time before the first keepalive probe, and between probes.
@@ -50,7 +50,7 @@ impl Client {
     }
 
     pub fn fails_probe(&self) -> bool {
-        self.probe().inspect_err(|error| ext::socket_failed(self, error.kind())).is_err()
+        self.probe().inspect_err(|error| receipts::socket_failed(self, error.kind())).is_err()
     }
 
     /// Makes the socket fail soon if the client has closed it.

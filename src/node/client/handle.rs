@@ -11,10 +11,10 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::node::clock;
-use crate::node::ext;
 use crate::node::ext::pubsub::arrival_order::InputTurns;
-use crate::node::ext::stats::Stats;
+use crate::node::ext::redelivery::receipts;
 use crate::node::notifier::Notifier;
+use crate::node::services::stats::Stats;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::{ClientId, Slot};
 
@@ -233,7 +233,7 @@ impl Client {
         }
         // ext::connection
         if connection.awaits_receipt() {
-            ext::before_write(self, connection);
+            receipts::before_write(self, connection);
         }
         state.is_writing = true;
         drop(state);
@@ -300,7 +300,10 @@ impl Client {
 
     /// Returns whether the socket has failed. Only one call can see each error.
     pub fn take_socket_error(&self) -> bool {
-        self.socket.take_error().inspect(|error| ext::socket_failed(self, error.kind())).is_some()
+        self.socket
+            .take_error()
+            .inspect(|error| receipts::socket_failed(self, error.kind()))
+            .is_some()
     }
 
     /// Closes the connection without sending the remaining replies.

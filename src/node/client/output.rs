@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::kv::reply::Reply;
-use crate::node::ext::memory::budget::{ChargedValue, MemoryBudget};
+use crate::node::services::memory::budget::{ChargedValue, MemoryBudget};
 use crate::protocol::wire::{DeferredValue, Sink};
 
 /// A value up to this length is always copied. The store hands out copies of such values anyway

@@ -11,7 +11,7 @@ use super::callers::Callers;
 use super::{Client, ClientIds};
 use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::node::clock;
-use crate::node::ext::memory::slow_reads::SlowReads;
+use crate::node::services::memory::slow_reads::SlowReads;
 use crate::server::gateway::answer::{Answer, Answered};
 use crate::server::gateway::{ClientId, Slot};
 

@@ -6,8 +6,9 @@ use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::node::ext::membership::commands as membership;
 use crate::node::ext::membership::commands::{members, relay, resolve};
-use crate::node::ext::stats::{info, slow_log};
+use crate::node::ext::reports::info;
 use crate::node::ext::{backups, client_list, faults, sentinel};
+use crate::node::services::stats::slow_log;
 use crate::protocol::{AdminCommand, FaultAction, FaultScope};
 use crate::server::Server;
 

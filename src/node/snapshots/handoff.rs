@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 
 use crate::kv::StateMachine;
 use crate::kv::store::Garbage;
-use crate::node::ext::memory::Memory;
-use crate::node::ext::memory::gauge::Gauge;
-use crate::node::ext::memory::reclaimer::Reclaimer;
 use crate::node::notifier::Notifier;
+use crate::node::services::memory::Memory;
+use crate::node::services::memory::gauge::Gauge;
+use crate::node::services::memory::reclaimer::Reclaimer;
 use crate::raft::types::SnapshotId;
 use crate::server::{LocalHandoff, SnapshotHandoff};
 

@@ -9,11 +9,10 @@ use std::time::Duration;
 use super::{client_driver, client_reader};
 use crate::config::LimitsSection;
 use crate::node::client::{Client, ClientSocket};
-use crate::node::clock;
 use crate::node::context::Node;
-use crate::node::ext;
-use crate::node::ext::auth::unauthenticated;
-use crate::node::ext::memory::pressure;
+use crate::node::services::auth::unauthenticated;
+use crate::node::services::memory::pressure;
+use crate::node::{clock, events};
 use crate::protocol::{self, Session};
 use crate::server::gateway::ClientId;
 use crate::transport::listener::{Accepted, Listener};
@@ -72,7 +71,7 @@ pub fn create_client(node: &Node, socket: ClientSocket, address: SocketAddr) -> 
     } else if node.config.redis.cluster_mode {
         session.report_cluster_mode();
     }
-    let connection = ext::connection_opened(node, id, session, clock::now());
+    let connection = events::connection_opened(node, id, session, clock::now());
     Arc::new(Client::new(id, address, socket, connection, Arc::clone(&node.stats))) // ext::stats
 }
 

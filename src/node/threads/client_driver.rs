@@ -8,14 +8,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use crate::kv::reply::Reply;
+use crate::node::client::read_ahead::ReadAheadStatus;
 use crate::node::client::{Client, ClientSocket, DriverAction, PollQueue, Submission, TurnReport};
-use crate::node::clock;
 use crate::node::context::Node;
-use crate::node::ext::memory::read_ahead::ReadAheadStatus;
+use crate::node::ext::blocking;
+use crate::node::ext::redelivery::receipts;
 use crate::node::ext::sentinel::topology;
-use crate::node::ext::{self, auth, blocking};
 use crate::node::probe::{Observation, Submitted};
-use crate::node::{commands, fast_path};
+use crate::node::services::auth;
+use crate::node::{clock, commands, events, fast_path};
 use crate::protocol::types::request::ServerCommand;
 use crate::server::Server;
 
@@ -70,7 +71,7 @@ pub fn advance(
     });
     let probe = &node.server.probe;
     probe.note(|| describe_turn(client, &report, &requests[earlier_requests..]));
-    ext::turn_ended(node, client, &report, now);
+    events::turn_ended(node, client, &report, now);
     if let Some(error) = &report.protocol_error
         && let Some(times) = node.client_warnings.count(error, now)
     {
@@ -190,7 +191,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
         let address = client.address;
         log::warn!("closing the connection of client {address} times={times}: TLS failed: {error}");
     }
-    ext::socket_failed(client, error.kind());
+    receipts::socket_failed(client, error.kind());
     client.abort();
 }
 
@@ -199,7 +200,7 @@ pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
     blocking::leave(node, client.id); // ext::blocking
     node.server.update(|server| node.pollers.hang_up(server, client.id));
-    if !ext::connection_closed(node, client) {
+    if !events::connection_closed(node, client) {
         node.clients.remove(client.id);
     }
 }

@@ -21,13 +21,13 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client_driver::{self, Next};
+use crate::node::client::read_ahead::ReadAheadStatus;
 use crate::node::client::{
     Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Pollers, REQUESTS_MAX,
     Submission,
 };
 use crate::node::context::Node;
 use crate::node::error::ServeError;
-use crate::node::ext::memory::read_ahead::ReadAheadStatus;
 use crate::node::ext::pubsub::arrival_order::HeldPublishers;
 use crate::node::spawner::Spawner;
 use crate::node::{clock, fast_path};

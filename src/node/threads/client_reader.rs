@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use super::client_driver::{self, Next};
 use super::client_writer;
+use crate::node::client::read_ahead::ReadAheadStatus;
 use crate::node::client::{Client, Connection, TurnReport};
 use crate::node::context::Node;
-use crate::node::ext::memory::read_ahead::ReadAheadStatus;
 use crate::node::ext::pubsub::arrival_order::await_earlier_input;
 use crate::node::fast_path;
 use crate::node::notifier::{Wakeups, notifier};

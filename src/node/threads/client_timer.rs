@@ -9,14 +9,14 @@ use crossbeam_channel::Sender;
 
 use crate::node::client::wake_all;
 use crate::node::context::Node;
-use crate::node::ext;
+use crate::node::events;
 use crate::node::spawner::{LazyThread, Spawner};
 use crate::server::gateway::answer::Answered;
 
 /// The channel to the thread `client-timer`. Each request, feed and wait is due only once until it
 /// is served, which bounds the channel.
 pub struct ClientTimer {
-    work: Sender<(Vec<Answered>, ext::Due)>,
+    work: Sender<(Vec<Answered>, events::Due)>,
     thread: LazyThread,
 }
 
@@ -32,7 +32,7 @@ impl ClientTimer {
     }
 
     /// `answers` are timeouts and refusals that would otherwise wait for a busy applier.
-    pub fn hand_off(&self, node: &Node, answers: Vec<Answered>, due: ext::Due) {
+    pub fn hand_off(&self, node: &Node, answers: Vec<Answered>, due: events::Due) {
         if answers.is_empty() && due.is_empty() {
             return;
         }
@@ -45,6 +45,6 @@ impl ClientTimer {
     }
 }
 
-pub fn serve(node: &Node, answers: Vec<Answered>, due: ext::Due) {
-    wake_all(ext::serve_due(node, answers, due).iter().map(Arc::as_ref));
+pub fn serve(node: &Node, answers: Vec<Answered>, due: events::Due) {
+    wake_all(events::serve_due(node, answers, due).iter().map(Arc::as_ref));
 }

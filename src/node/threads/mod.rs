@@ -1,5 +1,5 @@
-//! The threads that every server has, one file each. The threads of a feature are in its folder of
-//! `ext`. The [architecture](crate::docs::architecture) page has a table of the main ones.
+//! The threads that every server has, one file each. A service or a feature has its threads in its
+//! own folder. The [architecture](crate::docs::architecture) page has a table of the main ones.
 
 pub mod applier;
 pub mod client_acceptor;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::peer_receiver;
 use crate::node::context::Node;
-use crate::node::ext;
+use crate::node::events;
 use crate::node::ext::faults::commands;
 use crate::node::links::Link;
 use crate::node::links::presence::Presence;
@@ -36,7 +36,7 @@ impl PeerService for RunningService {
         let Node { peers, membership: discovery, .. } = &*self.node;
         if opening.is_inquiry() {
             let ours = Party::new(&self.node.config.cluster, self.node.config.id);
-            let respond = |request| ext::inquiry_received(&self.node, request, origin);
+            let respond = |request| events::inquiry_received(&self.node, request, origin);
             return opening.answer_inquiries(&ours, respond).map(|()| None);
         }
         if !opening.is_fault_request() {

@@ -5,13 +5,14 @@
 use std::thread;
 
 use crate::node::context::Node;
-use crate::node::ext::{dashboard, problems};
+use crate::node::ext::{dashboard, reports};
+use crate::node::services::problems;
 
 pub fn run(node: &Node) {
     let has_charts = node.config.dashboard.enabled;
     let mut charts = has_charts.then(|| dashboard::Sampler::new(node)); // ext::dashboard
     loop {
-        problems::refresh(node); // ext::problems
+        problems::refresh(node, reports::collect_problems); // ext::problems
         thread::sleep(dashboard::time_to_next_sample()); // ext::dashboard
         if let Some(charts) = &mut charts {
             dashboard::sample(node, charts); // ext::dashboard

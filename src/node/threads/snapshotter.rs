@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::kv::StateMachine;
 use crate::node::context::Node;
-use crate::node::ext::memory::loading;
 use crate::node::notifier::Wakeups;
+use crate::node::services::memory::loading;
 use crate::node::snapshots::files::SnapshotFiles;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};

@@ -9,7 +9,7 @@ use super::client_timer::ClientTimer;
 use crate::config::limits::TICK_MS;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
-use crate::node::ext;
+use crate::node::events;
 use crate::node::ext::faults::Pace;
 use crate::node::spawner::Spawner;
 use crate::server::Server;
@@ -29,8 +29,8 @@ fn run(node: &Node, client_timer: &ClientTimer) {
 }
 
 /// Lets the features follow the timer. The server `has_ticked` too, unless it runs in slow motion.
-pub fn after_tick(node: &Node, now: Instant, has_ticked: bool) -> ext::Due {
+pub fn after_tick(node: &Node, now: Instant, has_ticked: bool) -> events::Due {
     let health = node.server.read(Server::health);
     *node.health.lock() = health;
-    ext::tick(node, now, has_ticked)
+    events::tick(node, now, has_ticked)
 }

@@ -20,9 +20,15 @@
 
 pub mod answers;
 pub mod blocked;
+mod confirm;
+pub mod features;
 mod local_steps;
+pub mod login;
+pub mod memory;
 mod pipeline;
+pub mod read_ahead;
 pub mod requests;
+mod rights;
 mod routing;
 #[cfg(test)]
 mod tests;
@@ -36,6 +42,7 @@ use std::time::{Duration, Instant};
 
 use self::answers::LongQuery;
 use self::blocked::Blocked;
+use self::features::{FeatureReport, Features};
 use self::pipeline::Pipeline;
 use super::reply_queue::{PendingReply, ReplyQueue, Response};
 use super::settings::RuntimeSettings;
@@ -43,8 +50,7 @@ use crate::config::LimitsSection;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::ext::blocking::connection::WaitRequest;
-use crate::node::ext::connection::{FeatureReport, Features};
-use crate::node::ext::stats::meter::RequestMeter;
+use crate::node::services::stats::meter::RequestMeter;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Protocol, Session};

@@ -5,15 +5,15 @@ mod subscriber;
 
 use std::sync::Arc;
 
+use super::memory::MemoryUse;
 use super::*;
 use crate::kv::StateMachine;
 use crate::kv::reply::Reply;
 use crate::kv::request::{self, Query, Statement};
 use crate::kv::store::Change;
 use crate::node::ext::feed::change_buffer::{Gone, Page};
-use crate::node::ext::memory::budget::MemoryBudget;
-use crate::node::ext::memory::connection::MemoryUse;
 use crate::node::ext::scripts::cache::Scripts;
+use crate::node::services::memory::budget::MemoryBudget;
 use crate::protocol::{self, Introspection};
 use crate::server::gateway::answer::Answer;
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::node::context::Node;
-use crate::node::ext::stats::metrics::scrape::{Scrape, Value};
+use crate::node::services::stats::scrape::{Scrape, Value};
 use crate::server::Server;
 
 pub fn collect(node: &Node, out: &mut Scrape) {

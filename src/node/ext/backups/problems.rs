@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::backup_writer::unix_time;
 use crate::node::context::Node;
-use crate::node::ext::problems::Problem;
+use crate::node::services::problems::Problem;
 use crate::server::Server;
 use crate::storage::directory::LAST_BACKUPS;
 

@@ -13,7 +13,7 @@ use super::{own, peer_report};
 use crate::config::Member;
 use crate::config::naming::place;
 use crate::node::context::Node;
-use crate::node::ext::stats::measurements::Timing;
+use crate::node::services::stats::measurements::Timing;
 use crate::protocol::acl::Rights;
 use crate::raft::types::ServerId;
 

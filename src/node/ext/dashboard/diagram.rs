@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::cluster::latest_times;
 use crate::node::commands::status;
 use crate::node::context::Node;
-use crate::node::ext::stats::measurements::{Timed, Timing};
+use crate::node::services::stats::measurements::{Timed, Timing};
 use crate::protocol::Route;
 use crate::protocol::commands::CommandId;
 use crate::protocol::introspect::{PeerReport, PeerState, StatusReport, voters_and_quorum};

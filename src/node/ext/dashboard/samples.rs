@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use super::records::report::{Sample, push_sample, unix_time_ms};
 use crate::config::limits::REPORT_LOCK_MS_MAX;
 use crate::node::context::Node;
-use crate::node::ext;
-use crate::node::ext::memory::ServerBytes;
-use crate::node::ext::stats::meter::RequestOutcome;
-use crate::node::ext::stats::process::ProcessUsage;
+use crate::node::ext::reports;
 use crate::node::logging::histogram::{BOUNDS_US, Distribution};
+use crate::node::services::memory::ServerBytes;
+use crate::node::services::stats::meter::RequestOutcome;
+use crate::node::services::stats::process::ProcessUsage;
 use crate::protocol::commands::AclCategory;
 use crate::server::Server;
 
@@ -63,7 +63,7 @@ impl Sampler {
         let [fsync_p50_us, fsync_p99_us] = percentiles_us(&self.fsync, &before.fsync);
         let (time_ms, measured) = (unix_time_ms() as u64, &node.server.measurements);
         let gauges = node.server.try_read(Duration::from_millis(REPORT_LOCK_MS_MAX), Gauges::of);
-        if let Some(pools) = gauges.map(|it| ext::memory_pools(node, it.memory)) {
+        if let Some(pools) = gauges.map(|it| reports::memory_pools(node, it.memory)) {
             *node.dashboard.pools.lock() = pools;
         }
         let limit = |bytes: u64| (bytes != 0 && bytes != u64::MAX).then_some(bytes);

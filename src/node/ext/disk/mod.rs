@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
-use crate::node::ext::problems::Problem;
-use crate::node::ext::stats::metrics::scrape::Scrape;
+use crate::node::services::problems::Problem;
+use crate::node::services::stats::scrape::Scrape;
 use crate::storage::journal::scrub::Extent;
 
 pub fn start(setup: &Setup) -> Result<Scrub, ServeError> {

@@ -22,7 +22,7 @@ use crate::config::limits::{
     SCRUB_BYTES_PER_SECOND, SCRUB_REST_FACTOR, SCRUB_REST_SECONDS_MAX, SCRUB_REST_SECONDS_MIN,
 };
 use crate::node::context::Node;
-use crate::node::ext::problems::Problem;
+use crate::node::services::problems::Problem;
 use crate::protocol::introspect::DAMAGE_KINDS;
 use crate::storage::directory::{self, DirectoryError, JOURNAL, is_corruption};
 use crate::storage::disk::DiskReader;

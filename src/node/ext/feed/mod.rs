@@ -22,7 +22,7 @@ use crate::config::memory::Pool;
 use crate::kv::store::Event;
 use crate::node::client::{Client, Connection};
 use crate::node::context::{Node, Setup};
-use crate::node::ext::Applied;
+use crate::node::events::Applied;
 use crate::server::gateway::ClientId;
 
 pub struct Feeds {

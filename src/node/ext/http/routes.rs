@@ -9,9 +9,10 @@ use super::{Caller, Policy, Registration, Request, Response, access};
 use crate::node::commands::status_lines;
 use crate::node::context::Node;
 use crate::node::ext::dashboard::api::{Call, Dashboard};
-use crate::node::ext::readiness::Unready;
-use crate::node::ext::stats::metrics::{self, Format};
+use crate::node::ext::reports::metrics;
+use crate::node::ext::reports::metrics::Format;
 use crate::node::lifecycle::progress::Progress;
+use crate::node::services::readiness::Unready;
 use crate::protocol::introspect::ServerStatus;
 
 /// Answers requests from the moment the port is bound.

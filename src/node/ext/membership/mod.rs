@@ -18,9 +18,9 @@ use std::time::Duration;
 pub use self::discovery::Discovery;
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
-use crate::node::ext::problems::Problem;
 use crate::node::notifier::{Wakeups, notifier};
 use crate::node::peers::Peers;
+use crate::node::services::problems::Problem;
 
 /// Also starts a sender for each peer.
 pub fn start(setup: &Setup, peers: &Arc<Peers>) -> Result<Discovery, ServeError> {

@@ -17,9 +17,9 @@ use crate::config::memory::Pool;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::node::context::Setup;
-use crate::node::ext::memory::shares::PoolLimit;
-use crate::node::ext::stats::slow_log;
 use crate::node::notifier::Notifier;
+use crate::node::services::memory::shares::PoolLimit;
+use crate::node::services::stats::slow_log;
 
 /// How much of an argument is shown once the earlier ones have used up the limit.
 const LATE_ARGUMENT_BYTES_MAX: usize = 128;

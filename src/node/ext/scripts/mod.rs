@@ -21,8 +21,8 @@ use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
 use crate::node::context::Setup;
-use crate::node::ext::memory::shares::PoolLimit;
 use crate::node::logging::sampler::LogSampler;
+use crate::node::services::memory::shares::PoolLimit;
 use crate::server::gateway::Gateway;
 
 /// What the writes that take jobs from a queue may add to the store while a disk is full.

@@ -12,7 +12,7 @@ use crate::config::{Member, TlsMode};
 use crate::kv::reply::Reply;
 use crate::node::client::{Client, wake_all};
 use crate::node::context::Node;
-use crate::node::ext::problems;
+use crate::node::services::problems;
 use crate::protocol::topology::{Endpoint, Instance, Topology, node_id};
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Introspection, SentinelQuery, TopologyQuery};

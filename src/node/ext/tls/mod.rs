@@ -15,13 +15,11 @@ use std::time::{Duration, SystemTime};
 
 use crate::config::limits::CERTIFICATE_WARNING_DAYS;
 use crate::config::naming::{configured_cluster, host, place};
-use crate::config::times;
-use crate::config::{ServerConfig, TlsMode};
+use crate::config::{ServerConfig, TlsMode, times};
 use crate::node::context::Node;
 use crate::node::error::ServeError;
-use crate::node::ext::problems::Problem;
-use crate::node::ext::stats::metrics::operations::timestamp;
-use crate::node::ext::stats::metrics::scrape::Scrape;
+use crate::node::services::problems::Problem;
+use crate::node::services::stats::scrape::{Scrape, timestamp};
 use crate::node::spawner::spawn;
 use crate::transport::tls::{PeerName, Settings, TlsCredentials, TlsError};
 

@@ -10,7 +10,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::store::{Effect, Event};
 use crate::node::client::RequestTracking;
 use crate::node::context::Node;
-use crate::node::ext::auth::users;
+use crate::node::services::auth::users;
 use crate::protocol::types::Invalidation;
 use crate::raft::types::Index;
 use crate::server::apply::{Observer, Task};

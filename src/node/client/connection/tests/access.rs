@@ -8,9 +8,9 @@ use crate::config::limits::{
 };
 use crate::kv::request::encoding;
 use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersError};
-use crate::node::ext::auth::Auth;
-use crate::node::ext::auth::connection::login::LoginVerdict;
-use crate::node::ext::auth::passwords::file::PasswordFile;
+use crate::node::client::connection::login::LoginVerdict;
+use crate::node::services::auth::Auth;
+use crate::node::services::auth::passwords::file::PasswordFile;
 use crate::node::spawner::Spawner;
 use crate::raft::types::{EntryId, Index, Term};
 use crate::server::RecoveredUsers;

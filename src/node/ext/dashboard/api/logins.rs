@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 
 use crate::node::client::socket::ClientHost;
 use crate::node::context::Node;
-use crate::node::ext::auth::passwords::Digest;
-use crate::node::ext::auth::{Accounts, Lookup, Throttle};
 use crate::node::ext::http::access::{Credentials, no_credentials};
 use crate::node::ext::http::{Caller, Request, Response};
+use crate::node::services::auth::passwords::Digest;
+use crate::node::services::auth::{Accounts, Lookup, Throttle};
 use crate::protocol::acl::Rights;
 
 /// Checks the credentials of requests.

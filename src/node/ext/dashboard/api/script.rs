@@ -5,7 +5,7 @@
 //! for the user's convenience: the connection checks all rights by itself.
 
 use crate::config::limits::ARGUMENTS_MAX;
-use crate::node::ext::connection::LISTENING_COMMANDS;
+use crate::node::client::connection::features::LISTENING_COMMANDS;
 use crate::protocol::wire::quoting;
 
 /// Maximum number of commands in one request.

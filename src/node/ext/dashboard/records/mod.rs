@@ -27,7 +27,7 @@ use self::report::{Sample, unix_time_ms};
 use self::store::LatestStore;
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
-use crate::node::ext::memory::PoolReport;
+use crate::node::services::memory::PoolReport;
 use crate::server::Server;
 
 /// No thread waits for the server mutex while it holds one of these locks.

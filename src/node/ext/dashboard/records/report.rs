@@ -12,9 +12,9 @@ use serde_json::Value;
 use super::store::StoreView;
 use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::ext::faults::FaultState;
-use crate::node::ext::memory::PoolReport;
-use crate::node::ext::problems::Problem;
-use crate::node::ext::stats::measurements::Timing;
+use crate::node::services::memory::PoolReport;
+use crate::node::services::problems::Problem;
+use crate::node::services::stats::measurements::Timing;
 
 const REPORT_EVENTS_MAX: usize = 512;
 

@@ -7,7 +7,6 @@
 //! so service resumes by itself.
 
 mod policy;
-pub mod report;
 #[cfg(test)]
 mod tests;
 mod usage;
@@ -18,9 +17,9 @@ use std::time::{Duration, Instant};
 
 pub use self::policy::CHECK_INTERVAL;
 use self::policy::{Free, Needs};
-use self::report::{Limit, SpaceReport};
 use self::usage::Usage;
 use crate::config::{ServerConfig, limits};
+use crate::node::services::stats::disk_space::{Limit, SpaceReport};
 use crate::node::shared_server::SharedServer;
 use crate::raft::types::SnapshotId;
 use crate::server::Server;

@@ -27,7 +27,7 @@ use crate::config::limits::DATABASES;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::store::{Effect, Event};
-use crate::node::ext::memory::shares::PoolLimit;
+use crate::node::services::memory::shares::PoolLimit;
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 

@@ -1,8 +1,8 @@
 //! A connection to a server that has not applied its log: recovered users, and the password file.
 
 use super::*;
-use crate::node::ext::auth::connection::login::LoginVerdict;
-use crate::node::ext::auth::passwords::{Digest, Parameters};
+use crate::node::client::connection::login::LoginVerdict;
+use crate::node::services::auth::passwords::{Digest, Parameters};
 
 fn hash_of(password: &str, salt: u8) -> PasswordHash {
     Parameters::of(&PasswordHash::new(1, [salt; 16], [0; 32]))

@@ -1,0 +1,184 @@
+//! The features' parts of a [`Connection`], and the events through which a request reaches them.
+//!
+//! Like the connection itself, these parts do no I/O, read no monotonic clock and know no `Node`.
+//! What a part shares with the rest of its feature is given to it when the connection is opened.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::memory::MemoryUse;
+use super::rights::AccessState;
+use crate::kv::reply::Reply;
+use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
+use crate::node::client::Connection;
+use crate::node::ext::feed::connection::Feed;
+use crate::node::ext::monitor::connection::Monitoring;
+use crate::node::ext::pubsub::connection::Subscriber;
+use crate::node::ext::redelivery::connection::Pops;
+use crate::node::ext::scripts::AppliedScripts;
+use crate::node::ext::sentinel::Sentinel;
+use crate::node::ext::tracking::connection::Tracker;
+use crate::protocol::ClientKind;
+use crate::protocol::session::Incoming;
+use crate::server::gateway::Slot;
+
+/// The commands that start or end a stream of messages, and so have no single reply.
+pub const LISTENING_COMMANDS: [&str; 6] =
+    ["FEED", "MONITOR", "SUBSCRIBE", "PSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE"];
+
+/// Each field has the name of its feature's folder.
+#[cfg_attr(test, derive(Default))]
+pub struct Features {
+    pub auth: AccessState,
+    pub feed: Option<Feed>,
+    pub memory: MemoryUse,
+    pub monitor: Monitoring,
+    pub pubsub: Subscriber,
+    pub redelivery: Pops,
+    pub scripts: Arc<AppliedScripts>,
+    pub sentinel: Arc<Sentinel>,
+    pub tracking: Tracker,
+    /// For `sentinel`: the client has used this server as its master.
+    pub has_written: bool,
+}
+
+/// What the driver must know about the features after a call to `advance`.
+pub struct FeatureReport {
+    /// A PUBLISH or a PUBSUB has been parsed.
+    pub is_publishing: bool,
+    pub is_unauthenticated: bool,
+    pub is_blocked_on_keys: bool,
+    /// The client has probably received the reply to a pop.
+    pub(super) has_pop_to_check: bool,
+}
+
+impl Connection {
+    // ---- Events. ----
+
+    /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
+    pub fn on_settings_changed(&mut self, now: Instant) {
+        self.follow_users(now);
+        self.ext.monitor.follow_server();
+        self.session.set_accepts_writes(self.ext.sentinel.accepts_writes());
+    }
+
+    /// The driver begins a turn, in which it may have received input.
+    pub fn on_turn(&mut self, has_input: bool) {
+        self.ext.pubsub.is_publishing = false;
+        if has_input && self.has_pops_in_transit() {
+            self.observe_input_after_pops();
+        }
+    }
+
+    /// Parses the next request, and shows its words to the features.
+    pub fn parse_and_observe(&mut self) -> Option<Incoming> {
+        match self.ext.monitor.is_observed {
+            false => self.session.next_request(|words| self.replies.meter.observe(words)),
+            true => self.next_monitored_request(),
+        }
+    }
+
+    /// A request has been parsed that cannot go straight to the gateway.
+    pub fn on_request_routed(&mut self) {
+        self.ext.auth.is_settled = false; // the session may have logged out
+        self.drop_feed_if_unsubscribed();
+        self.report_denial();
+        self.count_unauthenticated_request();
+    }
+
+    /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
+    pub fn on_write(&mut self, slot: Slot, proposal: &Proposal) -> Result<Annotations, Reply> {
+        let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
+        self.ext.has_written = true;
+        let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
+        let is_held = self.ext.redelivery.is_enabled && proposal.pops();
+        let hold = if is_held { self.begin_pop(slot, proposal.statements())? } else { None };
+        Ok(Annotations { hold, limit })
+    }
+
+    /// Like `on_write`, for each attempt of a blocking command.
+    pub(super) fn on_attempt(
+        &mut self,
+        slot: Slot,
+        attempt: &Statement,
+        may_be_gone: bool,
+    ) -> Result<Annotations, Reply> {
+        let statements = std::slice::from_ref(attempt);
+        self.abandon_pop(slot); // an earlier attempt, which has found nothing
+        let is_held = (may_be_gone || self.ext.redelivery.is_enabled) && attempt.pops();
+        let hold = if is_held { self.begin_pop(slot, statements)? } else { None };
+        Ok(Annotations { hold, limit: self.growth_limit(attempt.action.takes_lock()) })
+    }
+
+    /// Only the state machine knows whether a LOCK repeats an earlier request. So at `maxmemory` a
+    /// LOCK is proposed, with a limit that lets it add nothing.
+    fn growth_limit(&self, is_lock: bool) -> Option<StoreLimit> {
+        match is_lock && self.settings.is_at_max_memory() {
+            true => Some(StoreLimit { bytes_max: 0, reserve_bytes: 0 }),
+            false => self.store_limit(),
+        }
+    }
+
+    /// The request in `slot` is about to get this reply.
+    pub fn on_reply(&mut self, slot: Slot, reply: &Reply) {
+        if self.has_pops_in_transit() {
+            self.observe_pop_reply(slot, reply);
+        }
+    }
+
+    /// The socket has taken `bytes` of the output.
+    pub fn on_bytes_sent(&mut self, bytes: usize) {
+        if self.has_pops_in_transit() {
+            self.observe_pops_sent(bytes);
+        }
+        self.ext.memory.count_sent(bytes);
+        if self.ext.feed.is_some() {
+            self.retry_postponed_changes();
+        }
+    }
+
+    pub fn on_socket_error(&mut self, kind: ErrorKind) {
+        self.ext.redelivery.observe_socket_error(kind);
+    }
+
+    /// The connection has been closed without its remaining replies.
+    pub fn on_abort(&mut self) {
+        self.ext.auth.registration = None;
+        self.forget_wait(None);
+    }
+
+    // ---- Queries. ----
+
+    /// Whether no feature keeps a read or write from going straight to the gateway.
+    pub fn are_features_idle(&self) -> bool {
+        self.ext.auth.is_settled && self.ext.feed.is_none()
+    }
+
+    /// Whether the client gets messages without asking. It can resume that at another server.
+    pub fn is_listening(&self) -> bool {
+        self.ext.feed.is_some()
+            || self.is_monitor()
+            || self.has_subscribed() && self.session.has_replicated_subscriptions()
+    }
+
+    /// Whether a feature needs to know if the client receives the replies so far.
+    pub fn awaits_receipt(&self) -> bool {
+        self.has_pops_in_transit()
+    }
+
+    /// The flags in CLIENT LIST that come before those of the session.
+    pub(super) fn role_flags(&self) -> [(bool, char); 2] {
+        [(self.is_monitor(), 'O'), (self.client_kind() == ClientKind::Subscriber, 'P')]
+    }
+
+    pub fn feature_report(&self) -> FeatureReport {
+        FeatureReport {
+            is_publishing: self.ext.pubsub.is_publishing,
+            is_unauthenticated: self.is_unauthenticated(),
+            is_blocked_on_keys: self.is_blocked_on_keys(),
+            has_pop_to_check: self.has_pops_in_transit()
+                && self.ext.redelivery.has_input_to_check(),
+        }
+    }
+}

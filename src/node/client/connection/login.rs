@@ -1,0 +1,149 @@
+//! AUTH on a [`Connection`], and what a connection may cost before it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::rights::Proof;
+use crate::config::limits::{
+    CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
+};
+use crate::kv::reply::Reply;
+use crate::kv::users::PasswordHash;
+use crate::node::client::connection::blocked::Blocked;
+use crate::node::client::connection::{Connection, DriverAction, Phase};
+use crate::protocol::acl::Rights;
+
+/// How long after its deadline a connection may take to read why it is closed.
+const CLOSE_GRACE: Duration = Duration::from_secs(1);
+
+/// The result of an attempt to authenticate.
+#[derive(Clone, Debug)]
+pub enum LoginVerdict {
+    /// The connection becomes this user.
+    Accepted {
+        rights: Arc<Rights>,
+        /// The hash that matched; `None` if the user needs no password.
+        password: Option<PasswordHash>,
+        /// A linearizable read came before the check.
+        is_confirmed: bool,
+    },
+    Wrong {
+        is_known_user: bool,
+    },
+    /// The attempt gets this reply instead.
+    Refused(Reply),
+    /// The attempt gets this reply, and the connection is closed.
+    Closed(Reply),
+}
+
+impl Connection {
+    /// Hands out the AUTH that the connection is blocked on, once its turn has come.
+    pub fn begin_authentication(&mut self) -> Option<DriverAction> {
+        let is_ready = |blocked: &mut Blocked| match blocked {
+            Blocked::BeforeAuthentication(slot, _) => self.replies.has_reached(*slot),
+            _ => false,
+        };
+        let Blocked::BeforeAuthentication(slot, credentials) = self.blocked.take_if(is_ready)?
+        else {
+            return None;
+        };
+        if let Some(refusal) = self.pipeline_refusal() {
+            self.reply(slot, refusal);
+            return Some(DriverAction::Continue);
+        }
+        self.blocked = Some(Blocked::Authentication(slot));
+        Some(DriverAction::Authenticate(credentials))
+    }
+
+    /// Takes the result of the last
+    /// [`Authenticate`](crate::node::client::connection::DriverAction::Authenticate).
+    pub fn complete_authentication(&mut self, verdict: LoginVerdict, now: Instant) {
+        let Some(Blocked::Authentication(slot)) = self.blocked.take() else {
+            unreachable!("an attempt is completed once, after it was handed out");
+        };
+        if self.is_closed() {
+            return;
+        }
+        self.meter().set_time(now);
+        let mut must_close = matches!(verdict, LoginVerdict::Closed(_));
+        let is_harmless = self.ext.auth.accounts.as_ref().is_some_and(|it| it.has_no_secrets());
+        self.ext.auth.failures += u32::from(!is_harmless);
+        let reply = match verdict {
+            LoginVerdict::Accepted { rights, password, is_confirmed } => {
+                let (reply, protocol) = self.session.complete_login(Some(rights));
+                self.replies.set_protocol(slot, protocol);
+                self.ext.auth.proof = match is_confirmed {
+                    true => Proof::confirmed(password),
+                    false => Proof::Unconfirmed { password },
+                };
+                (self.ext.auth.failures, self.ext.auth.is_exempt) = (0, false);
+                reply
+            }
+            LoginVerdict::Wrong { is_known_user } => {
+                let (reply, _) = self.session.complete_login(None);
+                if let (Some(auth), Some(denial)) =
+                    (&self.ext.auth.auth, self.session.take_denial())
+                {
+                    auth.denials.record(if is_known_user { denial } else { denial.without_user() });
+                }
+                reply
+            }
+            LoginVerdict::Refused(reply) | LoginVerdict::Closed(reply) => reply,
+        };
+        self.reply(slot, reply);
+        self.recheck_user(now); // the user may have changed since the verdict
+        must_close |= self.ext.auth.failures >= CONNECTION_FAILURES_MAX;
+        must_close |= self.ext.auth.registration.as_ref().is_some_and(|it| it.deadline() <= now);
+        if must_close && self.phase == Phase::Open {
+            self.phase = Phase::Draining { then_linger: true };
+        }
+    }
+
+    pub fn has_failed_attempt(&self) -> bool {
+        self.ext.auth.failures > 0
+    }
+
+    // ---- Before authentication. ----
+
+    /// Whether the connection has yet to authenticate.
+    pub fn is_unauthenticated(&self) -> bool {
+        self.ext.auth.registration.is_some()
+    }
+
+    /// Whether such a connection must read its replies before it is served further.
+    pub fn has_too_many_unread_replies(&self) -> bool {
+        self.is_unauthenticated() && self.replies.unsent_bytes() >= UNAUTHENTICATED_REPLY_BYTES_MAX
+    }
+
+    /// Counts a request. Closes the connection after too many without authentication.
+    pub fn count_unauthenticated_request(&mut self) {
+        if self.is_unauthenticated() {
+            self.ext.auth.unauthenticated_requests += 1;
+            if self.ext.auth.unauthenticated_requests >= UNAUTHENTICATED_REQUESTS_MAX {
+                self.protocol_error = Some("too many requests before authentication".to_owned());
+                self.session.discard_input();
+            }
+        }
+    }
+
+    /// Begins to close a connection that has not authenticated in time. An attempt that is being
+    /// checked may finish. Returns whether the caller must abort the connection instead.
+    pub fn time_out_authentication(&mut self, now: Instant) -> bool {
+        let Some(registration) = &self.ext.auth.registration else { return false };
+        let Some(overdue) = now.checked_duration_since(registration.deadline()) else {
+            return false;
+        };
+        if matches!(self.blocked, Some(Blocked::Authentication(_))) {
+            return false;
+        }
+        if self.phase != Phase::Open {
+            return overdue >= CLOSE_GRACE;
+        }
+        let timeout_ms = registration.timeout().as_millis();
+        let error = format!("NOAUTH not authenticated within {timeout_ms} ms (auth.timeout_ms)");
+        self.close_with(Reply::error(&error));
+        self.phase = Phase::Draining { then_linger: false }; // a blocked read cannot be woken
+        self.protocol_error = Some("it has not authenticated within auth.timeout_ms".to_owned());
+        false
+    }
+}

@@ -1,0 +1,480 @@
+//! A [`Connection`] and the [memory budget](crate::node::services::memory::budget): what it holds,
+//! when it must reserve more, and whether it makes progress.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::read_ahead::ReadAhead;
+use crate::config::LimitsSection;
+use crate::config::limits::{USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
+use crate::kv::reply::Reply;
+use crate::kv::request::{Cost, Proposal};
+use crate::node::client::connection::requests::NoRequest;
+use crate::node::client::connection::{Connection, Phase};
+use crate::node::services::memory::budget::account::CHARGE_UNIT_BYTES;
+use crate::node::services::memory::budget::{Account, MemoryBudget};
+use crate::protocol::session::{Incoming, Step};
+use crate::protocol::types::request::ClientRequest;
+use crate::server::gateway::{ClientId, Slot};
+
+/// The most that is read at once from a connection that has not authenticated.
+const UNAUTHENTICATED_READ_BYTES_MAX: usize = 2 * 1024;
+
+/// A connection that holds no more than this, and has no unanswered request, never waits.
+const ALLOWANCE_BYTES: usize = 2 * 1024;
+
+/// A request or transaction up to this size reserves for one read at a time. Reserving the most
+/// that it might still grow to would make its connection large.
+const STEPWISE_BYTES_MAX: usize = 32 * 1024;
+
+/// The size of a read without a reservation while memory is scarce.
+const SCARCE_READ_BYTES: usize = 4 * 1024;
+
+/// Added to each reservation, so that it covers the next read and a number of small requests.
+const SLACK_BYTES: usize = 128 * 1024;
+
+/// Progress is the transfer of a sixteenth of what the connection holds, or of this many bytes. A
+/// client therefore cannot keep its memory by sending or reading a byte now and then.
+const PROGRESS_BYTES_MAX: usize = 256 * 1024;
+
+/// No value is estimated at more than this, whatever the limit on values.
+const ESTIMATED_VALUE_BYTES_MAX: usize = 1024 * 1024;
+
+/// The replies that a connection may hold without a reservation, because parsing frees what it has
+/// read ahead.
+const READ_AHEAD_REPLY_BYTES_MAX: usize = 1024 * 1024;
+
+/// A client that does not read is given more time whenever it has sent this much.
+const SENDING_BYTES_MIN: usize = 64 * 1024;
+
+/// A connection's state with regard to memory.
+pub struct MemoryUse {
+    pub(super) account: Account,
+    pub read_ahead: ReadAhead,
+    /// The account is in use, or a request is paused. While this is `false` and memory is
+    /// plentiful, a connection that holds little skips all accounting.
+    pub uses_budget: bool,
+    /// Values that unanswered writes derive from stored ones, and no later reply was charged for.
+    pub derived_values: usize,
+    /// The estimate for each of those.
+    pub value_bytes: usize,
+    /// The reservation covers the rest of a large request or transaction, and lasts until its end.
+    /// Other reservations last for one turn, or one page of changes.
+    is_finishing: bool,
+    /// A parsed request that waits for a reservation, and the estimate for its execution.
+    pub paused: Option<Box<(Incoming, usize)>>,
+    /// The buffer of a write that blocks.
+    pub write_buffer_bytes: usize,
+    /// What TLS has received and not handed on, or encrypted and not sent.
+    pub tls_buffer_bytes: usize,
+    /// When the waiting request is refused. The time runs while no replies are outstanding, because
+    /// until then it may be the client that delays the request.
+    refuse_at: Option<Instant>,
+    wait_max: Duration,
+    /// Bytes received and sent since `stalled_since`.
+    pub transferred_bytes: usize,
+    /// Bytes received since [`Connection::is_still_sending`] last found enough of them.
+    pub received_bytes: usize,
+    /// When the connection was first seen waiting for its client, since it last made progress.
+    stalled_since: Option<Instant>,
+}
+
+impl MemoryUse {
+    pub fn new(budget: &Arc<MemoryBudget>, id: ClientId, limits: &LimitsSection) -> MemoryUse {
+        MemoryUse {
+            account: Account::new(budget, id),
+            read_ahead: ReadAhead::default(),
+            uses_budget: false,
+            derived_values: 0,
+            value_bytes: limits.value_bytes.min(ESTIMATED_VALUE_BYTES_MAX),
+            is_finishing: false,
+            paused: None,
+            write_buffer_bytes: 0,
+            tls_buffer_bytes: 0,
+            refuse_at: None,
+            // The rest is a margin, in which the refusal is noticed and sent.
+            wait_max: Duration::from_millis(limits.request_deadline_ms) / 5 * 4,
+            transferred_bytes: 0,
+            received_bytes: 0,
+            stalled_since: None,
+        }
+    }
+
+    pub fn is_waiting(&self) -> bool {
+        self.account.is_waiting()
+    }
+
+    pub fn count_received(&mut self, bytes: usize) {
+        self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
+        self.received_bytes = self.received_bytes.saturating_add(bytes);
+    }
+
+    pub fn count_sent(&mut self, bytes: usize) {
+        self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
+    }
+}
+
+#[cfg(test)]
+impl Default for MemoryUse {
+    fn default() -> MemoryUse {
+        MemoryUse::new(&MemoryBudget::unlimited(), ClientId(1), &LimitsSection::default())
+    }
+}
+
+/// A connection that holds memory and waits for its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stall {
+    /// What it holds or has reserved, including values that other connections may share.
+    pub bytes: usize,
+    /// For how long it has been seen to make no progress.
+    pub duration: Duration,
+    /// It waits for the client to read, and not to send.
+    pub has_unread_replies: bool,
+    /// It also waits for a reservation.
+    pub is_waiting: bool,
+    /// It keeps other connections from getting the overdraft.
+    pub has_overdraft: bool,
+}
+
+impl Connection {
+    /// Reports to the budget what the connection holds, unless that is too little to be charged.
+    pub fn charge_memory(&mut self) {
+        if self.ext.memory.uses_budget
+            || self.phase != Phase::Open
+            || self.held_bytes() >= CHARGE_UNIT_BYTES
+        {
+            self.update_account();
+        }
+    }
+
+    /// Whether most of the budget is free.
+    pub fn is_memory_plentiful(&self) -> bool {
+        self.replies.budget().is_plentiful(0)
+    }
+
+    pub fn held_bytes(&self) -> usize {
+        let paused_bytes = self.ext.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
+        self.session.held_bytes()
+            + self.replies.held_bytes()
+            + paused_bytes
+            + self.ext.memory.read_ahead.bytes
+            + self.ext.memory.write_buffer_bytes
+            + self.ext.memory.tls_buffer_bytes
+    }
+
+    /// The next request. Its `bytes` include the estimate for its execution.
+    pub fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+        if self.ext.memory.uses_budget || !self.replies.budget().is_plentiful(0) {
+            return self.next_within_budget(now);
+        }
+        let (mut incoming, estimate) = self.parse_request().ok_or(NoRequest::NeedsInput)?;
+        if estimate > 0 && !self.replies.budget().is_plentiful(estimate) {
+            self.ext.memory.paused = Some(Box::new((incoming, estimate)));
+            return self.next_within_budget(now);
+        }
+        incoming.bytes += estimate;
+        Ok(incoming)
+    }
+
+    /// The next request from the session, and the memory that its execution takes.
+    pub fn parse_request(&mut self) -> Option<(Incoming, usize)> {
+        let mut incoming = self.parse_and_observe()?;
+        let cost = &incoming.profile.cost;
+        if let Step::Execute(ClientRequest::Write(Proposal::Transaction { .. })) = incoming.step {
+            incoming.bytes += cost.bytes; // the queued commands have left the session
+        }
+        let estimate = self.estimate(cost);
+        Some((incoming, estimate))
+    }
+
+    /// The memory that a request takes when it is executed, so that it can be reserved first.
+    ///
+    /// A reply that only refers to stored values needs next to none, and is limited by the read
+    /// window instead. The exception is a value that the pipeline itself creates: in
+    /// `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy of a large value alive.
+    fn estimate(&mut self, cost: &Cost) -> usize {
+        let earlier = if self.replies.is_answered() { 0 } else { self.ext.memory.derived_values };
+        // A transaction may derive a value before or after it returns one, so both are assumed.
+        let kept_alive = cost.values_returned.min(earlier + cost.values_derived);
+        self.ext.memory.derived_values =
+            earlier.saturating_sub(cost.values_returned) + cost.values_derived;
+        let kept_bytes = kept_alive.saturating_mul(self.ext.memory.value_bytes);
+        // With the limits themselves, a few ordinary requests would reserve the whole budget. What
+        // a reply takes beyond this is charged when it arrives.
+        cost.memory_bytes.saturating_add(kept_bytes).min(USUAL_REQUEST_BYTES_MAX)
+    }
+
+    /// Parses the next request, as far as the budget allows. Refuses one that has waited too long.
+    pub fn next_within_budget(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+        self.ext.memory.uses_budget = true;
+        let next = self.reserve_for_next();
+        if !matches!(next, Err(NoRequest::NeedsMemory)) || !self.has_no_replies() {
+            self.ext.memory.refuse_at = None;
+            return next;
+        }
+        // Large requests take turns, and each turn is long.
+        let extension_ms = deadline_extension_ms(self.ext.memory.account.wanted_bytes()) / 2;
+        let wait_max = self.ext.memory.wait_max + Duration::from_millis(extension_ms);
+        self.ext.memory.refuse_at.get_or_insert(now + wait_max);
+        if self.is_overdue(now) { self.refuse_waiting_request() } else { next }
+    }
+
+    /// Whether a request has waited too long for memory. The driver must then call `advance`.
+    pub fn is_overdue(&self, now: Instant) -> bool {
+        self.ext.memory.refuse_at.is_some_and(|at| at <= now)
+    }
+
+    /// Whether a large request waits for the server's memory, and not for the budget. Nothing
+    /// announces that memory, so the driver must call `advance` now and then.
+    pub fn awaits_free_memory(&self) -> bool {
+        self.ext.memory.paused.is_some() && !self.ext.memory.is_waiting()
+    }
+
+    fn refuse_waiting_request(&mut self) -> Result<Incoming, NoRequest> {
+        let refusal = Reply::busy(
+            "the memory for clients (limits.client_memory_bytes) is used up; nothing was executed, \
+             try again",
+        );
+        self.ext.memory.refuse_at = None;
+        self.ext.memory.account.stop_waiting();
+        let Some(paused) = self.ext.memory.paused.take() else {
+            self.close_with(refusal);
+            return Err(NoRequest::Closing);
+        };
+        let (mut incoming, _) = *paused;
+        self.refuse_step(&mut incoming.step, refusal);
+        Ok(incoming)
+    }
+
+    /// Refuses the parsed request that waits for memory, if there is one.
+    pub fn refuse_paused_request(&mut self, refusal: Reply) {
+        if let Some(mut paused) = self.ext.memory.paused.take() {
+            self.refuse_step(&mut paused.0.step, refusal);
+            self.ext.memory.paused = Some(paused);
+        }
+    }
+
+    fn reserve_for_next(&mut self) -> Result<Incoming, NoRequest> {
+        let (mut incoming, estimate) = match self.ext.memory.paused.take() {
+            Some(paused) => *paused,
+            None if !self.may_parse() => return Err(NoRequest::NeedsMemory),
+            None => match self.parse_request() {
+                Some(parsed) => parsed,
+                None if self.may_take_input() => return Err(NoRequest::NeedsInput),
+                None => return Err(NoRequest::NeedsMemory),
+            },
+        };
+        if self.ext.memory.is_finishing {
+            // The request is complete. Its reservation is kept if it covers the transaction.
+            let reserved_bytes = self.ext.memory.account.reserved_bytes();
+            self.ext.memory.is_finishing = self.session.has_large_transaction(ALLOWANCE_BYTES)
+                && self.session.peak_bytes(ALLOWANCE_BYTES) <= reserved_bytes;
+        }
+        if self.pipeline.refuses(&incoming.step) {
+            self.ext.memory.account.stop_waiting();
+            return Ok(incoming);
+        }
+        let lacks_memory = !self.replies.budget().has_memory_for_copies(incoming.bytes);
+        if lacks_memory {
+            self.ext.memory.account.stop_waiting();
+        }
+        if lacks_memory || estimate > 0 && !self.may_grow(incoming.bytes + estimate) {
+            self.ext.memory.paused = Some(Box::new((incoming, estimate)));
+            return Err(NoRequest::NeedsMemory);
+        }
+        incoming.bytes += estimate;
+        Ok(incoming)
+    }
+
+    /// Without replies outstanding, the start of a request is parsed at once. Its bytes are held
+    /// already, and only they show how much must be reserved.
+    fn may_parse(&mut self) -> bool {
+        self.has_no_replies() && self.session.peak_bytes(ALLOWANCE_BYTES) == 0
+            || self.may_take_input()
+    }
+
+    fn has_no_replies(&self) -> bool {
+        self.replies.is_answered() && self.replies.unsent_bytes() == 0
+    }
+
+    /// Whether the bytes of a partial request may be parsed, and more of them read. Between
+    /// requests one read is always allowed, because only that shows whether the client needs more.
+    fn may_take_input(&mut self) -> bool {
+        if self.ext.memory.account.budget().is_plentiful(0) || self.is_covered_by_read_ahead(0) {
+            self.ext.memory.account.stop_waiting();
+            return true;
+        }
+        if !self.session.has_partial_request() {
+            return true;
+        }
+        let is_stepwise = self.session.announced_bytes() <= STEPWISE_BYTES_MAX;
+        let peak_bytes = if is_stepwise { 0 } else { self.session.peak_bytes(ALLOWANCE_BYTES) };
+        let is_covered = self.ext.memory.is_finishing || peak_bytes == 0;
+        if is_covered && self.fits(0) {
+            return true;
+        }
+        self.ext.memory.is_finishing = peak_bytes > 0;
+        self.reserve(peak_bytes.saturating_sub(self.session.held_bytes()))
+            || self.ext.memory.is_finishing && self.ext.memory.account.extend_overdraft()
+    }
+
+    /// Whether the connection may take `bytes` more now. If not, it waits for a reservation.
+    pub fn may_grow(&mut self, bytes: usize) -> bool {
+        if self.ext.memory.account.budget().is_plentiful(bytes)
+            || self.is_covered_by_read_ahead(bytes)
+        {
+            self.ext.memory.account.stop_waiting();
+            return true;
+        }
+        self.fits(bytes) || self.reserve(bytes)
+    }
+
+    /// Parsing is what frees the input that was read ahead. If it had to wait for memory,
+    /// connections that have used up the budget in that way would wait for each other.
+    fn is_covered_by_read_ahead(&self, bytes: usize) -> bool {
+        let reply_bytes = self.replies.held_bytes() + self.replies.shared_bytes();
+        reply_bytes <= READ_AHEAD_REPLY_BYTES_MAX
+            && reply_bytes + bytes < self.ext.memory.read_ahead.bytes / 4
+    }
+
+    /// Whether `bytes` more may be read ahead now. They need no reservation, because they are
+    /// charged at once.
+    pub(super) fn has_space_to_read_ahead(&mut self, bytes: usize) -> bool {
+        self.ext.memory.account.read_ahead_on_overdraft()
+            || self.ext.memory.account.fits(self.held_bytes() + bytes)
+    }
+
+    /// Queues for space or the overdraft. A connection that is queued already keeps its place.
+    pub(super) fn reserve_to_read_ahead(&mut self, bytes: usize) -> bool {
+        !self.ext.memory.is_waiting() && self.reserve(bytes)
+    }
+
+    /// Whether a client that does not read has a good reason: it has not finished sending.
+    pub fn is_still_sending(&mut self) -> bool {
+        let has_sent = self.ext.memory.received_bytes >= SENDING_BYTES_MIN;
+        if has_sent {
+            self.ext.memory.received_bytes = 0;
+        }
+        has_sent || self.ext.memory.read_ahead.needs_memory
+    }
+
+    /// Whether `bytes` more are within the reservation or the allowance.
+    fn fits(&mut self, bytes: usize) -> bool {
+        let total_bytes = self.held_bytes() + bytes;
+        let is_small = total_bytes + self.replies.shared_bytes() <= ALLOWANCE_BYTES;
+        let fits = total_bytes < self.ext.memory.account.reserved_bytes()
+            || is_small && self.replies.is_answered();
+        if fits {
+            self.ext.memory.account.stop_waiting();
+        }
+        fits
+    }
+
+    fn reserve(&mut self, bytes: usize) -> bool {
+        self.ext.memory.uses_budget = true;
+        self.report_held();
+        self.ext
+            .memory
+            .account
+            .reserve(self.held_bytes() + bytes + SLACK_BYTES, self.has_no_replies())
+            || self.ext.memory.read_ahead.bytes > 0 && self.ext.memory.account.extend_overdraft()
+    }
+
+    fn report_held(&mut self) {
+        self.ext.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
+    }
+
+    /// Ends a reservation that has served its purpose.
+    pub fn release_reservation(&mut self) {
+        if self.ext.memory.account.reserved_bytes() > 0 && !self.ext.memory.is_finishing {
+            self.report_held();
+            self.ext.memory.account.release();
+        }
+    }
+
+    /// See [`Account::grant_if_free`]. The caller then wakes the driver.
+    pub fn grant_free_reservation(&mut self) -> bool {
+        self.ext.memory.account.grant_if_free()
+    }
+
+    /// See [`Account::grant`]. The caller then wakes the driver.
+    pub fn grant_reservation(&mut self) -> bool {
+        self.ext.memory.account.grant()
+    }
+
+    /// A limit on the size of the next read, if the budget or the lack of a user requires one.
+    pub fn read_bytes_max(&self) -> Option<usize> {
+        if self.is_unauthenticated() {
+            return Some(UNAUTHENTICATED_READ_BYTES_MAX);
+        }
+        let MemoryUse { account, is_finishing, .. } = &self.ext.memory;
+        let is_reserved = *is_finishing && account.reserved_bytes() > 0;
+        (!is_reserved && account.budget().is_scarce()).then_some(SCARCE_READ_BYTES)
+    }
+
+    /// The size of a collection is not known before it is read, so nothing is reserved for it. If
+    /// many such replies arrive faster than their clients read them, the later ones are dropped.
+    pub fn drop_if_far_over_budget(&self, slot: Slot, outcome: Reply) -> Reply {
+        if self.ext.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot) {
+            return Reply::error(
+                "OOM the memory for clients (limits.client_memory_bytes) is used up by unread \
+                 replies; read again later, or in smaller parts",
+            );
+        }
+        outcome
+    }
+
+    /// Reports to the budget what the connection holds, and ends what it no longer needs.
+    pub fn update_account(&mut self) {
+        // A feed goes on after the end of the input, and still needs reservations.
+        if self.phase != Phase::Open && !self.has_feed() {
+            self.session.discard_input();
+            self.ext.memory.read_ahead.clear();
+            (self.ext.memory.paused, self.ext.memory.refuse_at) = (None, None);
+            self.ext.memory.is_finishing = false;
+            self.ext.memory.account.stop_waiting();
+            self.ext.memory.account.release();
+        }
+        self.report_held();
+        if self.ext.memory.account.has_overdraft() && self.has_repaid_overdraft() {
+            self.ext.memory.account.end_overdraft();
+        }
+        let MemoryUse { account, is_finishing, paused, refuse_at, .. } = &self.ext.memory;
+        self.ext.memory.uses_budget =
+            !account.is_unused() || *is_finishing || paused.is_some() || refuse_at.is_some();
+    }
+
+    /// See [`Account::grant`]. A holder that waits gives up the overdraft, or it could never be
+    /// granted its own reservation.
+    fn has_repaid_overdraft(&self) -> bool {
+        let continues_transaction =
+            self.session.has_large_transaction(SLACK_BYTES) && !self.ext.memory.is_waiting();
+        let has_finished = self.has_no_replies()
+            && self.ext.memory.read_ahead.bytes == 0
+            && !self.awaits_free_memory();
+        // A blocked client may wait indefinitely.
+        (has_finished || self.is_blocked_on_keys()) && !continues_transaction
+    }
+
+    /// Samples the progress. `None` if the connection holds little, or waits for the server.
+    pub fn observe_stall(&mut self, now: Instant) -> Option<Stall> {
+        let own_bytes = self.held_bytes().max(self.ext.memory.account.reserved_bytes());
+        let bytes = own_bytes + self.replies.shared_bytes();
+        let has_unread_replies = self.unsent_bytes() > 0;
+        let waits_for_input = !self.is_waiting && self.replies.is_answered() || self.is_wait_idle();
+        let waits_for_client =
+            (has_unread_replies || waits_for_input) && !self.ext.memory.read_ahead.needs_memory;
+        let memory = &mut self.ext.memory;
+        if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !waits_for_client {
+            memory.stalled_since = None;
+            return None;
+        }
+        let has_progressed = memory.transferred_bytes >= PROGRESS_BYTES_MAX.min(bytes / 16);
+        if has_progressed || memory.stalled_since.is_none() {
+            (memory.stalled_since, memory.transferred_bytes) = (Some(now), 0);
+        }
+        let duration = now.saturating_duration_since(memory.stalled_since?);
+        let (is_waiting, has_overdraft) = (memory.is_waiting(), memory.account.has_overdraft());
+        Some(Stall { bytes, duration, has_unread_replies, is_waiting, has_overdraft })
+    }
+}

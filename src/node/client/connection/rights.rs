@@ -1,0 +1,263 @@
+//! A [`Connection`] follows the changes to its user.
+//!
+//! The session checks each request against the user's rights. A right can be taken away while a
+//! request is in flight, so all of a connection's requests in flight have one
+//! [revision](crate::kv::users). If that is revoked, the state machine refuses the writes, and the
+//! connection refuses the answers of the reads. The next request is parsed only when all of them
+//! have been answered, so that a refusal still extends to the rest of its pipeline.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::confirm::Standing;
+use crate::kv::reply::Reply;
+use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
+use crate::node::client::connection::{Connection, Phase};
+use crate::node::services::auth::{Accounts, Auth, Registration};
+use crate::protocol::Session;
+use crate::protocol::acl::{Rights, Secret};
+use crate::protocol::commands::CommandId;
+use crate::server::gateway::answer::Answer;
+use crate::server::gateway::{ClientId, Slot};
+
+/// A connection's state with regard to users.
+#[derive(Default)]
+pub struct AccessState {
+    /// The connection has authenticated, its rights are beyond doubt, and `revision` is current.
+    /// Whatever may change that clears this flag, and `settle_access` computes it again.
+    pub is_settled: bool,
+    /// `None` for a connection that may do everything.
+    pub(super) auth: Option<Arc<Auth>>,
+    /// The users that the session's rights come from.
+    pub(super) accounts: Option<Arc<Accounts>>,
+    /// The revision of the requests in flight; `None` before authentication.
+    pub revision: Option<u64>,
+    /// That revision does not hold any more.
+    pub is_revoked: bool,
+    /// The connection's own change to the users is in flight.
+    is_changing_users: bool,
+    /// This connection has turned authentication on, and is not asked for the password.
+    pub(super) is_exempt: bool,
+    /// What the last successful AUTH has shown.
+    pub(super) proof: Proof,
+    /// A linearizable read is ahead of the writes of this unconfirmed connection.
+    pub(super) is_confirming: bool,
+    /// See [`Standing::Undecided`].
+    pub is_suspended: bool,
+    /// Present until the connection has authenticated.
+    pub registration: Option<Registration>,
+    /// Requests since `registration` began.
+    pub(super) unauthenticated_requests: u32,
+    /// Failed attempts in a row.
+    pub(super) failures: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Proof {
+    /// The user needs no password.
+    #[default]
+    None,
+    Password,
+    /// With this password, according to users that may have been out of date.
+    Unconfirmed {
+        password: Option<PasswordHash>,
+    },
+}
+
+impl Proof {
+    /// With this password, if any, according to users that were up to date.
+    pub(super) fn confirmed(password: Option<PasswordHash>) -> Proof {
+        password.map_or(Proof::None, |_| Proof::Password)
+    }
+}
+
+impl AccessState {
+    /// Keeps the connection listed for as long as it has no rights.
+    pub(super) fn register(&mut self, id: ClientId, session: &Session, now: Instant) {
+        match (&self.auth, session.rights(), &self.registration) {
+            (Some(auth), None, None) => {
+                self.registration = Some(auth.unauthenticated.register(id, now));
+                self.unauthenticated_requests = 0;
+            }
+            (_, Some(_), _) => self.registration = None,
+            _ => {}
+        }
+    }
+}
+
+impl Connection {
+    pub fn with_users(mut self, auth: &Arc<Auth>) -> Connection {
+        self.session.set_rights(None);
+        self.ext.auth.auth = Some(Arc::clone(auth));
+        self.adopt_users();
+        self
+    }
+
+    /// Adopts the users in force, if they have changed. The connection of a deleted user is closed.
+    pub fn follow_users(&mut self, now: Instant) {
+        let followed = self.ext.auth.auth.as_ref().zip(self.ext.auth.accounts.as_ref());
+        if followed.is_some_and(|(auth, old)| auth.directory.generation() != old.generation) {
+            self.recheck_user(now);
+        }
+    }
+
+    /// Like `follow_users`, after a change that is not one of the users.
+    pub fn recheck_user(&mut self, now: Instant) {
+        self.meter().set_time(now);
+        if !self.ext.auth.is_changing_users && !self.is_closed() && !self.adopt_users() {
+            self.abort();
+        }
+    }
+
+    /// Takes the rights from the users in force. Returns `false` if the connection must be closed.
+    fn adopt_users(&mut self) -> bool {
+        self.ext.auth.is_settled = false;
+        let Some(auth) = &self.ext.auth.auth else { return true };
+        let accounts = auth.directory.current();
+        let standing = self.standing(auth, &accounts);
+        self.ext.auth.is_suspended = standing == Standing::Undecided;
+        self.ext.auth.is_exempt &= accounts.users.requires_authentication();
+
+        let rights = self.rights_in(&accounts).filter(|_| standing != Standing::Invalid);
+        self.session.set_rights(rights.cloned());
+        self.session.set_default_rights(accounts.anonymous_rights().cloned());
+        self.session.set_has_other_users(accounts.users.iter().len() > 1);
+        self.ext.auth.register(self.id, &self.session, self.replies.meter.now());
+
+        if self.ext.auth.revision.is_some_and(|it| rights.is_none() || !holds(it, &accounts.users))
+        {
+            self.ext.auth.is_revoked = true;
+            self.refuse_paused_request(revoked());
+        }
+        self.check_feed();
+        self.ext.auth.accounts = Some(accounts);
+        standing != Standing::Invalid && self.session.may_keep_subscriptions()
+    }
+
+    /// The rights of the connection's user. As `default` without a password, it counts as
+    /// anonymous.
+    fn rights_in<'a>(&self, accounts: &'a Accounts) -> Option<&'a Arc<Rights>> {
+        let is_named = |name: &[u8]| {
+            name != DEFAULT_USER || self.has_proved_password() || self.ext.auth.is_exempt
+        };
+        match self.session.rights() {
+            Some(rights) if is_named(rights.name()) => accounts.rights(rights.name()),
+            _ => accounts.anonymous_rights(),
+        }
+    }
+
+    /// RESET ends a login without telling the connection.
+    pub(super) fn proof(&self) -> Proof {
+        if self.session.has_logged_in() { self.ext.auth.proof } else { Proof::None }
+    }
+
+    fn has_proved_password(&self) -> bool {
+        matches!(self.proof(), Proof::Password | Proof::Unconfirmed { password: Some(_) })
+    }
+
+    /// Whether the user's rights alone decide about admin commands. While anyone can connect as
+    /// `default`, a client without a password must also be on the server's own host.
+    pub fn is_identified(&self) -> bool {
+        let accounts = self.ext.auth.accounts.as_ref();
+        accounts.is_some_and(|accounts| accounts.users.requires_authentication())
+            || self.has_proved_password()
+    }
+
+    pub fn dry_run(&self, users: &Users, user: &[u8], arguments: Vec<Secret>) -> Reply {
+        self.session.acl_dry_run(users, user, arguments)
+    }
+
+    // ---- Requests in flight. ----
+
+    /// Moves to the user's current revision if it can. If not, the next request must wait.
+    pub fn adopt_revision(&mut self) -> bool {
+        let revision = self.session.rights().map(|rights| rights.revision());
+        if revision == self.ext.auth.revision && !self.ext.auth.is_revoked {
+            return true;
+        }
+        self.ext.auth.register(self.id, &self.session, self.replies.meter.now()); // after RESET
+        let may_move = self.replies.is_answered();
+        if may_move {
+            (self.ext.auth.revision, self.ext.auth.is_revoked) = (revision, false);
+        }
+        may_move
+    }
+
+    /// Call it after `adopt_revision` has succeeded.
+    pub fn settle_access(&mut self) {
+        self.ext.auth.is_settled = self.ext.auth.revision.is_some()
+            && !(self.is_unauthenticated() || self.is_suspended() || self.is_in_doubt());
+    }
+
+    /// The revision of the current command, or its refusal if it has lost a right since it was
+    /// parsed.
+    pub fn authorized_revision(&self) -> Result<u64, Reply> {
+        let is_valid = !self.ext.auth.is_revoked && !self.is_suspended() && !self.is_closed();
+        let revision = self.session.rights().map(|rights| rights.revision());
+        revision.filter(|_| is_valid).ok_or_else(revoked)
+    }
+
+    /// Replaces the answer to a read whose right may be gone.
+    pub fn check_answer(&mut self, slot: Slot, answer: Answer) -> Answer {
+        match answer {
+            _ if answer.is_done() && self.ext.auth.is_revoked && !self.replies.is_write(slot) => {
+                // A later write may have been executed, so the pipeline must not be sent again.
+                match self.replies.has_write_after(slot) {
+                    true => Answer::Unknown,
+                    false => Answer::Done(Reply::from(UsersError::Revoked)),
+                }
+            }
+            answer => answer,
+        }
+    }
+
+    /// The error for a command whose denial depended on the server's state.
+    pub(crate) fn deny(&mut self, command: CommandId) -> Reply {
+        let error = self.session.deny(command);
+        self.report_denial();
+        error.into()
+    }
+
+    /// Passes what the session has just denied to ACL LOG.
+    pub fn report_denial(&mut self) {
+        if let Some(denial) = self.session.take_denial()
+            && let Some(auth) = &self.ext.auth.auth
+        {
+            auth.denials.record(denial);
+        }
+    }
+
+    // ---- The connection's own ACL SETUSER or ACL DELUSER. ----
+
+    /// Returns the revision for the change. Until its reply, the connection keeps its rights: it
+    /// has nothing else in flight, and must get that reply even if it deletes its own user.
+    pub fn begin_user_change(&mut self) -> Result<u64, Reply> {
+        let revision = self.authorized_revision()?;
+        self.ext.auth.is_changing_users = true;
+        Ok(revision)
+    }
+
+    /// The change has set `default`. If that has turned authentication on, this connection stays.
+    pub fn exempt_from_authentication(&mut self) {
+        self.ext.auth.is_exempt = true;
+    }
+
+    /// The reply to a command has been queued.
+    pub fn end_user_change(&mut self) {
+        if std::mem::take(&mut self.ext.auth.is_changing_users) {
+            // Even if the users are unchanged, so that an exemption without a reason is dropped.
+            if !self.adopt_users() && self.phase == Phase::Open {
+                self.phase = Phase::Draining { then_linger: true };
+            }
+        }
+    }
+}
+
+/// Whether the requests in flight of a connection that still has rights stay authorized.
+fn holds(revision: u64, users: &Users) -> bool {
+    users.has_revision(revision) || users.only_first_password_ended(revision)
+}
+
+fn revoked() -> Reply {
+    Reply::from(UsersError::Revoked)
+}

@@ -1,0 +1,180 @@
+//! The users in force at this server, with their rights evaluated.
+//!
+//! They are the state machine's, with two exceptions:
+//!
+//! - A restarted server applies the end of its log again. Until it has, the users as of the
+//!   end of that log are in force, so that a removed password does not come back. They are
+//!   *provisional* if they differ from the snapshot's, because the last entries may never commit.
+//! - The password from `[auth] password_file` is in force before the cluster has stored one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+
+use crate::kv::bytes::Bytes;
+use crate::kv::users::{DEFAULT_USER, PasswordHash, UserChange, Users};
+use crate::protocol::acl::Rights;
+use crate::server::RecoveredUsers;
+
+/// Where the applier publishes the users, and connections find them.
+pub struct Directory {
+    /// The generation of `current`. A connection locks `current` only if this number has changed.
+    generation: AtomicU64,
+    current: RwLock<Arc<Accounts>>,
+    /// Only the holder of the apply batch locks this.
+    published: Mutex<Published>,
+    /// What `default` needs for as long as the replicated users have never had a password.
+    first_password: Option<PasswordHash>,
+}
+
+struct Published {
+    /// The users that `current` was made from.
+    users: Users,
+    /// Present until the state machine's users are at least as new.
+    recovered: Option<RecoveredUsers>,
+}
+
+/// The users at one moment.
+pub struct Accounts {
+    /// Counts the changes, from 1.
+    pub generation: u64,
+    pub users: Users,
+    /// The password of `default` is this server's own, and not yet replicated.
+    pub awaits_first_password: bool,
+    /// They come from the recovered log, and may hold a grant that never commits.
+    pub is_provisional: bool,
+    rights: BTreeMap<Bytes, Arc<Rights>>,
+}
+
+impl Directory {
+    /// Starts with the users as of the end of the recovered log.
+    pub fn new(recovered: RecoveredUsers, first_password: Option<PasswordHash>) -> Directory {
+        let users = recovered.users.clone();
+        let mut accounts = Accounts::new(users.clone(), first_password, None);
+        accounts.is_provisional = recovered.is_provisional;
+        Directory {
+            generation: AtomicU64::new(accounts.generation),
+            current: RwLock::new(Arc::new(accounts)),
+            published: Mutex::new(Published { users, recovered: Some(recovered) }),
+            first_password,
+        }
+    }
+
+    /// The generation of [`current`](Self::current).
+    pub fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    pub fn current(&self) -> Arc<Accounts> {
+        Arc::clone(&self.current.read())
+    }
+
+    pub fn requires_authentication(&self) -> bool {
+        self.current.read().users.requires_authentication()
+    }
+
+    /// Takes the state machine's users. `is_superseded` tells whether they replace the recovered
+    /// ones. Returns the users in force, if they have changed.
+    pub fn publish(
+        &self,
+        users: Users,
+        is_superseded: impl FnOnce(&RecoveredUsers) -> bool,
+    ) -> Option<Arc<Accounts>> {
+        let recovered = self.published.lock().recovered.clone();
+        if recovered.is_some_and(|recovered| !is_superseded(&recovered)) {
+            return None;
+        }
+        let published = Published { users: users.clone(), recovered: None };
+        let old = std::mem::replace(&mut *self.published.lock(), published);
+        if old.users == users && !old.recovered.is_some_and(|recovered| recovered.is_provisional) {
+            return None;
+        }
+        let accounts = Arc::new(Accounts::new(users, self.first_password, Some(&self.current())));
+        *self.current.write() = Arc::clone(&accounts);
+        self.generation.store(accounts.generation, Ordering::Release);
+        Some(accounts)
+    }
+}
+
+impl Accounts {
+    /// Reuses the rights of the users that have not changed since `previous`.
+    fn new(mut users: Users, first: Option<PasswordHash>, previous: Option<&Accounts>) -> Accounts {
+        let first = first.filter(|_| !users.was_ever_protected());
+        if let Some(hash) = first
+            && users.apply(0, UserChange::FirstPassword(hash)).is_err()
+        {
+            // The password does not fit beside the rules of `default`.
+            users = Users::default();
+            users.apply(0, UserChange::FirstPassword(hash)).expect("a new `default` has space");
+        }
+        let rights = users.iter().map(|(name, user)| {
+            let unchanged = previous.filter(|previous| previous.users.get(name) == Some(user));
+            let rights = unchanged.and_then(|previous| previous.rights(name).cloned());
+            (name.clone(), rights.unwrap_or_else(|| Arc::new(Rights::of(name, user))))
+        });
+        Accounts {
+            generation: previous.map_or(1, |previous| previous.generation + 1),
+            rights: rights.collect(),
+            awaits_first_password: first.is_some(),
+            is_provisional: false,
+            users,
+        }
+    }
+
+    pub fn rights(&self, name: &[u8]) -> Option<&Arc<Rights>> {
+        self.rights.get(name)
+    }
+
+    /// Whether `default` is the only user and is open, as in a cluster that does not use users.
+    /// There is then no password to guess and no name to hide.
+    pub fn has_no_secrets(&self) -> bool {
+        self.rights.len() == 1 && !self.users.requires_authentication()
+    }
+
+    /// The rights of a connection that has not authenticated: none if authentication is on.
+    pub fn anonymous_rights(&self) -> Option<&Arc<Rights>> {
+        self.rights(DEFAULT_USER).filter(|_| !self.users.requires_authentication())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::users::Rule;
+    use crate::node::services::auth::passwords::unmatchable;
+    use crate::raft::types::{EntryId, Index, Term};
+
+    fn recovered(users: Users) -> RecoveredUsers {
+        RecoveredUsers { users, last: EntryId::new(Term(1), Index(10)), is_provisional: true }
+    }
+
+    fn default_with(rules: &[Rule]) -> Users {
+        let mut users = Users::default();
+        for (index, rule) in (1..).zip(rules) {
+            let change = UserChange::Set { name: DEFAULT_USER.into(), rules: vec![rule.clone()] };
+            users.apply(index, change).expect("a valid rule");
+        }
+        users
+    }
+
+    #[test]
+    fn the_recovered_users_are_in_force_until_they_are_superseded() {
+        let directory = Directory::new(recovered(default_with(&[Rule::Off])), None);
+        assert!(directory.publish(Users::default(), |_| false).is_none());
+        assert!(directory.requires_authentication());
+        assert!(directory.publish(Users::default(), |_| true).is_some());
+        assert!(!directory.requires_authentication());
+    }
+
+    #[test]
+    fn the_first_password_is_in_force_until_the_cluster_has_had_one() {
+        let directory = Directory::new(recovered(Users::default()), Some(unmatchable()));
+        assert!(directory.requires_authentication());
+        directory.publish(default_with(&[Rule::ResetKeys]), |_| true);
+        assert!(directory.requires_authentication() && directory.current().awaits_first_password);
+        directory.publish(default_with(&[Rule::Off, Rule::On]), |_| true);
+        assert!(!directory.requires_authentication());
+    }
+}

@@ -1,0 +1,171 @@
+//! Keeps the server within its [memory plan](crate::config::memory).
+//!
+//! A pool that drops or refuses is counted by the feature that it belongs to. The pools that wait
+//! are here.
+//!
+//! | file | contents |
+//! |---|---|
+//! | [`available`], [`cgroup`] | how much memory the server has |
+//! | [`gauge`] | how much of it is free |
+//! | [`shares`] | how the pools borrow what is free |
+//! | [`pressure`] | when the applier must wait |
+//! | [`budget`] | the one budget of all connections, and each connection's account |
+//! | [`enforcer`] | the thread that grants reservations and evicts stalled clients |
+//! | [`slow_reads`] | the threads that run slow reads |
+//! | [`reclaimer`] | the thread that frees large values |
+//! | [`defragmenter`] | moving values out of sparse pages |
+//! | [`loading`] | a snapshot that does not fit |
+//! | `problems` | what is full, or too small |
+
+pub(crate) mod available;
+pub(crate) mod budget;
+mod cgroup;
+pub(crate) mod defragmenter;
+pub mod enforcer;
+pub(crate) mod gauge;
+pub(crate) mod loading;
+pub(crate) mod pressure;
+mod problems;
+pub mod reclaimer;
+pub(crate) mod shares;
+pub(crate) mod slow_reads;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use self::budget::MemoryBudget;
+use self::gauge::Gauge;
+pub use self::problems::problems;
+use self::reclaimer::Reclaimer;
+use self::shares::{PoolLimit, Shares};
+use self::slow_reads::SlowReads;
+use crate::config::memory::Pool;
+use crate::kv::StateMachine;
+use crate::node::client::Clients;
+use crate::node::context::{Node, Setup};
+use crate::node::error::ServeError;
+use crate::node::notifier::notifier;
+use crate::node::spawner::LazyThread;
+use crate::server::Server;
+use crate::storage::disk::Urgency;
+
+const STATE_WAIT_MAX: Duration = Duration::from_millis(5);
+
+/// Reports every pool. The features own many of the pools, so the caller of `start` supplies this.
+type CountPools = fn(&Node, ServerBytes) -> Vec<PoolReport>;
+
+pub fn start(
+    setup: &Setup,
+    snapshot_urgency: Urgency,
+    count_pools: CountPools,
+) -> Result<Memory, ServeError> {
+    let new_gauge = if setup.is_simulated() { Gauge::unmeasured } else { Gauge::new };
+    let (gauge, (notify_enforcer, wakeups)) = (Arc::new(new_gauge(setup.plan.clone())), notifier());
+    Ok(Memory {
+        budget: MemoryBudget::new(
+            setup.plan.size(Pool::Clients),
+            notify_enforcer,
+            Some(gauge.clone()),
+        ),
+        defragmenter: defragmenter::Defragmenter::default(),
+        reclaimer: Reclaimer::start(setup, &gauge)?,
+        slow_reads: Arc::new(SlowReads::new(setup)),
+        enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),
+        shares: Arc::clone(setup.shares),
+        log: setup.limit(Pool::Log),
+        snapshot_urgency,
+        count_pools,
+        state_bytes: Mutex::default(),
+        gauge,
+    })
+}
+
+/// While memory is free, the log keeps a longer tail, and more for a follower that catches up.
+pub fn lend_to_log(node: &Node) {
+    let plan = &node.memory.gauge.plan;
+    let tail_bytes_max = node.config.storage.log_tail_bytes.min(plan.memory_bytes / 32);
+    node.server.take(|server| {
+        let bytes = node.memory.log.bytes_max(ServerBytes::of(server).log_bytes as usize) as u64;
+        let tail_bytes = tail_bytes_max.min(bytes - plan.bytes(Pool::Log));
+        server.set_log_retention(tail_bytes, bytes);
+    });
+}
+
+pub struct Memory {
+    pub gauge: Arc<Gauge>,
+    pub budget: Arc<MemoryBudget>,
+    pub defragmenter: defragmenter::Defragmenter,
+    pub reclaimer: Reclaimer,
+    pub slow_reads: Arc<SlowReads>,
+    shares: Arc<Shares>,
+    count_pools: CountPools,
+    log: PoolLimit,
+    enforcer: LazyThread,
+    snapshot_urgency: Urgency,
+    /// The last result of [`state_bytes`](Self::state_bytes).
+    state_bytes: Mutex<[u64; 2]>,
+}
+
+/// The pools that are counted under the server mutex.
+#[derive(Clone, Copy)]
+pub struct ServerBytes {
+    pub store_bytes: u64,
+    pub log_bytes: u64,
+}
+
+impl ServerBytes {
+    pub fn of(server: &Server) -> ServerBytes {
+        let log = server.raft().log();
+        let log_bytes = log.bytes_between(log.base().index, log.last_index());
+        ServerBytes { store_bytes: server.store_memory_bytes(), log_bytes }
+    }
+}
+
+/// One pool as INFO, the metrics and the dashboard show it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct PoolReport {
+    pub name: String,
+    pub used_bytes: u64,
+    pub limit_bytes: u64,
+    pub when_full: String,
+}
+
+impl Memory {
+    pub fn tick(&self) {
+        self.slow_reads.tick();
+        self.shares.tick(self.gauge.take_spare_bytes());
+        self.enforcer.start_if(|| !self.budget.is_plentiful(0) || self.budget.is_exhausted());
+    }
+
+    /// The budget, divided evenly among the connections.
+    pub fn share_bytes(&self, clients: &Clients) -> usize {
+        self.budget.limit_bytes / clients.count().max(1)
+    }
+
+    /// The memory of ONCE and of the tombstones. While the applier is busy, these are the numbers
+    /// from the last call.
+    pub fn state_bytes(&self, machine: &Mutex<StateMachine>) -> [u64; 2] {
+        if let Some(it) = machine.try_lock_for(STATE_WAIT_MAX) {
+            *self.state_bytes.lock() = [it.once_memory_bytes(), it.tombstone_memory_bytes()];
+        }
+        *self.state_bytes.lock()
+    }
+
+    /// Every pool. The process is charged with all memory that no other pool has.
+    pub fn report(&self, used_bytes: impl Fn(Pool) -> u64) -> Vec<PoolReport> {
+        let report = |pool: Pool| PoolReport {
+            name: pool.name().to_owned(),
+            used_bytes: used_bytes(pool),
+            limit_bytes: self.gauge.plan.bytes(pool),
+            when_full: pool.when_full().name().to_owned(),
+        };
+        let mut pools: Vec<_> = Pool::all().map(report).collect();
+        let counted_bytes = pools.iter().map(|pool| pool.used_bytes).sum();
+        pools[Pool::Process as usize].used_bytes =
+            self.gauge.used_bytes().saturating_sub(counted_bytes);
+        pools
+    }
+}

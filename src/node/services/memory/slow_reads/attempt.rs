@@ -1,0 +1,237 @@
+//! Runs one slow read, and charges it for memory as it grows.
+//!
+//! A read may use the pool's share, and whatever is spare. One read at a time may also use the
+//! memory that is kept free for an entry (the *overdraft*), until the applier recalls it. A read
+//! that gets no more memory frees all that it has and starts again, so reads never deadlock.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::{LEVEL_VISITS_MAX, Read, unexplained_bytes};
+use crate::config::memory::Pool;
+use crate::kv::reply::{Reply, Supervisor};
+use crate::node::client::Client;
+use crate::node::clock;
+use crate::node::context::Node;
+use crate::node::services::memory::pressure;
+use crate::server::gateway::answer::Answer;
+
+const VISITS_PER_CHECK: usize = 4096;
+
+/// Memory is charged in steps of an eighth, and of at least this much.
+const STEP_BYTES_MIN: u64 = 32 * 1024;
+
+/// For the choice of a level, this much memory counts as one visit.
+const BYTES_PER_VISIT: usize = 256;
+
+const RESTARTS_MAX: u32 = 3;
+
+/// Time for the applier to go on, and for the other pools to give back what they have borrowed.
+const RESTART_PAUSE: Duration = Duration::from_millis(50);
+
+/// A longer wait is listed as a problem. A Redis client that has ended its input gets this long
+/// for its reply, and then counts as gone.
+const LONG_WAIT: Duration = Duration::from_secs(1);
+
+/// It is not TRYAGAIN, because later requests of the pipeline may have been executed.
+const NO_MEMORY: &str = "OOM this read needs more memory than the server has free; read again \
+    later, or in smaller parts";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stop {
+    /// The read must wait for this level.
+    Level(usize),
+    Memory,
+    ViewIsTooOld,
+    ClientIsGone,
+}
+
+struct Attempt {
+    node: Arc<Node>,
+    client: Arc<Client>,
+    queued_at: Instant,
+    level: Cell<usize>,
+    has_overdraft: Cell<bool>,
+    progress: Progress,
+}
+
+#[derive(Default)]
+struct Progress {
+    next_check: Cell<usize>,
+    charged_bytes: Cell<u64>,
+    /// The part of `charged_bytes` that is not resident yet.
+    reserved_bytes: Cell<u64>,
+    /// The count of recalls at the last check.
+    recalls: Cell<u64>,
+    stop: Cell<Option<Stop>>,
+}
+
+/// Runs a read that has been taken from this level, until it is answered or queued again.
+pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
+    let (reads, client) = (&node.memory.slow_reads, &Arc::clone(&read.client));
+    reads.start_bytes.lock().get_or_insert_with(|| unexplained_bytes(node));
+    if clock::since(read.queued_at) > LONG_WAIT {
+        reads.limit.report_full();
+    }
+    let attempt = Rc::new(Attempt {
+        node: Arc::clone(node),
+        client: Arc::clone(client),
+        queued_at: read.queued_at,
+        level: Cell::new(level),
+        has_overdraft: Cell::new(false),
+        progress: Progress::default(),
+    });
+    let reply = match attempt.run_with_restarts(&read) {
+        Ok(reply) => reply,
+        Err(Stop::Level(level)) => return reads.queue(level, read),
+        Err(Stop::ClientIsGone) => Reply::err("this long read was stopped at the end of the input"),
+        Err(Stop::Memory | Stop::ViewIsTooOld) => {
+            reads.limit.report_full();
+            Reply::error(NO_MEMORY)
+        }
+    };
+    client.deliver_answers([(read.query.slot, Answer::Done(reply))], clock::now());
+    drop((read, attempt)); // the charge has also covered the encoding of the reply
+    reads.queue_next_read(client);
+    client.wake();
+}
+
+impl Attempt {
+    fn run_with_restarts(self: &Rc<Self>, read: &Read) -> Result<Reply, Stop> {
+        let (node, gauge) = (&self.node, &self.node.memory.gauge);
+        for restarts in 0..=RESTARTS_MAX {
+            if restarts > 0 {
+                self.prepare_restart();
+            }
+            let is_short = || restarts > 0 || gauge.is_short_for(Pool::Entry);
+            pressure::wait_while(node, || is_short() && pressure::has_unread_excess(node));
+            self.check(0)?;
+            let reply = read.query.run(Rc::clone(self) as Rc<dyn Supervisor>);
+            match self.progress.stop.take() {
+                // It must not keep the short reads from their threads while it waits.
+                Some(Stop::Memory) if self.level.get() == 0 => return Err(Stop::Level(1)),
+                Some(Stop::Memory) => {}
+                stop => return stop.map_or(Ok(reply), Err),
+            }
+        }
+        Err(Stop::Memory)
+    }
+
+    /// Waits until this read is the only large one.
+    fn prepare_restart(&self) {
+        let (memory, wanted_bytes) = (&self.node.memory, self.release());
+        let has_others = || memory.slow_reads.charged_bytes() > self.floor_bytes();
+        memory.slow_reads.limit.report_full();
+        pressure::wait_while(&self.node, || !self.take_overdraft() || has_others());
+        memory.gauge.demand(wanted_bytes.saturating_add(memory.gauge.plan.bytes(Pool::Entry)));
+        thread::sleep(RESTART_PAUSE);
+    }
+
+    fn check(&self, visits: usize) -> Result<(), Stop> {
+        let (reads, progress) = (&self.node.memory.slow_reads, &self.progress);
+        progress.next_check.set(visits + VISITS_PER_CHECK);
+        let recalls = reads.recalls.load(Relaxed);
+        let level = LEVEL_VISITS_MAX.partition_point(|max| *max < visits).max(self.level.get());
+        if self.is_client_gone() {
+            Err(Stop::ClientIsGone)
+        } else if reads.must_drop_views.load(Relaxed) {
+            Err(Stop::ViewIsTooOld)
+        } else if progress.recalls.replace(recalls) != recalls && self.is_large() {
+            Err(Stop::Memory)
+        } else if level == self.level.get() || reads.try_move(self.level.get(), level) {
+            self.level.set(level);
+            Ok(())
+        } else {
+            Err(Stop::Level(level))
+        }
+    }
+
+    fn is_client_gone(&self) -> bool {
+        let (is_closed, is_redis_client) =
+            self.client.with_connection(|it| (it.is_closed(), it.session.is_redis_client()));
+        let is_late = clock::since(self.queued_at) > LONG_WAIT;
+        is_closed || is_redis_client && is_late && self.client.socket.is_read_closed()
+    }
+
+    fn grow(&self, bytes: usize) -> Result<(), Stop> {
+        let (reads, gauge) = (&self.node.memory.slow_reads, &self.node.memory.gauge);
+        let Progress { charged_bytes, reserved_bytes, next_check, .. } = &self.progress;
+        self.check(bytes / BYTES_PER_VISIT)?;
+        next_check.set(0);
+        let old_bytes = charged_bytes.get();
+        let step_bytes = (bytes as u64 - old_bytes).max(old_bytes / 8).max(STEP_BYTES_MIN);
+        charged_bytes.set(old_bytes + step_bytes);
+        let all_bytes = reads.charged_bytes.fetch_add(step_bytes, SeqCst) + step_bytes;
+        // Half of the earlier charges is resident by now, and half is for the encoding.
+        let unused_bytes = old_bytes / 2 + step_bytes;
+        gauge.reserved_bytes.fetch_add(unused_bytes, SeqCst);
+        gauge.reserved_bytes.fetch_sub(reserved_bytes.replace(unused_bytes), SeqCst);
+
+        let is_spare = || !reads.is_overdrawn.load(SeqCst) && !gauge.is_short_for(Pool::Entry);
+        if !self.is_large() || all_bytes <= self.floor_bytes() || is_spare() {
+            return Ok(());
+        }
+        if !self.take_overdraft() {
+            return Err(Stop::Memory);
+        }
+        // The applier sees the charge before its next entry, and holds this lock during the current
+        // one.
+        drop(self.node.state_machine.lock());
+        mimalloc::collect(true);
+        if gauge.free_bytes() > 0 { Ok(()) } else { Err(Stop::Memory) }
+    }
+
+    fn take_overdraft(&self) -> bool {
+        let is_overdrawn = &self.node.memory.slow_reads.is_overdrawn;
+        self.has_overdraft.update(|has_it| has_it || !is_overdrawn.swap(true, SeqCst));
+        self.has_overdraft.get()
+    }
+
+    fn floor_bytes(&self) -> u64 {
+        self.node.memory.slow_reads.floor_bytes
+    }
+
+    /// Whether the read has more than its thread's part of the floor.
+    fn is_large(&self) -> bool {
+        let threads = self.node.memory.slow_reads.threads.len() as u64;
+        self.progress.charged_bytes.get() > self.floor_bytes() / threads
+    }
+
+    /// Returns what was charged.
+    fn release(&self) -> u64 {
+        let (memory, bytes) = (&self.node.memory, self.progress.charged_bytes.take());
+        if bytes > self.floor_bytes() {
+            mimalloc::collect(true);
+        }
+        memory.gauge.reserved_bytes.fetch_sub(self.progress.reserved_bytes.take(), SeqCst);
+        memory.slow_reads.charged_bytes.fetch_sub(bytes, SeqCst);
+        bytes
+    }
+
+    fn allows(&self, check: impl FnOnce() -> Result<(), Stop>) -> bool {
+        self.progress.stop.update(|stop| stop.or_else(|| check().err()));
+        self.progress.stop.get().is_none()
+    }
+}
+
+impl Supervisor for Attempt {
+    fn allows_work(&self, visits: usize) -> bool {
+        visits < self.progress.next_check.get() || self.allows(|| self.check(visits))
+    }
+
+    fn allows_memory(&self, bytes: usize) -> bool {
+        bytes as u64 <= self.progress.charged_bytes.get() || self.allows(|| self.grow(bytes))
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        self.release();
+        self.node.memory.slow_reads.is_overdrawn.fetch_and(!self.has_overdraft.get(), SeqCst);
+        self.node.memory.slow_reads.leave(self.level.get());
+    }
+}
