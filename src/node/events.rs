@@ -36,9 +36,7 @@ use crate::transport::handshake::inquiry::{self, Origin, Topic};
 pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Instant) -> Connection {
     let (limits, budget) = (&node.config.limits, &node.memory.budget);
     let features = Features {
-        auth: Default::default(),
         feed: None,
-        memory: super::client::connection::memory::MemoryUse::new(budget, id, limits),
         monitor: monitor::connection::Monitoring::new(&node.monitor),
         pubsub: pubsub::connection::Subscriber::new(&node.pubsub.status),
         redelivery: redelivery::connection::Pops::new(&node.redelivery),

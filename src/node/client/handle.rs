@@ -228,8 +228,7 @@ impl Client {
         connection
             .copy_output(buffer, if is_short { SHORT_WRITE_BYTES_MAX } else { WRITE_BYTES_MAX });
         if can_block {
-            connection.ext.memory.write_buffer_bytes = buffer.len();
-            connection.charge_memory();
+            connection.charge_write_buffer(buffer.len());
         }
         // ext::connection
         if connection.awaits_receipt() {
@@ -269,9 +268,8 @@ impl Client {
             }
         }
         // ext::memory
-        connection.ext.memory.write_buffer_bytes = 0;
-        connection.ext.memory.tls_buffer_bytes = self.socket.buffered_bytes();
-        connection.charge_memory();
+        connection.set_tls_buffer_bytes(self.socket.buffered_bytes());
+        connection.charge_write_buffer(0);
         if is_stalled {
             let now = clock::now();
             if connection.is_still_sending() || state.stalled_since.is_none() {

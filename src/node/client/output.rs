@@ -91,7 +91,7 @@ impl Output {
     }
 
     /// The budget to which values are charged.
-    pub fn budget(&self) -> &MemoryBudget {
+    pub fn budget(&self) -> &Arc<MemoryBudget> {
         &self.budget
     }
 

@@ -277,7 +277,7 @@ impl ReplyQueue {
         self.backlog_bytes() > bytes_max.min(SUBSCRIBER_BACKLOG_BYTES_MAX)
     }
 
-    pub fn budget(&self) -> &MemoryBudget {
+    pub fn budget(&self) -> &Arc<MemoryBudget> {
         self.output.budget()
     }
 

@@ -65,7 +65,7 @@ pub fn advance(
     let (exclusion, earlier_requests) = (node.server.exclusion(), requests.len());
     let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
-        connection.ext.memory.tls_buffer_bytes = client.socket.buffered_bytes(); // ext::memory
+        connection.set_tls_buffer_bytes(client.socket.buffered_bytes()); // ext::memory
         let action = connection.advance(received, now, requests);
         (action, connection.take_turn_report())
     });

@@ -56,7 +56,7 @@ impl Connection {
     /// Makes an answer the reply to its request.
     pub fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
         // ext::auth
-        if self.ext.auth.is_revoked {
+        if self.access.is_revoked {
             answer = self.check_answer(slot, answer); // ext::auth
         }
         let reply = match answer {

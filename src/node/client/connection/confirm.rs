@@ -37,12 +37,12 @@ pub(super) enum Standing {
 
 impl Connection {
     pub(super) fn standing(&self, auth: &Auth, accounts: &Accounts) -> Standing {
-        let is_unconfirmed = matches!(self.ext.auth.proof, Proof::Unconfirmed { .. });
+        let is_unconfirmed = matches!(self.access.proof, Proof::Unconfirmed { .. });
         if is_unconfirmed && !self.session.has_logged_in() && !self.replies.is_answered() {
             return Standing::Invalid; // RESET has dropped the user of the requests in flight
         }
         let Some(rights) = self.session.rights() else { return Standing::Valid };
-        let provisional = self.ext.auth.accounts.as_ref().filter(|old| old.is_provisional);
+        let provisional = self.access.accounts.as_ref().filter(|old| old.is_provisional);
         let is_contradicted = provisional.is_some_and(|old| {
             old.generation != accounts.generation
                 && !accounts.users.confirms(&old.users, rights.name())
@@ -69,15 +69,15 @@ impl Connection {
 
     /// Whether the connection waits for [`Auth::compare_password_file`].
     pub fn is_suspended(&self) -> bool {
-        self.ext.auth.is_suspended && !self.is_closed()
+        self.access.is_suspended && !self.is_closed()
     }
 
     /// This server has caught up since the login. Returns whether that settles the login.
     pub fn confirm_login(&mut self) -> bool {
-        if let Proof::Unconfirmed { password } = self.ext.auth.proof
+        if let Proof::Unconfirmed { password } = self.access.proof
             && !self.is_suspended()
         {
-            self.ext.auth.proof = Proof::confirmed(password);
+            self.access.proof = Proof::confirmed(password);
         }
         !self.is_suspended()
     }
@@ -85,12 +85,12 @@ impl Connection {
     /// Whether the rights may come from users that are not the committed ones.
     pub(super) fn is_in_doubt(&self) -> bool {
         matches!(self.proof(), Proof::Unconfirmed { .. })
-            || self.ext.auth.accounts.as_ref().is_some_and(|accounts| accounts.is_provisional)
+            || self.access.accounts.as_ref().is_some_and(|accounts| accounts.is_provisional)
     }
 
     /// Puts a linearizable read ahead of a write, if the connection's rights are in doubt.
     pub fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
-        if self.is_in_doubt() && !std::mem::replace(&mut self.ext.auth.is_confirming, true) {
+        if self.is_in_doubt() && !std::mem::replace(&mut self.access.is_confirming, true) {
             let silent = PendingReply::new(Protocol::Silence, 0, None);
             let pending = PendingReply { purpose: Purpose::ConfirmingRead, ..silent };
             self.submit_query(Database::FIRST, Query::AppliedIndex, pending, turn);
@@ -99,7 +99,7 @@ impl Connection {
 
     /// Takes the answer to that read.
     pub fn complete_confirming_read(&mut self, slot: Slot, answer: Answer) {
-        self.ext.auth.is_confirming = false;
+        self.access.is_confirming = false;
         if matches!(answer, Answer::Done(_)) {
             self.confirm_login();
         }

@@ -5,10 +5,7 @@
 
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::time::Instant;
 
-use super::memory::MemoryUse;
-use super::rights::AccessState;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
 use crate::node::client::Connection;
@@ -20,7 +17,6 @@ use crate::node::ext::scripts::AppliedScripts;
 use crate::node::ext::sentinel::Sentinel;
 use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::ClientKind;
-use crate::protocol::session::Incoming;
 use crate::server::gateway::Slot;
 
 /// The commands that start or end a stream of messages, and so have no single reply.
@@ -30,9 +26,7 @@ pub const LISTENING_COMMANDS: [&str; 6] =
 /// Each field has the name of its feature's folder.
 #[cfg_attr(test, derive(Default))]
 pub struct Features {
-    pub auth: AccessState,
     pub feed: Option<Feed>,
-    pub memory: MemoryUse,
     pub monitor: Monitoring,
     pub pubsub: Subscriber,
     pub redelivery: Pops,
@@ -50,15 +44,14 @@ pub struct FeatureReport {
     pub is_unauthenticated: bool,
     pub is_blocked_on_keys: bool,
     /// The client has probably received the reply to a pop.
-    pub(super) has_pop_to_check: bool,
+    pub has_pop_to_check: bool,
 }
 
 impl Connection {
     // ---- Events. ----
 
     /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
-    pub fn on_settings_changed(&mut self, now: Instant) {
-        self.follow_users(now);
+    pub fn on_settings_changed(&mut self) {
         self.ext.monitor.follow_server();
         self.session.set_accepts_writes(self.ext.sentinel.accepts_writes());
     }
@@ -69,22 +62,6 @@ impl Connection {
         if has_input && self.has_pops_in_transit() {
             self.observe_input_after_pops();
         }
-    }
-
-    /// Parses the next request, and shows its words to the features.
-    pub fn parse_and_observe(&mut self) -> Option<Incoming> {
-        match self.ext.monitor.is_observed {
-            false => self.session.next_request(|words| self.replies.meter.observe(words)),
-            true => self.next_monitored_request(),
-        }
-    }
-
-    /// A request has been parsed that cannot go straight to the gateway.
-    pub fn on_request_routed(&mut self) {
-        self.ext.auth.is_settled = false; // the session may have logged out
-        self.drop_feed_if_unsubscribed();
-        self.report_denial();
-        self.count_unauthenticated_request();
     }
 
     /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
@@ -98,7 +75,7 @@ impl Connection {
     }
 
     /// Like `on_write`, for each attempt of a blocking command.
-    pub(super) fn on_attempt(
+    pub fn on_attempt(
         &mut self,
         slot: Slot,
         attempt: &Statement,
@@ -132,7 +109,6 @@ impl Connection {
         if self.has_pops_in_transit() {
             self.observe_pops_sent(bytes);
         }
-        self.ext.memory.count_sent(bytes);
         if self.ext.feed.is_some() {
             self.retry_postponed_changes();
         }
@@ -142,18 +118,7 @@ impl Connection {
         self.ext.redelivery.observe_socket_error(kind);
     }
 
-    /// The connection has been closed without its remaining replies.
-    pub fn on_abort(&mut self) {
-        self.ext.auth.registration = None;
-        self.forget_wait(None);
-    }
-
     // ---- Queries. ----
-
-    /// Whether no feature keeps a read or write from going straight to the gateway.
-    pub fn are_features_idle(&self) -> bool {
-        self.ext.auth.is_settled && self.ext.feed.is_none()
-    }
 
     /// Whether the client gets messages without asking. It can resume that at another server.
     pub fn is_listening(&self) -> bool {
@@ -168,7 +133,7 @@ impl Connection {
     }
 
     /// The flags in CLIENT LIST that come before those of the session.
-    pub(super) fn role_flags(&self) -> [(bool, char); 2] {
+    pub fn role_flags(&self) -> [(bool, char); 2] {
         [(self.is_monitor(), 'O'), (self.client_kind() == ClientKind::Subscriber, 'P')]
     }
 

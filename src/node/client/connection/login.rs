@@ -66,23 +66,22 @@ impl Connection {
         }
         self.meter().set_time(now);
         let mut must_close = matches!(verdict, LoginVerdict::Closed(_));
-        let is_harmless = self.ext.auth.accounts.as_ref().is_some_and(|it| it.has_no_secrets());
-        self.ext.auth.failures += u32::from(!is_harmless);
+        let is_harmless = self.access.accounts.as_ref().is_some_and(|it| it.has_no_secrets());
+        self.access.failures += u32::from(!is_harmless);
         let reply = match verdict {
             LoginVerdict::Accepted { rights, password, is_confirmed } => {
                 let (reply, protocol) = self.session.complete_login(Some(rights));
                 self.replies.set_protocol(slot, protocol);
-                self.ext.auth.proof = match is_confirmed {
+                self.access.proof = match is_confirmed {
                     true => Proof::confirmed(password),
                     false => Proof::Unconfirmed { password },
                 };
-                (self.ext.auth.failures, self.ext.auth.is_exempt) = (0, false);
+                (self.access.failures, self.access.is_exempt) = (0, false);
                 reply
             }
             LoginVerdict::Wrong { is_known_user } => {
                 let (reply, _) = self.session.complete_login(None);
-                if let (Some(auth), Some(denial)) =
-                    (&self.ext.auth.auth, self.session.take_denial())
+                if let (Some(auth), Some(denial)) = (&self.access.auth, self.session.take_denial())
                 {
                     auth.denials.record(if is_known_user { denial } else { denial.without_user() });
                 }
@@ -92,22 +91,22 @@ impl Connection {
         };
         self.reply(slot, reply);
         self.recheck_user(now); // the user may have changed since the verdict
-        must_close |= self.ext.auth.failures >= CONNECTION_FAILURES_MAX;
-        must_close |= self.ext.auth.registration.as_ref().is_some_and(|it| it.deadline() <= now);
+        must_close |= self.access.failures >= CONNECTION_FAILURES_MAX;
+        must_close |= self.access.registration.as_ref().is_some_and(|it| it.deadline() <= now);
         if must_close && self.phase == Phase::Open {
             self.phase = Phase::Draining { then_linger: true };
         }
     }
 
     pub fn has_failed_attempt(&self) -> bool {
-        self.ext.auth.failures > 0
+        self.access.failures > 0
     }
 
     // ---- Before authentication. ----
 
     /// Whether the connection has yet to authenticate.
     pub fn is_unauthenticated(&self) -> bool {
-        self.ext.auth.registration.is_some()
+        self.access.registration.is_some()
     }
 
     /// Whether such a connection must read its replies before it is served further.
@@ -118,8 +117,8 @@ impl Connection {
     /// Counts a request. Closes the connection after too many without authentication.
     pub fn count_unauthenticated_request(&mut self) {
         if self.is_unauthenticated() {
-            self.ext.auth.unauthenticated_requests += 1;
-            if self.ext.auth.unauthenticated_requests >= UNAUTHENTICATED_REQUESTS_MAX {
+            self.access.unauthenticated_requests += 1;
+            if self.access.unauthenticated_requests >= UNAUTHENTICATED_REQUESTS_MAX {
                 self.protocol_error = Some("too many requests before authentication".to_owned());
                 self.session.discard_input();
             }
@@ -129,7 +128,7 @@ impl Connection {
     /// Begins to close a connection that has not authenticated in time. An attempt that is being
     /// checked may finish. Returns whether the caller must abort the connection instead.
     pub fn time_out_authentication(&mut self, now: Instant) -> bool {
-        let Some(registration) = &self.ext.auth.registration else { return false };
+        let Some(registration) = &self.access.registration else { return false };
         let Some(overdue) = now.checked_duration_since(registration.deadline()) else {
             return false;
         };

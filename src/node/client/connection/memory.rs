@@ -8,13 +8,12 @@ use super::read_ahead::ReadAhead;
 use crate::config::LimitsSection;
 use crate::config::limits::{USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
 use crate::kv::reply::Reply;
-use crate::kv::request::{Cost, Proposal};
+use crate::kv::request::Cost;
 use crate::node::client::connection::requests::NoRequest;
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::services::memory::budget::account::CHARGE_UNIT_BYTES;
 use crate::node::services::memory::budget::{Account, MemoryBudget};
-use crate::protocol::session::{Incoming, Step};
-use crate::protocol::types::request::ClientRequest;
+use crate::protocol::session::Incoming;
 use crate::server::gateway::{ClientId, Slot};
 
 /// The most that is read at once from a connection that has not authenticated.
@@ -114,13 +113,6 @@ impl MemoryUse {
     }
 }
 
-#[cfg(test)]
-impl Default for MemoryUse {
-    fn default() -> MemoryUse {
-        MemoryUse::new(&MemoryBudget::unlimited(), ClientId(1), &LimitsSection::default())
-    }
-}
-
 /// A connection that holds memory and waits for its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
@@ -139,12 +131,23 @@ pub struct Stall {
 impl Connection {
     /// Reports to the budget what the connection holds, unless that is too little to be charged.
     pub fn charge_memory(&mut self) {
-        if self.ext.memory.uses_budget
+        if self.memory.uses_budget
             || self.phase != Phase::Open
             || self.held_bytes() >= CHARGE_UNIT_BYTES
         {
             self.update_account();
         }
+    }
+
+    /// Notes what the socket's TLS holds, for the next `charge_memory`.
+    pub fn set_tls_buffer_bytes(&mut self, bytes: usize) {
+        self.memory.tls_buffer_bytes = bytes;
+    }
+
+    /// Charges the buffer of a write that may block, or 0 once the write has ended.
+    pub fn charge_write_buffer(&mut self, bytes: usize) {
+        self.memory.write_buffer_bytes = bytes;
+        self.charge_memory();
     }
 
     /// Whether most of the budget is free.
@@ -153,38 +156,13 @@ impl Connection {
     }
 
     pub fn held_bytes(&self) -> usize {
-        let paused_bytes = self.ext.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
+        let paused_bytes = self.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
         self.session.held_bytes()
             + self.replies.held_bytes()
             + paused_bytes
-            + self.ext.memory.read_ahead.bytes
-            + self.ext.memory.write_buffer_bytes
-            + self.ext.memory.tls_buffer_bytes
-    }
-
-    /// The next request. Its `bytes` include the estimate for its execution.
-    pub fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
-        if self.ext.memory.uses_budget || !self.replies.budget().is_plentiful(0) {
-            return self.next_within_budget(now);
-        }
-        let (mut incoming, estimate) = self.parse_request().ok_or(NoRequest::NeedsInput)?;
-        if estimate > 0 && !self.replies.budget().is_plentiful(estimate) {
-            self.ext.memory.paused = Some(Box::new((incoming, estimate)));
-            return self.next_within_budget(now);
-        }
-        incoming.bytes += estimate;
-        Ok(incoming)
-    }
-
-    /// The next request from the session, and the memory that its execution takes.
-    pub fn parse_request(&mut self) -> Option<(Incoming, usize)> {
-        let mut incoming = self.parse_and_observe()?;
-        let cost = &incoming.profile.cost;
-        if let Step::Execute(ClientRequest::Write(Proposal::Transaction { .. })) = incoming.step {
-            incoming.bytes += cost.bytes; // the queued commands have left the session
-        }
-        let estimate = self.estimate(cost);
-        Some((incoming, estimate))
+            + self.memory.read_ahead.bytes
+            + self.memory.write_buffer_bytes
+            + self.memory.tls_buffer_bytes
     }
 
     /// The memory that a request takes when it is executed, so that it can be reserved first.
@@ -192,13 +170,13 @@ impl Connection {
     /// A reply that only refers to stored values needs next to none, and is limited by the read
     /// window instead. The exception is a value that the pipeline itself creates: in
     /// `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy of a large value alive.
-    fn estimate(&mut self, cost: &Cost) -> usize {
-        let earlier = if self.replies.is_answered() { 0 } else { self.ext.memory.derived_values };
+    pub(super) fn estimate(&mut self, cost: &Cost) -> usize {
+        let earlier = if self.replies.is_answered() { 0 } else { self.memory.derived_values };
         // A transaction may derive a value before or after it returns one, so both are assumed.
         let kept_alive = cost.values_returned.min(earlier + cost.values_derived);
-        self.ext.memory.derived_values =
+        self.memory.derived_values =
             earlier.saturating_sub(cost.values_returned) + cost.values_derived;
-        let kept_bytes = kept_alive.saturating_mul(self.ext.memory.value_bytes);
+        let kept_bytes = kept_alive.saturating_mul(self.memory.value_bytes);
         // With the limits themselves, a few ordinary requests would reserve the whole budget. What
         // a reply takes beyond this is charged when it arrives.
         cost.memory_bytes.saturating_add(kept_bytes).min(USUAL_REQUEST_BYTES_MAX)
@@ -206,28 +184,28 @@ impl Connection {
 
     /// Parses the next request, as far as the budget allows. Refuses one that has waited too long.
     pub fn next_within_budget(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
-        self.ext.memory.uses_budget = true;
+        self.memory.uses_budget = true;
         let next = self.reserve_for_next();
         if !matches!(next, Err(NoRequest::NeedsMemory)) || !self.has_no_replies() {
-            self.ext.memory.refuse_at = None;
+            self.memory.refuse_at = None;
             return next;
         }
         // Large requests take turns, and each turn is long.
-        let extension_ms = deadline_extension_ms(self.ext.memory.account.wanted_bytes()) / 2;
-        let wait_max = self.ext.memory.wait_max + Duration::from_millis(extension_ms);
-        self.ext.memory.refuse_at.get_or_insert(now + wait_max);
+        let extension_ms = deadline_extension_ms(self.memory.account.wanted_bytes()) / 2;
+        let wait_max = self.memory.wait_max + Duration::from_millis(extension_ms);
+        self.memory.refuse_at.get_or_insert(now + wait_max);
         if self.is_overdue(now) { self.refuse_waiting_request() } else { next }
     }
 
     /// Whether a request has waited too long for memory. The driver must then call `advance`.
     pub fn is_overdue(&self, now: Instant) -> bool {
-        self.ext.memory.refuse_at.is_some_and(|at| at <= now)
+        self.memory.refuse_at.is_some_and(|at| at <= now)
     }
 
     /// Whether a large request waits for the server's memory, and not for the budget. Nothing
     /// announces that memory, so the driver must call `advance` now and then.
     pub fn awaits_free_memory(&self) -> bool {
-        self.ext.memory.paused.is_some() && !self.ext.memory.is_waiting()
+        self.memory.paused.is_some() && !self.memory.is_waiting()
     }
 
     fn refuse_waiting_request(&mut self) -> Result<Incoming, NoRequest> {
@@ -235,9 +213,9 @@ impl Connection {
             "the memory for clients (limits.client_memory_bytes) is used up; nothing was executed, \
              try again",
         );
-        self.ext.memory.refuse_at = None;
-        self.ext.memory.account.stop_waiting();
-        let Some(paused) = self.ext.memory.paused.take() else {
+        self.memory.refuse_at = None;
+        self.memory.account.stop_waiting();
+        let Some(paused) = self.memory.paused.take() else {
             self.close_with(refusal);
             return Err(NoRequest::Closing);
         };
@@ -248,14 +226,14 @@ impl Connection {
 
     /// Refuses the parsed request that waits for memory, if there is one.
     pub fn refuse_paused_request(&mut self, refusal: Reply) {
-        if let Some(mut paused) = self.ext.memory.paused.take() {
+        if let Some(mut paused) = self.memory.paused.take() {
             self.refuse_step(&mut paused.0.step, refusal);
-            self.ext.memory.paused = Some(paused);
+            self.memory.paused = Some(paused);
         }
     }
 
     fn reserve_for_next(&mut self) -> Result<Incoming, NoRequest> {
-        let (mut incoming, estimate) = match self.ext.memory.paused.take() {
+        let (mut incoming, estimate) = match self.memory.paused.take() {
             Some(paused) => *paused,
             None if !self.may_parse() => return Err(NoRequest::NeedsMemory),
             None => match self.parse_request() {
@@ -264,22 +242,22 @@ impl Connection {
                 None => return Err(NoRequest::NeedsMemory),
             },
         };
-        if self.ext.memory.is_finishing {
+        if self.memory.is_finishing {
             // The request is complete. Its reservation is kept if it covers the transaction.
-            let reserved_bytes = self.ext.memory.account.reserved_bytes();
-            self.ext.memory.is_finishing = self.session.has_large_transaction(ALLOWANCE_BYTES)
+            let reserved_bytes = self.memory.account.reserved_bytes();
+            self.memory.is_finishing = self.session.has_large_transaction(ALLOWANCE_BYTES)
                 && self.session.peak_bytes(ALLOWANCE_BYTES) <= reserved_bytes;
         }
         if self.pipeline.refuses(&incoming.step) {
-            self.ext.memory.account.stop_waiting();
+            self.memory.account.stop_waiting();
             return Ok(incoming);
         }
         let lacks_memory = !self.replies.budget().has_memory_for_copies(incoming.bytes);
         if lacks_memory {
-            self.ext.memory.account.stop_waiting();
+            self.memory.account.stop_waiting();
         }
         if lacks_memory || estimate > 0 && !self.may_grow(incoming.bytes + estimate) {
-            self.ext.memory.paused = Some(Box::new((incoming, estimate)));
+            self.memory.paused = Some(Box::new((incoming, estimate)));
             return Err(NoRequest::NeedsMemory);
         }
         incoming.bytes += estimate;
@@ -300,8 +278,8 @@ impl Connection {
     /// Whether the bytes of a partial request may be parsed, and more of them read. Between
     /// requests one read is always allowed, because only that shows whether the client needs more.
     fn may_take_input(&mut self) -> bool {
-        if self.ext.memory.account.budget().is_plentiful(0) || self.is_covered_by_read_ahead(0) {
-            self.ext.memory.account.stop_waiting();
+        if self.memory.account.budget().is_plentiful(0) || self.is_covered_by_read_ahead(0) {
+            self.memory.account.stop_waiting();
             return true;
         }
         if !self.session.has_partial_request() {
@@ -309,21 +287,20 @@ impl Connection {
         }
         let is_stepwise = self.session.announced_bytes() <= STEPWISE_BYTES_MAX;
         let peak_bytes = if is_stepwise { 0 } else { self.session.peak_bytes(ALLOWANCE_BYTES) };
-        let is_covered = self.ext.memory.is_finishing || peak_bytes == 0;
+        let is_covered = self.memory.is_finishing || peak_bytes == 0;
         if is_covered && self.fits(0) {
             return true;
         }
-        self.ext.memory.is_finishing = peak_bytes > 0;
+        self.memory.is_finishing = peak_bytes > 0;
         self.reserve(peak_bytes.saturating_sub(self.session.held_bytes()))
-            || self.ext.memory.is_finishing && self.ext.memory.account.extend_overdraft()
+            || self.memory.is_finishing && self.memory.account.extend_overdraft()
     }
 
     /// Whether the connection may take `bytes` more now. If not, it waits for a reservation.
     pub fn may_grow(&mut self, bytes: usize) -> bool {
-        if self.ext.memory.account.budget().is_plentiful(bytes)
-            || self.is_covered_by_read_ahead(bytes)
+        if self.memory.account.budget().is_plentiful(bytes) || self.is_covered_by_read_ahead(bytes)
         {
-            self.ext.memory.account.stop_waiting();
+            self.memory.account.stop_waiting();
             return true;
         }
         self.fits(bytes) || self.reserve(bytes)
@@ -334,72 +311,69 @@ impl Connection {
     fn is_covered_by_read_ahead(&self, bytes: usize) -> bool {
         let reply_bytes = self.replies.held_bytes() + self.replies.shared_bytes();
         reply_bytes <= READ_AHEAD_REPLY_BYTES_MAX
-            && reply_bytes + bytes < self.ext.memory.read_ahead.bytes / 4
+            && reply_bytes + bytes < self.memory.read_ahead.bytes / 4
     }
 
     /// Whether `bytes` more may be read ahead now. They need no reservation, because they are
     /// charged at once.
     pub(super) fn has_space_to_read_ahead(&mut self, bytes: usize) -> bool {
-        self.ext.memory.account.read_ahead_on_overdraft()
-            || self.ext.memory.account.fits(self.held_bytes() + bytes)
+        self.memory.account.read_ahead_on_overdraft()
+            || self.memory.account.fits(self.held_bytes() + bytes)
     }
 
     /// Queues for space or the overdraft. A connection that is queued already keeps its place.
     pub(super) fn reserve_to_read_ahead(&mut self, bytes: usize) -> bool {
-        !self.ext.memory.is_waiting() && self.reserve(bytes)
+        !self.memory.is_waiting() && self.reserve(bytes)
     }
 
     /// Whether a client that does not read has a good reason: it has not finished sending.
     pub fn is_still_sending(&mut self) -> bool {
-        let has_sent = self.ext.memory.received_bytes >= SENDING_BYTES_MIN;
+        let has_sent = self.memory.received_bytes >= SENDING_BYTES_MIN;
         if has_sent {
-            self.ext.memory.received_bytes = 0;
+            self.memory.received_bytes = 0;
         }
-        has_sent || self.ext.memory.read_ahead.needs_memory
+        has_sent || self.memory.read_ahead.needs_memory
     }
 
     /// Whether `bytes` more are within the reservation or the allowance.
     fn fits(&mut self, bytes: usize) -> bool {
         let total_bytes = self.held_bytes() + bytes;
         let is_small = total_bytes + self.replies.shared_bytes() <= ALLOWANCE_BYTES;
-        let fits = total_bytes < self.ext.memory.account.reserved_bytes()
+        let fits = total_bytes < self.memory.account.reserved_bytes()
             || is_small && self.replies.is_answered();
         if fits {
-            self.ext.memory.account.stop_waiting();
+            self.memory.account.stop_waiting();
         }
         fits
     }
 
     fn reserve(&mut self, bytes: usize) -> bool {
-        self.ext.memory.uses_budget = true;
+        self.memory.uses_budget = true;
         self.report_held();
-        self.ext
-            .memory
-            .account
-            .reserve(self.held_bytes() + bytes + SLACK_BYTES, self.has_no_replies())
-            || self.ext.memory.read_ahead.bytes > 0 && self.ext.memory.account.extend_overdraft()
+        self.memory.account.reserve(self.held_bytes() + bytes + SLACK_BYTES, self.has_no_replies())
+            || self.memory.read_ahead.bytes > 0 && self.memory.account.extend_overdraft()
     }
 
     fn report_held(&mut self) {
-        self.ext.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
+        self.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
     }
 
     /// Ends a reservation that has served its purpose.
     pub fn release_reservation(&mut self) {
-        if self.ext.memory.account.reserved_bytes() > 0 && !self.ext.memory.is_finishing {
+        if self.memory.account.reserved_bytes() > 0 && !self.memory.is_finishing {
             self.report_held();
-            self.ext.memory.account.release();
+            self.memory.account.release();
         }
     }
 
     /// See [`Account::grant_if_free`]. The caller then wakes the driver.
     pub fn grant_free_reservation(&mut self) -> bool {
-        self.ext.memory.account.grant_if_free()
+        self.memory.account.grant_if_free()
     }
 
     /// See [`Account::grant`]. The caller then wakes the driver.
     pub fn grant_reservation(&mut self) -> bool {
-        self.ext.memory.account.grant()
+        self.memory.account.grant()
     }
 
     /// A limit on the size of the next read, if the budget or the lack of a user requires one.
@@ -407,7 +381,7 @@ impl Connection {
         if self.is_unauthenticated() {
             return Some(UNAUTHENTICATED_READ_BYTES_MAX);
         }
-        let MemoryUse { account, is_finishing, .. } = &self.ext.memory;
+        let MemoryUse { account, is_finishing, .. } = &self.memory;
         let is_reserved = *is_finishing && account.reserved_bytes() > 0;
         (!is_reserved && account.budget().is_scarce()).then_some(SCARCE_READ_BYTES)
     }
@@ -415,7 +389,7 @@ impl Connection {
     /// The size of a collection is not known before it is read, so nothing is reserved for it. If
     /// many such replies arrive faster than their clients read them, the later ones are dropped.
     pub fn drop_if_far_over_budget(&self, slot: Slot, outcome: Reply) -> Reply {
-        if self.ext.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot) {
+        if self.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot) {
             return Reply::error(
                 "OOM the memory for clients (limits.client_memory_bytes) is used up by unread \
                  replies; read again later, or in smaller parts",
@@ -429,18 +403,18 @@ impl Connection {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
             self.session.discard_input();
-            self.ext.memory.read_ahead.clear();
-            (self.ext.memory.paused, self.ext.memory.refuse_at) = (None, None);
-            self.ext.memory.is_finishing = false;
-            self.ext.memory.account.stop_waiting();
-            self.ext.memory.account.release();
+            self.memory.read_ahead.clear();
+            (self.memory.paused, self.memory.refuse_at) = (None, None);
+            self.memory.is_finishing = false;
+            self.memory.account.stop_waiting();
+            self.memory.account.release();
         }
         self.report_held();
-        if self.ext.memory.account.has_overdraft() && self.has_repaid_overdraft() {
-            self.ext.memory.account.end_overdraft();
+        if self.memory.account.has_overdraft() && self.has_repaid_overdraft() {
+            self.memory.account.end_overdraft();
         }
-        let MemoryUse { account, is_finishing, paused, refuse_at, .. } = &self.ext.memory;
-        self.ext.memory.uses_budget =
+        let MemoryUse { account, is_finishing, paused, refuse_at, .. } = &self.memory;
+        self.memory.uses_budget =
             !account.is_unused() || *is_finishing || paused.is_some() || refuse_at.is_some();
     }
 
@@ -448,9 +422,9 @@ impl Connection {
     /// granted its own reservation.
     fn has_repaid_overdraft(&self) -> bool {
         let continues_transaction =
-            self.session.has_large_transaction(SLACK_BYTES) && !self.ext.memory.is_waiting();
+            self.session.has_large_transaction(SLACK_BYTES) && !self.memory.is_waiting();
         let has_finished = self.has_no_replies()
-            && self.ext.memory.read_ahead.bytes == 0
+            && self.memory.read_ahead.bytes == 0
             && !self.awaits_free_memory();
         // A blocked client may wait indefinitely.
         (has_finished || self.is_blocked_on_keys()) && !continues_transaction
@@ -458,13 +432,13 @@ impl Connection {
 
     /// Samples the progress. `None` if the connection holds little, or waits for the server.
     pub fn observe_stall(&mut self, now: Instant) -> Option<Stall> {
-        let own_bytes = self.held_bytes().max(self.ext.memory.account.reserved_bytes());
+        let own_bytes = self.held_bytes().max(self.memory.account.reserved_bytes());
         let bytes = own_bytes + self.replies.shared_bytes();
         let has_unread_replies = self.unsent_bytes() > 0;
         let waits_for_input = !self.is_waiting && self.replies.is_answered() || self.is_wait_idle();
         let waits_for_client =
-            (has_unread_replies || waits_for_input) && !self.ext.memory.read_ahead.needs_memory;
-        let memory = &mut self.ext.memory;
+            (has_unread_replies || waits_for_input) && !self.memory.read_ahead.needs_memory;
+        let memory = &mut self.memory;
         if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !waits_for_client {
             memory.stalled_since = None;
             return None;

@@ -43,7 +43,9 @@ use std::time::{Duration, Instant};
 use self::answers::LongQuery;
 use self::blocked::Blocked;
 use self::features::{FeatureReport, Features};
+use self::memory::MemoryUse;
 use self::pipeline::Pipeline;
+use self::rights::AccessState;
 use super::reply_queue::{PendingReply, ReplyQueue, Response};
 use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
@@ -113,6 +115,8 @@ pub struct Connection {
     pub phase: Phase,
     pub blocked: Option<Blocked>,
     pub pipeline: Pipeline,
+    pub access: AccessState,
+    pub memory: MemoryUse,
     pub ext: Features,
     pub settings: Arc<RuntimeSettings>,
     /// The generation of the settings that the session has; `None` if it must be given them again.
@@ -164,6 +168,8 @@ impl Connection {
         Connection {
             id,
             session,
+            access: AccessState::default(),
+            memory: MemoryUse::new(replies.budget(), id, limits),
             replies,
             ext,
             phase: Phase::Open,
@@ -200,11 +206,11 @@ impl Connection {
             self.follow_server(generation, now);
         }
         // ext::memory
-        self.ext.memory.count_received(received.len());
+        self.memory.count_received(received.len());
         let action = match &mut self.phase {
             Phase::Open => match self.take_requests(received, now, requests) {
                 read @ DriverAction::Read { .. }
-                    if !self.is_waiting && self.ext.memory.read_ahead.bytes == 0 =>
+                    if !self.is_waiting && self.memory.read_ahead.bytes == 0 =>
                 {
                     read
                 }
@@ -239,7 +245,8 @@ impl Connection {
     fn is_ordinary(&self) -> bool {
         // ext::connection
         self.phase == Phase::Open
-            && self.are_features_idle()
+            && self.access.is_settled
+            && self.ext.feed.is_none()
             && self.blocked.is_none()
             && self.pipeline.refusal.is_none()
             && !(self.pipeline.has_ended || self.is_excluded)
@@ -247,7 +254,8 @@ impl Connection {
 
     /// Gives the session the server's current users, cluster version and settings.
     fn follow_server(&mut self, generation: u64, now: Instant) {
-        self.on_settings_changed(now); // ext::connection
+        self.follow_users(now);
+        self.on_settings_changed(); // ext::connection
         self.session.set_cluster_version(self.settings.version());
         self.session.set_at_max_memory(self.settings.is_at_max_memory());
         // With `maxmemory` set, every write can change whether the store has reached it.
@@ -299,7 +307,8 @@ impl Connection {
     /// The socket has failed. All replies are dropped.
     pub fn abort(&mut self) {
         self.phase = Phase::Closed;
-        self.on_abort(); // ext::connection
+        self.access.registration = None;
+        self.forget_wait(None);
         self.replies.discard();
         self.long_queries = VecDeque::new();
     }
@@ -341,7 +350,7 @@ impl Connection {
     fn is_withholding(&self) -> bool {
         // ext::feed, ext::auth
         self.pipeline.is_withholding && self.phase == Phase::Open && self.ext.feed.is_none()
-            || self.ext.auth.is_suspended && !self.is_closed()
+            || self.access.is_suspended && !self.is_closed()
     }
 
     /// Whether there are bytes to send, or changes to pull.
@@ -355,6 +364,7 @@ impl Connection {
             return;
         }
         self.replies.output.consume(bytes);
+        self.memory.count_sent(bytes);
         self.on_bytes_sent(bytes); // ext::connection
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;

@@ -69,7 +69,7 @@ impl Connection {
     /// Whether reading ahead may be necessary. `is_socket_full` says that the last write has failed
     /// because the client does not read.
     pub fn has_reason_to_read_ahead(&mut self, is_socket_full: bool) -> bool {
-        self.ext.memory.read_ahead.needs_memory = false;
+        self.memory.read_ahead.needs_memory = false;
         let waits_for_client = is_socket_full && self.unsent_bytes() > 0;
         let has_reason = match self.phase {
             // While a request is in flight, the connection makes progress without its client.
@@ -81,7 +81,7 @@ impl Connection {
         };
         has_reason
             && self.is_waiting
-            && !(self.ext.memory.read_ahead.has_ended
+            && !(self.memory.read_ahead.has_ended
                 || self.is_unauthenticated()
                 || self.ext.feed.is_some())
     }
@@ -95,7 +95,7 @@ impl Connection {
         now: Instant,
     ) -> Intake {
         if self.phase != Phase::Open {
-            let is_endless = self.ext.memory.read_ahead.discarded_bytes > DISCARDED_BYTES_MAX;
+            let is_endless = self.memory.read_ahead.discarded_bytes > DISCARDED_BYTES_MAX;
             return if is_endless { Intake::Abort } else { Intake::Read };
         }
         let is_blocked = self.is_blocked_on_keys();
@@ -103,8 +103,8 @@ impl Connection {
         if let Some(start) = full_since.map(|it| it + FULL_SOCKET_DELAY).filter(|it| now < *it) {
             return Intake::WaitUntil(start);
         }
-        if self.ext.memory.read_ahead.bytes >= self.replies.budget().read_ahead_bytes_max() {
-            let idle_since = self.ext.memory.read_ahead.last_read_at.max(full_since).unwrap_or(now);
+        if self.memory.read_ahead.bytes >= self.replies.budget().read_ahead_bytes_max() {
+            let idle_since = self.memory.read_ahead.last_read_at.max(full_since).unwrap_or(now);
             let deadline = idle_since + LIMIT_TIMEOUT;
             return if now < deadline { Intake::WaitUntil(deadline) } else { self.refuse_rest() };
         }
@@ -115,7 +115,7 @@ impl Connection {
         } else if self.reserve_to_read_ahead(read_bytes) {
             Intake::Read
         } else {
-            self.ext.memory.read_ahead.needs_memory = true;
+            self.memory.read_ahead.needs_memory = true;
             Intake::Wait
         }
     }
@@ -139,7 +139,7 @@ impl Connection {
     /// Takes the result of a read that [`intake`](Self::intake) has asked for. It is empty at the
     /// end of the input.
     pub fn keep_input(&mut self, mut chunk: Vec<u8>, now: Instant) {
-        let read_ahead = &mut self.ext.memory.read_ahead;
+        let read_ahead = &mut self.memory.read_ahead;
         if chunk.is_empty() {
             read_ahead.has_ended = true;
         } else if self.phase == Phase::Open {
@@ -148,7 +148,7 @@ impl Connection {
             read_ahead.bytes += bytes + CHUNK_OVERHEAD_BYTES;
             read_ahead.last_read_at = Some(now);
             read_ahead.chunks.push_back(chunk);
-            self.ext.memory.count_received(bytes);
+            self.memory.count_received(bytes);
         } else {
             read_ahead.discarded_bytes += chunk.len();
         }
@@ -158,10 +158,10 @@ impl Connection {
     /// bytes that it has read ahead come before those in its socket.
     pub fn after_wait(&mut self, action: DriverAction, now: Instant) -> DriverAction {
         if action != DriverAction::Wait && self.ext.feed.is_none() {
-            self.ext.memory.read_ahead.needs_memory = false;
-            self.ext.memory.account.stop_waiting();
+            self.memory.read_ahead.needs_memory = false;
+            self.memory.account.stop_waiting();
         }
-        let read_ahead = &mut self.ext.memory.read_ahead;
+        let read_ahead = &mut self.memory.read_ahead;
         let wants_input = matches!(action, DriverAction::Read { .. });
         let Some(chunk) = read_ahead.chunks.pop_front_if(|_| wants_input) else { return action };
         read_ahead.bytes -= chunk.len() + CHUNK_OVERHEAD_BYTES;

@@ -69,7 +69,7 @@ impl Connection {
         self.session.reclaim_buffer(received);
         self.submit_last(&mut turn);
         // ext::feed, ext::memory
-        if self.ext.memory.uses_budget && !self.wants_changes() {
+        if self.memory.uses_budget && !self.wants_changes() {
             self.release_reservation(); // ext::memory
         }
         if self.pipeline.is_withholding {
@@ -116,6 +116,34 @@ impl Connection {
             self.route(incoming, turn);
         }
         None
+    }
+
+    /// The next request. Its `bytes` include the estimate for its execution.
+    pub fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+        if self.memory.uses_budget || !self.replies.budget().is_plentiful(0) {
+            return self.next_within_budget(now);
+        }
+        let (mut incoming, estimate) = self.parse_request().ok_or(NoRequest::NeedsInput)?;
+        if estimate > 0 && !self.replies.budget().is_plentiful(estimate) {
+            self.memory.paused = Some(Box::new((incoming, estimate)));
+            return self.next_within_budget(now);
+        }
+        incoming.bytes += estimate;
+        Ok(incoming)
+    }
+
+    /// The next request from the session, and the memory that its execution takes.
+    pub fn parse_request(&mut self) -> Option<(Incoming, usize)> {
+        let mut incoming = match self.ext.monitor.is_observed {
+            false => self.session.next_request(|words| self.replies.meter.observe(words)),
+            true => self.next_monitored_request(),
+        }?;
+        let cost = &incoming.profile.cost;
+        if let Step::Execute(ClientRequest::Write(Proposal::Transaction { .. })) = incoming.step {
+            incoming.bytes += cost.bytes; // the queued commands have left the session
+        }
+        let estimate = self.estimate(cost);
+        Some((incoming, estimate))
     }
 
     /// All received bytes have been parsed. A client may idle between requests, but not within one.
@@ -177,7 +205,7 @@ impl Connection {
     pub(super) fn submit_last(&mut self, turn: &mut Turn<'_>) {
         let Some(Unsubmitted { slot, request, cost }) = turn.last.take() else { return };
         // ext::auth
-        let revision = self.ext.auth.revision.expect("only a user's request is submitted");
+        let revision = self.access.revision.expect("only a user's request is submitted");
         let request = match request {
             // ext::connection
             ClientRequest::Write(proposal) => match self.on_write(slot, &proposal) {

@@ -88,14 +88,14 @@ impl AccessState {
 impl Connection {
     pub fn with_users(mut self, auth: &Arc<Auth>) -> Connection {
         self.session.set_rights(None);
-        self.ext.auth.auth = Some(Arc::clone(auth));
+        self.access.auth = Some(Arc::clone(auth));
         self.adopt_users();
         self
     }
 
     /// Adopts the users in force, if they have changed. The connection of a deleted user is closed.
     pub fn follow_users(&mut self, now: Instant) {
-        let followed = self.ext.auth.auth.as_ref().zip(self.ext.auth.accounts.as_ref());
+        let followed = self.access.auth.as_ref().zip(self.access.accounts.as_ref());
         if followed.is_some_and(|(auth, old)| auth.directory.generation() != old.generation) {
             self.recheck_user(now);
         }
@@ -104,33 +104,32 @@ impl Connection {
     /// Like `follow_users`, after a change that is not one of the users.
     pub fn recheck_user(&mut self, now: Instant) {
         self.meter().set_time(now);
-        if !self.ext.auth.is_changing_users && !self.is_closed() && !self.adopt_users() {
+        if !self.access.is_changing_users && !self.is_closed() && !self.adopt_users() {
             self.abort();
         }
     }
 
     /// Takes the rights from the users in force. Returns `false` if the connection must be closed.
     fn adopt_users(&mut self) -> bool {
-        self.ext.auth.is_settled = false;
-        let Some(auth) = &self.ext.auth.auth else { return true };
+        self.access.is_settled = false;
+        let Some(auth) = &self.access.auth else { return true };
         let accounts = auth.directory.current();
         let standing = self.standing(auth, &accounts);
-        self.ext.auth.is_suspended = standing == Standing::Undecided;
-        self.ext.auth.is_exempt &= accounts.users.requires_authentication();
+        self.access.is_suspended = standing == Standing::Undecided;
+        self.access.is_exempt &= accounts.users.requires_authentication();
 
         let rights = self.rights_in(&accounts).filter(|_| standing != Standing::Invalid);
         self.session.set_rights(rights.cloned());
         self.session.set_default_rights(accounts.anonymous_rights().cloned());
         self.session.set_has_other_users(accounts.users.iter().len() > 1);
-        self.ext.auth.register(self.id, &self.session, self.replies.meter.now());
+        self.access.register(self.id, &self.session, self.replies.meter.now());
 
-        if self.ext.auth.revision.is_some_and(|it| rights.is_none() || !holds(it, &accounts.users))
-        {
-            self.ext.auth.is_revoked = true;
+        if self.access.revision.is_some_and(|it| rights.is_none() || !holds(it, &accounts.users)) {
+            self.access.is_revoked = true;
             self.refuse_paused_request(revoked());
         }
         self.check_feed();
-        self.ext.auth.accounts = Some(accounts);
+        self.access.accounts = Some(accounts);
         standing != Standing::Invalid && self.session.may_keep_subscriptions()
     }
 
@@ -138,7 +137,7 @@ impl Connection {
     /// anonymous.
     fn rights_in<'a>(&self, accounts: &'a Accounts) -> Option<&'a Arc<Rights>> {
         let is_named = |name: &[u8]| {
-            name != DEFAULT_USER || self.has_proved_password() || self.ext.auth.is_exempt
+            name != DEFAULT_USER || self.has_proved_password() || self.access.is_exempt
         };
         match self.session.rights() {
             Some(rights) if is_named(rights.name()) => accounts.rights(rights.name()),
@@ -148,7 +147,7 @@ impl Connection {
 
     /// RESET ends a login without telling the connection.
     pub(super) fn proof(&self) -> Proof {
-        if self.session.has_logged_in() { self.ext.auth.proof } else { Proof::None }
+        if self.session.has_logged_in() { self.access.proof } else { Proof::None }
     }
 
     fn has_proved_password(&self) -> bool {
@@ -158,7 +157,7 @@ impl Connection {
     /// Whether the user's rights alone decide about admin commands. While anyone can connect as
     /// `default`, a client without a password must also be on the server's own host.
     pub fn is_identified(&self) -> bool {
-        let accounts = self.ext.auth.accounts.as_ref();
+        let accounts = self.access.accounts.as_ref();
         accounts.is_some_and(|accounts| accounts.users.requires_authentication())
             || self.has_proved_password()
     }
@@ -172,27 +171,27 @@ impl Connection {
     /// Moves to the user's current revision if it can. If not, the next request must wait.
     pub fn adopt_revision(&mut self) -> bool {
         let revision = self.session.rights().map(|rights| rights.revision());
-        if revision == self.ext.auth.revision && !self.ext.auth.is_revoked {
+        if revision == self.access.revision && !self.access.is_revoked {
             return true;
         }
-        self.ext.auth.register(self.id, &self.session, self.replies.meter.now()); // after RESET
+        self.access.register(self.id, &self.session, self.replies.meter.now()); // after RESET
         let may_move = self.replies.is_answered();
         if may_move {
-            (self.ext.auth.revision, self.ext.auth.is_revoked) = (revision, false);
+            (self.access.revision, self.access.is_revoked) = (revision, false);
         }
         may_move
     }
 
     /// Call it after `adopt_revision` has succeeded.
     pub fn settle_access(&mut self) {
-        self.ext.auth.is_settled = self.ext.auth.revision.is_some()
+        self.access.is_settled = self.access.revision.is_some()
             && !(self.is_unauthenticated() || self.is_suspended() || self.is_in_doubt());
     }
 
     /// The revision of the current command, or its refusal if it has lost a right since it was
     /// parsed.
     pub fn authorized_revision(&self) -> Result<u64, Reply> {
-        let is_valid = !self.ext.auth.is_revoked && !self.is_suspended() && !self.is_closed();
+        let is_valid = !self.access.is_revoked && !self.is_suspended() && !self.is_closed();
         let revision = self.session.rights().map(|rights| rights.revision());
         revision.filter(|_| is_valid).ok_or_else(revoked)
     }
@@ -200,7 +199,7 @@ impl Connection {
     /// Replaces the answer to a read whose right may be gone.
     pub fn check_answer(&mut self, slot: Slot, answer: Answer) -> Answer {
         match answer {
-            _ if answer.is_done() && self.ext.auth.is_revoked && !self.replies.is_write(slot) => {
+            _ if answer.is_done() && self.access.is_revoked && !self.replies.is_write(slot) => {
                 // A later write may have been executed, so the pipeline must not be sent again.
                 match self.replies.has_write_after(slot) {
                     true => Answer::Unknown,
@@ -221,7 +220,7 @@ impl Connection {
     /// Passes what the session has just denied to ACL LOG.
     pub fn report_denial(&mut self) {
         if let Some(denial) = self.session.take_denial()
-            && let Some(auth) = &self.ext.auth.auth
+            && let Some(auth) = &self.access.auth
         {
             auth.denials.record(denial);
         }
@@ -233,18 +232,18 @@ impl Connection {
     /// has nothing else in flight, and must get that reply even if it deletes its own user.
     pub fn begin_user_change(&mut self) -> Result<u64, Reply> {
         let revision = self.authorized_revision()?;
-        self.ext.auth.is_changing_users = true;
+        self.access.is_changing_users = true;
         Ok(revision)
     }
 
     /// The change has set `default`. If that has turned authentication on, this connection stays.
     pub fn exempt_from_authentication(&mut self) {
-        self.ext.auth.is_exempt = true;
+        self.access.is_exempt = true;
     }
 
     /// The reply to a command has been queued.
     pub fn end_user_change(&mut self) {
-        if std::mem::take(&mut self.ext.auth.is_changing_users) {
+        if std::mem::take(&mut self.access.is_changing_users) {
             // Even if the users are unchanged, so that an exemption without a reason is dropped.
             if !self.adopt_users() && self.phase == Phase::Open {
                 self.phase = Phase::Draining { then_linger: true };

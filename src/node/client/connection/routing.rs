@@ -30,7 +30,10 @@ impl Connection {
             return self.learn_version();
         }
         let mut pending = self.begin_request(&incoming);
-        self.on_request_routed(); // ext::connection
+        self.access.is_settled = false; // the session may have logged out
+        self.drop_feed_if_unsubscribed();
+        self.report_denial();
+        self.count_unauthenticated_request();
         match incoming.step {
             // ext::sentinel
             _ if self.fails_handshake(incoming.command) => {

@@ -5,7 +5,6 @@ mod subscriber;
 
 use std::sync::Arc;
 
-use super::memory::MemoryUse;
 use super::*;
 use crate::kv::StateMachine;
 use crate::kv::reply::Reply;
@@ -31,10 +30,7 @@ impl Driver {
         let scripts = Arc::new(Scripts::default());
         let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
         let (budget, now) = (MemoryBudget::unlimited(), Instant::now());
-        let features = Features {
-            memory: MemoryUse::new(&budget, ClientId(1), limits),
-            ..Features::default()
-        };
+        let features = Features::default();
         let replies = ReplyQueue::new(limits, &budget, &Arc::default(), now);
         let connection =
             Connection::new(ClientId(1), session, limits, &Arc::default(), replies, features);

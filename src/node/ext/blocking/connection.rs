@@ -173,10 +173,10 @@ impl Connection {
         if matches!(action, request::Action::Query(_)) {
             return Ok(0); // its outcome is never shown
         }
-        if self.ext.auth.is_revoked {
+        if self.access.is_revoked {
             let rights = self.session.rights().ok_or_else(InvalidRequest::not_authenticated)?;
             rights.check_blocking_call(action)?;
-            (self.ext.auth.revision, self.ext.auth.is_revoked) = (Some(rights.revision()), false);
+            (self.access.revision, self.access.is_revoked) = (Some(rights.revision()), false);
         }
         self.authorized_revision()
     }
@@ -291,7 +291,7 @@ impl Connection {
     }
 
     pub(super) fn has_read_end_of_input(&self) -> bool {
-        self.ext.memory.read_ahead.has_ended || self.phase != Phase::Open
+        self.memory.read_ahead.has_ended || self.phase != Phase::Open
     }
 
     fn wait(&self) -> Option<&Wait> {

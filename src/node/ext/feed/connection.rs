@@ -153,7 +153,7 @@ impl Connection {
     pub fn is_feed_ready(&self) -> bool {
         let is_ready = |feed: &Feed| {
             (self.phase == Phase::Open || feed.is_half_closed || !feed.held_replies.is_empty())
-                && (feed.has_changes || feed.is_postponed && !self.ext.memory.is_waiting())
+                && (feed.has_changes || feed.is_postponed && !self.memory.is_waiting())
                 && feed.end.is_none()
                 && self.replies.has_reached(feed.start_slot)
         };
