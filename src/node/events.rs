@@ -208,7 +208,7 @@ pub fn serve_due(node: &Node, answers: Vec<Answered>, due: Due) -> Vec<Arc<Clien
     clients
 }
 
-// ---- Peers and signals. ----
+// ---- Peers, faults and signals. ----
 
 /// A single request has arrived on the peer port. Returns the answer, or the reason for refusing.
 pub fn inquiry_received(
@@ -226,6 +226,11 @@ pub fn inquiry_received(
         Topic::Clients => client_list::remote::answer(node, &request),
         Topic::Report => dashboard::answer_peer(node, &request, origin),
     }
+}
+
+/// FAULT has done what `sentence` says, to this server or to another.
+pub fn fault_injected(node: &Node, sentence: String) {
+    node.dashboard.narrate_fault(sentence);
 }
 
 /// SIGHUP. Open connections are not affected.

@@ -22,7 +22,7 @@ pub fn start(threads: &Spawner<Node>) -> Result<(), ServeError> {
 fn run(node: &Node, client_timer: &ClientTimer) {
     let mut pace = Pace::default(); // ext::faults
     for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
-        let is_due = pace.wait_for_tick(node); // ext::faults
+        let is_due = pace.wait_for_tick(node, |paused| node.dashboard.remember_state(paused));
         let answers = if is_due { node.server.tick() } else { Vec::new() };
         client_timer.hand_off(node, answers, after_tick(node, now, is_due));
     }

@@ -18,10 +18,8 @@
 //! | `peer_report.rs` | the request for a peer's report |
 //! | `samples.rs` | the measurements for the charts |
 //!
-//! `api/` has the HTTP paths. What is kept between requests is in
-//! [`records`].
+//! `http/api` has the HTTP paths. What is kept between requests is in [`records`].
 
-pub(crate) mod api;
 mod cluster;
 mod cursor;
 mod diagram;

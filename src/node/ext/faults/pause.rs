@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use super::Faults;
 use crate::config::limits::FAULT_MS_MAX;
 use crate::node::context::Node;
+use crate::server::Server;
 
 /// Which ticks of the timer reach the server.
 #[derive(Default)]
@@ -18,11 +19,12 @@ pub struct Pace {
 
 impl Pace {
     /// Blocks for as long as the server is paused. Returns whether the server gets this tick.
-    pub fn wait_for_tick(&mut self, node: &Node) -> bool {
+    /// `on_pause` sees the state in which the server is paused.
+    pub fn wait_for_tick(&mut self, node: &Node, on_pause: impl FnOnce(&Server)) -> bool {
         if node.faults.is_paused() {
             node.faults.hold(|wait| {
                 node.server.update(|server| {
-                    node.dashboard.remember_state(server);
+                    on_pause(server);
                     wait();
                 });
             });

@@ -11,11 +11,13 @@
 //! | `socket.rs` | blocking reads and writes with a deadline |
 //! | `message.rs` | requests and responses |
 //! | `routes.rs` | the response to each path |
+//! | `api/` | the dashboard's paths |
 //! | `access.rs` | who may read the status and the metrics |
 //! | `acceptor.rs`, `exchange.rs` | the threads: one that accepts, and one for each connection |
 
 pub mod acceptor;
 pub mod access;
+mod api;
 mod connections;
 pub(crate) mod exchange;
 mod message;
@@ -26,6 +28,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 pub use self::access::{Caller, Policy};
+use self::api::Dashboard;
 pub use self::connections::{Connections, Registration};
 pub use self::message::{Request, Response};
 pub use self::routes::Routes;
@@ -33,7 +36,6 @@ pub use self::socket::Socket;
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::context::Node;
 use crate::node::error::ServeError;
-use crate::node::ext::dashboard::api::Dashboard;
 use crate::node::lifecycle::descriptors::Budget;
 use crate::node::lifecycle::listen;
 use crate::node::lifecycle::progress::Progress;

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 
 use serde::Serialize;
 
+use super::api::{Call, Dashboard};
 use super::{Caller, Policy, Registration, Request, Response, access};
 use crate::node::commands::status_lines;
 use crate::node::context::Node;
-use crate::node::ext::dashboard::api::{Call, Dashboard};
 use crate::node::ext::reports::metrics;
 use crate::node::ext::reports::metrics::Format;
 use crate::node::lifecycle::progress::Progress;

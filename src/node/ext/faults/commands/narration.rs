@@ -3,20 +3,24 @@
 use std::collections::BTreeSet;
 
 use crate::node::context::Node;
+use crate::node::events;
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
 
 /// Narrates an action that applies to `only` one server, or else to all.
 pub(super) fn narrate(node: &Node, action: &FaultAction, only: Option<ServerId>) {
     let Some(text) = sentence(action, only.unwrap_or(ServerId(node.config.id))) else { return };
-    node.dashboard.narrate_fault(match only.filter(|_| action.is_cluster_wide()) {
-        Some(server) => format!("{text}, on {server} only."),
-        None => format!("{text}."),
-    });
+    events::fault_injected(
+        node,
+        match only.filter(|_| action.is_cluster_wide()) {
+            Some(server) => format!("{text}, on {server} only."),
+            None => format!("{text}."),
+        },
+    );
 }
 
 pub(super) fn narrate_crash(node: &Node, server: ServerId) {
-    node.dashboard.narrate_fault(format!("{server} crashes, and keeps only what is on its disk."));
+    events::fault_injected(node, format!("{server} crashes, and keeps only what is on its disk."));
 }
 
 /// `None` for a crash, which a surviving server narrates.
