@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
-use crate::node::client::Connection;
+use crate::node::client::reply_queue::ReplyQueue;
+use crate::node::client::{Connection, RuntimeSettings};
 use crate::node::ext::feed::connection::Feed;
 use crate::node::ext::monitor::connection::Monitoring;
 use crate::node::ext::pubsub::connection::Subscriber;
@@ -16,8 +17,8 @@ use crate::node::ext::redelivery::connection::Pops;
 use crate::node::ext::scripts::AppliedScripts;
 use crate::node::ext::sentinel::Sentinel;
 use crate::node::ext::tracking::connection::Tracker;
-use crate::protocol::ClientKind;
-use crate::server::gateway::Slot;
+use crate::protocol::{ClientKind, Session};
+use crate::server::gateway::{ClientId, Slot};
 
 /// The commands that start or end a stream of messages, and so have no single reply.
 pub const LISTENING_COMMANDS: [&str; 6] =
@@ -37,6 +38,18 @@ pub struct Features {
     pub has_written: bool,
 }
 
+/// What a feature's part borrows from its connection, for one call.
+pub struct View<'a> {
+    pub id: ClientId,
+    pub session: &'a mut Session,
+    pub replies: &'a mut ReplyQueue,
+    pub settings: &'a RuntimeSettings,
+    /// Requests are still parsed.
+    pub is_open: bool,
+    /// Nothing more will be sent or received.
+    pub is_closed: bool,
+}
+
 /// What the driver must know about the features after a call to `advance`.
 pub struct FeatureReport {
     /// A PUBLISH or a PUBSUB has been parsed.
@@ -48,6 +61,19 @@ pub struct FeatureReport {
 }
 
 impl Connection {
+    // ---- A feature's access to its own part. ----
+
+    pub(super) fn split(&mut self) -> (&mut Features, View<'_>) {
+        let (is_open, is_closed) = (self.is_open(), self.is_closed());
+        let Connection { id, session, replies, settings, ext, .. } = self;
+        (ext, View { id: *id, session, replies, settings, is_open, is_closed })
+    }
+
+    pub fn with_monitoring<R>(&mut self, access: impl FnOnce(&mut Monitoring, View) -> R) -> R {
+        let (features, view) = self.split();
+        access(&mut features.monitor, view)
+    }
+
     // ---- Events. ----
 
     /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
@@ -123,7 +149,7 @@ impl Connection {
     /// Whether the client gets messages without asking. It can resume that at another server.
     pub fn is_listening(&self) -> bool {
         self.ext.feed.is_some()
-            || self.is_monitor()
+            || self.ext.monitor.is_monitor()
             || self.has_subscribed() && self.session.has_replicated_subscriptions()
     }
 
@@ -134,7 +160,7 @@ impl Connection {
 
     /// The flags in CLIENT LIST that come before those of the session.
     pub fn role_flags(&self) -> [(bool, char); 2] {
-        [(self.is_monitor(), 'O'), (self.client_kind() == ClientKind::Subscriber, 'P')]
+        [(self.ext.monitor.is_monitor(), 'O'), (self.client_kind() == ClientKind::Subscriber, 'P')]
     }
 
     pub fn feature_report(&self) -> FeatureReport {

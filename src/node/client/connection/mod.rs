@@ -42,6 +42,7 @@ use std::time::{Duration, Instant};
 
 use self::answers::LongQuery;
 use self::blocked::Blocked;
+pub use self::features::View;
 use self::features::{FeatureReport, Features};
 use self::memory::MemoryUse;
 use self::pipeline::Pipeline;
@@ -381,9 +382,22 @@ impl Connection {
 
     // ---- Queries. ----
 
+    pub fn session(&self) -> &Session {
+        &self.session
+    }
+
+    pub fn replies(&self) -> &ReplyQueue {
+        &self.replies
+    }
+
     /// Whether the driver waits for an answer or for sent output before it calls `advance` again.
     pub fn is_waiting(&self) -> bool {
         self.is_waiting
+    }
+
+    /// Whether requests are still parsed.
+    pub fn is_open(&self) -> bool {
+        self.phase == Phase::Open
     }
 
     /// Whether nothing more will be sent or received.

@@ -136,7 +136,7 @@ impl Connection {
     pub fn parse_request(&mut self) -> Option<(Incoming, usize)> {
         let mut incoming = match self.ext.monitor.is_observed {
             false => self.session.next_request(|words| self.replies.meter.observe(words)),
-            true => self.next_monitored_request(),
+            true => self.ext.monitor.next_request(&mut self.session, &mut self.replies.meter),
         }?;
         let cost = &incoming.profile.cost;
         if let Step::Execute(ClientRequest::Write(Proposal::Transaction { .. })) = incoming.step {

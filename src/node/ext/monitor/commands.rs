@@ -7,6 +7,7 @@ use super::{MonitorQueue, Monitors};
 use crate::config::limits::MONITORS_MAX;
 use crate::kv::reply::Reply;
 use crate::node::client::Client;
+use crate::node::client::connection::Connection;
 use crate::node::client::settings::RuntimeSettings;
 use crate::node::context::Node;
 use crate::node::notifier::{Wakeups, notifier};
@@ -16,8 +17,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The client sees every request that is sent after it has received the reply.
 pub fn begin(node: &Node, client: &Client) -> Reply {
-    let client = node.clients.get(client.id);
-    let Some(client) = client.filter(|it| !it.with_connection(|it| it.is_monitor())) else {
+    let is_monitor = |it: &mut Connection| it.with_monitoring(|part, _| part.is_monitor());
+    let Some(client) = node.clients.get(client.id).filter(|it| !it.with_connection(is_monitor))
+    else {
         return Reply::Ok;
     };
     let (notifier, wakeups) = notifier();
@@ -26,8 +28,8 @@ pub fn begin(node: &Node, client: &Client) -> Reply {
             "this server already has {MONITORS_MAX} monitors; CLIENT LIST shows them with flags=O"
         ));
     };
-    node.settings.advance_generation();
-    client.with_connection(|connection| connection.begin_monitoring(&queue));
+    node.settings.advance_generation(); // every connection then calls `follow_server`
+    client.with_connection(|connection| connection.with_monitoring(|it, _| it.begin(&queue)));
     let monitor = Monitor {
         queue,
         monitors: Arc::clone(&node.monitor),
@@ -56,7 +58,13 @@ impl Drop for Monitor {
 fn deliver(client: &Client, monitor: &Monitor, wakeups: &Wakeups) {
     loop {
         wakeups.wait_timeout(CHECK_INTERVAL);
-        match client.with_connection(|it| it.take_monitor_lines(&monitor.queue, Instant::now())) {
+        let is_still_monitor = client.with_connection(|connection| {
+            // Taken first, so that no line is newer than the rights that are checked.
+            let lines = monitor.queue.take();
+            connection.follow_users(Instant::now());
+            connection.with_monitoring(|it, view| it.push_lines(&monitor.queue, lines, view))
+        });
+        match is_still_monitor {
             Ok(true) => client.wake(),
             Ok(false) => return client.wake(),
             Err(reason) => {

@@ -1,15 +1,16 @@
-//! MONITOR on a [`Connection`]: showing its requests to the monitors, and being a monitor.
+//! MONITOR on a connection: showing its requests to the monitors, and being a monitor.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use super::{MonitorQueue, Monitors, excerpt};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Flag, Secrets};
 use crate::kv::reply::Reply;
-use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::connection::View;
 use crate::node::client::reply_queue::{PendingReply, Response};
+use crate::node::services::stats::meter::RequestMeter;
+use crate::protocol::Session;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 
@@ -29,22 +30,26 @@ impl Monitoring {
         Monitoring { monitors: Arc::clone(monitors), ..Monitoring::default() }
     }
 
+    /// Called before the next request is parsed, whenever a monitor has come or gone.
     pub fn follow_server(&mut self) {
         self.is_observed = !self.monitors.queues.read().is_empty();
     }
-}
 
-impl Connection {
-    /// Takes the next request from the session, and shows it to the monitors.
-    pub fn next_monitored_request(&mut self) -> Option<Incoming> {
-        let mut arguments = self.ext.monitor.held.take();
-        let incoming = self.session.next_request(|words| {
-            self.replies.meter.observe(words);
+    /// Takes the next request from the session, and shows it to the monitors. The connection
+    /// calls this instead of the session while it `is_observed`.
+    pub fn next_request(
+        &mut self,
+        session: &mut Session,
+        meter: &mut RequestMeter,
+    ) -> Option<Incoming> {
+        let mut arguments = self.held.take();
+        let incoming = session.next_request(|words| {
+            meter.observe(words);
             arguments = Some(excerpt(words));
         })?;
         match (&incoming.step, incoming.command, arguments) {
             (Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)), _, arguments) => {
-                self.ext.monitor.held = arguments;
+                self.held = arguments;
             }
             // Any word of an invalid or forbidden request may be a misplaced password.
             (Step::Reply(Reply::Error(_)), Some(command), _)
@@ -53,13 +58,13 @@ impl Connection {
                 if !command.categories().contains(&AclCategory::Admin) =>
             {
                 if command.has(Flag::ResetsConnection) {
-                    self.ext.monitor.queue = None;
+                    self.queue = None;
                 }
                 let database = match step {
                     Step::Execute(ClientRequest::Select(selected)) => *selected,
-                    _ => self.session.queued_database(),
+                    _ => session.queued_database(),
                 };
-                self.ext.monitor.monitors.publish(database, self.session.peer(), &arguments);
+                self.monitors.publish(database, session.peer(), &arguments);
             }
             _ => {}
         }
@@ -67,39 +72,36 @@ impl Connection {
     }
 
     pub fn is_monitor(&self) -> bool {
-        self.ext.monitor.queue.is_some()
+        self.queue.is_some()
     }
 
-    pub fn begin_monitoring(&mut self, queue: &Arc<MonitorQueue>) {
-        self.ext.monitor.queue = Some(Arc::clone(queue));
+    pub fn begin(&mut self, queue: &Arc<MonitorQueue>) {
+        self.queue = Some(Arc::clone(queue));
     }
 
-    /// Moves the lines in `queue` behind the pending replies. Returns whether the connection is
+    /// Moves the `lines` from `queue` behind the pending replies. Returns whether the connection is
     /// still that queue's monitor, or why the caller must close it.
-    pub fn take_monitor_lines(
+    pub fn push_lines(
         &mut self,
         queue: &Arc<MonitorQueue>,
-        now: Instant,
+        lines: Option<Vec<Bytes>>,
+        view: View,
     ) -> Result<bool, &'static str> {
-        // Taken first, so that no line is newer than the rights that are checked.
-        let lines = queue.take();
-        self.follow_users(now);
-        let is_own = self.ext.monitor.queue.as_ref().is_some_and(|own| Arc::ptr_eq(own, queue));
-        if !is_own || self.phase != Phase::Open {
+        let is_own = self.queue.as_ref().is_some_and(|own| Arc::ptr_eq(own, queue));
+        if !is_own || !view.is_open {
             return Ok(false);
         }
-        if !self.session.rights().is_some_and(|rights| rights.may_run_monitor()) {
+        if !view.session.rights().is_some_and(|rights| rights.may_run_monitor()) {
             return Err("its user has lost the right to MONITOR");
         }
-        let bytes_max =
-            self.ext.monitor.monitors.limit.ceiling_bytes.min(self.replies.budget().limit_bytes);
-        let lines = lines.filter(|_| self.replies.backlog_bytes() <= bytes_max);
+        let bytes_max = self.monitors.limit.ceiling_bytes.min(view.replies.budget().limit_bytes);
+        let lines = lines.filter(|_| view.replies.backlog_bytes() <= bytes_max);
         let lines = lines.ok_or("it reads too slowly")?;
         if !lines.is_empty() {
             let bytes = lines.iter().map(|line| size_of::<Reply>() + line.len()).sum();
             let response = Response::Pushes(lines.into_iter().map(Reply::Status).collect());
-            self.replies.push(PendingReply::new(
-                self.session.last_protocol(),
+            view.replies.push(PendingReply::new(
+                view.session.last_protocol(),
                 bytes,
                 Some(response),
             ));

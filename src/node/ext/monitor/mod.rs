@@ -2,6 +2,13 @@
 //!
 //! A connection must not lock another one. So it puts the line for each request into the queue of
 //! every monitor, and that monitor's own thread passes the line on. Nobody waits for a monitor.
+//!
+//! 1. [`commands::begin`] adds a [`MonitorQueue`] to the [`Monitors`], and starts the thread.
+//! 2. Each connection has a [`Monitoring`](connection::Monitoring). While the server has a monitor,
+//!    the connection parses through its `next_request`, which calls [`Monitors::publish`].
+//! 3. The thread takes the lines from its queue, and `push_lines` adds them to the monitor's
+//!    replies. A monitor that reads too slowly, or has lost its right, is disconnected.
+//! 4. After RESET or the end of the connection, the thread ends and removes the queue.
 
 pub(crate) mod commands;
 pub(crate) mod connection;
