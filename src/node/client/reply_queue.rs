@@ -138,6 +138,15 @@ pub struct ExecNotes {
     pub usage_steps: Vec<UsageStep>,
 }
 
+/// How much a listener may leave unread.
+#[derive(Clone, Copy)]
+pub enum BacklogLimit {
+    /// The limit of a subscriber, but only this many bytes while the memory budget is exceeded.
+    Share(usize),
+    /// This many bytes, if the memory budget is that large.
+    Fixed(usize),
+}
+
 pub enum Response {
     Reply(Reply),
     /// The confirmations of a SUBSCRIBE or the like, or published messages.
@@ -264,17 +273,20 @@ impl ReplyQueue {
     }
 
     /// The size of the unsent output, and of what waits behind a pending reply.
-    pub fn backlog_bytes(&self) -> usize {
+    fn backlog_bytes(&self) -> usize {
         self.output.unsent_bytes() + self.places_bytes
     }
 
     /// Whether the client has left too much unread to be sent a message that it has not asked for.
-    /// While the memory budget is exceeded, it may keep only `share_bytes`.
-    pub fn is_too_slow_for_messages(&self, share_bytes: usize) -> bool {
+    pub fn is_too_slow(&self, limit: BacklogLimit) -> bool {
         let budget = self.budget();
         let is_exceeded = budget.used_bytes() > budget.limit_bytes;
-        let bytes_max = if is_exceeded { share_bytes } else { budget.limit_bytes };
-        self.backlog_bytes() > bytes_max.min(SUBSCRIBER_BACKLOG_BYTES_MAX)
+        let bytes_max = match limit {
+            BacklogLimit::Share(bytes) if is_exceeded => bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),
+            BacklogLimit::Share(_) => budget.limit_bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),
+            BacklogLimit::Fixed(bytes) => budget.limit_bytes.min(bytes),
+        };
+        self.backlog_bytes() > bytes_max
     }
 
     pub fn budget(&self) -> &Arc<MemoryBudget> {

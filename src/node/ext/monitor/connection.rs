@@ -8,7 +8,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Flag, Secrets};
 use crate::kv::reply::Reply;
 use crate::node::client::connection::View;
-use crate::node::client::reply_queue::{PendingReply, Response};
+use crate::node::client::reply_queue::{BacklogLimit, PendingReply, Response};
 use crate::node::services::stats::meter::RequestMeter;
 use crate::protocol::Session;
 use crate::protocol::session::{Incoming, Step};
@@ -94,9 +94,9 @@ impl Monitoring {
         if !view.session.rights().is_some_and(|rights| rights.may_run_monitor()) {
             return Err("its user has lost the right to MONITOR");
         }
-        let bytes_max = self.monitors.limit.ceiling_bytes.min(view.replies.budget().limit_bytes);
-        let lines = lines.filter(|_| view.replies.backlog_bytes() <= bytes_max);
-        let lines = lines.ok_or("it reads too slowly")?;
+        let limit = BacklogLimit::Fixed(self.monitors.limit.ceiling_bytes);
+        let lines =
+            lines.filter(|_| !view.replies.is_too_slow(limit)).ok_or("it reads too slowly")?;
         if !lines.is_empty() {
             let bytes = lines.iter().map(|line| size_of::<Reply>() + line.len()).sum();
             let response = Response::Pushes(lines.into_iter().map(Reply::Status).collect());

@@ -20,6 +20,7 @@ use crate::kv::cluster::since;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
+use crate::node::client::reply_queue::BacklogLimit;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::clock;
 use crate::node::context::Node;
@@ -182,8 +183,8 @@ impl Publisher {
             let (mut messages, mut is_abandoned) = (0, false);
             let mut deliver = |connection: &mut Connection| {
                 connection.meter().set_time(clock::now());
-                let is_too_slow =
-                    !pushes.is_empty() && connection.replies.is_too_slow_for_messages(share_bytes);
+                let is_too_slow = !pushes.is_empty()
+                    && connection.replies.is_too_slow(BacklogLimit::Share(share_bytes));
                 for delivery in &deliveries {
                     match *delivery {
                         _ if is_too_slow => is_abandoned = true,

@@ -15,7 +15,7 @@ use crate::kv::commands::{Flag, Keys};
 use crate::kv::reply::Reply;
 use crate::node::client::connection::blocked::Blocked;
 use crate::node::client::connection::{Connection, Phase};
-use crate::node::client::reply_queue::{PendingReply, Response};
+use crate::node::client::reply_queue::{BacklogLimit, PendingReply, Response};
 use crate::protocol::Protocol;
 use crate::protocol::commands::CommandId;
 use crate::protocol::topology::Event;
@@ -30,7 +30,7 @@ impl Connection {
             let Some((pushes, protocol)) = pushes.filter(|_| self.phase == Phase::Open) else {
                 continue;
             };
-            if self.replies.is_too_slow_for_messages(usize::MAX) {
+            if self.replies.is_too_slow(BacklogLimit::Share(usize::MAX)) {
                 self.protocol_error = Some("it does not read the messages of its channels".into());
                 self.abort();
                 return true;

@@ -9,6 +9,7 @@ use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::reply_queue::BacklogLimit;
 use crate::protocol::Protocol;
 use crate::protocol::types::{Invalidation, TrackingMode, TrackingOptions};
 use crate::server::gateway::Slot;
@@ -148,7 +149,7 @@ impl Connection {
         if self.phase != Phase::Open && self.replies.is_answered() {
             return;
         }
-        if self.replies.is_too_slow_for_messages(share_bytes) {
+        if self.replies.is_too_slow(BacklogLimit::Share(share_bytes)) {
             self.ext.tracking.excess_bytes += MESSAGE_OVERHEAD_BYTES + message.heap_bytes();
         } else {
             self.ext.tracking.excess_bytes = 0;

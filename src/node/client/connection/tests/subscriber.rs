@@ -4,6 +4,7 @@ use super::{Driver, DriverAction, driver};
 use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
+use crate::node::client::reply_queue::BacklogLimit;
 use crate::protocol::topology::Event;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
@@ -86,10 +87,10 @@ fn only_a_subscriber_that_does_not_read_is_too_slow() {
     driver.send();
     let message = Reply::List(vec![Reply::Value(vec![0; 1 << 20].into())]);
     for _ in 0..SUBSCRIBER_BACKLOG_BYTES_MAX >> 20 {
-        assert!(!driver.connection.replies.is_too_slow_for_messages(0));
+        assert!(!driver.connection.replies.is_too_slow(BacklogLimit::Share(0)));
         driver.connection.push_message(&message);
     }
-    assert!(driver.connection.replies.is_too_slow_for_messages(0));
+    assert!(driver.connection.replies.is_too_slow(BacklogLimit::Share(0)));
 }
 
 /// A RESP3 client that has sent SUBSCRIBE, in slot 1, and these requests.
