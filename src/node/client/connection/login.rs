@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::Close;
 use super::rights::Proof;
 use crate::config::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
@@ -93,8 +94,8 @@ impl Connection {
         self.recheck_user(now); // the user may have changed since the verdict
         must_close |= self.access.failures >= CONNECTION_FAILURES_MAX;
         must_close |= self.access.registration.as_ref().is_some_and(|it| it.deadline() <= now);
-        if must_close && self.phase == Phase::Open {
-            self.phase = Phase::Draining { then_linger: true };
+        if must_close {
+            self.close(Close::AfterReply);
         }
     }
 
@@ -119,7 +120,9 @@ impl Connection {
         if self.is_unauthenticated() {
             self.access.unauthenticated_requests += 1;
             if self.access.unauthenticated_requests >= UNAUTHENTICATED_REQUESTS_MAX {
-                self.protocol_error = Some("too many requests before authentication".to_owned());
+                self.close(Close::InvalidInput(
+                    "too many requests before authentication".to_owned(),
+                ));
                 self.session.discard_input();
             }
         }
@@ -138,11 +141,7 @@ impl Connection {
         if self.phase != Phase::Open {
             return overdue >= CLOSE_GRACE;
         }
-        let timeout_ms = registration.timeout().as_millis();
-        let error = format!("NOAUTH not authenticated within {timeout_ms} ms (auth.timeout_ms)");
-        self.close_with(Reply::error(&error));
-        self.phase = Phase::Draining { then_linger: false }; // a blocked read cannot be woken
-        self.protocol_error = Some("it has not authenticated within auth.timeout_ms".to_owned());
+        self.close(Close::LoginTimeout(registration.timeout()));
         false
     }
 }

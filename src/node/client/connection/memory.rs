@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::Close;
 use super::read_ahead::ReadAhead;
 use crate::config::LimitsSection;
 use crate::config::limits::{USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
@@ -216,7 +217,7 @@ impl Connection {
         self.memory.refuse_at = None;
         self.memory.account.stop_waiting();
         let Some(paused) = self.memory.paused.take() else {
-            self.close_with(refusal);
+            self.close(Close::Refused(refusal));
             return Err(NoRequest::Closing);
         };
         let (mut incoming, _) = *paused;

@@ -20,6 +20,7 @@
 
 pub mod answers;
 pub mod blocked;
+mod closing;
 mod confirm;
 pub mod features;
 mod local_steps;
@@ -42,21 +43,22 @@ use std::time::{Duration, Instant};
 
 use self::answers::LongQuery;
 use self::blocked::Blocked;
+pub use self::closing::Close;
 pub use self::features::View;
 use self::features::{FeatureReport, Features};
 use self::memory::MemoryUse;
 use self::pipeline::Pipeline;
 use self::rights::AccessState;
-use super::reply_queue::{PendingReply, ReplyQueue, Response};
+use super::reply_queue::ReplyQueue;
 use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::ext::blocking::connection::WaitRequest;
 use crate::node::services::stats::meter::RequestMeter;
+use crate::protocol::Session;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
-use crate::protocol::{Protocol, Session};
 use crate::server::Exclusion;
 use crate::server::gateway::{self, ClientId, Slot};
 
@@ -276,10 +278,7 @@ impl Connection {
             self.parse_last();
             self.keep_feed_after_input(); // ext::feed
         }
-        self.phase = match self.phase {
-            Phase::Open | Phase::Draining { .. } => Phase::Draining { then_linger: false },
-            Phase::Lingering { .. } | Phase::Closed => Phase::Closed,
-        };
+        self.close(Close::InputEnded);
     }
 
     /// The deadline of [`DriverAction::Read`] has passed.
@@ -288,43 +287,8 @@ impl Connection {
             self.explain_partial_line();
             let timeout_ms = self.request_timeout.as_millis();
             let error = Reply::err(format!("the request did not arrive within {timeout_ms} ms"));
-            self.close_with(error);
+            self.close(Close::Refused(error));
         }
-    }
-
-    /// Answers the request that has not been handled yet. Nothing is parsed after it.
-    pub fn close_with(&mut self, error: Reply) {
-        self.replies.push(PendingReply::new(Protocol::FALLBACK, 0, Some(Response::Reply(error))));
-        self.phase = Phase::Draining { then_linger: true };
-    }
-
-    /// Makes the current command the last one. Its reply is still sent.
-    pub fn close_after_reply(&mut self) {
-        if self.phase == Phase::Open {
-            self.phase = Phase::Draining { then_linger: true };
-        }
-    }
-
-    /// The socket has failed. All replies are dropped.
-    pub fn abort(&mut self) {
-        self.phase = Phase::Closed;
-        self.access.registration = None;
-        self.forget_wait(None);
-        self.replies.discard();
-        self.long_queries = VecDeque::new();
-    }
-
-    fn drain(&mut self, now: Instant) -> DriverAction {
-        self.drop_unstarted_request();
-        if !self.is_drained() {
-            return self.run_local_step().unwrap_or(DriverAction::Wait);
-        }
-        if self.phase == (Phase::Draining { then_linger: true }) {
-            self.phase = Phase::Lingering { deadline: now + LINGER, discarded_bytes: 0 };
-            return DriverAction::ShutDownOutput;
-        }
-        self.phase = Phase::Closed;
-        DriverAction::Continue
     }
 
     // ---- Bytes out. ----

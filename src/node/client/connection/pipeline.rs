@@ -14,7 +14,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Connection, DriverAction, Phase};
+use super::{Close, Connection, DriverAction};
 use crate::config::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::kv::database::Database;
 use crate::kv::reply::{Refused, Reply};
@@ -138,8 +138,7 @@ impl Connection {
         match action {
             DriverAction::Read { deadline } if self.replies.is_answered() => {
                 if now >= *pipeline.close_at.get_or_insert(now + WITHHOLD_MAX) {
-                    self.protocol_error = Some("a refused pipeline does not end".to_owned());
-                    self.phase = Phase::Draining { then_linger: true };
+                    self.close(Close::EndlessPipeline);
                     return DriverAction::Continue;
                 }
                 let pause_end = pipeline.last_input.unwrap_or(now) + PAUSE;

@@ -14,7 +14,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use crate::kv::reply::InvalidRequest;
+use super::Close;
 use crate::node::client::connection::{Connection, DriverAction, Phase};
 
 /// The memory of a chunk apart from its bytes.
@@ -128,12 +128,8 @@ impl Connection {
              command, and are not executed; send shorter pipelines, or raise \
              limits.client_memory_bytes"
         );
-        self.protocol_error = Some(text.clone());
-        if self.is_blocked_on_keys() {
-            return Intake::Abort;
-        }
-        self.close_with(InvalidRequest::TooBig(text).into());
-        Intake::Read
+        self.close(Close::TooMuchInput(text));
+        if self.is_blocked_on_keys() { Intake::Abort } else { Intake::Read }
     }
 
     /// Takes the result of a read that [`intake`](Self::intake) has asked for. It is empty at the

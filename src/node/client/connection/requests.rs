@@ -7,7 +7,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use super::{Connection, DriverAction, Phase, Submission};
+use super::{Close, Connection, DriverAction, Submission};
 use crate::kv::reply::Reply;
 use crate::kv::request::{Cost, Proposal};
 use crate::node::client::reply_queue::{Merged, PendingReply};
@@ -149,7 +149,7 @@ impl Connection {
     /// All received bytes have been parsed. A client may idle between requests, but not within one.
     fn read_more(&mut self, deadline: Option<Instant>, now: Instant) -> DriverAction {
         if self.session.is_closed() {
-            self.phase = Phase::Draining { then_linger: true };
+            self.close(Close::AfterReply);
             return DriverAction::Continue;
         }
         if self.session.has_partial_request() {

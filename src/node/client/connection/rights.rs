@@ -9,10 +9,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::Close;
 use super::confirm::Standing;
 use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
-use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::connection::Connection;
 use crate::node::services::auth::{Accounts, Auth, Registration};
 use crate::protocol::Session;
 use crate::protocol::acl::{Rights, Secret};
@@ -245,8 +246,8 @@ impl Connection {
     pub fn end_user_change(&mut self) {
         if std::mem::take(&mut self.access.is_changing_users) {
             // Even if the users are unchanged, so that an exemption without a reason is dropped.
-            if !self.adopt_users() && self.phase == Phase::Open {
-                self.phase = Phase::Draining { then_linger: true };
+            if !self.adopt_users() {
+                self.close(Close::AfterReply);
             }
         }
     }

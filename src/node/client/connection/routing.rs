@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::requests::Turn;
-use super::{Blocked, Connection, LoginRequest};
+use super::{Blocked, Close, Connection, LoginRequest};
 use crate::config::limits::TICK_MS;
 use crate::kv::commands::Flag;
 use crate::kv::database::Database;
@@ -38,7 +38,7 @@ impl Connection {
             // ext::sentinel
             _ if self.fails_handshake(incoming.command) => {
                 self.respond(Response::Nothing, pending, turn);
-                self.close_after_reply();
+                self.close(Close::AfterReply);
             }
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), pending, turn),
@@ -65,7 +65,7 @@ impl Connection {
                 self.respond_or_subscribe(Response::Pushes(pushes), pending, turn);
             }
             Step::Close(reason) => {
-                self.protocol_error = Some(reason.to_string());
+                self.close(Close::InvalidInput(reason.to_string()));
                 self.respond(Response::Close(reason), pending, turn);
             }
         }

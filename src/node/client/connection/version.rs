@@ -1,6 +1,6 @@
 //! A [`Connection`] learns the cluster version for a request that its server's version lacks.
 
-use super::Connection;
+use super::{Close, Connection};
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::PendingReply;
 use crate::protocol::Protocol;
@@ -31,7 +31,7 @@ impl Connection {
     pub(super) fn fail_to_learn_version(&mut self, slot: Slot, refusal: Reply) {
         if self.session.holds_select() {
             self.reply(slot, Reply::Ok); // the slot is silent
-            return self.close_with(refusal);
+            return self.close(Close::Refused(refusal));
         }
         self.session.refuse_held_request(refusal.clone());
         self.reply(slot, refusal);

@@ -240,7 +240,7 @@ impl Connection {
         self.phase = Phase::Draining { then_linger: self.session.has_partial_request() };
     }
 
-    fn end_wait_with(&mut self, reply: Reply) {
+    pub fn end_wait_with(&mut self, reply: Reply) {
         if let Some(slot) = self.waiting_slot() {
             self.forget_wait(None);
             self.reply(slot, reply);

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
-use crate::node::client::{Client, Connection, ConnectionReport};
+use crate::node::client::connection::Close;
+use crate::node::client::{Client, ConnectionReport};
 use crate::node::context::Node;
 use crate::protocol::ClientFilter;
 use crate::protocol::commands::CommandId;
@@ -58,7 +59,7 @@ pub fn kill(node: &Node, caller: Option<&Client>, filter: &ClientFilter) -> u32 
         }
         killed += 1;
         if is_caller {
-            client.with_connection(Connection::close_after_reply);
+            client.with_connection(|connection| connection.close(Close::AfterReply));
             continue;
         }
         if client.with_connection(|connection| connection.is_idle()) {

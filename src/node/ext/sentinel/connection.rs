@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use crate::kv::commands::{Flag, Keys};
 use crate::kv::reply::Reply;
 use crate::node::client::connection::blocked::Blocked;
-use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::connection::{Close, Connection, Phase};
 use crate::node::client::reply_queue::{BacklogLimit, PendingReply, Response};
 use crate::protocol::Protocol;
 use crate::protocol::commands::CommandId;
@@ -71,7 +71,7 @@ impl Connection {
         let is_probe = self.is_excluded && self.last_command_has(Flag::IsProbe);
         if self.ext.sentinel.sends_clients_away.load(Relaxed) && self.is_application() && !is_probe
         {
-            self.close_after_reply();
+            self.close(Close::AfterReply);
         }
     }
 
@@ -82,7 +82,7 @@ impl Connection {
             && !self.is_closed()
         {
             self.replies.set_protocol(slot, Protocol::Silence);
-            self.close_after_reply();
+            self.close(Close::AfterReply);
         }
     }
 
