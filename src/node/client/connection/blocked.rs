@@ -13,23 +13,36 @@ use crate::server::gateway::Slot;
 pub enum Blocked {
     /// The transaction that follows a WATCH depends on what the WATCH has found.
     Watch,
-    /// The command must see the effects of all earlier requests. FEED without INITIAL does not
-    /// wait, so that the feed includes those effects.
-    EarlierReplies(Slot, Box<ServerCommand>),
+    /// The request begins once all earlier requests have been answered.
+    AfterEarlierReplies(Slot, Postponed),
     /// The command is being executed.
     Command(Slot),
-    /// The earlier requests must be answered before the database changes.
-    Select(Slot, Database),
     /// An EXEC has local steps that have yet to run.
     Exec(Box<PendingExec>),
     /// One of those is being executed as a command.
     LocalStep(Box<PendingExec>),
-    /// The earlier requests must be answered before the user changes.
-    BeforeAuthentication(Slot, Box<LoginRequest>),
     /// The password is being checked.
     Authentication(Slot),
     /// A blocking command has yet to end.
     Wait(Box<Wait>),
+}
+
+/// A request that must not overtake the earlier ones.
+pub enum Postponed {
+    /// The command must see their effects.
+    Command(Box<ServerCommand>),
+    /// They must not run in the new database.
+    Select(Database),
+    /// They must not run as the new user.
+    Login(Box<LoginRequest>),
+}
+
+impl Postponed {
+    /// FEED without INITIAL does not wait, so that the feed includes the earlier requests' effects.
+    fn begins_at_once(&self) -> bool {
+        let Postponed::Command(command) = self else { return false };
+        matches!(&**command, ServerCommand::Feed(feed) if feed.from != FeedStart::Initial)
+    }
 }
 
 impl Connection {
@@ -46,31 +59,19 @@ impl Connection {
             return Some(DriverAction::EndPipeline);
         }
         let is_ready = |blocked: &mut Blocked| match blocked {
-            Blocked::EarlierReplies(slot, command) => match &**command {
-                ServerCommand::Feed(feed) if feed.from != FeedStart::Initial => true,
-                _ => self.replies.has_reached(*slot),
-            },
+            Blocked::AfterEarlierReplies(slot, request) => {
+                self.replies.has_reached(*slot) || request.begins_at_once()
+            }
             _ => false,
         };
-        if let Some(Blocked::EarlierReplies(slot, command)) = self.blocked.take_if(is_ready) {
-            self.blocked = Some(Blocked::Command(slot));
-            let Some(refusal) = self.refuse_command(&command) else {
-                return Some(DriverAction::Execute(command));
-            };
-            self.complete_command(refusal);
-            Some(DriverAction::Continue)
-        } else if let Some(Blocked::Select(slot, database)) = self.blocked
-            && self.replies.has_reached(slot)
-        {
-            self.blocked = None;
-            self.select(slot, database);
-            // ext::blocking
-            Some(DriverAction::Continue)
+        if let Some(Blocked::AfterEarlierReplies(slot, request)) = self.blocked.take_if(is_ready) {
+            Some(self.begin_postponed(slot, request))
         } else if let Some(action) = self.run_local_step().or_else(|| self.advance_wait()) {
             Some(action)
-        } else if self.blocked.is_some() {
-            Some(self.begin_authentication().unwrap_or(DriverAction::Wait))
-        } else if !self.adopt_revision() || self.has_too_many_unread_replies() {
+        } else if self.blocked.is_some()
+            || !self.adopt_revision()
+            || self.has_too_many_unread_replies()
+        {
             Some(DriverAction::Wait)
         } else {
             self.settle_access();
@@ -78,10 +79,29 @@ impl Connection {
         }
     }
 
-    /// A request for the driver.
-    pub(super) fn schedule(&mut self, command: ServerCommand, pending: PendingReply) {
-        let slot = self.replies.push(pending);
-        self.blocked = Some(Blocked::EarlierReplies(slot, Box::new(command)));
+    fn begin_postponed(&mut self, slot: Slot, request: Postponed) -> DriverAction {
+        match request {
+            Postponed::Command(command) => {
+                self.blocked = Some(Blocked::Command(slot));
+                match self.refuse_command(&command) {
+                    Some(refusal) => self.complete_command(refusal),
+                    None => return DriverAction::Execute(command),
+                }
+            }
+            Postponed::Select(database) => self.select(slot, database),
+            Postponed::Login(_) if let Some(error) = self.pipeline_refusal() => {
+                self.reply(slot, error)
+            }
+            Postponed::Login(credentials) => {
+                self.blocked = Some(Blocked::Authentication(slot));
+                return DriverAction::Authenticate(credentials);
+            }
+        }
+        DriverAction::Continue
+    }
+
+    pub(super) fn postpone(&mut self, request: Postponed, pending: PendingReply) {
+        self.blocked = Some(Blocked::AfterEarlierReplies(self.replies.push(pending), request));
     }
 
     /// Takes the reply to the command of the last [`DriverAction::Execute`].
@@ -109,11 +129,7 @@ impl Connection {
     /// earlier ones. Only `obstacle` starts such a request, so it gets no reply.
     pub(super) fn drop_unstarted_request(&mut self) {
         let slot = match &self.blocked {
-            Some(
-                Blocked::EarlierReplies(slot, _)
-                | Blocked::Select(slot, _)
-                | Blocked::BeforeAuthentication(slot, _),
-            ) => Some(*slot),
+            Some(Blocked::AfterEarlierReplies(slot, _)) => Some(*slot),
             Some(Blocked::Wait(wait)) => wait.slot_before_start(),
             _ => None,
         };

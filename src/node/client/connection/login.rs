@@ -11,7 +11,7 @@ use crate::config::limits::{
 use crate::kv::reply::Reply;
 use crate::kv::users::PasswordHash;
 use crate::node::client::connection::blocked::Blocked;
-use crate::node::client::connection::{Connection, DriverAction, Phase};
+use crate::node::client::connection::{Connection, Phase};
 use crate::protocol::acl::Rights;
 
 /// How long after its deadline a connection may take to read why it is closed.
@@ -38,24 +38,6 @@ pub enum LoginVerdict {
 }
 
 impl Connection {
-    /// Hands out the AUTH that the connection is blocked on, once its turn has come.
-    pub fn begin_authentication(&mut self) -> Option<DriverAction> {
-        let is_ready = |blocked: &mut Blocked| match blocked {
-            Blocked::BeforeAuthentication(slot, _) => self.replies.has_reached(*slot),
-            _ => false,
-        };
-        let Blocked::BeforeAuthentication(slot, credentials) = self.blocked.take_if(is_ready)?
-        else {
-            return None;
-        };
-        if let Some(refusal) = self.pipeline_refusal() {
-            self.reply(slot, refusal);
-            return Some(DriverAction::Continue);
-        }
-        self.blocked = Some(Blocked::Authentication(slot));
-        Some(DriverAction::Authenticate(credentials))
-    }
-
     /// Takes the result of the last
     /// [`Authenticate`](crate::node::client::connection::DriverAction::Authenticate).
     pub fn complete_authentication(&mut self, verdict: LoginVerdict, now: Instant) {

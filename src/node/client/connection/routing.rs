@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use super::blocked::Postponed;
 use super::requests::Turn;
 use super::{Blocked, Close, Connection, LoginRequest};
 use crate::config::limits::TICK_MS;
@@ -103,9 +104,7 @@ impl Connection {
                 self.submit_query(database, Query::Watch { keys }, pending, turn);
                 self.blocked = Some(Blocked::Watch);
             }
-            ClientRequest::Select(database) => {
-                self.blocked = Some(Blocked::Select(self.replies.push(pending), database));
-            }
+            ClientRequest::Select(database) => self.postpone(Postponed::Select(database), pending),
             ClientRequest::WaitIndex { index, wait_ms } => {
                 self.submit_last(turn);
                 let index = index.saturating_sub(self.settings.index_offset.load(Relaxed));
@@ -116,12 +115,10 @@ impl Connection {
                 if let ServerCommand::Feed(request) = &command {
                     self.ext.feed = Some(Feed::new(request, pending.protocol, slot));
                 }
-                self.schedule(command, pending);
+                self.postpone(Postponed::Command(Box::new(command)), pending);
             }
             ClientRequest::Authenticate { user, password } => {
-                self.replies.push(pending);
-                let credentials = Box::new(LoginRequest { user, password });
-                self.blocked = Some(Blocked::BeforeAuthentication(slot, credentials));
+                self.postpone(Postponed::Login(Box::new(LoginRequest { user, password })), pending);
             }
             ClientRequest::Quit => self.respond(Response::Reply(Reply::Ok), pending, turn),
         }

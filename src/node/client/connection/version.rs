@@ -1,5 +1,6 @@
 //! A [`Connection`] learns the cluster version for a request that its server's version lacks.
 
+use super::blocked::Postponed;
 use super::{Close, Connection};
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::PendingReply;
@@ -16,10 +17,8 @@ impl Connection {
             return;
         }
         if self.refuse_request(&ClientRequest::Server(ServerCommand::LearnVersion)).is_none() {
-            self.schedule(
-                ServerCommand::LearnVersion,
-                PendingReply::new(Protocol::Silence, 0, None),
-            );
+            let command = Postponed::Command(Box::new(ServerCommand::LearnVersion));
+            self.postpone(command, PendingReply::new(Protocol::Silence, 0, None));
             self.is_learning_version = true;
         }
     }
