@@ -6,6 +6,7 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
 use crate::node::client::reply_queue::ReplyQueue;
@@ -119,7 +120,9 @@ impl Connection {
     fn growth_limit(&self, is_lock: bool) -> Option<StoreLimit> {
         match is_lock && self.settings.is_at_max_memory() {
             true => Some(StoreLimit { bytes_max: 0, reserve_bytes: 0 }),
-            false => self.store_limit(),
+            // The log cannot carry a limit yet.
+            false if self.settings.version() < since::STORE_RESERVE => None,
+            false => self.ext.scripts.store_limit(),
         }
     }
 

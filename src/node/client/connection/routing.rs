@@ -144,7 +144,8 @@ impl Connection {
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
-        self.prepare_scripts(&mut proposal); // ext::scripts
+        let prepare = |call| self.ext.scripts.prepare(call, self.settings.is_at_max_memory());
+        proposal.script_calls().for_each(prepare);
         self.confirm_rights(turn); // ext::auth
         if let Proposal::Transaction { watches, .. } = &proposal {
             let (watches, usage_steps) = (watches.clone(), self.session.take_usage_steps());

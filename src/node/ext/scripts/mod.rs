@@ -5,7 +5,6 @@
 //! need: which scripts are stored, and how full the store is.
 
 pub(crate) mod cache;
-pub mod connection;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
