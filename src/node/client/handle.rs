@@ -232,7 +232,7 @@ impl Client {
         }
         // ext::connection
         if connection.awaits_receipt() {
-            receipts::before_write(self, connection);
+            connection.with_pops(|pops, view| receipts::before_write(self, pops, view));
         }
         state.is_writing = true;
         drop(state);

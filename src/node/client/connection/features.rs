@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
+use crate::kv::request::{Annotations, PopHold, Proposal, Statement, StoreLimit};
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::node::client::{Connection, RuntimeSettings};
 use crate::node::ext::feed::connection::Feed;
@@ -75,6 +75,11 @@ impl Connection {
         access(&mut features.monitor, view)
     }
 
+    pub fn with_pops<R>(&mut self, access: impl FnOnce(&mut Pops, View) -> R) -> R {
+        let (features, view) = self.split();
+        access(&mut features.redelivery, view)
+    }
+
     // ---- Events. ----
 
     /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
@@ -86,8 +91,8 @@ impl Connection {
     /// The driver begins a turn, in which it may have received input.
     pub fn on_turn(&mut self, has_input: bool) {
         self.ext.pubsub.is_publishing = false;
-        if has_input && self.has_pops_in_transit() {
-            self.observe_input_after_pops();
+        if has_input && self.ext.redelivery.has_in_transit() {
+            self.ext.redelivery.observe_input(&self.session);
         }
     }
 
@@ -97,7 +102,7 @@ impl Connection {
         self.ext.has_written = true;
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
         let is_held = self.ext.redelivery.is_enabled && proposal.pops();
-        let hold = if is_held { self.begin_pop(slot, proposal.statements())? } else { None };
+        let hold = if is_held { self.hold_pop(slot, proposal.statements())? } else { None };
         Ok(Annotations { hold, limit })
     }
 
@@ -109,10 +114,14 @@ impl Connection {
         may_be_gone: bool,
     ) -> Result<Annotations, Reply> {
         let statements = std::slice::from_ref(attempt);
-        self.abandon_pop(slot); // an earlier attempt, which has found nothing
+        self.ext.redelivery.abandon(slot); // an earlier attempt, which has found nothing
         let is_held = (may_be_gone || self.ext.redelivery.is_enabled) && attempt.pops();
-        let hold = if is_held { self.begin_pop(slot, statements)? } else { None };
+        let hold = if is_held { self.hold_pop(slot, statements)? } else { None };
         Ok(Annotations { hold, limit: self.growth_limit(attempt.action.takes_lock()) })
+    }
+
+    fn hold_pop(&mut self, slot: Slot, statements: &[Statement]) -> Result<Option<PopHold>, Reply> {
+        self.with_pops(|pops, view| pops.begin(slot, statements, view))
     }
 
     /// Only the state machine knows whether a LOCK repeats an earlier request. So at `maxmemory` a
@@ -128,15 +137,15 @@ impl Connection {
 
     /// The request in `slot` is about to get this reply.
     pub fn on_reply(&mut self, slot: Slot, reply: &Reply) {
-        if self.has_pops_in_transit() {
-            self.observe_pop_reply(slot, reply);
+        if self.ext.redelivery.has_in_transit() {
+            self.ext.redelivery.observe_reply(slot, reply);
         }
     }
 
     /// The socket has taken `bytes` of the output.
     pub fn on_bytes_sent(&mut self, bytes: usize) {
-        if self.has_pops_in_transit() {
-            self.observe_pops_sent(bytes);
+        if self.ext.redelivery.has_in_transit() {
+            self.ext.redelivery.observe_sent(bytes, &self.replies);
         }
         if self.ext.feed.is_some() {
             self.retry_postponed_changes();
@@ -158,7 +167,7 @@ impl Connection {
 
     /// Whether a feature needs to know if the client receives the replies so far.
     pub fn awaits_receipt(&self) -> bool {
-        self.has_pops_in_transit()
+        self.ext.redelivery.has_in_transit()
     }
 
     /// The flags in CLIENT LIST that come before those of the session.
@@ -171,7 +180,7 @@ impl Connection {
             is_publishing: self.ext.pubsub.is_publishing,
             is_unauthenticated: self.is_unauthenticated(),
             is_blocked_on_keys: self.is_blocked_on_keys(),
-            has_pop_to_check: self.has_pops_in_transit()
+            has_pop_to_check: self.ext.redelivery.has_in_transit()
                 && self.ext.redelivery.has_input_to_check(),
         }
     }

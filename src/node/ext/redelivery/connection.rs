@@ -1,4 +1,4 @@
-//! Follows the reply to each pop of a [`Connection`], and collects the evidence for its
+//! Follows the reply to each pop of a connection, and collects the evidence for its
 //! [`verdict`](super::verdict).
 
 use std::collections::VecDeque;
@@ -11,7 +11,9 @@ use super::{Redelivery, SharedLedger};
 use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, Statement};
-use crate::node::client::connection::Connection;
+use crate::node::client::connection::View;
+use crate::node::client::reply_queue::ReplyQueue;
+use crate::protocol::Session;
 use crate::server::gateway::Slot;
 use crate::server::redelivery::HELD_MS_MAX;
 
@@ -84,16 +86,22 @@ struct Closing {
     has_ended: bool,
 }
 
-impl Connection {
+impl Pops {
+    pub fn new(redelivery: &Redelivery) -> Pops {
+        let ledger = Arc::clone(&redelivery.ledger);
+        Pops { is_enabled: redelivery.is_enabled, ledger, ..Pops::default() }
+    }
+
     /// Call it for a request that pops. Returns what its entry must carry, or its refusal.
-    pub fn begin_pop(
+    pub fn begin(
         &mut self,
         slot: Slot,
         statements: &[Statement],
+        view: View,
     ) -> Result<Option<PopHold>, Reply> {
-        let ledger = &self.ext.redelivery.ledger;
-        let has_version = ledger.log_had_version || self.settings.version() >= since::REDELIVERY;
-        if !has_version || self.replies.is_silent(slot) {
+        let ledger = &self.ledger;
+        let has_version = ledger.log_had_version || view.settings.version() >= since::REDELIVERY;
+        if !has_version || view.replies.is_silent(slot) {
             return Ok(None);
         }
         let mut pops = ledger.pops.lock();
@@ -104,24 +112,20 @@ impl Connection {
                  bytes (redis.redeliver_pops); nothing was executed, send shorter pipelines"
             )));
         }
-        let hold = pops.begin(self.id, statements);
-        self.ext.redelivery.in_transit.push_back(Pop {
-            number: hold.number,
-            slot,
-            stage: Stage::Pending,
-        });
+        let hold = pops.begin(view.id, statements);
+        self.in_transit.push_back(Pop { number: hold.number, slot, stage: Stage::Pending });
         Ok(Some(hold))
     }
 
     /// The request in `slot`, which may be a pop, gets this reply.
-    pub fn observe_pop_reply(&mut self, slot: Slot, reply: &Reply) {
+    pub fn observe_reply(&mut self, slot: Slot, reply: &Reply) {
         if matches!(reply, Reply::Error(_) | Reply::Nothing | Reply::NullList) {
-            self.abandon_pop(slot);
+            self.abandon(slot);
         }
     }
 
-    pub fn abandon_pop(&mut self, slot: Slot) {
-        let Pops { ledger, in_transit, .. } = &mut self.ext.redelivery;
+    pub fn abandon(&mut self, slot: Slot) {
+        let Pops { ledger, in_transit, .. } = self;
         let position = in_transit.binary_search_by_key(&slot, |pop| pop.slot);
         if let Some(pop) = position.ok().and_then(|at| in_transit.remove(at)) {
             ledger.pops.lock().abandon(pop.number);
@@ -129,11 +133,11 @@ impl Connection {
     }
 
     /// The output is about to be written. Returns whether it includes the reply to a pop.
-    pub(super) fn begin_pop_replies(&mut self, now: Instant) -> bool {
-        let in_transit = &mut self.ext.redelivery.in_transit;
-        let end = self.replies.output.unsent_positions().end;
+    pub(super) fn begin_replies(&mut self, now: Instant, replies: &ReplyQueue) -> bool {
+        let in_transit = &mut self.in_transit;
+        let end = replies.output.unsent_positions().end;
         let first_pending = in_transit.partition_point(|pop| pop.stage != Stage::Pending);
-        let encoded = in_transit.partition_point(|pop| self.replies.has_encoded(pop.slot));
+        let encoded = in_transit.partition_point(|pop| replies.has_encoded(pop.slot));
         for pop in in_transit.range_mut(first_pending..encoded.max(first_pending)) {
             pop.stage = Stage::Sending { end, sent_at: now };
         }
@@ -141,10 +145,10 @@ impl Connection {
     }
 
     /// The socket has taken `bytes` of the output.
-    pub fn observe_pops_sent(&mut self, bytes: usize) {
-        let Pops { in_transit, sent_bytes, .. } = &mut self.ext.redelivery;
+    pub fn observe_sent(&mut self, bytes: usize, replies: &ReplyQueue) {
+        let Pops { in_transit, sent_bytes, .. } = self;
         *sent_bytes += bytes as u64;
-        let position = self.replies.output.unsent_positions().start;
+        let position = replies.output.unsent_positions().start;
         let first_unsent = in_transit.partition_point(Pop::is_sent);
         for pop in in_transit.range_mut(first_unsent..) {
             match pop.stage {
@@ -157,21 +161,13 @@ impl Connection {
     }
 
     /// The client has sent more input. The rest of a pipeline is not a later request.
-    pub fn observe_input_after_pops(&mut self) {
-        let pops = &mut self.ext.redelivery;
-        let is_pipelined = pops.has_earlier_input || self.session.has_partial_request();
-        pops.has_new_input |= !is_pipelined || pops.in_transit.len() > PIPELINED_POPS_MAX;
+    pub fn observe_input(&mut self, session: &Session) {
+        let is_pipelined = self.has_earlier_input || session.has_partial_request();
+        self.has_new_input |= !is_pipelined || self.in_transit.len() > PIPELINED_POPS_MAX;
     }
 
-    pub fn has_pops_in_transit(&self) -> bool {
-        !self.ext.redelivery.in_transit.is_empty()
-    }
-}
-
-impl Pops {
-    pub fn new(redelivery: &Redelivery) -> Pops {
-        let ledger = Arc::clone(&redelivery.ledger);
-        Pops { is_enabled: redelivery.is_enabled, ledger, ..Pops::default() }
+    pub fn has_in_transit(&self) -> bool {
+        !self.in_transit.is_empty()
     }
 
     /// Whether the socket must be inspected after the driver's turn.

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 
 use super::connection::Pops;
 use super::resets::Reset;
-use crate::node::client::{Client, Connection};
+use crate::node::client::Client;
+use crate::node::client::connection::View;
 use crate::node::clock;
 use crate::node::context::Node;
 
@@ -21,8 +22,7 @@ const WRITER_CHECK_INTERVAL: Duration = Duration::from_micros(50);
 /// Settles the pops that have a verdict, and removes a closed client once it has none in transit.
 /// Silence counts for the replies that were acknowledged before `silent_since`.
 pub fn check(node: &Node, client: &Client, silent_since: Option<Instant>, now: Instant) {
-    let is_finished = client.with_connection_and_writer(|connection, is_writing| {
-        let pops = &mut connection.ext.redelivery;
+    let settle = |pops: &mut Pops, is_writing| {
         inspect(client, pops, is_writing, now);
         for (number, sent_at) in pops.settle(silent_since, now) {
             let reset =
@@ -31,6 +31,9 @@ pub fn check(node: &Node, client: &Client, silent_since: Option<Instant>, now: I
         }
         client.socket.omits_close_notify.store(pops.has_reply_in_transit(), Relaxed);
         pops.is_closed() && pops.in_transit.is_empty()
+    };
+    let is_finished = client.with_connection_and_writer(|connection, is_writing| {
+        connection.with_pops(|pops, _| settle(pops, is_writing))
     });
     if is_finished {
         node.clients.remove(client.id);
@@ -38,13 +41,12 @@ pub fn check(node: &Node, client: &Client, silent_since: Option<Instant>, now: I
 }
 
 /// Output is about to be written to a client that has pops in transit.
-pub fn before_write(client: &Client, connection: &mut Connection) {
+pub fn before_write(client: &Client, pops: &mut Pops, view: View) {
     let now = clock::now();
-    if connection.ext.redelivery.has_new_input {
-        inspect(client, &mut connection.ext.redelivery, false, now);
+    if pops.has_new_input {
+        inspect(client, pops, false, now);
     }
-    if connection.begin_pop_replies(now) {
-        let pops = &mut connection.ext.redelivery;
+    if pops.begin_replies(now, view.replies) {
         pops.has_earlier_input = client.socket.has_input();
         pops.has_left_early = pops.has_earlier_input && client.socket.is_read_closed();
         client.socket.omits_close_notify.store(true, Relaxed);
@@ -75,7 +77,7 @@ fn inspect(client: &Client, pops: &mut Pops, is_writing: bool, now: Instant) {
 pub fn socket_failed(client: &Client, kind: ErrorKind) {
     let has_pops = client.with_connection(|connection| {
         connection.on_socket_error(kind);
-        connection.has_pops_in_transit()
+        connection.awaits_receipt()
     });
     // A client can read a reply and reset the connection before the writer has noted that the
     // reply was sent. No write blocks after a reset.
@@ -87,13 +89,13 @@ pub fn socket_failed(client: &Client, kind: ErrorKind) {
 /// Returns whether the client has pops in transit. It then keeps its place and its socket, until
 /// each has a verdict.
 pub fn connection_closed(node: &Node, client: &Client) -> bool {
-    if !client.with_connection(|connection| connection.has_pops_in_transit()) {
+    if !client.with_connection(|connection| connection.awaits_receipt()) {
         return false;
     }
     let is_outage = node.server.read(|it| it.lacks_leader_for_long() || it.health().is_err());
     client.socket.shut_down_stream(Shutdown::Both);
     let now = clock::now();
-    client.with_connection(|connection| connection.ext.redelivery.close(is_outage, now));
+    client.with_connection(|connection| connection.with_pops(|pops, _| pops.close(is_outage, now)));
     check(node, client, None, now);
     true
 }
