@@ -80,12 +80,24 @@ impl Connection {
         access(&mut features.redelivery, view)
     }
 
+    /// `None` if the connection has no feed.
+    pub fn with_feed<R>(&mut self, access: impl FnOnce(&mut Feed, View) -> R) -> Option<R> {
+        let (features, view) = self.split();
+        Some(access(features.feed.as_mut()?, view))
+    }
+
     // ---- Events. ----
 
     /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
     pub fn on_settings_changed(&mut self) {
         self.ext.monitor.follow_server();
         self.session.set_accepts_writes(self.ext.sentinel.accepts_writes());
+    }
+
+    /// The session has been given the current rights of its user.
+    pub fn on_rights_changed(&mut self) {
+        let decision = self.with_feed(Feed::rights_changed);
+        self.close_if(decision.flatten());
     }
 
     /// The driver begins a turn, in which it may have received input.
@@ -147,8 +159,8 @@ impl Connection {
         if self.ext.redelivery.has_in_transit() {
             self.ext.redelivery.observe_sent(bytes, &self.replies);
         }
-        if self.ext.feed.is_some() {
-            self.retry_postponed_changes();
+        if let Some(feed) = &mut self.ext.feed {
+            feed.retry_if_postponed(&self.replies);
         }
     }
 

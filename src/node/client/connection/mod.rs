@@ -23,6 +23,7 @@ pub mod blocked;
 mod closing;
 mod confirm;
 pub mod features;
+mod listening;
 mod local_steps;
 pub mod login;
 pub mod memory;
@@ -276,7 +277,7 @@ impl Connection {
     pub fn end_of_input(&mut self) {
         if self.phase == Phase::Open {
             self.parse_last();
-            self.keep_feed_after_input(); // ext::feed
+            self.with_feed(|feed, view| feed.end_of_input(view.session));
         }
         self.close(Close::InputEnded);
     }

@@ -129,7 +129,7 @@ impl Connection {
             self.access.is_revoked = true;
             self.refuse_paused_request(revoked());
         }
-        self.check_feed();
+        self.on_rights_changed();
         self.access.accounts = Some(accounts);
         standing != Standing::Invalid && self.session.may_keep_subscriptions()
     }

@@ -32,7 +32,9 @@ impl Connection {
         }
         let mut pending = self.begin_request(&incoming);
         self.access.is_settled = false; // the session may have logged out
-        self.drop_feed_if_unsubscribed();
+        if let Some(feed) = self.ext.feed.take_if(|_| !self.session.has_feed()) {
+            feed.unsubscribe(self.id);
+        }
         self.report_denial();
         self.count_unauthenticated_request();
         match incoming.step {

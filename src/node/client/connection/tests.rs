@@ -11,6 +11,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{self, Query, Statement};
 use crate::kv::store::Change;
 use crate::node::ext::feed::change_buffer::{Gone, Page};
+use crate::node::ext::feed::connection::Pulled;
 use crate::node::ext::scripts::cache::Scripts;
 use crate::node::services::memory::budget::MemoryBudget;
 use crate::protocol::{self, Introspection};
@@ -47,6 +48,11 @@ impl Driver {
 
     fn answer(&mut self, slot: u64, number: i64) {
         self.connection.accept_answer(Slot(slot), Answer::Done(Reply::Integer(number)));
+    }
+
+    fn push_changes(&mut self, page: Result<Page, Gone>) {
+        let decision = self.connection.with_feed(|it, view| it.push(Pulled::Changes(page), view));
+        self.connection.close_if(decision.flatten());
     }
 
     fn send(&mut self) -> String {
@@ -192,7 +198,7 @@ fn a_feed_pulls_changes_only_as_fast_as_they_are_sent() {
     assert!(driver.connection.wants_changes());
     let change =
         Change { index: 7, key: Bytes::from("a"), value: Some(vec![b'x'; 1 << 20].into()) }.into();
-    driver.connection.push_changes(Ok(Page { changes: vec![change], ..Page::default() }));
+    driver.push_changes(Ok(Page { changes: vec![change], ..Page::default() }));
     assert!(!driver.connection.wants_changes());
     assert!(driver.connection.is_idle(), "a stopping server does not wait for a feed");
     assert!(driver.send().starts_with(">7 SET a x"));
@@ -202,7 +208,7 @@ fn a_feed_pulls_changes_only_as_fast_as_they_are_sent() {
 #[test]
 fn a_feed_that_has_fallen_behind_gets_an_error_and_is_closed() {
     let mut driver = subscribed();
-    driver.connection.push_changes(Err(Gone { complete_from: 9 }));
+    driver.push_changes(Err(Gone { complete_from: 9 }));
     assert!(driver.send().starts_with("-ERR this FEED has fallen too far behind"));
     assert!(driver.connection.is_closed());
 }

@@ -15,7 +15,8 @@ use crate::server::gateway::answer::Answer;
 pub fn subscribe(node: &Node, client: &Client, request: &FeedRequest) -> Reply {
     match open(node, client.id, request) {
         Ok((from, initial)) => {
-            client.with_connection(|it| it.read_changes_from(&node.feed.buffer, initial));
+            let buffer = &node.feed.buffer;
+            client.with_connection(|it| it.with_feed(|feed, _| feed.read_from(buffer, initial)));
             integer(from)
         }
         Err(refusal) => refusal,

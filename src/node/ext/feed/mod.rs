@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering::Relaxed;
 pub use self::change_buffer::ChangeBuffer;
 use crate::config::memory::Pool;
 use crate::kv::store::Event;
-use crate::node::client::{Client, Connection};
+use crate::node::client::Client;
 use crate::node::context::{Node, Setup};
 use crate::node::events::Applied;
 use crate::server::gateway::ClientId;
@@ -68,6 +68,8 @@ pub fn tick(node: &Node) -> Vec<ClientId> {
 /// Notifies the connections of these feeds. Returns their clients, whose drivers must be woken.
 pub fn announce(node: &Node, feeds: Vec<ClientId>) -> Vec<Arc<Client>> {
     let clients: Vec<_> = feeds.into_iter().filter_map(|id| node.clients.get(id)).collect();
-    clients.iter().for_each(|client| client.with_connection(Connection::changes_available));
+    for client in &clients {
+        client.with_connection(|it| it.with_feed(|feed, _| feed.has_changes = true));
+    }
     clients
 }

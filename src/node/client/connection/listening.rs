@@ -1,0 +1,68 @@
+//! A [`Connection`] whose client gets messages without asking. The feed and the subscriber decide
+//! what is sent. The connection adds what it owns: memory, rights, the pipeline and closing.
+
+use super::Connection;
+use crate::kv::reply::Reply;
+use crate::node::ext::feed::connection::Feed;
+use crate::server::gateway::Slot;
+use crate::server::gateway::answer::Answer;
+
+impl Connection {
+    /// Whether the driver should call `pull_changes`.
+    pub fn wants_changes(&self) -> bool {
+        self.ext.feed.is_some() && self.is_feed_ready()
+    }
+
+    /// Kept apart, so that a connection without a feed pays for only one test.
+    #[inline(never)]
+    fn is_feed_ready(&self) -> bool {
+        let Some(feed) = &self.ext.feed else { return false };
+        feed.is_ready(&self.replies, self.is_open(), self.memory.is_waiting())
+            && !(self.is_closed() || self.is_suspended())
+    }
+
+    /// Reads the feed's next page of keys or changes, if there is memory for it.
+    pub fn pull_changes(&mut self) {
+        // Taken out meanwhile, because a reservation borrows the whole connection.
+        let Some(mut feed) = self.ext.feed.take() else { return };
+        let pulled = feed.pull(self.id, |bytes| self.may_grow(bytes));
+        self.ext.feed = Some(feed);
+        let decision = self.with_feed(|feed, view| feed.push(pulled?, view));
+        self.close_if(decision.flatten());
+        self.release_reservation();
+        self.charge_memory();
+    }
+
+    /// Takes the first index of the feed, or its refusal.
+    pub fn complete_feed_request(&mut self, slot: Slot, reply: Reply) {
+        if self.ext.feed.as_ref().is_some_and(Feed::is_subscription) {
+            let decision = self.with_feed(|feed, view| feed.confirm(slot, reply, view));
+            return self.close_if(decision.flatten());
+        }
+        if matches!(reply, Reply::Error(_)) {
+            self.session.cancel_feed();
+            self.ext.feed = None;
+        }
+        self.reply(slot, reply);
+    }
+
+    pub fn complete_last_index(&mut self, slot: Slot, answer: Answer) {
+        match self.check_answer(slot, answer) {
+            Answer::Done(Reply::Integer(index)) => {
+                self.with_feed(|feed, view| feed.hold_last_index(slot, index, view));
+            }
+            failure => self.answer(slot, failure, None),
+        }
+    }
+
+    /// Whether the connection is open and has a feed, even one whose last error is still unsent.
+    pub fn has_feed(&self) -> bool {
+        self.ext.feed.is_some() && !self.is_closed()
+    }
+
+    /// Whether only a feed keeps the connection open. The driver no longer reads the socket, and
+    /// must notice in another way that the client is gone.
+    pub fn outlives_input(&self) -> bool {
+        self.ext.feed.as_ref().is_some_and(Feed::outlives_input) && !self.is_closed()
+    }
+}
