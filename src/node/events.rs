@@ -4,7 +4,7 @@
 //! a reader who follows a request can skip the calls into `ext`. The events of a single connection
 //! are in `client/connection/features.rs`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -194,7 +194,7 @@ pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
     node.auth.tick();
     node.memory.tick();
     node.stats.tick(now);
-    pubsub::tick(node);
+    pubsub::tick(node, !node.tracking.is_idle());
     redelivery::tick(node);
     node.server.read(|server| node.scripts.follow_limits(server.gateway()));
     Due { feeds: feed::tick(node), has_waits: node.blocking.tick(node.health()) }
@@ -206,6 +206,13 @@ pub fn serve_due(node: &Node, answers: Vec<Answered>, due: Due) -> Vec<Arc<Clien
     let mut clients = blocking::intercept_answers(node, answers);
     clients.extend(feed::announce(node, due.feeds));
     clients
+}
+
+/// The server's health has changed for the worse, or is still bad. The publisher raises this event,
+/// because the ticker must not wait for connections. `send` writes a client's last messages.
+/// Returns the listeners that must be disconnected, apart from the subscribers.
+pub fn health_lost(node: &Node, send: impl FnMut(&Arc<Client>)) -> BTreeSet<ClientId> {
+    tracking::health_lost(node, send)
 }
 
 // ---- Peers, faults and signals. ----

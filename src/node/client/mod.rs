@@ -38,4 +38,3 @@ pub use self::settings::RuntimeSettings;
 pub use self::socket::{ClientHost, ClientSocket};
 pub use super::ext::blocking::connection::WaitRequest;
 pub use super::ext::client_list::connection::ConnectionReport;
-pub use super::ext::tracking::connection::RequestTracking;

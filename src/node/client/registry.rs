@@ -8,7 +8,7 @@ use std::time::Instant;
 use parking_lot::RwLock;
 
 use super::callers::Callers;
-use super::{Client, ClientIds};
+use super::{Client, ClientIds, Connection};
 use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::node::clock;
 use crate::node::services::memory::slow_reads::SlowReads;
@@ -138,6 +138,10 @@ impl Clients {
     /// All clients, ordered by id.
     pub fn all(&self) -> Vec<Arc<Client>> {
         self.table.read().open.values().cloned().collect()
+    }
+
+    pub fn ids_where(&self, holds: fn(&mut Connection) -> bool) -> BTreeSet<ClientId> {
+        self.all().iter().filter(|client| client.with_connection(holds)).map(|it| it.id).collect()
     }
 
     /// How many connections are open, including the evicted ones.

@@ -51,6 +51,13 @@ pub struct View<'a> {
     pub is_closed: bool,
 }
 
+impl View<'_> {
+    /// After QUIT, messages may still precede the last replies.
+    pub fn takes_messages(&self) -> bool {
+        self.is_open || !self.replies.is_answered()
+    }
+}
+
 /// What the driver must know about the features after a call to `advance`.
 pub struct FeatureReport {
     /// A PUBLISH or a PUBSUB has been parsed.
@@ -84,6 +91,11 @@ impl Connection {
     pub fn with_feed<R>(&mut self, access: impl FnOnce(&mut Feed, View) -> R) -> Option<R> {
         let (features, view) = self.split();
         Some(access(features.feed.as_mut()?, view))
+    }
+
+    pub fn with_tracker<R>(&mut self, access: impl FnOnce(&mut Tracker, View) -> R) -> R {
+        let (features, view) = self.split();
+        access(&mut features.tracking, view)
     }
 
     // ---- Events. ----

@@ -14,6 +14,7 @@ use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::node::client::reply_queue::{ExecNotes, PendingReply, Purpose, Response};
 use crate::node::ext::blocking::connection::blocking_call;
 use crate::node::ext::feed::connection::Feed;
+use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 use crate::raft::types::Index;
@@ -55,7 +56,7 @@ impl Connection {
                     self.route_request(request, incoming.profile.cost, pending, turn);
                     if incoming.profile.overrides_caching {
                         self.submit_last(turn); // the next request is tracked differently
-                        self.note_caching_override(); // ext::tracking
+                        self.with_tracker(Tracker::note_caching_override);
                     }
                 }
             },

@@ -136,7 +136,7 @@ impl Connection {
         };
         Some(match authorized {
             Ok(revision) => {
-                let is_tracked = self.tracking_options().is_some() && !call.call().writes();
+                let is_tracked = self.session.tracking().is_some() && !call.call().writes();
                 let request = WaitRequest { slot, database, call, revision, is_tracked };
                 DriverAction::Join(Box::new(request))
             }
@@ -262,9 +262,10 @@ impl Connection {
         self.wait().map(|wait| wait.slot)
     }
 
-    /// Whether the outcome of the wait's current request may become the reply to an XREAD.
-    pub fn is_wait_reading(&self) -> bool {
-        self.wait().is_some_and(|wait| wait.is_reading)
+    /// Whether the request in `slot` is a blocking command that may never get a reply. An attempt
+    /// of XREAD is an ordinary read, until it turns out that the wait goes on.
+    pub fn may_wait_forever(&self, slot: Slot) -> bool {
+        self.wait().is_some_and(|wait| wait.slot == slot && !wait.is_reading)
     }
 
     /// Whether the connection has a blocking command whose keys had nothing for it.

@@ -129,13 +129,20 @@ fn carry_out(
     if !node.tracking.is_idle() {
         let waiting = answered.iter().filter(|id| waiters.contains(**id));
         let clients = waiting.filter_map(|id| node.clients.get(*id));
-        ended.extend(clients.filter(|it| it.with_connection(Connection::resume_invalidations)));
+        ended.extend(clients.filter(|it| it.with_connection(resume_invalidations)));
     }
     if !requests.is_empty() {
         // Not the fast path, which could execute a batch and so come back here.
         node.server.update(|server| server.submit_requests(requests));
     }
     ended
+}
+
+/// Returns whether the connection still waits, and has output to send.
+fn resume_invalidations(connection: &mut Connection) -> bool {
+    let Some(slot) = connection.waiting_slot() else { return false };
+    connection.with_tracker(|tracker, view| tracker.resume(slot, view));
+    connection.has_output()
 }
 
 /// `None` if the client has disconnected or has lost its right. Its wait is then over.

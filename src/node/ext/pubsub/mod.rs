@@ -65,13 +65,14 @@ pub fn start(setup: &Setup) -> PubSub {
     }
 }
 
-/// Starts the threads once they have work.
-pub fn tick(node: &Node) {
+/// Starts the threads once they have work. The server `has_other_listeners` if another feature
+/// follows the event `health_lost`.
+pub fn tick(node: &Node, has_other_listeners: bool) {
     let PubSub { status, queue, closed, hosts, publisher, reporter, .. } = &node.pubsub;
     let must_disconnect = || match node.health() {
         Ok(()) => false,
         Err(Unhealthy::Excluded(_)) => true,
-        Err(_) => !node.tracking.is_idle(),
+        Err(_) => has_other_listeners,
     };
     let has_items = || queue.try_lock().is_some_and(|queue| !queue.items.is_empty());
     publisher.start_if(|| must_disconnect() || status.has_provisional.load(Relaxed) || has_items());

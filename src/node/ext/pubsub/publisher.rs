@@ -22,11 +22,10 @@ use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
 use crate::node::client::reply_queue::BacklogLimit;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
-use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::ext::blocking;
-use crate::node::ext::tracking::Invalidator;
 use crate::node::notifier::Wakeups;
+use crate::node::{clock, events};
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 
@@ -261,8 +260,7 @@ impl Publisher {
         }
     }
 
-    /// Neither a subscriber nor a caching client can tell a quiet cluster from a server that is cut
-    /// off.
+    /// A client that waits for messages cannot tell a quiet cluster from a server that is cut off.
     fn check_health(&mut self) {
         let node = Arc::clone(&self.node);
         let status = &node.pubsub.status;
@@ -270,12 +268,13 @@ impl Publisher {
         let health = node.health();
         let has_master = status.has_master.load(Relaxed);
         if let Err(trouble) = health {
-            self.end_tracking(&trouble.to_string());
-            self.end(self.clients_where(Connection::is_subscribed), &trouble.to_string());
+            let listeners = events::health_lost(&node, |client| self.send(client));
+            self.end(listeners, &trouble.to_string());
+            self.end(node.clients.ids_where(|it| it.is_subscribed()), &trouble.to_string());
         }
         // This server will never announce another master to the subscribers of Sentinel's events.
         if let Err(removal @ Unhealthy::Excluded(_)) = health {
-            self.end(self.clients_where(Connection::awaits_messages), &removal.to_string());
+            self.end(node.clients.ids_where(|it| it.awaits_messages()), &removal.to_string());
         }
         if health.is_err() || !has_master || node.settings.version() < since::CHANNELS {
             self.leaderless_at = self.checked_at;
@@ -283,22 +282,8 @@ impl Publisher {
             && status.has_provisional.swap(false, Relaxed)
         {
             let reason = "it began while the cluster could not record it";
-            self.end(self.clients_where(Connection::is_provisional), reason);
+            self.end(node.clients.ids_where(|it| it.is_provisional()), reason);
         }
-    }
-
-    /// Empties the caches of the tracking clients, and disconnects them.
-    fn end_tracking(&mut self, reason: &str) {
-        let node = Arc::clone(&self.node);
-        let mut invalidator = Invalidator::new(&node);
-        invalidator.invalidate_all();
-        invalidator.into_receivers().iter().for_each(|client| self.send(client));
-        self.end(self.clients_where(|it| it.tracking_options().is_some()), reason);
-    }
-
-    fn clients_where(&self, holds: fn(&Connection) -> bool) -> BTreeSet<ClientId> {
-        let all = self.node.clients.all().into_iter();
-        all.filter(|client| client.with_connection(|it| holds(it))).map(|it| it.id).collect()
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::role;
 use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
-use crate::node::ext::tracking::Invalidator;
+use crate::node::ext::tracking;
 use crate::server::{Server, Unhealthy};
 
 /// A younger connection may be a tool's that has only logged in so far. If it is an application's,
@@ -30,9 +30,7 @@ pub(super) fn close_standby_connections(node: &Node) {
 
 fn close_connections(node: &Node, reason: Unhealthy) {
     // ext::tracking: a library may go on using its cache until it has reconnected.
-    let mut invalidator = Invalidator::new(node);
-    invalidator.invalidate_all();
-    invalidator.into_receivers().iter().for_each(|client| client.wake());
+    tracking::empty_caches(node).iter().for_each(|client| client.wake());
 
     let count = close(node, |client| {
         client.opened.elapsed() >= AGE_MIN && client.with_connection(Connection::send_away)

@@ -1,4 +1,4 @@
-//! Invalidations on a [`Connection`]: which ones its user may see, and their place in the output.
+//! Invalidations on a connection: which ones its user may see, and their place in the output.
 //!
 //! An invalidation follows the reply to every request that was executed before the change. If it
 //! overtook such a reply, the client would cache the old value and never hear of the key again.
@@ -7,11 +7,10 @@ use std::collections::VecDeque;
 
 use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
-use crate::kv::reply::Reply;
-use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::connection::{Close, View};
 use crate::node::client::reply_queue::BacklogLimit;
-use crate::protocol::Protocol;
 use crate::protocol::types::{Invalidation, TrackingMode, TrackingOptions};
+use crate::protocol::{Protocol, Session};
 use crate::server::gateway::Slot;
 
 /// A connection with as much unread output as a subscriber may have is disconnected after this many
@@ -38,48 +37,47 @@ pub struct RequestTracking {
     pub skips_own_writes: bool,
 }
 
-impl Connection {
-    /// `None` while tracking is off.
-    pub(crate) fn tracking_options(&self) -> Option<&TrackingOptions> {
-        self.session.tracking()
-    }
+pub enum Notice {
+    Invalidation(Invalidation),
+    /// An invalidation could not be redirected.
+    BrokenRedirect,
+}
 
+impl Tracker {
     /// Completes a CLIENT TRACKING.
-    pub(crate) fn set_tracking(&mut self, options: Option<TrackingOptions>) {
-        self.compare_rights();
-        self.ext.tracking.may_hold_forbidden_keys &= self.tracking_options().is_some();
-        self.session.set_tracking(options);
-    }
-
-    /// The id of the user, unless the connection has not authenticated or is closing.
-    pub fn listening_user(&self) -> Option<u64> {
-        let is_listening = self.phase == Phase::Open || !self.replies.is_answered();
-        self.session.rights().map(|rights| rights.id()).filter(|_| is_listening)
+    pub(crate) fn set_tracking(&mut self, options: Option<TrackingOptions>, view: View) {
+        self.compare_rights(view.session);
+        self.may_hold_forbidden_keys &= view.session.tracking().is_some();
+        view.session.set_tracking(options);
     }
 
     /// The last request in the reply queue has followed a CLIENT CACHING.
-    pub fn note_caching_override(&mut self) {
-        let overrides = &mut self.ext.tracking.overrides;
-        while overrides.pop_front_if(|slot| self.replies.has_encoded(*slot)).is_some() {}
-        overrides.extend(self.replies.last_slot());
+    pub fn note_caching_override(&mut self, view: View) {
+        let overrides = &mut self.overrides;
+        while overrides.pop_front_if(|slot| view.replies.has_encoded(*slot)).is_some() {}
+        overrides.extend(view.replies.last_slot());
     }
 
     /// The state machine is about to execute the request in `slot`. `None` if tracking is off.
-    pub fn begin_execution(&mut self, slot: Slot) -> Option<RequestTracking> {
-        let &TrackingOptions { mode, skips_own_writes, .. } = self.tracking_options()?;
-        self.compare_rights();
+    pub fn begin_execution(
+        &mut self,
+        slot: Slot,
+        may_wait_forever: bool,
+        view: View,
+    ) -> Option<RequestTracking> {
+        let &TrackingOptions { mode, skips_own_writes, .. } = view.session.tracking()?;
+        self.compare_rights(view.session);
         // After a timeout, the client cannot know when its own write takes effect.
-        if self.replies.has_encoded(slot) {
+        if view.replies.has_encoded(slot) {
             return Some(RequestTracking::default());
         }
-        // A blocking command may wait forever, so invalidations must not wait for its reply. An
-        // attempt of XREAD is an ordinary read, until it turns out that the wait goes on.
-        if self.waiting_slot() == Some(slot) && !self.is_wait_reading() {
+        // A blocking command may wait forever, so invalidations must not wait for its reply.
+        if may_wait_forever {
             return Some(RequestTracking { remembers_reads: false, skips_own_writes });
         }
-        let last = Some(self.replies.last_merged_into(slot));
-        self.ext.tracking.last_executed = self.ext.tracking.last_executed.max(last);
-        let has_override = self.ext.tracking.overrides.binary_search(&slot).is_ok();
+        let last = Some(view.replies.last_merged_into(slot));
+        self.last_executed = self.last_executed.max(last);
+        let has_override = self.overrides.binary_search(&slot).is_ok();
         let remembers_reads = match mode {
             TrackingMode::Reads => true,
             TrackingMode::OptIn => has_override,
@@ -89,75 +87,63 @@ impl Connection {
         Some(RequestTracking { remembers_reads, skips_own_writes })
     }
 
-    /// A request of the blocking command has been answered, and the wait goes on. Releases the
-    /// invalidations that were held for its reply, and returns whether there is output to send.
-    pub fn resume_invalidations(&mut self) -> bool {
-        let Some(slot) = self.waiting_slot() else { return false };
-        self.ext.tracking.last_executed.take_if(|last| *last == slot);
-        self.replies.release_messages(Slot(slot.0 + 1));
-        self.has_output()
+    /// A request of the blocking command in `slot` has been answered, and the wait goes on.
+    /// Releases the invalidations that were held for its reply.
+    pub fn resume(&mut self, slot: Slot, view: View) {
+        self.last_executed.take_if(|last| *last == slot);
+        view.replies.release_messages(Slot(slot.0 + 1));
     }
 
     /// Removes the keys that the user may not read. `None` if nothing is left to send.
-    pub(crate) fn restrict(&mut self, invalidation: Invalidation) -> Option<Invalidation> {
+    pub(crate) fn restrict(
+        &mut self,
+        invalidation: Invalidation,
+        view: View,
+    ) -> Option<Invalidation> {
         let Invalidation::Keys(mut keys) = invalidation else { return Some(invalidation) };
-        self.compare_rights();
+        self.compare_rights(view.session);
         let count = keys.len();
-        keys.retain(|key: &Bytes| self.session.rights().is_some_and(|it| it.may_read_key(key)));
+        keys.retain(|key: &Bytes| view.session.rights().is_some_and(|it| it.may_read_key(key)));
         // Some reads, such as EXISTS, need only the right to write the key.
-        let has_read_keys = self.tracking_options()?.mode != TrackingMode::Broadcast;
+        let has_read_keys = view.session.tracking()?.mode != TrackingMode::Broadcast;
         if keys.len() < count
-            && (has_read_keys || std::mem::take(&mut self.ext.tracking.may_hold_forbidden_keys))
+            && (has_read_keys || std::mem::take(&mut self.may_hold_forbidden_keys))
         {
             return Some(Invalidation::All);
         }
         (!keys.is_empty()).then_some(Invalidation::Keys(keys))
     }
 
-    fn compare_rights(&mut self) {
-        let user = self.session.rights().map(|rights| (rights.id(), rights.revision()));
-        self.ext.tracking.may_hold_forbidden_keys |= user != self.ext.tracking.user;
-        self.ext.tracking.user = user;
+    fn compare_rights(&mut self, session: &Session) {
+        let user = session.rights().map(|rights| (rights.id(), rights.revision()));
+        self.may_hold_forbidden_keys |= user != self.user;
+        self.user = user;
     }
 
-    /// Queues an invalidation, if the protocol can express it.
-    pub(crate) fn push_invalidation(&mut self, invalidation: Invalidation, share_bytes: usize) {
-        let Some(protocol) = self.session.invalidation_protocol() else { return };
-        let (after, message) = match protocol {
-            Protocol::Resp3 => (self.ext.tracking.last_executed, invalidation.into_push()),
-            // The confirmation of SUBSCRIBE may be pending.
-            _ => (self.replies.last_slot(), invalidation.into_channel_message()),
+    /// Queues a notice, if the protocol can express it.
+    pub fn push(&mut self, notice: Notice, limit: BacklogLimit, view: View) -> Option<Close> {
+        let (after, protocol, message) = match notice {
+            Notice::Invalidation(keys) => match view.session.invalidation_protocol()? {
+                Protocol::Resp3 => (self.last_executed, Protocol::Resp3, keys.into_push()),
+                // The confirmation of SUBSCRIBE may be pending.
+                protocol => (view.replies.last_slot(), protocol, keys.into_channel_message()),
+            },
+            Notice::BrokenRedirect => {
+                (self.last_executed, Protocol::Resp3, view.session.break_redirect()?)
+            }
         };
-        self.push_tracking_message(after, protocol, &message, share_bytes);
-    }
-
-    /// Tells the client that an invalidation could not be redirected.
-    pub fn report_broken_redirect(&mut self, share_bytes: usize) {
-        if let Some(push) = self.session.break_redirect() {
-            let after = self.ext.tracking.last_executed;
-            self.push_tracking_message(after, Protocol::Resp3, &push, share_bytes);
+        if !view.takes_messages() {
+            return None;
         }
-    }
-
-    fn push_tracking_message(
-        &mut self,
-        after: Option<Slot>,
-        protocol: Protocol,
-        message: &Reply,
-        share_bytes: usize,
-    ) {
-        if self.phase != Phase::Open && self.replies.is_answered() {
-            return;
-        }
-        if self.replies.is_too_slow(BacklogLimit::Share(share_bytes)) {
-            self.ext.tracking.excess_bytes += MESSAGE_OVERHEAD_BYTES + message.heap_bytes();
+        if view.replies.is_too_slow(limit) {
+            self.excess_bytes += MESSAGE_OVERHEAD_BYTES + message.heap_bytes();
         } else {
-            self.ext.tracking.excess_bytes = 0;
+            self.excess_bytes = 0;
         }
-        if self.ext.tracking.excess_bytes > EXCESS_BYTES_MAX {
-            self.protocol_error = Some("it does not read its invalidations".into());
-            return self.abort();
+        if self.excess_bytes > EXCESS_BYTES_MAX {
+            return Some(Close::TooSlow("its invalidations"));
         }
-        self.replies.push_after(after, protocol, message);
+        view.replies.push_after(after, protocol, &message);
+        None
     }
 }

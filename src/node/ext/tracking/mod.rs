@@ -12,16 +12,19 @@ pub(crate) mod connection;
 mod observer;
 pub mod table;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use self::connection::{Notice, Tracker};
 pub use self::observer::TrackingObserver;
 pub use self::table::SharedTracking;
 use self::table::TooManyPrefixes;
 use crate::config::memory::Pool;
 use crate::kv::reply::{InvalidRequest, Reply};
+use crate::node::client::Client;
 use crate::node::client::answer::refuse_listener;
-use crate::node::client::{Client, Connection};
+use crate::node::client::connection::View;
+use crate::node::client::reply_queue::BacklogLimit;
 use crate::node::context::{Node, Setup};
 use crate::protocol::types::{Invalidation, TrackingOptions};
 use crate::server::gateway::ClientId;
@@ -33,7 +36,7 @@ pub fn start(setup: &Setup) -> SharedTracking {
 /// CLIENT TRACKING: on with these options, or else off.
 pub fn set(node: &Node, client: &Client, options: Option<&TrackingOptions>) -> Reply {
     let Some(options) = options else {
-        client.with_connection(|connection| connection.set_tracking(None));
+        with_tracker(client, |tracker, view| tracker.set_tracking(None, view));
         leave_if_off(node, client);
         return Reply::Ok;
     };
@@ -49,7 +52,7 @@ pub fn set(node: &Node, client: &Client, options: Option<&TrackingOptions>) -> R
     leave_if_off(node, client);
     match node.tracking.update(|table| table.join(client.id, &options.prefixes)) {
         Ok(()) => {
-            client.with_connection(|connection| connection.set_tracking(Some(options.clone())));
+            with_tracker(client, |tracker, view| tracker.set_tracking(Some(options.clone()), view));
             Reply::Ok
         }
         Err(TooManyPrefixes { bytes_max }) => Reply::from(InvalidRequest::TooBig(format!(
@@ -62,18 +65,40 @@ pub fn set(node: &Node, client: &Client, options: Option<&TrackingOptions>) -> R
 /// RESET turns tracking off in the session alone. The client stays in the table, and gets nothing,
 /// until its next CLIENT TRACKING or the end of its connection.
 fn leave_if_off(node: &Node, client: &Client) {
-    if client.with_connection(|connection| connection.tracking_options().is_none()) {
+    if client.with_connection(|connection| connection.session().tracking().is_none()) {
         node.tracking.update(|table| table.leave(client.id));
     }
 }
 
 /// The connection with this id, if it is open on the client port and has the same user as `client`.
 fn redirect_target(node: &Node, client: &Client, id: u64) -> Option<Arc<Client>> {
-    let user_of = |client: &Client| client.with_connection(|it| it.listening_user());
-    let user = user_of(client)?;
+    let user = listening_user(client)?;
     node.clients
         .get(ClientId(id))
-        .filter(|target| !target.socket.is_sentinel && user_of(target) == Some(user))
+        .filter(|target| !target.socket.is_sentinel && listening_user(target) == Some(user))
+}
+
+/// The id of the user, unless the connection has not authenticated or is closing.
+fn listening_user(client: &Client) -> Option<u64> {
+    with_tracker(client, |_, view| view.takes_messages().then_some(view.session.rights()?.id()))
+}
+
+fn with_tracker<R>(client: &Client, access: impl FnOnce(&mut Tracker, View) -> R) -> R {
+    client.with_connection(|connection| connection.with_tracker(access))
+}
+
+/// Empties the caches of all tracking clients. Returns the clients whose drivers must be woken.
+pub fn empty_caches(node: &Node) -> Vec<Arc<Client>> {
+    let mut invalidator = Invalidator::new(node);
+    invalidator.invalidate_all();
+    invalidator.into_receivers()
+}
+
+/// A caching client cannot tell a quiet cluster from a server that is cut off. So its cache is
+/// emptied, and it must be disconnected. Returns those clients.
+pub fn health_lost(node: &Node, send: impl FnMut(&Arc<Client>)) -> BTreeSet<ClientId> {
+    empty_caches(node).iter().for_each(send);
+    node.clients.ids_where(|connection| connection.session().tracking().is_some())
 }
 
 /// Passes invalidations to their connections, and collects the clients that must then be woken.
@@ -90,22 +115,20 @@ impl<'a> Invalidator<'a> {
     /// Makes a tracking client drop keys from its cache.
     pub(crate) fn invalidate(&mut self, id: ClientId, invalidation: Invalidation) {
         let Some(client) = self.node.clients.get(id) else { return };
-        let Some((redirect, invalidation)) = client.with_connection(|connection| {
-            Some((connection.tracking_options()?.redirect, connection.restrict(invalidation)?))
+        let Some((redirect, invalidation)) = with_tracker(&client, |tracker, view| {
+            Some((view.session.tracking()?.redirect, tracker.restrict(invalidation, view)?))
         }) else {
             return;
         };
-        let share_bytes = self.node.memory.share_bytes(&self.node.clients);
-        let push = |it: &mut Connection| it.push_invalidation(invalidation, share_bytes);
         match redirect.map(|id| redirect_target(self.node, &client, id)) {
-            None => self.deliver(client, push),
-            Some(Some(target)) => self.deliver(target, push),
+            None => self.deliver(client, Notice::Invalidation(invalidation)),
+            Some(Some(target)) => self.deliver(target, Notice::Invalidation(invalidation)),
             Some(None) => {
                 // If one of the two has changed its user, the target may no longer see the key.
                 if let Some(target) = redirect.and_then(|id| self.node.clients.get(ClientId(id))) {
-                    self.deliver(target, |it| it.push_invalidation(Invalidation::All, share_bytes));
+                    self.deliver(target, Notice::Invalidation(Invalidation::All));
                 }
-                self.deliver(client, |it| it.report_broken_redirect(share_bytes));
+                self.deliver(client, Notice::BrokenRedirect);
             }
         }
     }
@@ -119,10 +142,12 @@ impl<'a> Invalidator<'a> {
         clients.into_iter().for_each(|client| self.invalidate(client, Invalidation::All));
     }
 
-    fn deliver(&mut self, client: Arc<Client>, push: impl FnOnce(&mut Connection)) {
+    fn deliver(&mut self, client: Arc<Client>, notice: Notice) {
+        let limit = BacklogLimit::Share(self.node.memory.share_bytes(&self.node.clients));
         let has_overflowed = client.with_connection(|connection| {
             let was_closed = connection.is_closed();
-            push(connection);
+            let decision = connection.with_tracker(|it, view| it.push(notice, limit, view));
+            connection.close_if(decision);
             connection.is_closed() && !was_closed
         });
         if has_overflowed {

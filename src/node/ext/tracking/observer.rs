@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Invalidator;
+use super::connection::RequestTracking;
 use crate::config::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES};
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
 use crate::kv::store::{Effect, Event};
-use crate::node::client::RequestTracking;
 use crate::node::context::Node;
 use crate::node::services::auth::users;
 use crate::protocol::types::Invalidation;
@@ -75,7 +75,11 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
         if !self.node.tracking.update(|table| table.contains(id)) {
             return None;
         }
-        Some((id, self.node.clients.get(id)?.with_connection(|it| it.begin_execution(slot))?))
+        let tracking = self.node.clients.get(id)?.with_connection(|connection| {
+            let may_wait_forever = connection.may_wait_forever(slot);
+            connection.with_tracker(|it, view| it.begin_execution(slot, may_wait_forever, view))
+        });
+        Some((id, tracking?))
     }
 
     fn remember(&mut self, client: ClientId, key: &[u8]) {
