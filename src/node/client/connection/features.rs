@@ -98,6 +98,11 @@ impl Connection {
         access(&mut features.tracking, view)
     }
 
+    pub fn with_subscriber<R>(&mut self, access: impl FnOnce(&mut Subscriber, View) -> R) -> R {
+        let (features, view) = self.split();
+        access(&mut features.pubsub, view)
+    }
+
     // ---- Events. ----
 
     /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
@@ -186,7 +191,7 @@ impl Connection {
     pub fn is_listening(&self) -> bool {
         self.ext.feed.is_some()
             || self.ext.monitor.is_monitor()
-            || self.has_subscribed() && self.session.has_replicated_subscriptions()
+            || self.ext.pubsub.has_subscribed() && self.session.has_replicated_subscriptions()
     }
 
     /// Whether a feature needs to know if the client receives the replies so far.

@@ -2,7 +2,10 @@
 //! what is sent. The connection adds what it owns: memory, rights, the pipeline and closing.
 
 use super::Connection;
+use super::requests::Turn;
 use crate::kv::reply::Reply;
+use crate::kv::request::Cost;
+use crate::node::client::reply_queue::{PendingReply, Purpose, Response};
 use crate::node::ext::feed::connection::Feed;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
@@ -64,5 +67,47 @@ impl Connection {
     /// must notice in another way that the client is gone.
     pub fn outlives_input(&self) -> bool {
         self.ext.feed.as_ref().is_some_and(Feed::outlives_input) && !self.is_closed()
+    }
+
+    /// A request that the session has answered. If it changes subscriptions, the response waits
+    /// until the cluster has recorded that.
+    pub fn respond_or_subscribe(
+        &mut self,
+        response: Response,
+        mut pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
+        let request = self.session.take_subscription_request();
+        let is_optional = request.as_ref().is_some_and(|it| it.is_for_sentinel);
+        let write = |request| self.with_subscriber(|it, view| it.write_for(request, view));
+        let Some(proposal) = request.and_then(write) else {
+            return self.respond(response, pending, turn);
+        };
+        if let Some(refusal) = self.pipeline_refusal().or_else(|| self.session.exclusion_reply()) {
+            self.respond(Response::Reply(refusal), pending, turn);
+            let reason = self.ext.pubsub.end(None);
+            return self.close(reason);
+        }
+        pending.purpose = Purpose::Subscription;
+        let cost = Cost::of(&proposal);
+        self.propose(proposal, cost, pending, turn);
+        self.with_subscriber(|it, view| it.await_confirmation(response, is_optional, view));
+    }
+
+    /// Whether the connection is open and expects published messages.
+    pub fn is_subscribed(&self) -> bool {
+        self.is_open()
+            && self.ext.pubsub.has_subscribed()
+            && self.session.has_replicated_subscriptions()
+    }
+
+    pub fn complete_subscription(&mut self, slot: Slot, answer: Answer) {
+        let decision = self.with_subscriber(|it, view| it.complete(slot, answer, view));
+        self.close_if(decision);
+    }
+
+    pub fn complete_counts(&mut self, slot: Slot, mut answer: Answer) {
+        self.with_subscriber(|it, view| it.adjust_counts(slot, &mut answer, view));
+        self.answer(slot, answer, None);
     }
 }

@@ -13,7 +13,7 @@ impl Connection {
     /// no reply to it.
     pub(super) fn learn_version(&mut self) {
         // ext::pubsub
-        if self.is_unavailable() && self.session.holds_sentinel_patterns() {
+        if self.ext.pubsub.is_unavailable() && self.session.holds_sentinel_patterns() {
             return;
         }
         if self.refuse_request(&ClientRequest::Server(ServerCommand::LearnVersion)).is_none() {

@@ -80,7 +80,8 @@ pub fn tick(node: &Node, has_other_listeners: bool) {
 }
 
 pub fn connection_closed(node: &Node, client: &Client) {
-    if client.with_connection(|connection| connection.has_subscribed()) {
+    if client.with_connection(|connection| connection.with_subscriber(|it, _| it.has_subscribed()))
+    {
         node.pubsub.report_closed(client.id);
     }
 }

@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use std::{iter, mem};
 
+use super::connection::Subscriber;
 use super::{Item, SubscriberIndex};
 use crate::config::limits::PATTERN_STEPS_MAX;
 use crate::kv::bytes::Bytes;
@@ -20,12 +21,14 @@ use crate::kv::cluster::since;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
+use crate::node::client::connection::View;
 use crate::node::client::reply_queue::BacklogLimit;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::context::Node;
 use crate::node::ext::blocking;
 use crate::node::notifier::Wakeups;
 use crate::node::{clock, events};
+use crate::protocol::Session;
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 
@@ -176,29 +179,30 @@ impl Publisher {
         let (clients, pubsub) = (&node.clients, &node.pubsub);
         iter::zip(&pubsub.names, self.index.counts())
             .for_each(|(it, n)| it.store(n as u64, Relaxed));
-        let share_bytes = self.node.memory.share_bytes(&self.node.clients);
+        let limit = BacklogLimit::Share(node.memory.share_bytes(clients));
         for (id, deliveries) in deliveries {
             let client = clients.get(id);
             let (mut messages, mut is_abandoned) = (0, false);
-            let mut deliver = |connection: &mut Connection| {
-                connection.meter().set_time(clock::now());
-                let is_too_slow = !pushes.is_empty()
-                    && connection.replies.is_too_slow(BacklogLimit::Share(share_bytes));
+            let mut deliver = |subscriber: &mut Subscriber, mut view: View| {
+                view.replies.meter.set_time(clock::now());
+                let is_too_slow = !pushes.is_empty() && view.replies.is_too_slow(limit);
                 for delivery in &deliveries {
                     match *delivery {
                         _ if is_too_slow => is_abandoned = true,
                         Delivery::Message(at) => {
-                            messages += u64::from(connection.push_message(&pushes[at]))
+                            messages += u64::from(subscriber.push_message(&pushes[at], &mut view))
                         }
                         Delivery::Confirmation(number) => {
-                            is_abandoned |= !connection.confirm_subscription(number)
+                            is_abandoned |= !subscriber.confirm(number, &mut view)
                         }
                     }
                 }
                 is_too_slow
             };
             match client {
-                Some(client) if client.with_connection(&mut deliver) => self.evict(&client),
+                Some(client) if client.with_connection(|it| it.with_subscriber(&mut deliver)) => {
+                    self.evict(&client)
+                }
                 Some(client) => self.send(&client),
                 None => {
                     is_abandoned = deliveries.iter().any(|it| !matches!(it, Delivery::Message(_)))
@@ -238,7 +242,7 @@ impl Publisher {
             if !self.round.deliveries.is_empty() {
                 self.finish_round();
             }
-            if client.with_connection(|connection| connection.end_subscriptions(reason)) {
+            if client.with_connection(|connection| end_subscriptions(connection, reason)) {
                 self.log_disconnection(&client, reason);
                 // In RESP3 it may be in a BLPOP, which would keep the connection open.
                 if client.with_connection(|connection| connection.waiting_slot().is_some()) {
@@ -274,7 +278,10 @@ impl Publisher {
         }
         // This server will never announce another master to the subscribers of Sentinel's events.
         if let Err(removal @ Unhealthy::Excluded(_)) = health {
-            self.end(node.clients.ids_where(|it| it.awaits_messages()), &removal.to_string());
+            self.end(
+                node.clients.ids_where(|it| awaits_messages(it.session())),
+                &removal.to_string(),
+            );
         }
         if health.is_err() || !has_master || node.settings.version() < since::CHANNELS {
             self.leaderless_at = self.checked_at;
@@ -282,9 +289,24 @@ impl Publisher {
             && status.has_provisional.swap(false, Relaxed)
         {
             let reason = "it began while the cluster could not record it";
-            self.end(node.clients.ids_where(|it| it.is_provisional()), reason);
+            let clients =
+                node.clients.ids_where(|it| it.with_subscriber(|it, _| it.is_provisional()));
+            self.end(clients, reason);
         }
     }
+}
+
+/// Closes the connection after its pending replies. Returns whether it was open.
+fn end_subscriptions(connection: &mut Connection, why: &str) -> bool {
+    let was_open = connection.is_open();
+    let reason = connection.with_subscriber(|subscriber, _| subscriber.end(Some(why)));
+    connection.close(reason);
+    was_open
+}
+
+/// Whether a Redis client has any subscription, including those that are not replicated.
+fn awaits_messages(session: &Session) -> bool {
+    session.is_redis_client() && session.subscription_counts() != (0, 0)
 }
 
 /// A slow subscriber must not keep the whole entry alive. All subscribers share the copy.

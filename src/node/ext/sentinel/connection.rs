@@ -91,7 +91,7 @@ impl Connection {
     pub fn fails_handshake(&self, command: Option<CommandId>) -> bool {
         self.session.is_sentinel()
             && self.session.is_redis_client()
-            && self.is_unavailable()
+            && self.ext.pubsub.is_unavailable()
             && command == CommandId::find(b"HELLO")
     }
 

@@ -37,7 +37,12 @@ fn at_version_6() -> Driver {
 }
 
 fn push(driver: &mut Driver, message: &str) -> bool {
-    driver.connection.push_message(&Reply::List(vec![Reply::Value(message.into())]))
+    let message = Reply::List(vec![Reply::Value(message.into())]);
+    driver.connection.with_subscriber(|it, mut view| it.push_message(&message, &mut view))
+}
+
+fn confirm(driver: &mut Driver, number: u64) -> bool {
+    driver.connection.with_subscriber(|it, mut view| it.confirm(number, &mut view))
 }
 
 #[test]
@@ -46,11 +51,11 @@ fn confirmations_and_messages_are_sent_in_log_order() {
     driver.receive("INCR a\nSUBSCRIBE c\nUNSUBSCRIBE\n");
     assert_eq!(driver.slots(), [0, 1, 2]);
     driver.connection.accept_answer(Slot(1), Answer::Done(Reply::Ok));
-    assert!(driver.connection.confirm_subscription(1) && push(&mut driver, "first"));
+    assert!(confirm(&mut driver, 1) && push(&mut driver, "first"));
     assert_eq!(driver.send(), "");
     driver.answer(0, 1);
     driver.connection.accept_answer(Slot(2), Answer::Done(Reply::Ok));
-    assert!(push(&mut driver, "second") && driver.connection.confirm_subscription(2));
+    assert!(push(&mut driver, "second") && confirm(&mut driver, 2));
     assert_eq!(
         driver.send().replace('\n', " "),
         ":1 *3 +subscribe +c :1 *1 +first *1 +second *3 +unsubscribe +c :0 "
@@ -62,10 +67,7 @@ fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
     let mut driver = at_version_6();
     driver.receive("SUBSCRIBE c\n");
     driver.connection.accept_answer(Slot(0), Answer::Unknown);
-    assert!(
-        !driver.connection.confirm_subscription(1),
-        "it must be removed if it is applied after all"
-    );
+    assert!(!confirm(&mut driver, 1), "it must be removed if it is applied after all");
     assert!(driver.send().starts_with("-UNKNOWN") && driver.connection.is_closed());
 }
 
@@ -74,7 +76,7 @@ fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
     let mut driver = at_version_6();
     driver.receive("PSUBSCRIBE *\n");
     driver.connection.accept_answer(Slot(0), Answer::Unknown);
-    assert!(publish(&mut driver, "m") && driver.connection.is_provisional());
+    assert!(publish(&mut driver, "m") && driver.connection.ext.pubsub.is_provisional());
     let expected = "*3 +psubscribe +* :1 *4 +pmessage +* ++sdown +m ";
     assert_eq!(driver.send().replace('\n', " "), expected);
 }
@@ -83,12 +85,12 @@ fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
 fn only_a_subscriber_that_does_not_read_is_too_slow() {
     let mut driver = at_version_6();
     driver.receive("SUBSCRIBE c\n");
-    driver.connection.confirm_subscription(1);
+    confirm(&mut driver, 1);
     driver.send();
     let message = Reply::List(vec![Reply::Value(vec![0; 1 << 20].into())]);
     for _ in 0..SUBSCRIBER_BACKLOG_BYTES_MAX >> 20 {
         assert!(!driver.connection.replies.is_too_slow(BacklogLimit::Share(0)));
-        driver.connection.push_message(&message);
+        driver.connection.with_subscriber(|it, mut view| it.push_message(&message, &mut view));
     }
     assert!(driver.connection.replies.is_too_slow(BacklogLimit::Share(0)));
 }
@@ -109,7 +111,7 @@ fn subscribing_before(requests: &[&str]) -> Driver {
 #[test]
 fn a_wait_begins_only_when_the_gateway_has_answered_an_earlier_subscription() {
     let mut driver = subscribing_before(&["BLPOP q 0"]);
-    assert!(driver.connection.confirm_subscription(1));
+    assert!(confirm(&mut driver, 1));
     assert_eq!(driver.receive(""), DriverAction::Wait);
     driver.connection.accept_answer(Slot(1), Answer::Done(Reply::Ok));
     assert!(matches!(driver.receive(""), DriverAction::Join(_)));
@@ -134,7 +136,7 @@ fn a_failed_subscription_closes_the_connection_whatever_waits_behind_it() {
 #[test]
 fn a_stopping_server_sends_the_replies_of_a_former_subscriber() {
     let mut driver = subscribing_before(&["UNSUBSCRIBE", "INCR n"]);
-    assert!(driver.connection.confirm_subscription(1) && driver.connection.confirm_subscription(2));
+    assert!(confirm(&mut driver, 1) && confirm(&mut driver, 2));
     driver.answer(3, 1);
     assert!(!driver.connection.is_idle());
 }
