@@ -14,6 +14,7 @@ use super::client::reply_queue::ReplyQueue;
 use super::client::{Client, Connection};
 use super::context::Node;
 use super::error::ServeError;
+use super::ext::sentinel::connection::SentinelClient;
 use super::ext::{
     backups, blocking, client_list, dashboard, feed, membership, monitor, pubsub, redelivery,
     replay, rollback, sentinel, tls, tracking,
@@ -41,9 +42,8 @@ pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Insta
         pubsub: pubsub::connection::Subscriber::new(&node.pubsub.status),
         redelivery: redelivery::connection::Pops::new(&node.redelivery),
         scripts: Arc::clone(&node.scripts),
-        sentinel: Arc::clone(&node.sentinel),
+        sentinel: SentinelClient { server: Arc::clone(&node.sentinel), has_written: false },
         tracking: Default::default(),
-        has_written: false,
     };
     let replies = ReplyQueue::new(limits, budget, &node.stats, now);
     Connection::new(id, session, limits, &node.settings, replies, features).with_users(&node.auth)

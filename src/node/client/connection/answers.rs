@@ -68,7 +68,7 @@ impl Connection {
             }
             Answer::Done(reply) => reply,
             Answer::Unknown => {
-                self.send_away_if_unable_to_serve(); // ext::sentinel
+                self.close_if(self.ext.sentinel.after_timeout(self));
                 to_reply(Answer::Unknown)
             }
             failure => to_reply(failure),

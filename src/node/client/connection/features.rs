@@ -16,7 +16,7 @@ use crate::node::ext::monitor::connection::Monitoring;
 use crate::node::ext::pubsub::connection::Subscriber;
 use crate::node::ext::redelivery::connection::Pops;
 use crate::node::ext::scripts::AppliedScripts;
-use crate::node::ext::sentinel::Sentinel;
+use crate::node::ext::sentinel::connection::SentinelClient;
 use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::{ClientKind, Session};
 use crate::server::gateway::{ClientId, Slot};
@@ -33,10 +33,8 @@ pub struct Features {
     pub pubsub: Subscriber,
     pub redelivery: Pops,
     pub scripts: Arc<AppliedScripts>,
-    pub sentinel: Arc<Sentinel>,
+    pub sentinel: SentinelClient,
     pub tracking: Tracker,
-    /// For `sentinel`: the client has used this server as its master.
-    pub has_written: bool,
 }
 
 /// What a feature's part borrows from its connection, for one call.
@@ -103,12 +101,17 @@ impl Connection {
         access(&mut features.pubsub, view)
     }
 
+    pub fn with_sentinel<R>(&mut self, access: impl FnOnce(&mut SentinelClient, View) -> R) -> R {
+        let (features, view) = self.split();
+        access(&mut features.sentinel, view)
+    }
+
     // ---- Events. ----
 
     /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
     pub fn on_settings_changed(&mut self) {
         self.ext.monitor.follow_server();
-        self.session.set_accepts_writes(self.ext.sentinel.accepts_writes());
+        self.session.set_accepts_writes(self.ext.sentinel.server.accepts_writes());
     }
 
     /// The session has been given the current rights of its user.
@@ -128,7 +131,7 @@ impl Connection {
     /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
     pub fn on_write(&mut self, slot: Slot, proposal: &Proposal) -> Result<Annotations, Reply> {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
-        self.ext.has_written = true;
+        self.ext.sentinel.has_written = true;
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
         let is_held = self.ext.redelivery.is_enabled && proposal.pops();
         let hold = if is_held { self.hold_pop(slot, proposal.statements())? } else { None };

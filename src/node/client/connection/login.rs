@@ -85,6 +85,11 @@ impl Connection {
         self.access.failures > 0
     }
 
+    /// Whether a password is being checked.
+    pub fn is_logging_in(&self) -> bool {
+        matches!(self.blocked, Some(Blocked::Authentication(_)))
+    }
+
     // ---- Before authentication. ----
 
     /// Whether the connection has yet to authenticate.
@@ -117,7 +122,7 @@ impl Connection {
         let Some(overdue) = now.checked_duration_since(registration.deadline()) else {
             return false;
         };
-        if matches!(self.blocked, Some(Blocked::Authentication(_))) {
+        if self.is_logging_in() {
             return false;
         }
         if self.phase != Phase::Open {

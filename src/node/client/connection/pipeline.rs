@@ -165,7 +165,7 @@ impl Connection {
         (pipeline.is_withholding, pipeline.close_at) = (false, None);
         if !self.session.has_partial_request() && !self.session.is_in_transaction() {
             (pipeline.refusal, pipeline.has_ended) = (None, true);
-            self.close_if_unable_to_serve(); // ext::sentinel
+            self.close_if(self.ext.sentinel.after_refusal(self, self.is_excluded));
         }
         true
     }

@@ -14,6 +14,7 @@ use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::node::client::reply_queue::{ExecNotes, PendingReply, Purpose, Response};
 use crate::node::ext::blocking::connection::blocking_call;
 use crate::node::ext::feed::connection::Feed;
+use crate::node::ext::sentinel::connection::is_sentinel_handshake;
 use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
@@ -38,9 +39,10 @@ impl Connection {
         }
         self.report_denial();
         self.count_unauthenticated_request();
+        let is_handshake = is_sentinel_handshake(&self.session, incoming.command);
         match incoming.step {
             // ext::sentinel
-            _ if self.fails_handshake(incoming.command) => {
+            _ if is_handshake && self.ext.pubsub.is_unavailable() => {
                 self.respond(Response::Nothing, pending, turn);
                 self.close(Close::AfterReply);
             }

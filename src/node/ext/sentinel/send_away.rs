@@ -25,7 +25,8 @@ pub fn tick(node: &Node) {
 
 /// This server has become the master.
 pub(super) fn close_standby_connections(node: &Node) {
-    close(node, |client| client.with_connection(|it| it.is_standby() && it.send_away()));
+    let is_standby = |it: &mut Connection| it.with_sentinel(|client, view| client.is_standby(view));
+    close(node, |client| client.with_connection(|it| is_standby(it) && begin_closing(it)));
 }
 
 fn close_connections(node: &Node, reason: Unhealthy) {
@@ -33,11 +34,18 @@ fn close_connections(node: &Node, reason: Unhealthy) {
     tracking::empty_caches(node).iter().for_each(|client| client.wake());
 
     let count = close(node, |client| {
-        client.opened.elapsed() >= AGE_MIN && client.with_connection(Connection::send_away)
+        client.opened.elapsed() >= AGE_MIN && client.with_connection(begin_closing)
     });
     if count > 0 {
         log::warn!("closing the connections of Redis clients count={count}: {reason}");
     }
+}
+
+/// Returns `false` if the connection is spared.
+fn begin_closing(connection: &mut Connection) -> bool {
+    let Some(reason) = super::connection::send_away(connection) else { return false };
+    connection.close(reason);
+    true
 }
 
 /// Returns for how many clients `send_away` has begun to close the connection.

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use super::connection::push_events;
 use super::master_watch::Master;
 use super::role::role;
 use super::send_away;
 use crate::config::{Member, TlsMode};
 use crate::kv::reply::Reply;
+use crate::node::client::connection::Close;
 use crate::node::client::{Client, wake_all};
 use crate::node::context::Node;
 use crate::node::services::problems;
@@ -54,8 +56,8 @@ fn answer_now(node: &Node, client: &Client, query: &TopologyQuery, view: &mut To
     let reply = view.answer(query);
     client.with_connection(|connection| {
         connection.meter().set_time(Instant::now());
-        if must_ask_another {
-            connection.close_instead_of_reply();
+        if must_ask_another && connection.session().is_redis_client() {
+            connection.close(Close::InsteadOfReply);
         }
         connection.complete_command(reply);
     });
@@ -77,9 +79,7 @@ pub fn tick(node: &Node) {
     if let Some(change) = change {
         clients = node.clients.all();
         let events = change.events(&node.config.redis.sentinel_name);
-        clients.retain(|client| {
-            client.with_connection(|connection| connection.push_sentinel_events(&events))
-        });
+        clients.retain(|client| client.with_connection(|it| push_events(it, &events)));
         let overflowed = clients.iter().filter(|it| it.with_connection(|it| it.is_closed()));
         overflowed.for_each(|client| client.abort());
         if node.server.read(|server| server.raft().is_leader()) {

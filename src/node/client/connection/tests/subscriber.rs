@@ -5,14 +5,13 @@ use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::BacklogLimit;
+use crate::node::ext::sentinel::connection::push_events;
 use crate::protocol::topology::Event;
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
 
 fn publish(driver: &mut Driver, message: &str) -> bool {
-    driver
-        .connection
-        .push_sentinel_events(&[Event { channel: "+sdown", message: message.to_owned() }])
+    push_events(&mut driver.connection, &[Event { channel: "+sdown", message: message.to_owned() }])
 }
 
 #[test]
