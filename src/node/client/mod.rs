@@ -37,4 +37,3 @@ pub use self::registry::Clients;
 pub use self::settings::RuntimeSettings;
 pub use self::socket::{ClientHost, ClientSocket};
 pub use super::ext::blocking::connection::WaitRequest;
-pub use super::ext::client_list::connection::ConnectionReport;

@@ -18,7 +18,7 @@ use crate::node::ext::redelivery::connection::Pops;
 use crate::node::ext::scripts::AppliedScripts;
 use crate::node::ext::sentinel::connection::SentinelClient;
 use crate::node::ext::tracking::connection::Tracker;
-use crate::protocol::{ClientKind, Session};
+use crate::protocol::Session;
 use crate::server::gateway::{ClientId, Slot};
 
 /// The commands that start or end a stream of messages, and so have no single reply.
@@ -200,11 +200,6 @@ impl Connection {
     /// Whether a feature needs to know if the client receives the replies so far.
     pub fn awaits_receipt(&self) -> bool {
         self.ext.redelivery.has_in_transit()
-    }
-
-    /// The flags in CLIENT LIST that come before those of the session.
-    pub fn role_flags(&self) -> [(bool, char); 2] {
-        [(self.ext.monitor.is_monitor(), 'O'), (self.client_kind() == ClientKind::Subscriber, 'P')]
     }
 
     pub fn feature_report(&self) -> FeatureReport {

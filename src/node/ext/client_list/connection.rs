@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::node::client::connection::{Connection, Phase};
+use crate::node::client::connection::Connection;
 use crate::node::client::output::OutputBuffer;
 use crate::protocol::commands::CommandId;
 use crate::protocol::{ClientKind, SessionReport};
@@ -11,7 +11,7 @@ use crate::protocol::{ClientKind, SessionReport};
 pub struct ConnectionReport {
     pub session: SessionReport,
     pub kind: ClientKind,
-    pub role_flags: [(bool, char); 2],
+    pub is_monitor: bool,
     pub channels: usize,
     pub patterns: usize,
     pub shard_channels: usize,
@@ -28,32 +28,28 @@ pub struct ConnectionReport {
     pub held_bytes: usize,
 }
 
-impl Connection {
-    pub fn client_kind(&self) -> ClientKind {
-        let is_subscriber = self.ext.feed.is_some()
-            || self.session.subscription_counts() != (0, 0)
-            || self.session.shard_subscription_count() > 0;
-        if is_subscriber { ClientKind::Subscriber } else { ClientKind::Normal }
-    }
-
+impl ConnectionReport {
     /// `None` if the connection has been closed.
-    pub fn client_report(&self) -> Option<ConnectionReport> {
-        let awaited = self.replies.awaited_command();
-        let (channels, patterns) = self.session.subscription_counts();
-        let shard_channels = self.session.shard_subscription_count();
-        (!self.is_closed()).then(|| ConnectionReport {
-            session: self.session.report(),
-            kind: self.client_kind(),
-            role_flags: self.role_flags(),
+    pub fn of(connection: &mut Connection) -> Option<ConnectionReport> {
+        let is_monitor = connection.with_monitoring(|it, _| it.is_monitor());
+        let (session, replies) = (connection.session(), connection.replies());
+        let awaited = replies.awaited_command();
+        let (channels, patterns) = session.subscription_counts();
+        let shard_channels = session.shard_subscription_count();
+        let is_subscriber = connection.has_feed() || channels + patterns + shard_channels > 0;
+        (!connection.is_closed()).then(|| ConnectionReport {
+            session: session.report(),
+            kind: if is_subscriber { ClientKind::Subscriber } else { ClientKind::Normal },
+            is_monitor,
             channels,
             patterns,
             shard_channels,
-            last_request: self.replies.meter.last(),
-            is_blocked: awaited.is_some_and(CommandId::waits) || self.is_blocked_on_keys(),
-            is_closing: self.phase != Phase::Open && !self.outlives_input(),
-            is_reading: !self.is_waiting,
-            output: self.replies.output.size(),
-            held_bytes: self.held_bytes() + self.replies.shared_bytes(),
+            last_request: replies.meter.last(),
+            is_blocked: awaited.is_some_and(CommandId::waits) || connection.is_blocked_on_keys(),
+            is_closing: !connection.is_open() && !connection.outlives_input(),
+            is_reading: !connection.is_waiting(),
+            output: replies.output.size(),
+            held_bytes: connection.held_bytes() + replies.shared_bytes(),
         })
     }
 }

@@ -5,19 +5,20 @@
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
+use super::connection::ConnectionReport;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
+use crate::node::client::Client;
 use crate::node::client::connection::Close;
-use crate::node::client::{Client, ConnectionReport};
 use crate::node::context::Node;
-use crate::protocol::ClientFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::TrackingMode;
+use crate::protocol::{ClientFilter, ClientKind};
 
 /// The open connections, ordered by id.
 pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionReport)> {
     node.clients.all().into_iter().filter_map(|client| {
-        let report = client.with_connection(|connection| connection.client_report())?;
+        let report = client.with_connection(ConnectionReport::of)?;
         Some((client, report))
     })
 }
@@ -40,7 +41,7 @@ pub fn lines(
 
 /// CLIENT INFO. Those programs expect it to end with `name` and `resp`.
 pub fn info(client: &Client) -> Reply {
-    let report = client.with_connection(|connection| connection.client_report());
+    let report = client.with_connection(ConnectionReport::of);
     let line = |report: &ConnectionReport| {
         let (name, protocol) = (text(&report.session.name), report.session.protocol);
         format!("{} name={name} resp={protocol}", fields(client, report))
@@ -129,8 +130,8 @@ fn text(name: &[u8]) -> String {
 
 fn flags(report: &ConnectionReport) -> String {
     let flags = letters(&[
-        report.role_flags[0],
-        report.role_flags[1],
+        (report.is_monitor, 'O'),
+        (report.kind == ClientKind::Subscriber, 'P'),
         (report.session.queued_commands.is_some(), 'x'),
         (report.is_blocked, 'b'),
         (report.session.tracking.is_some(), 't'),
