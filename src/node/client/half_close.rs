@@ -12,6 +12,7 @@ use rustix::net::{SendFlags, send};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::Client;
+use crate::node::ext::blocking;
 use crate::node::ext::redelivery::receipts;
 use crate::transport::socket::send_nonblocking;
 
@@ -26,7 +27,7 @@ impl Client {
         if self.outlives_input() && self.fails_probe() {
             self.abort();
         }
-        self.abort_if_waiter_is_gone(); // ext::blocking
+        blocking::disconnects::abort_if_waiter_is_gone(self);
     }
 
     /// Whether a driver that is not reading must call `abort_if_gone` now and then.
@@ -46,7 +47,7 @@ impl Client {
         if self.outlives_input() && self.take_socket_error() {
             self.abort();
         }
-        self.abort_if_waiter_is_gone(); // ext::blocking
+        blocking::disconnects::abort_if_waiter_is_gone(self);
     }
 
     pub fn fails_probe(&self) -> bool {

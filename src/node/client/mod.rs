@@ -36,4 +36,3 @@ pub use self::pollers::{Pollers, REQUESTS_MAX};
 pub use self::registry::Clients;
 pub use self::settings::RuntimeSettings;
 pub use self::socket::{ClientHost, ClientSocket};
-pub use super::ext::blocking::connection::WaitRequest;

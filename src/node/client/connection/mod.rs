@@ -35,6 +35,7 @@ mod routing;
 #[cfg(test)]
 mod tests;
 mod version;
+mod waiting;
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -113,6 +113,11 @@ impl Connection {
         self.pipeline.refusal.clone().map(Reply::from)
     }
 
+    /// When input was last passed to the parser.
+    pub fn last_input(&self) -> Option<Instant> {
+        self.pipeline.last_input
+    }
+
     /// Executes a SELECT, unless an earlier request was refused: the retry of that request must
     /// reach the same database.
     pub(super) fn select(&mut self, slot: Slot, database: Database) {

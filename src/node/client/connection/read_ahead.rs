@@ -150,6 +150,10 @@ impl Connection {
         }
     }
 
+    pub fn has_read_end_of_input(&self) -> bool {
+        self.memory.read_ahead.has_ended || self.phase != Phase::Open
+    }
+
     /// Adjusts the result of parsing for a connection that waits, has waited or has read ahead. The
     /// bytes that it has read ahead come before those in its socket.
     pub fn after_wait(&mut self, action: DriverAction, now: Instant) -> DriverAction {

@@ -11,7 +11,8 @@ use std::time::Instant;
 
 use super::Close;
 use super::confirm::Standing;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::request::Action;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
 use crate::node::client::connection::Connection;
 use crate::node::services::auth::{Accounts, Auth, Registration};
@@ -195,6 +196,20 @@ impl Connection {
         let is_valid = !self.access.is_revoked && !self.is_suspended() && !self.is_closed();
         let revision = self.session.rights().map(|rights| rights.revision());
         revision.filter(|_| is_valid).ok_or_else(revoked)
+    }
+
+    /// A wait can outlast any number of changes to its user. It has nothing in flight here, so it
+    /// moves to the current revision if the user still has the rights for `action`.
+    pub fn authorize_wait(&mut self, action: &Action) -> Result<u64, Reply> {
+        if matches!(action, Action::Query(_)) {
+            return Ok(0); // its outcome is never shown
+        }
+        if self.access.is_revoked {
+            let rights = self.session.rights().ok_or_else(InvalidRequest::not_authenticated)?;
+            rights.check_blocking_call(action)?;
+            (self.access.revision, self.access.is_revoked) = (Some(rights.revision()), false);
+        }
+        self.authorized_revision()
     }
 
     /// Replaces the answer to a read whose right may be gone.

@@ -12,7 +12,7 @@ use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::node::client::reply_queue::{ExecNotes, PendingReply, Purpose, Response};
-use crate::node::ext::blocking::connection::blocking_call;
+use crate::node::ext::blocking::connection::{Wait, blocking_call};
 use crate::node::ext::feed::connection::Feed;
 use crate::node::ext::sentinel::connection::is_sentinel_handshake;
 use crate::node::ext::tracking::connection::Tracker;
@@ -88,7 +88,8 @@ impl Connection {
         if let Some(command) = blocking_call(&request) {
             self.submit_last(turn); // only adjacent requests are merged
             self.confirm_rights(turn); // ext::auth
-            return self.schedule_wait(command, pending);
+            self.blocked = Wait::schedule(command, pending, &mut self.replies).map(Blocked::Wait);
+            return;
         }
         let slot = self.replies.next_slot();
         match request {

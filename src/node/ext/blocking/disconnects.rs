@@ -7,30 +7,33 @@
 use super::connection::HalfClose;
 use crate::node::client::Client;
 
-impl Client {
-    /// Closes the connection of a blocked client that has disconnected, even if the driver has not
-    /// read that far.
-    pub fn abort_if_waiter_is_gone(&self) {
-        if !self.with_connection(|it| it.is_blocked_on_keys()) {
-            return;
-        }
-        let _probing = self.probing.lock();
-        let is_read_closed = self.socket.is_read_closed();
-        let is_gone = match self.with_connection(|it| it.half_close(is_read_closed)) {
-            None => false,
-            Some(HalfClose::IsGone) => true,
-            Some(HalfClose::Probe) => self.fails_probe() || self.take_socket_error(),
-            Some(HalfClose::IsProbed) => self.take_socket_error(),
-        };
-        if is_gone {
-            self.abort();
-        }
+/// Closes the connection of a blocked client that has disconnected, even if the driver has not
+/// read that far.
+pub fn abort_if_waiter_is_gone(client: &Client) {
+    if !client.with_connection(|it| it.is_blocked_on_keys()) {
+        return;
     }
+    let _probing = client.probing.lock();
+    let is_read_closed = client.socket.is_read_closed();
+    let half_close = client.with_connection(|connection| {
+        // The connection knows the end only if it has read everything, so the socket is asked too.
+        let has_ended = is_read_closed || connection.has_read_end_of_input();
+        connection.with_wait(|wait, _| (has_ended && wait.is_blocked).then(|| wait.half_close()))?
+    });
+    let is_gone = match half_close {
+        None => false,
+        Some(HalfClose::IsGone) => true,
+        Some(HalfClose::Probe) => client.fails_probe() || client.take_socket_error(),
+        Some(HalfClose::IsProbed) => client.take_socket_error(),
+    };
+    if is_gone {
+        client.abort();
+    }
+}
 
-    /// Whether the input of a client with a blocking command has ended, or may have.
-    pub(super) fn may_be_gone(&self) -> bool {
-        let (has_ended, is_blocked) =
-            self.with_connection(|it| (it.has_read_end_of_input(), it.is_blocked_on_keys()));
-        has_ended || if is_blocked { self.socket.has_input() } else { self.socket.is_read_closed() }
-    }
+/// Whether the input of a client with a blocking command has ended, or may have.
+pub(super) fn may_be_gone(client: &Client) -> bool {
+    let (has_ended, is_blocked) =
+        client.with_connection(|it| (it.has_read_end_of_input(), it.is_blocked_on_keys()));
+    has_ended || if is_blocked { client.socket.has_input() } else { client.socket.is_read_closed() }
 }

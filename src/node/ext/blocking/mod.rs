@@ -13,9 +13,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use self::connection::WaitRequest;
 pub use self::waiters::SharedWaiters;
 use crate::kv::request::Annotations;
-use crate::node::client::{Client, Connection, Submission, WaitRequest, wake_all};
+use crate::node::client::{Client, Connection, Submission, wake_all};
 use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::probe::Observation;
@@ -53,7 +54,7 @@ pub fn intercept_answers(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Cli
         let answered: Vec<ClientId> = own.iter().map(|it| it.client).collect();
         own.into_iter().for_each(|it| waiters.answered(it.client, it.answer));
         for client in answered.iter().filter_map(|id| node.clients.get(*id)) {
-            client.with_connection(Connection::end_wait_request);
+            client.with_connection(|it| it.with_wait(|wait, _| wait.has_request = false));
         }
         carry_out(node, waiters, &answered, &mut answers)
     });
@@ -108,8 +109,8 @@ fn carry_out(
                     }
                 },
                 Order::Block => {
-                    client.with_connection(Connection::block_on_keys);
-                    client.abort_if_waiter_is_gone();
+                    client.with_connection(|it| it.with_wait(|wait, _| wait.is_blocked = true));
+                    disconnects::abort_if_waiter_is_gone(&client);
                     if client.with_connection(|connection| connection.is_waiting()) {
                         client.wake(); // it must read ahead from now on
                     }
@@ -148,10 +149,13 @@ fn resume_invalidations(connection: &mut Connection) -> bool {
 /// `None` if the client has disconnected or has lost its right. Its wait is then over.
 fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
     let now = clock::now();
-    let is_irrevocable = request.writes() && !request.statement.pops();
-    client.with_connection(|connection| connection.block_if_delayed(is_irrevocable, now));
-    client.abort_if_waiter_is_gone();
-    let may_be_gone = request.statement.pops() && client.may_be_gone();
+    let is_irrevocable = request.writes() && !request.statement.pops(); // like BLMOVE
+    client.with_connection(|connection| {
+        let received_at = connection.last_input().filter(|_| is_irrevocable);
+        connection.with_wait(|wait, _| wait.block_if_delayed(received_at, now));
+    });
+    disconnects::abort_if_waiter_is_gone(client);
+    let may_be_gone = request.statement.pops() && disconnects::may_be_gone(client);
     let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, may_be_gone, now);
     let (slot, revision, annotations) = client.with_connection(admit)?;
     Some((client.id, slot, request.encode(revision, annotations)))
@@ -162,7 +166,11 @@ fn dismiss(node: &Node, client: &Client, unhealthy: Unhealthy) {
         let address = client.address;
         log::info!("closing the connection of blocked client {address} times={times}: {unhealthy}");
     }
-    client.with_connection(|connection| connection.dismiss(unhealthy, clock::now()));
+    client.with_connection(|connection| {
+        let decision =
+            connection.with_wait(|it, replies| it.dismiss(unhealthy, replies, clock::now()));
+        connection.close_if(decision);
+    });
     if client.with_connection(|connection| connection.is_idle()) {
         client.socket.end_tls(); // no reply is lost, so this is an orderly end
         client.abort();
