@@ -111,8 +111,8 @@ fn describe_turn(client: &Client, report: &TurnReport, requests: &[Submission]) 
         client.with_connection(|connection| Submitted {
             slot: *slot,
             request: request.unshared(),
-            later: connection.replies.requests_after(*slot),
-            merged: (connection.replies.last_merged_into(*slot).0 - slot.0) as usize,
+            later: connection.replies().requests_after(*slot),
+            merged: (connection.replies().last_merged_into(*slot).0 - slot.0) as usize,
         })
     };
     let submitted = requests.iter().map(describe).collect();

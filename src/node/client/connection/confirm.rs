@@ -89,7 +89,7 @@ impl Connection {
     }
 
     /// Puts a linearizable read ahead of a write, if the connection's rights are in doubt.
-    pub fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
         if self.is_in_doubt() && !std::mem::replace(&mut self.access.is_confirming, true) {
             let silent = PendingReply::new(Protocol::Silence, 0, None);
             let pending = PendingReply { purpose: Purpose::ConfirmingRead, ..silent };
@@ -98,7 +98,7 @@ impl Connection {
     }
 
     /// Takes the answer to that read.
-    pub fn complete_confirming_read(&mut self, slot: Slot, answer: Answer) {
+    pub(super) fn complete_confirming_read(&mut self, slot: Slot, answer: Answer) {
         self.access.is_confirming = false;
         if matches!(answer, Answer::Done(_)) {
             self.confirm_login();

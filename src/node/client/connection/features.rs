@@ -2,6 +2,9 @@
 //!
 //! Like the connection itself, these parts do no I/O, read no monotonic clock and know no `Node`.
 //! What a part shares with the rest of its feature is given to it when the connection is opened.
+//!
+//! A part borrows a [`View`] of its connection, and returns a decision, such as a reason to
+//! [close](Connection::close). A feature's threads reach their part through its method `with_…`.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -20,10 +23,6 @@ use crate::node::ext::sentinel::connection::SentinelClient;
 use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::Session;
 use crate::server::gateway::{ClientId, Slot};
-
-/// The commands that start or end a stream of messages, and so have no single reply.
-pub const LISTENING_COMMANDS: [&str; 6] =
-    ["FEED", "MONITOR", "SUBSCRIBE", "PSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE"];
 
 /// Each field has the name of its feature's folder.
 #[cfg_attr(test, derive(Default))]
@@ -109,19 +108,19 @@ impl Connection {
     // ---- Events. ----
 
     /// The [generation](crate::node::client::RuntimeSettings::generation) has changed.
-    pub fn on_settings_changed(&mut self) {
+    pub(super) fn on_settings_changed(&mut self) {
         self.ext.monitor.follow_server();
         self.session.set_accepts_writes(self.ext.sentinel.server.accepts_writes());
     }
 
     /// The session has been given the current rights of its user.
-    pub fn on_rights_changed(&mut self) {
+    pub(super) fn on_rights_changed(&mut self) {
         let decision = self.with_feed(Feed::rights_changed);
         self.close_if(decision.flatten());
     }
 
     /// The driver begins a turn, in which it may have received input.
-    pub fn on_turn(&mut self, has_input: bool) {
+    pub(super) fn on_turn(&mut self, has_input: bool) {
         self.ext.pubsub.is_publishing = false;
         if has_input && self.ext.redelivery.has_in_transit() {
             self.ext.redelivery.observe_input(&self.session);
@@ -139,7 +138,7 @@ impl Connection {
     }
 
     /// Like `on_write`, for each attempt of a blocking command.
-    pub fn on_attempt(
+    pub(super) fn on_attempt(
         &mut self,
         slot: Slot,
         attempt: &Statement,
@@ -168,14 +167,14 @@ impl Connection {
     }
 
     /// The request in `slot` is about to get this reply.
-    pub fn on_reply(&mut self, slot: Slot, reply: &Reply) {
+    pub(super) fn on_reply(&mut self, slot: Slot, reply: &Reply) {
         if self.ext.redelivery.has_in_transit() {
             self.ext.redelivery.observe_reply(slot, reply);
         }
     }
 
     /// The socket has taken `bytes` of the output.
-    pub fn on_bytes_sent(&mut self, bytes: usize) {
+    pub(super) fn on_bytes_sent(&mut self, bytes: usize) {
         if self.ext.redelivery.has_in_transit() {
             self.ext.redelivery.observe_sent(bytes, &self.replies);
         }
@@ -191,7 +190,7 @@ impl Connection {
     // ---- Queries. ----
 
     /// Whether the client gets messages without asking. It can resume that at another server.
-    pub fn is_listening(&self) -> bool {
+    pub(super) fn is_listening(&self) -> bool {
         self.ext.feed.is_some()
             || self.ext.monitor.is_monitor()
             || self.ext.pubsub.has_subscribed() && self.session.has_replicated_subscriptions()

@@ -37,7 +37,7 @@ impl Connection {
     }
 
     /// Takes the first index of the feed, or its refusal.
-    pub fn complete_feed_request(&mut self, slot: Slot, reply: Reply) {
+    pub(super) fn complete_feed_request(&mut self, slot: Slot, reply: Reply) {
         if self.ext.feed.as_ref().is_some_and(Feed::is_subscription) {
             let decision = self.with_feed(|feed, view| feed.confirm(slot, reply, view));
             return self.close_if(decision.flatten());
@@ -49,7 +49,7 @@ impl Connection {
         self.reply(slot, reply);
     }
 
-    pub fn complete_last_index(&mut self, slot: Slot, answer: Answer) {
+    pub(super) fn complete_last_index(&mut self, slot: Slot, answer: Answer) {
         match self.check_answer(slot, answer) {
             Answer::Done(Reply::Integer(index)) => {
                 self.with_feed(|feed, view| feed.hold_last_index(slot, index, view));
@@ -71,7 +71,7 @@ impl Connection {
 
     /// A request that the session has answered. If it changes subscriptions, the response waits
     /// until the cluster has recorded that.
-    pub fn respond_or_subscribe(
+    pub(super) fn respond_or_subscribe(
         &mut self,
         response: Response,
         mut pending: PendingReply,
@@ -101,12 +101,12 @@ impl Connection {
             && self.session.has_replicated_subscriptions()
     }
 
-    pub fn complete_subscription(&mut self, slot: Slot, answer: Answer) {
+    pub(super) fn complete_subscription(&mut self, slot: Slot, answer: Answer) {
         let decision = self.with_subscriber(|it, view| it.complete(slot, answer, view));
         self.close_if(decision);
     }
 
-    pub fn complete_counts(&mut self, slot: Slot, mut answer: Answer) {
+    pub(super) fn complete_counts(&mut self, slot: Slot, mut answer: Answer) {
         self.with_subscriber(|it, view| it.adjust_counts(slot, &mut answer, view));
         self.answer(slot, answer, None);
     }

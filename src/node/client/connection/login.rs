@@ -98,12 +98,12 @@ impl Connection {
     }
 
     /// Whether such a connection must read its replies before it is served further.
-    pub fn has_too_many_unread_replies(&self) -> bool {
+    pub(super) fn has_too_many_unread_replies(&self) -> bool {
         self.is_unauthenticated() && self.replies.unsent_bytes() >= UNAUTHENTICATED_REPLY_BYTES_MAX
     }
 
     /// Counts a request. Closes the connection after too many without authentication.
-    pub fn count_unauthenticated_request(&mut self) {
+    pub(super) fn count_unauthenticated_request(&mut self) {
         if self.is_unauthenticated() {
             self.access.unauthenticated_requests += 1;
             if self.access.unauthenticated_requests >= UNAUTHENTICATED_REQUESTS_MAX {

@@ -104,12 +104,12 @@ impl MemoryUse {
         self.account.is_waiting()
     }
 
-    pub fn count_received(&mut self, bytes: usize) {
+    pub(super) fn count_received(&mut self, bytes: usize) {
         self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
         self.received_bytes = self.received_bytes.saturating_add(bytes);
     }
 
-    pub fn count_sent(&mut self, bytes: usize) {
+    pub(super) fn count_sent(&mut self, bytes: usize) {
         self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
     }
 }
@@ -184,7 +184,7 @@ impl Connection {
     }
 
     /// Parses the next request, as far as the budget allows. Refuses one that has waited too long.
-    pub fn next_within_budget(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+    pub(super) fn next_within_budget(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
         self.memory.uses_budget = true;
         let next = self.reserve_for_next();
         if !matches!(next, Err(NoRequest::NeedsMemory)) || !self.has_no_replies() {
@@ -226,7 +226,7 @@ impl Connection {
     }
 
     /// Refuses the parsed request that waits for memory, if there is one.
-    pub fn refuse_paused_request(&mut self, refusal: Reply) {
+    pub(super) fn refuse_paused_request(&mut self, refusal: Reply) {
         if let Some(mut paused) = self.memory.paused.take() {
             self.refuse_step(&mut paused.0.step, refusal);
             self.memory.paused = Some(paused);
@@ -298,7 +298,7 @@ impl Connection {
     }
 
     /// Whether the connection may take `bytes` more now. If not, it waits for a reservation.
-    pub fn may_grow(&mut self, bytes: usize) -> bool {
+    pub(super) fn may_grow(&mut self, bytes: usize) -> bool {
         if self.memory.account.budget().is_plentiful(bytes) || self.is_covered_by_read_ahead(bytes)
         {
             self.memory.account.stop_waiting();
@@ -360,7 +360,7 @@ impl Connection {
     }
 
     /// Ends a reservation that has served its purpose.
-    pub fn release_reservation(&mut self) {
+    pub(super) fn release_reservation(&mut self) {
         if self.memory.account.reserved_bytes() > 0 && !self.memory.is_finishing {
             self.report_held();
             self.memory.account.release();
@@ -389,7 +389,7 @@ impl Connection {
 
     /// The size of a collection is not known before it is read, so nothing is reserved for it. If
     /// many such replies arrive faster than their clients read them, the later ones are dropped.
-    pub fn drop_if_far_over_budget(&self, slot: Slot, outcome: Reply) -> Reply {
+    pub(super) fn drop_if_far_over_budget(&self, slot: Slot, outcome: Reply) -> Reply {
         if self.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot) {
             return Reply::error(
                 "OOM the memory for clients (limits.client_memory_bytes) is used up by unread \
@@ -400,7 +400,7 @@ impl Connection {
     }
 
     /// Reports to the budget what the connection holds, and ends what it no longer needs.
-    pub fn update_account(&mut self) {
+    pub(super) fn update_account(&mut self) {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
             self.session.discard_input();

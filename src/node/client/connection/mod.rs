@@ -15,11 +15,14 @@
 //!
 //! A read or write on an [ordinary](Connection::is_ordinary) connection passes `requests.rs` and
 //! `answers.rs`. Every other request goes through `routing.rs`, and `blocked.rs` decides when the
-//! next one may be parsed. Each feature keeps its own state in [`Features`], and is reached through
-//! the methods `on_…`.
+//! next one may be parsed. Every request needs its user's rights (`rights.rs`, `login.rs`,
+//! `confirm.rs`) and memory (`memory.rs`, `read_ahead.rs`). `closing.rs` ends a connection.
+//!
+//! Each feature keeps its own state in the field `ext`, as [`features`] describes. A plain read or
+//! write only tests that they are idle, and never enters `listening.rs` or `waiting.rs`.
 
 pub mod answers;
-pub mod blocked;
+mod blocked;
 mod closing;
 mod confirm;
 pub mod features;
@@ -29,7 +32,7 @@ pub mod login;
 pub mod memory;
 mod pipeline;
 pub mod read_ahead;
-pub mod requests;
+mod requests;
 mod rights;
 mod routing;
 #[cfg(test)]
@@ -114,20 +117,20 @@ pub struct LoginRequest {
 }
 
 pub struct Connection {
-    pub id: ClientId,
-    pub session: Session,
-    pub replies: ReplyQueue,
-    pub phase: Phase,
-    pub blocked: Option<Blocked>,
-    pub pipeline: Pipeline,
-    pub access: AccessState,
-    pub memory: MemoryUse,
-    pub ext: Features,
-    pub settings: Arc<RuntimeSettings>,
+    id: ClientId,
+    session: Session,
+    replies: ReplyQueue,
+    phase: Phase,
+    blocked: Option<Blocked>,
+    pipeline: Pipeline,
+    access: AccessState,
+    memory: MemoryUse,
+    ext: Features,
+    settings: Arc<RuntimeSettings>,
     /// The generation of the settings that the session has; `None` if it must be given them again.
     followed_generation: Option<u64>,
     /// The server is not part of the cluster, and refuses requests for data.
-    pub is_excluded: bool,
+    is_excluded: bool,
     /// The current command is [`ServerCommand::LearnVersion`].
     is_learning_version: bool,
     reply_bytes_max: usize,
@@ -139,14 +142,14 @@ pub struct Connection {
     request_deadline: Option<Instant>,
     request_timeout: Duration,
     /// The last action was [`DriverAction::Wait`].
-    pub is_waiting: bool,
+    is_waiting: bool,
     requests_parsed: u64,
     /// Why the server is closing the connection, until the driver has logged it.
-    pub protocol_error: Option<String>,
+    protocol_error: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Phase {
+enum Phase {
     /// Requests are parsed.
     Open,
     /// No more requests are parsed, and the remaining replies are sent.

@@ -59,7 +59,7 @@ impl Pipeline {
     }
 
     /// Whether `step` is a request for data in a refused pipeline.
-    pub fn refuses(&self, step: &Step) -> bool {
+    pub(super) fn refuses(&self, step: &Step) -> bool {
         self.refusal.is_some()
             && !matches!(step, Step::Execute(ClientRequest::Server(ServerCommand::Introspect(_))))
     }
@@ -92,7 +92,7 @@ impl Connection {
     }
 
     /// Refuses a parsed request, and with it the rest of its pipeline.
-    pub fn refuse_step(&mut self, step: &mut Step, refusal: Reply) {
+    pub(super) fn refuse_step(&mut self, step: &mut Step, refusal: Reply) {
         self.pipeline.observe_reply(&refusal);
         if let Step::Execute(request) = step {
             self.refuse_request(request); // keeps the watches of an EXEC
@@ -109,7 +109,7 @@ impl Connection {
 
     /// The reply to the rest of a refused pipeline. That includes AUTH, or the retry would run the
     /// requests before it as the new user.
-    pub fn pipeline_refusal(&self) -> Option<Reply> {
+    pub(super) fn pipeline_refusal(&self) -> Option<Reply> {
         self.pipeline.refusal.clone().map(Reply::from)
     }
 

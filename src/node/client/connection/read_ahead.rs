@@ -156,7 +156,7 @@ impl Connection {
 
     /// Adjusts the result of parsing for a connection that waits, has waited or has read ahead. The
     /// bytes that it has read ahead come before those in its socket.
-    pub fn after_wait(&mut self, action: DriverAction, now: Instant) -> DriverAction {
+    pub(super) fn after_wait(&mut self, action: DriverAction, now: Instant) -> DriverAction {
         if action != DriverAction::Wait && self.ext.feed.is_none() {
             self.memory.read_ahead.needs_memory = false;
             self.memory.account.stop_waiting();

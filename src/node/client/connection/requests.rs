@@ -79,7 +79,7 @@ impl Connection {
     }
 
     /// More input is about to be parsed, so the pipeline has not paused.
-    pub fn observe_input(&mut self, now: Instant) {
+    pub(super) fn observe_input(&mut self, now: Instant) {
         self.pipeline.last_input = Some(now);
         self.pipeline.is_withholding = self.pipeline.refusal.is_some();
     }
@@ -133,7 +133,7 @@ impl Connection {
     }
 
     /// The next request from the session, and the memory that its execution takes.
-    pub fn parse_request(&mut self) -> Option<(Incoming, usize)> {
+    pub(super) fn parse_request(&mut self) -> Option<(Incoming, usize)> {
         let mut incoming = match self.ext.monitor.is_observed {
             false => self.session.next_request(|words| self.replies.meter.observe(words)),
             true => self.ext.monitor.next_request(&mut self.session, &mut self.replies.meter),

@@ -171,7 +171,7 @@ impl Connection {
     // ---- Requests in flight. ----
 
     /// Moves to the user's current revision if it can. If not, the next request must wait.
-    pub fn adopt_revision(&mut self) -> bool {
+    pub(super) fn adopt_revision(&mut self) -> bool {
         let revision = self.session.rights().map(|rights| rights.revision());
         if revision == self.access.revision && !self.access.is_revoked {
             return true;
@@ -185,7 +185,7 @@ impl Connection {
     }
 
     /// Call it after `adopt_revision` has succeeded.
-    pub fn settle_access(&mut self) {
+    pub(super) fn settle_access(&mut self) {
         self.access.is_settled = self.access.revision.is_some()
             && !(self.is_unauthenticated() || self.is_suspended() || self.is_in_doubt());
     }
@@ -200,7 +200,7 @@ impl Connection {
 
     /// A wait can outlast any number of changes to its user. It has nothing in flight here, so it
     /// moves to the current revision if the user still has the rights for `action`.
-    pub fn authorize_wait(&mut self, action: &Action) -> Result<u64, Reply> {
+    pub(super) fn authorize_wait(&mut self, action: &Action) -> Result<u64, Reply> {
         if matches!(action, Action::Query(_)) {
             return Ok(0); // its outcome is never shown
         }
@@ -234,7 +234,7 @@ impl Connection {
     }
 
     /// Passes what the session has just denied to ACL LOG.
-    pub fn report_denial(&mut self) {
+    pub(super) fn report_denial(&mut self) {
         if let Some(denial) = self.session.take_denial()
             && let Some(auth) = &self.access.auth
         {
@@ -258,7 +258,7 @@ impl Connection {
     }
 
     /// The reply to a command has been queued.
-    pub fn end_user_change(&mut self) {
+    pub(super) fn end_user_change(&mut self) {
         if std::mem::take(&mut self.access.is_changing_users) {
             // Even if the users are unchanged, so that an exemption without a reason is dropped.
             if !self.adopt_users() {

@@ -131,7 +131,7 @@ impl Connection {
     }
 
     /// A linearizable read on which the connection has decided.
-    pub fn submit_query(
+    pub(super) fn submit_query(
         &mut self,
         database: Database,
         query: Query,
@@ -143,7 +143,7 @@ impl Connection {
         self.queue_request(ClientRequest::Read(statement), cost, pending, turn);
     }
 
-    pub fn propose(
+    pub(super) fn propose(
         &mut self,
         mut proposal: Proposal,
         cost: Cost,

@@ -23,7 +23,7 @@ impl Connection {
     }
 
     /// What the driver must do, if the connection has a blocking command.
-    pub fn advance_wait(&mut self) -> Option<DriverAction> {
+    pub(super) fn advance_wait(&mut self) -> Option<DriverAction> {
         let Some(Blocked::Wait(wait)) = &mut self.blocked else { return None };
         let slot = wait.slot;
         // The gateway's answer to a SUBSCRIBE can follow the confirmation, and the waiter would
@@ -72,7 +72,7 @@ impl Connection {
     }
 
     /// Takes the answer that ends the wait.
-    pub fn complete_wait(&mut self, slot: Slot, answer: Answer) {
+    pub(super) fn complete_wait(&mut self, slot: Slot, answer: Answer) {
         match answer {
             // These need no right, and no attempt has led to them.
             Answer::Done(it) if it == Reply::NullList || it.as_coded_error().is_some() => {
@@ -86,7 +86,7 @@ impl Connection {
         }
     }
 
-    pub fn end_wait_with(&mut self, reply: Reply) {
+    pub(super) fn end_wait_with(&mut self, reply: Reply) {
         if let Some(slot) = self.waiting_slot() {
             self.forget_wait(None);
             self.reply(slot, reply);
@@ -94,7 +94,7 @@ impl Connection {
     }
 
     /// The time that a client was blocked is not latency. That counts from `woken_at`, or from now.
-    pub fn forget_wait(&mut self, woken_at: Option<Instant>) {
+    pub(super) fn forget_wait(&mut self, woken_at: Option<Instant>) {
         if let Some(&Wait { slot, is_blocked, .. }) = self.wait() {
             if is_blocked {
                 self.replies.restart_latency(slot, woken_at);

@@ -5,8 +5,11 @@
 //! for the user's convenience: the connection checks all rights by itself.
 
 use crate::config::limits::ARGUMENTS_MAX;
-use crate::node::client::connection::features::LISTENING_COMMANDS;
 use crate::protocol::wire::quoting;
+
+/// The commands that start or end a stream of messages, and so have no single reply.
+const LISTENING_COMMANDS: [&str; 6] =
+    ["FEED", "MONITOR", "SUBSCRIBE", "PSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE"];
 
 /// Maximum number of commands in one request.
 const CONSOLE_COMMANDS_MAX: usize = 1000;

@@ -152,7 +152,7 @@ impl Attempt {
 
     fn is_client_gone(&self) -> bool {
         let (is_closed, is_redis_client) =
-            self.client.with_connection(|it| (it.is_closed(), it.session.is_redis_client()));
+            self.client.with_connection(|it| (it.is_closed(), it.session().is_redis_client()));
         let is_late = clock::since(self.queued_at) > LONG_WAIT;
         is_closed || is_redis_client && is_late && self.client.socket.is_read_closed()
     }
