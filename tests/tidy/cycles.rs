@@ -4,29 +4,31 @@
 //! A *part* is a folder or file directly inside the module, or `mod.rs` itself. A name that
 //! `mod.rs` re-exports counts as a use of the part that defines it.
 //!
-//! A module and its folder `ext` use each other by design, so uses of `ext` are left out here.
-//! `features.rs` has the rules for them.
+//! A module and its folders `ext` and `services` use each other by design, so uses of those two are
+//! left out. The features in `node/ext` are checked like the parts of a module.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 
-use crate::source::{assert_none, paths_after, shipped_code};
+use crate::features::folders;
+use crate::source::{assert_none, crate_paths, is_within, paths_after, shipped_code};
 
-const MODULES: [&str; 4] = ["node", "sim", "storage", "kv"];
+const MODULES: [&str; 5] = ["node", "node::ext", "sim", "storage", "kv"];
 
 const ROOT: &str = "mod.rs";
 
 /// For each part, the parts that it uses, each with one file that does so.
 type Graph = BTreeMap<String, BTreeMap<String, PathBuf>>;
 
-/// A file's module path below its top-level module: `[a, b]` for `src/kv/a/b.rs`.
-fn module_path(file: &std::path::Path) -> Vec<String> {
+/// A file's module path below `module`: `[a, b]` for `src/kv/a/b.rs` in `kv`.
+fn module_path(module: &str, file: &std::path::Path) -> Vec<String> {
     let names = file.with_extension("");
-    let names = names.iter().skip(2).map(|name| name.to_string_lossy().into_owned());
+    let depth = module.split("::").count();
+    let names = names.iter().skip(1 + depth).map(|name| name.to_string_lossy().into_owned());
     names.filter(|name| name != "mod").collect()
 }
 
-/// The first segment of every path in `code` that resolves to a child of the top-level module.
+/// The first segment of every path in `code` that resolves to a child of `module`.
 fn names_used(module: &str, path: &[String], code: &str) -> Vec<String> {
     let absolute = paths_after("crate::", code);
     let absolute = absolute.iter().filter_map(|it| it.strip_prefix(module)?.strip_prefix("::"));
@@ -39,7 +41,8 @@ fn names_used(module: &str, path: &[String], code: &str) -> Vec<String> {
 }
 
 fn graph(module: &str, files: &[(PathBuf, String)]) -> Graph {
-    let files: Vec<_> = files.iter().map(|(file, code)| (file, module_path(file), code)).collect();
+    let files: Vec<_> =
+        files.iter().map(|(file, code)| (file, module_path(module, file), code)).collect();
     let parts: BTreeSet<&String> = files.iter().filter_map(|(_, path, _)| path.first()).collect();
     let (root_file, _, root_code) =
         files.iter().find(|(_, path, _)| path.is_empty()).expect("a mod.rs");
@@ -60,7 +63,7 @@ fn graph(module: &str, files: &[(PathBuf, String)]) -> Graph {
         for name in names_used(module, path, code) {
             // Anything else is defined in `mod.rs`.
             let to = defined_in.get(&name).map_or(ROOT, String::as_str);
-            if to != from && to != "ext" {
+            if to != from && !["ext", "services"].contains(&to) {
                 graph.entry(from.clone()).or_default().insert(to.to_owned(), (*file).clone());
             }
         }
@@ -89,18 +92,34 @@ fn cycle_through(graph: &Graph, start: &str) -> Option<String> {
 /// One cycle for each folder that is on any.
 fn cycles(module: &str, files: &[(PathBuf, String)]) -> Vec<String> {
     let graph = graph(module, files);
-    let in_folders = files.iter().filter(|(file, _)| file.iter().count() > 3);
+    let depth = module.split("::").count();
+    let in_folders = files.iter().filter(|(file, _)| file.iter().count() > 2 + depth);
     let folders: BTreeSet<String> =
-        in_folders.map(|(file, _)| module_path(file).remove(0)).collect();
+        in_folders.map(|(file, _)| module_path(module, file).remove(0)).collect();
     if folders.len() < 2 {
         return vec![format!("src/{module} is not divided into folders")];
     }
     folders.iter().filter_map(|folder| cycle_through(&graph, folder)).collect()
 }
 
+/// Adds an import for each feature whose field of `Node` the code uses.
+fn with_fields_as_imports(code: &str, features: &[String]) -> String {
+    let joined = code.split('.').map(str::trim).collect::<Vec<_>>().join(".");
+    let is_word = |it: char| it.is_alphanumeric() || it == '_';
+    let fields = joined.split("node.").skip(1).filter_map(|it| it.split(|it| !is_word(it)).next());
+    let used = fields.filter(|field| features.iter().any(|feature| feature == field));
+    used.fold(code.to_owned(), |code, name| code + &format!("\nuse crate::node::ext::{name};"))
+}
+
+fn code_of(module: &str) -> Vec<(PathBuf, String)> {
+    let (files, features) =
+        (shipped_code(&format!("src/{}", module.replace("::", "/"))), folders("ext"));
+    files.into_iter().map(|(file, code)| (file, with_fields_as_imports(&code, &features))).collect()
+}
+
 #[test]
 fn no_folder_is_on_an_import_cycle() {
-    let of_module = |module: &&str| cycles(module, &shipped_code(&format!("src/{module}")));
+    let of_module = |module: &&str| cycles(module, &code_of(module));
     assert_none(&MODULES.iter().flat_map(of_module).collect::<Vec<_>>());
 }
 
@@ -128,4 +147,33 @@ fn a_planted_cycle_is_found_however_it_is_imported() {
     ] {
         assert_eq!(cycles_with(import), 2, "{import}");
     }
+}
+
+#[test]
+fn a_planted_cycle_through_a_field_of_node_is_found() {
+    for (access, count) in [("node.high.f()", 2), ("node\n    .high", 2), ("node.higher", 0)] {
+        let files = [
+            ("src/node/ext/mod.rs", String::new()),
+            ("src/node/ext/high/mod.rs", "use crate::node::ext::low;".to_owned()),
+            ("src/node/ext/low/mod.rs", with_fields_as_imports(access, &["high".to_owned()])),
+        ];
+        let found = cycles("node::ext", &files.map(|(file, code)| (PathBuf::from(file), code)));
+        assert_eq!(found.len(), count, "{access}");
+    }
+}
+
+#[test]
+fn services_and_features_use_nothing_above_them() {
+    let mut violations = Vec::new();
+    for (module, above) in [
+        ("node::services", &["node::ext", "node::events", "node::start", "node::run"][..]),
+        ("node::ext", &["node::start", "node::run"]),
+    ] {
+        for (file, code) in code_of(module) {
+            let paths = crate_paths(&file, &code).into_iter();
+            let upward = paths.filter(|path| above.iter().any(|it| is_within(path, it)));
+            violations.extend(upward.map(|path| format!("{}: {path}", file.display())));
+        }
+    }
+    assert_none(&violations);
 }
