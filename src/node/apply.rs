@@ -31,7 +31,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[A
     let mut execution = Execution::begin(node, batch, wake);
     loop {
         if may_wait {
-            pressure::wait_while(node, || events::must_wait(node, execution.is_simple)); // ext::memory
+            pressure::wait_while(node, || events::must_wait(node, execution.is_simple));
         }
         if execution.run_part(node, wake) {
             break;
@@ -57,7 +57,7 @@ impl Execution {
             wake(&events::answers_ready(node, answers));
         }
         let is_simple = tasks.iter().all(|task| task.reader().is_some() || task.is_short());
-        let timer = (!is_simple).then(|| node.replay.time_batch(&tasks)); // ext::replay
+        let timer = (!is_simple).then(|| node.replay.time_batch(&tasks));
         Execution { tasks: tasks.into(), clock, compacted_index, is_simple, timer }
     }
 
@@ -84,7 +84,7 @@ impl Execution {
         self.clock = clock;
         let mut clients = events::answers_ready(node, answers);
         if !feeds.is_empty() {
-            clients.extend(feed::announce(node, feeds)); // ext::feed
+            clients.extend(feed::announce(node, feeds));
         }
         wake(&clients);
         if is_last && let Some(timer) = timer {

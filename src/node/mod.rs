@@ -25,9 +25,12 @@
 //! | `logging/` | the log for operators |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
 //! | `simulated.rs`, `probe.rs`, `clock.rs` | a node without threads, for the simulator |
-//! | `ext/` | the features, one folder each: backups, passwords, pub/sub, TLS and more |
+//! | `services/` | what every request needs: memory, rights, health and counters |
+//! | `events.rs` | what the services and the features do after a batch, at a tick and so on |
+//! | `ext/` | the features, one folder each: backups, MONITOR, pub/sub, TLS and more |
 //!
-//! A line outside `ext/` that reaches a feature is marked `// ext::name`, and a reader can skip it.
+//! A reader who follows a read or write can skip every call to a feature. Where the text of such a
+//! call does not name the feature, it is marked `// ext::name`.
 //!
 //! There are two departures from the diagram: those shortcuts, and polling threads that replace
 //! the client threads and writers while many connections are open. `[tuning] fast_paths = false`

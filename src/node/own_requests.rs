@@ -32,7 +32,7 @@ impl Node {
     /// Executes a write with which the server cleans up after its clients. It is accepted even
     /// while the server stops.
     pub fn write_as_server(&self, proposal: &Proposal) -> Answer {
-        // ext::auth: the revision of any user is valid, and `default` always exists.
+        // The revision of any user is valid, and `default` always exists.
         let revision = self.auth.directory.current().users.default_user().revision();
         let request = Request::write(proposal, revision);
         self.submit_and_wait(self.gateway_timeout(), |server, id| {
@@ -55,7 +55,7 @@ impl Node {
     /// A timeout that leaves the decision to the gateway.
     pub fn gateway_timeout(&self) -> Duration {
         let deadline = Duration::from_millis(self.config.limits.request_deadline_ms);
-        deadline * DEADLINE_FACTOR * self.faults.slow_factor() // ext::faults
+        deadline * DEADLINE_FACTOR * self.faults.slow_factor()
     }
 
     /// Runs `work`, which may wait for the server, unless the server is paused or in slow motion.

@@ -34,7 +34,7 @@ use crate::storage::directory::DataDirectory;
 /// If the cluster admits the server at other addresses than it has bound, the program is executed
 /// again with its arguments.
 pub(crate) fn run_server(config: &ServerConfig, when_empty: WhenEmpty) -> Result<(), ServeError> {
-    let config = &memory::available::fit_to_memory(addresses::adopt(config)); // ext::memory
+    let config = &memory::available::fit_to_memory(addresses::adopt(config));
     let logger = start_logger(config)?;
     let result = run(config, when_empty, &logger);
     logger.silence_other_threads();
@@ -55,17 +55,16 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let inputs = Inputs::load(config, when_empty)?;
     inputs.warnings.iter().for_each(|warning| log::warn!("{warning}"));
     let credentials = inputs.tls.as_ref();
-    tls::start(credentials)?; // ext::tls
-    let start = bootstrap::open(config, when_empty, credentials)?; // ext::membership
+    tls::start(credentials)?;
+    let start = bootstrap::open(config, when_empty, credentials)?;
     let config = &start.config;
 
     // Before recovery, so that a start which cannot listen does not use up an incarnation.
     let (clients, peers) = listen::bind(config)?;
     let addresses = [listen::address(&clients)?, listen::address(&peers)?];
     let mut progress = Progress::new("verifying the newest snapshot");
-    let budget = Budget::new(config, &memory::available::plan(config)); // ext::memory
+    let budget = Budget::new(config, &memory::available::plan(config));
     let peers = PeerPort::start(peers, peer_tls(config, credentials), budget.peer_handshakes)?;
-    // ext::http, ext::faults
     let http = http::start(config, addresses[0], credentials, budget, progress.clone())?;
     let (faults, clients) = faults::start(config, clients, &peers, &mut progress, &sighups)?;
     let clients = ClientPort::start(clients, config, credentials, budget, progress.clone())?;
@@ -82,7 +81,6 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     }
     is_starting.store(false, Ordering::Release);
 
-    // ext::auth, ext::http
     let optional_ports = [http.address(), clients.sentinel_address];
     let node =
         start_threads(&config, state, storage, Started { inputs, budget, faults, http, shutdown })?;
@@ -101,7 +99,6 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     };
     match reason {
         ShutdownReason::Signal(signal) => return stop(&node, signal, &clients, &reasons),
-        // ext::rollback
         ShutdownReason::Diverged(error) => rollback::rule_out_rollback(&node, error.index)?,
         ShutdownReason::Disk(_) | ShutdownReason::RolledBack(_) => {}
     }

@@ -114,7 +114,6 @@ impl SharedServer {
             locked_at: started,
             next_millisecond: started,
             wall_minus_monotonic_ms: None,
-            // ext::stats
             commit_timer: CommitTimer::default(),
         };
         let state = Mutex::new(state);
@@ -250,7 +249,7 @@ impl SharedServer {
             || self.is_excluded.load(Relaxed)
             || events.iter().any(|event| self.is_of_interest(event));
         if has_news || timer.is_running || timer.last_index != server.raft().log().last_index() {
-            timer.observe(server.raft(), *locked_at, &self.measurements); // ext::stats
+            timer.observe(server.raft(), *locked_at, &self.measurements);
         }
         if has_news {
             self.unlock_and_report(state, &events, difference);

@@ -104,7 +104,7 @@ impl SimulatedNode {
         let node = Arc::new(node.expect("it opens no file and starts no thread"));
         let poll_queue = PollQueue::new(None, setup.threads.lazy("client-poller", |_| ()));
         let poller = Poller::new(None, Arc::clone(&poll_queue));
-        let publisher = Publisher::new(&node); // ext::pubsub
+        let publisher = Publisher::new(&node);
         clock::SIMULATED.set(None);
         let (execution, settler) = Default::default();
 
@@ -159,7 +159,7 @@ impl SimulatedNode {
 
     /// The elements that were dropped after too many resets.
     pub fn dropped_elements(&self) -> u64 {
-        self.node.redelivery.dropped_elements.load(Relaxed) // ext::redelivery
+        self.node.redelivery.dropped_elements.load(Relaxed)
     }
 
     // ---- The methods below need a loan. ----
@@ -183,9 +183,9 @@ impl SimulatedNode {
         if !answers.is_empty() || !due.is_empty() {
             client_timer::serve(&self.node, answers, due);
         }
-        self.node.blocking.update_if_any(|waiters| waiters.check_invariants()); // ext::blocking
+        self.node.blocking.update_if_any(|waiters| waiters.check_invariants());
         self.publisher.pass_on_queue();
-        slow_reads::run_queued(&self.node); // ext::memory
+        slow_reads::run_queued(&self.node);
     }
 
     pub fn accept(&mut self, socket: Arc<dyn SimulatedSocket>) -> ClientId {
@@ -220,7 +220,7 @@ impl SimulatedNode {
         is_confirmed: bool,
     ) {
         let Some(client) = self.node.clients.get(client) else { return };
-        let accounts = self.node.auth.directory.current(); // ext::auth
+        let accounts = self.node.auth.directory.current();
         let user = accounts.users.get(name);
         let is_right = user.is_some_and(|it| it.is_enabled() && it.passwords().contains(&password));
         let verdict = match accounts.rights(name).cloned().filter(|_| is_right) {
@@ -229,13 +229,13 @@ impl SimulatedNode {
             }
             None => LoginVerdict::Wrong { is_known_user: user.is_some() },
         };
-        client.with_connection(|it| it.complete_authentication(verdict, clock::now())); // ext::auth
+        client.with_connection(|it| it.complete_authentication(verdict, clock::now()));
         client.wake_or_abort();
     }
 
     /// CLIENT UNBLOCK.
     pub fn unblock(&mut self, client: ClientId, with_error: bool) -> bool {
-        blocking::unblock(&self.node, client, with_error) // ext::blocking
+        blocking::unblock(&self.node, client, with_error)
     }
 
     /// One check of the pop settler: the held pops, and what it wants to propose.
@@ -245,13 +245,12 @@ impl SimulatedNode {
 
     /// What the subscription reporter proposes now.
     pub fn subscription_updates(&mut self) -> Vec<(Host, SubscriptionUpdate)> {
-        // ext::pubsub
         let may_propose = reporter::may_propose(&self.node);
         if may_propose { reporter::take_updates(&self.node) } else { Vec::new() }
     }
 
     pub fn subscription_update_failed(&mut self, update: SubscriptionUpdate) {
-        reporter::repeat_later(&self.node, update); // ext::pubsub
+        reporter::repeat_later(&self.node, update);
     }
 }
 

@@ -33,8 +33,8 @@ use crate::storage::disk::Urgency;
 pub struct Started {
     pub inputs: Inputs,
     pub budget: Budget,
-    pub faults: Arc<faults::Faults>, // ext::faults
-    pub http: http::HttpPort,        // ext::http
+    pub faults: Arc<faults::Faults>,
+    pub http: http::HttpPort,
     pub shutdown: Sender<ShutdownReason>,
 }
 
@@ -88,7 +88,6 @@ pub fn start_threads(
     let node = Node {
         pollers,
         snapshot_files: SnapshotFiles::new(snapshot),
-        // ext::*
         faults,
         http,
         tls: inputs.tls,
@@ -126,7 +125,6 @@ pub fn assemble(
         links: Arc::clone(&server.channels.links),
         snapshot_files: SnapshotFiles::default(),
         snapshot_handoff: SharedHandoff::new(server.channels.snapshotter.clone(), &memory),
-        // ext::*
         auth: auth::start(setup, password)?,
         backups: backups::start(setup)?,
         blocking: blocking::start(),

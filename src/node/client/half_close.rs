@@ -23,7 +23,6 @@ impl Client {
     /// The driver has read the end of the input.
     pub fn end_of_input(&self) {
         self.with_connection(|connection| connection.end_of_input());
-        // ext::feed
         if self.outlives_input() && self.fails_probe() {
             self.abort();
         }
@@ -32,18 +31,16 @@ impl Client {
 
     /// Whether a driver that is not reading must call `abort_if_gone` now and then.
     pub fn may_leave_unnoticed(&self) -> bool {
-        // ext::blocking, ext::feed
         self.with_connection(|it| it.outlives_input() || it.waiting_slot().is_some())
     }
 
     /// Whether only a feed keeps the connection open.
     fn outlives_input(&self) -> bool {
-        self.with_connection(|connection| connection.outlives_input()) // ext::feed
+        self.with_connection(|connection| connection.outlives_input())
     }
 
     /// Closes such a connection if its socket has failed.
     pub fn abort_if_gone(&self) {
-        // ext::feed
         if self.outlives_input() && self.take_socket_error() {
             self.abort();
         }

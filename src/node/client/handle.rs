@@ -133,7 +133,6 @@ impl Client {
             matches!(&answer, Answer::Done(it) if it.heap_bytes() <= LEFT_REPLY_BYTES_MAX);
         let mut state = self.lock();
         let is_polled = matches!(state.driver, Driver::Polling { .. });
-        // ext::memory
         if !(is_short && is_polled && state.connection.is_memory_plentiful()) {
             return Some((slot, answer));
         }
@@ -157,7 +156,7 @@ impl Client {
     ) -> R {
         let State { connection, full_since, .. } = &mut *self.lock();
         let result = access(connection, *full_since);
-        connection.charge_memory(); // ext::memory
+        connection.charge_memory();
         result
     }
 
@@ -222,7 +221,6 @@ impl Client {
         }
         let can_block = matches!(state.driver, Driver::Blocking { .. });
         let connection = &mut state.connection;
-        // ext::memory
         let is_short =
             (can_block || self.socket.tls().is_some()) && !connection.is_memory_plentiful();
         connection
@@ -230,7 +228,6 @@ impl Client {
         if can_block {
             connection.charge_write_buffer(buffer.len());
         }
-        // ext::connection
         if connection.awaits_receipt() {
             connection.with_pops(|pops, view| receipts::before_write(self, pops, view));
         }
@@ -263,11 +260,10 @@ impl Client {
             }
             Err(ErrorKind::Interrupted) => {}
             Err(kind) => {
-                connection.on_socket_error(kind); // ext::connection
+                connection.on_socket_error(kind);
                 connection.abort();
             }
         }
-        // ext::memory
         connection.set_tls_buffer_bytes(self.socket.buffered_bytes());
         connection.charge_write_buffer(0);
         if is_stalled {

@@ -57,7 +57,7 @@ impl Clients {
     /// operator can still connect: for this host, or for a client that has yet to show who it is.
     pub fn add(&self, client: &Arc<Client>) -> bool {
         let may_be_operator =
-            client.is_local || client.with_connection(|it| it.is_unauthenticated()); // ext::auth
+            client.is_local || client.with_connection(|it| it.is_unauthenticated());
         let reserved = if may_be_operator { 0 } else { CONNECTIONS_FOR_OPERATORS };
         let mut table = self.table.write();
         let has_capacity = table.places_taken() + reserved < self.connections_max;
@@ -99,7 +99,7 @@ impl Clients {
             match self.get(id) {
                 Some(client) => {
                     if self.deliver(&client, consecutive.map(|it| (it.slot, it.answer)), now) {
-                        self.slow_reads.submit(&client); // ext::memory
+                        self.slow_reads.submit(&client);
                     }
                     clients.push(client);
                 }

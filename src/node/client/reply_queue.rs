@@ -162,7 +162,6 @@ pub enum Response {
 impl Response {
     fn outcome(&self) -> RequestOutcome {
         match self {
-            // ext::stats
             Response::Reply(reply) => RequestOutcome::of(reply),
             Response::Pushes(_) | Response::Nothing => RequestOutcome::Ok,
             Response::Close(_) => RequestOutcome::Error,
@@ -189,7 +188,7 @@ impl ReplyQueue {
             places_max: limits.pipeline_commands,
             places_bytes_max: limits.pipeline_bytes,
             output_bytes_max: limits.unread_reply_bytes,
-            meter: RequestMeter::new(stats, now), // ext::stats
+            meter: RequestMeter::new(stats, now),
         }
     }
 
@@ -441,7 +440,6 @@ impl ReplyQueue {
     /// A request leaves the queue. It has no response if its client has not waited for one.
     fn finish(&mut self, arrival: Option<Arrival>, response: Option<&Response>) {
         let Some(arrival) = arrival else { return };
-        // ext::stats
         self.meter.finish(arrival, response.map_or(RequestOutcome::Unknown, Response::outcome));
         if let Some(Response::Reply(Reply::Error(error))) = response {
             self.meter.count_error(error);

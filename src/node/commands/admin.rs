@@ -15,10 +15,8 @@ use crate::server::Server;
 pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     match *command {
         AdminCommand::Transfer { to } => membership::transfer(node, to),
-        // ext::sentinel
         AdminCommand::Failover { ref name } => sentinel::failover::execute(node, name),
         AdminCommand::StepDown => membership::step_down(node),
-        // ext::membership
         AdminCommand::Add { server } => membership::add(node, resolve(node, server)),
         AdminCommand::Remove { server } => membership::remove(node, resolve(node, server)),
         AdminCommand::Members => Reply::Value(members::report(node).into_bytes().into()),
@@ -28,26 +26,22 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
             Reply::Text("a snapshot will be taken")
         }
         AdminCommand::Save { waits } => saving::save(node, waits),
-        // ext::backups
         AdminCommand::BackupBegin { index } => backups::commands::begin(node, client.id, index),
         AdminCommand::BackupRead { index, offset_bytes, count_bytes } => {
             backups::commands::read(node, client.id, index, offset_bytes, count_bytes)
         }
         AdminCommand::KillClients { ref filter, returns_count } => {
-            // ext::client_list
             client_list::kill(node, client, filter, returns_count)
         }
         AdminCommand::UnblockClient { id, with_error } => {
             client_list::unblock(node, id, with_error)
         }
-        // ext::stats
         AdminCommand::ResetSlowLog => slow_log::commands::reset(node),
         AdminCommand::Configure(ref changes) => settings::set(node, client, changes),
         AdminCommand::ResetStatistics => info::reset_statistics(node),
         AdminCommand::Fault { ref fault, local_only } => {
             let is_everywhere = fault.is_cluster_wide() && !local_only;
             let scope = if is_everywhere { FaultScope::Cluster } else { FaultScope::Here };
-            // ext::faults
             faults::commands::execute(node, &FaultAction::Basic(fault.clone()), scope)
         }
         AdminCommand::FaultAction { ref action, scope } => {

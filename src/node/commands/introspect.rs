@@ -22,30 +22,28 @@ const LOG_BYTES_MAX: usize = 1024 * 1024;
 pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
     match query {
         Introspection::Status => Reply::Lines(status_lines(node)),
-        Introspection::Topology(query) => topology::answer(node, client, query), // ext::sentinel
+        Introspection::Topology(query) => topology::answer(node, client, query),
         Introspection::Why => Reply::Lines(node.server.read(Facts::of).explain(node)),
         Introspection::Explain { command, route } => {
             Reply::Lines(explain(command, *route, &status(node)))
         }
         Introspection::Info { sections } if client.socket.is_sentinel => {
-            // ext::stats
             Reply::Info(sentinel_info(node, sections))
         }
         Introspection::Info { sections } => Reply::Info(info(node, sections)),
         Introspection::Log { from, count } => Reply::Lines(log_lines(node, *from, *count)),
         Introspection::ConfigGet { patterns } => settings::get(node, patterns),
-        // ext::client_list
         Introspection::ClientList => client_list::list(node, &ClientFilter::default()),
         Introspection::SelectedClients(filter) => client_list::list(node, filter),
         Introspection::ClientInfo => client_list::info(client),
         Introspection::SlowLog { count } => slow_log::commands::entries(node, *count),
         Introspection::SlowLogLength => slow_log::commands::length(node),
-        Introspection::Monitor => monitor::commands::begin(node, client), // ext::monitor
+        Introspection::Monitor => monitor::commands::begin(node, client),
         Introspection::LastSave => Reply::Integer(saving::last_save_unix_s(node)),
         Introspection::LatencyHistogram { commands } => latency_histograms(node, commands),
         Introspection::MemoryStats => memory_stats(node),
         Introspection::MemoryPurge => {
-            node.memory.defragmenter.request(); // ext::memory
+            node.memory.defragmenter.request();
             Reply::Ok
         }
         Introspection::Replicas { replicas, on_disk, wait_ms } => {

@@ -41,10 +41,9 @@ pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
         }
         ServerCommand::Admin(command) => admin::execute(node, client, command),
         ServerCommand::LearnVersion => version::learn(node),
-        // ext::tracking
         ServerCommand::Track(options) => tracking::set(node, client, options.as_ref()),
-        ServerCommand::Acl(command) => auth::commands::execute(node, client, command), // ext::auth
-        ServerCommand::Feed(feed) => feed::commands::subscribe(node, client, feed),    // ext::feed
+        ServerCommand::Acl(command) => auth::commands::execute(node, client, command),
+        ServerCommand::Feed(feed) => feed::commands::subscribe(node, client, feed),
     }
 }
 
@@ -55,7 +54,6 @@ fn check_administrator(client: &Client, command: &ServerCommand) -> Result<(), R
         return Ok(());
     }
     client.with_connection(|connection| {
-        // ext::auth
         connection.authorized_revision()?; // authentication may have come on since the check
         let is_permitted = connection.is_identified() || client.is_local;
         if is_permitted { Ok(()) } else { Err(InvalidRequest::NotPermitted.into()) }

@@ -15,7 +15,7 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(600);
 pub fn save(node: &Node, waits: bool) -> Reply {
     let saved = node.server.read(|server| server.raft().snapshots().newest().last.index);
     let applied = || node.server.read(|server| server.raft().status().last_applied);
-    // ext::disk: a snapshot is named after its last entry, so replacing one takes a new entry.
+    // A snapshot is named after its last entry, so replacing one takes a new entry.
     if saved >= applied() && node.disk.has_damaged_snapshot() {
         let nothing = Proposal::Transaction { watches: Vec::new(), statements: Vec::new() };
         if !matches!(node.write_as_server(&nothing), Answer::Done(_)) {

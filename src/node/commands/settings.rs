@@ -21,7 +21,6 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
             "cluster-enabled".to_owned(),
             if node.config.redis.cluster_mode { "yes" } else { "no" }.to_owned(),
         ),
-        // ext::stats
         ("port".to_owned(), port_of(&node.config.client_listen).to_owned()),
         ("proto-max-bulk-len".to_owned(), node.config.limits.value_bytes.to_string()),
         ("maxclients".to_owned(), node.clients.connections_max.to_string()),
@@ -33,7 +32,6 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
     let globs: Vec<Pattern> =
         patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
     let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
-    // ext::pubsub
     let replicated = matches_replicated_setting(patterns)
         .then(|| (Notifications::NAME.to_owned(), notifications::get(node).to_string()));
     let matching = all
@@ -65,7 +63,6 @@ fn ignored(node: &Node) -> Vec<(String, String)> {
 /// Only the replicated setting can fail, so it is changed first. The others concern this server,
 /// and last until it restarts.
 pub fn set(node: &Node, client: &Client, settings: &Settings) -> Reply {
-    // ext::pubsub
     if let Some(Err(error)) = settings.notifications.map(|it| notifications::set(node, client, it))
     {
         return error;
@@ -75,7 +72,7 @@ pub fn set(node: &Node, client: &Client, settings: &Settings) -> Reply {
     if let Some(bytes) = settings.max_memory_bytes {
         current.set_max_memory_bytes(bytes);
     }
-    slow_log::commands::configure(node, settings.slow_log) // ext::stats
+    slow_log::commands::configure(node, settings.slow_log)
 }
 
 /// CONFIG SET from a client that may not change these settings. Libraries set
@@ -86,7 +83,7 @@ pub fn set_without_right(
     settings: &Settings,
     permission: Result<(), Reply>,
 ) -> Reply {
-    let is_current = |wanted| wanted == notifications::get(node); // ext::pubsub
+    let is_current = |wanted| wanted == notifications::get(node);
     if !settings.have_local_effect() && settings.notifications.is_some_and(is_current) {
         return set(node, client, &Settings { notifications: None, ..settings.clone() });
     }
@@ -94,7 +91,7 @@ pub fn set_without_right(
         Err(refusal) if !settings.lacks_right => refusal,
         _ => {
             let command = CommandId::named(b"config|set").expect("it is in the table");
-            client.with_connection(|connection| connection.deny(command)) // ext::auth
+            client.with_connection(|connection| connection.deny(command))
         }
     }
 }

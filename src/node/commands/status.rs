@@ -23,7 +23,7 @@ pub fn status_lines(node: &Node) -> Vec<String> {
     let (report, details) = with_details(node);
     let mut lines = report.to_lines();
     let before_peers = lines.len() - report.peers.len();
-    let problems = node.problems.current(); // ext::problems
+    let problems = node.problems.current();
     let problems = problems.iter().flat_map(|problem| problem.to_lines());
     lines.splice(before_peers..before_peers, details.to_lines().into_iter().chain(problems));
     lines
@@ -35,7 +35,7 @@ pub fn with_details(node: &Node) -> (StatusReport, StatusDetails) {
         node.server.read(|server| (report(server, cluster, connections), details(server)));
     let members = node.peers.members().into_iter().chain([node.config.member().clone()]);
     details.client_addresses = members.map(|member| (member.id, member.client)).collect();
-    details.authentication = node.auth.directory.requires_authentication(); // ext::auth
+    details.authentication = node.auth.directory.requires_authentication();
     if node.config.tls.is_some() {
         let link = |id| node.links.get(ServerId(id)).map_or("down", |it| it.encryption.describe());
         details.peer_links =

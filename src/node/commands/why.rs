@@ -28,10 +28,8 @@ impl Facts {
             lines
                 .push(format!("writes that need space are refused (NOSPACE): server {id} is full"));
         }
-        // ext::problems
         lines.extend(node.problems.current().iter().map(|problem| format!("problem {problem}")));
 
-        // ext::faults
         lines.extend(node.faults.describe().map(|it| format!("on purpose (FAULT), it {it}")));
         lines
     }

@@ -36,9 +36,9 @@ pub(crate) struct Findings {
 /// Checks what a start with these settings would read and bind.
 pub(crate) fn check(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Findings, ServeError> {
     let Inputs { tls, password, mut warnings } = Inputs::load(config, when_empty)?;
-    let expiry = tls.as_deref().and_then(tls::expiry_problem); // ext::tls
+    let expiry = tls.as_deref().and_then(tls::expiry_problem);
     warnings.extend(expiry.map(|problem| problem.to_string()));
-    let excess = memory::available::plan(config).warning(); // ext::memory
+    let excess = memory::available::plan(config).warning();
     warnings.extend(excess.map(|(what, advice)| format!("{what}; {advice}")));
     let is_for_this_host = is_for_this_host(config, when_empty);
     if is_for_this_host {
@@ -73,7 +73,6 @@ pub(crate) fn check(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Find
 /// An operator may check the certificates of all servers on the host that has issued them.
 fn is_for_this_host(config: &ServerConfig, when_empty: WhenEmpty) -> bool {
     let is_given = |key| matches!(config.origin(key), Some(Origin::Flag | Origin::Environment));
-    // ext::membership
     when_empty != WhenEmpty::Refuse
         || !config.data.symlink_metadata().is_err_and(|it| it.kind() == ErrorKind::NotFound)
         || ["client_listen", "peer_listen", "http_listen", "sentinel_listen"]
@@ -84,9 +83,8 @@ fn is_for_this_host(config: &ServerConfig, when_empty: WhenEmpty) -> bool {
 /// Checks the data directory and the listen addresses, and returns the warnings.
 fn check_host(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Vec<String>, ServeError> {
     let occupancy = directory::check(&config.data, &options::expected(config))?;
-    rollback::check_may_start(&config.data)?; // ext::rollback
+    rollback::check_may_start(&config.data)?;
     let mut warnings = directory::warnings(&config.data);
-    // ext::membership
     if occupancy == Occupancy::Empty && when_empty == WhenEmpty::Refuse {
         let data = config.data.display();
         warnings.push(format!("{data} has no data: `serve` needs --bootstrap, --join or `init`"));

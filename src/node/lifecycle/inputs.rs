@@ -25,7 +25,6 @@ pub struct Inputs {
 impl Inputs {
     /// Reads each file once, because it may be a pipe.
     pub fn load(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Inputs, ServeError> {
-        // ext::tls
         let tls = tls::credentials(config).map_err(|error| ServeError::System {
             doing: "loading the certificates",
             source: io::Error::other(error),
@@ -33,7 +32,7 @@ impl Inputs {
         let is_empty =
             || matches!(read_identity(&config.data), Err(DirectoryError::NotInitialized { .. }));
         let password = match config.auth.password_file.as_deref().map(config::read_password) {
-            // ext::membership: an empty server would otherwise become a member first, and fail
+            // An empty server would otherwise become a member first, and fail
             // then.
             Some(Err(error)) if when_empty != WhenEmpty::Refuse && is_empty() => {
                 return Err(unusable_password(error));

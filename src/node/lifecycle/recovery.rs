@@ -109,7 +109,7 @@ pub fn recover(
 ) -> Result<(RecoveredState, Storage), ServeError> {
     let _logging = progress.log_periodically();
     let identity = directory.identity();
-    rollback::check_may_start(&config.data)?; // ext::rollback
+    rollback::check_may_start(&config.data)?;
     if let Some(origin) = &identity.restored {
         let (cluster, snapshot) = (&origin.cluster_id, origin.snapshot);
         log::info!("restored from cluster={cluster}: the log continues after {snapshot}");
@@ -117,7 +117,7 @@ pub fn recover(
     let snapshot_urgency = Urgency::default();
     let (snapshots, snapshot) = open_snapshots(config, directory, snapshot_urgency.clone())?;
     progress.set_stage("building the state from its snapshot");
-    let plan = available::plan(config); // ext::memory
+    let plan = available::plan(config);
     let mut machine = load_state(config, &plan, snapshot.as_ref())?;
     progress.set_stage("reading the journal");
     let run_id = random_id()?;
@@ -148,12 +148,11 @@ pub fn recover(
         has_joined: identity.membership.is_empty(),
     };
     let known_peers = directory.known_peers()?;
-    // ext::membership
     let founding = FoundingFacts::new(directory, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     progress.set_stage("applying the journal");
-    let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index); // ext::replay
+    let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index);
     let in_log = |file: CommittedFile| file.read().filter(|entry| outline.contains(*entry));
     let compacted = in_log(CommittedFile::of_compaction(&config.data));
     let last_committed = in_log(CommittedFile::in_directory(&config.data)).unwrap_or_default();
@@ -176,7 +175,6 @@ pub fn recover(
     kv::limit_script_cache(0); // the applier runs the scripts from now on
     replay_watch.pause(Index(machine.applied_index()));
     let mut server = build_server(config, &plan, restart, &log);
-    // ext::replay
     if ReplayTime::default().add(start.elapsed(), machine.memory_bytes()) {
         server.request_snapshot();
     }
@@ -214,7 +212,6 @@ fn load_state(
 ) -> Result<StateMachine, ServeError> {
     let Some(file) = newest else { return Ok(StateMachine::default()) };
     let start = Instant::now();
-    // ext::memory
     let state = loading::load(&Gauge::new(plan.clone()), file).map_err(|error| match error {
         LoadError::File(StateFileError::State {
             source: RestoreError::Encoding { found: found @ 2..6 },

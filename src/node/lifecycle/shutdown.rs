@@ -151,7 +151,6 @@ impl Shutdown<'_> {
 
     /// Lets feeds read their last changes, and the error that says where to resume.
     fn wait_for_feeds(&self, clients: &Clients) -> Step {
-        // ext::feed
         let feeds =
             || clients.all().iter().filter(|it| it.with_connection(|it| it.has_feed())).count();
         while let before @ 1.. = feeds() {

@@ -76,7 +76,7 @@ impl Peers {
             announced_addresses: Mutex::default(),
             sentinel_addresses: Mutex::new(sentinel_addresses),
             known: Mutex::new(known),
-            founding: Founding::new(founding, Arc::clone(server)), // ext::membership
+            founding: Founding::new(founding, Arc::clone(server)),
             tls: peer_tls(config, tls),
         })
     }

@@ -12,7 +12,7 @@ use crate::node::{apply, fast_path};
 pub const STACK_BYTES: usize = 2 << 20;
 
 pub fn run(node: &Node, batches: &Wakeups<ApplyBatch>) {
-    let defragmenter = &node.memory.defragmenter; // ext::memory
+    let defragmenter = &node.memory.defragmenter;
     defragmenter.applier.get_or_init(std::thread::current);
     while let Some(batch) = batches.receive_with(None, || defragmenter.collect_if_due()) {
         apply::execute(node, batch, true, &|clients| fast_path::send_replies(node, clients));

@@ -43,7 +43,6 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = create_client(node, socket, address);
-    // ext::auth, ext::memory
     let refusal = if pressure::refuses_connection(node) {
         "the memory is used up"
     } else if !node.clients.add(&client) && !unauthenticated::replace_oldest(node, &client) {
@@ -56,7 +55,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
     } else {
         return;
     };
-    node.stats.rejected_connections.fetch_add(1, Relaxed); // ext::stats
+    node.stats.rejected_connections.fetch_add(1, Relaxed);
     if let Some(times) = node.client_warnings.count(refusal, clock::now()) {
         log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }
@@ -72,7 +71,7 @@ pub fn create_client(node: &Node, socket: ClientSocket, address: SocketAddr) -> 
         session.report_cluster_mode();
     }
     let connection = events::connection_opened(node, id, session, clock::now());
-    Arc::new(Client::new(id, address, socket, connection, Arc::clone(&node.stats))) // ext::stats
+    Arc::new(Client::new(id, address, socket, connection, Arc::clone(&node.stats)))
 }
 
 /// The session of a new connection, not yet subject to the users.
@@ -82,7 +81,7 @@ pub fn new_session(node: &Node, id: ClientId, address: SocketAddr, is_relayed: b
         // The console has only lines, even for long values. A line may take twice its size.
         limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
     }
-    let scripts = Arc::clone(&node.scripts.cache); // ext::scripts
+    let scripts = Arc::clone(&node.scripts.cache);
     let mut session = Session::new(id.0, address.to_string(), limits, scripts);
     session.set_cluster_version(node.settings.version());
     session

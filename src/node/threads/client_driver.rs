@@ -40,13 +40,13 @@ pub enum Next {
 /// connection that may bring FAULT RESUME keeps its own.
 pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
     let is_busy = node.config.tuning.fast_paths && node.clients.count() > BLOCKING_CONNECTIONS_MAX;
-    (is_busy && !node.faults.is_paused()).then(|| node.pollers.least_loaded())? // ext::faults
+    (is_busy && !node.faults.is_paused()).then(|| node.pollers.least_loaded())?
 }
 
 /// A limit on the size of the next read from this client, while memory is scarce or the client
 /// has not authenticated.
 pub fn read_bytes_max(node: &Node, client: &Client, is_unauthenticated: bool) -> Option<usize> {
-    // ext::memory: saves locking the connection.
+    // Saves locking the connection.
     let may_be_limited = is_unauthenticated || node.memory.budget.is_scarce();
     may_be_limited.then(|| client.with_connection(|connection| connection.read_bytes_max()))?
 }
@@ -60,12 +60,12 @@ pub fn advance(
     requests: &mut Vec<Submission>,
 ) -> (Next, TurnReport) {
     if !received.is_empty() {
-        node.stats.input_bytes.fetch_add(received.len() as u64, Relaxed); // ext::stats
+        node.stats.input_bytes.fetch_add(received.len() as u64, Relaxed);
     }
     let (exclusion, earlier_requests) = (node.server.exclusion(), requests.len());
     let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
-        connection.set_tls_buffer_bytes(client.socket.buffered_bytes()); // ext::memory
+        connection.set_tls_buffer_bytes(client.socket.buffered_bytes());
         let action = connection.advance(received, now, requests);
         (action, connection.take_turn_report())
     });
@@ -91,9 +91,8 @@ pub fn advance(
         }),
         DriverAction::Execute(command) => execute(node, client, *command),
         DriverAction::Authenticate(credentials) => {
-            auth::authenticate(node, client, *credentials, now) // ext::auth
+            auth::authenticate(node, client, *credentials, now)
         }
-        // ext::blocking
         DriverAction::Join(request) => requests.push(blocking::join(node, client.id, *request)),
         DriverAction::EndPipeline => node.server.update(|server| {
             node.pollers.submit_batch(server);
@@ -121,7 +120,6 @@ fn describe_turn(client: &Client, report: &TurnReport, requests: &[Submission]) 
 
 /// Call it after [`Next::Wait`]. See [`Client::read_ahead`].
 pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAheadStatus {
-    // ext::memory
     client.read_ahead(scratch, clock::now()).unwrap_or_else(|error| {
         abort_failed(node, client, &error);
         ReadAheadStatus::Idle
@@ -141,7 +139,6 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
             connection.meter().set_time(clock::now());
             connection.complete_command(reply);
         });
-        // ext::faults
         if node.faults.is_paused() {
             // The polling thread would send the reply to FAULT only after the pause.
             client.flush(&mut Vec::new(), ClientSocket::send_nonblocking);
@@ -175,7 +172,6 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
 /// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`, unless
 /// it is still sending. A subscriber is limited by the size of its backlog instead.
 pub fn abort_stalled(client: &Client) {
-    // ext::pubsub
     if client.with_connection(|connection| connection.is_subscribed()) {
         return client.wake();
     }
@@ -198,7 +194,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
 /// Releases everything that the server holds for a client.
 pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
-    blocking::leave(node, client.id); // ext::blocking
+    blocking::leave(node, client.id);
     node.server.update(|server| node.pollers.hang_up(server, client.id));
     if !events::connection_closed(node, client) {
         node.clients.remove(client.id);

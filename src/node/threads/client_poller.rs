@@ -52,7 +52,7 @@ pub struct Poller {
     /// Each entry's `deadline`, ordered.
     deadlines: BTreeSet<(Instant, ClientId)>,
     requests: Vec<Submission>,
-    publishers: HeldPublishers, // ext::pubsub
+    publishers: HeldPublishers,
     received: Vec<u8>,
     read_buffer: Vec<u8>,
     write_buffer: Vec<u8>,
@@ -123,7 +123,6 @@ impl Entry {
             return false;
         }
         match client_driver::read_ahead(node, &self.client, buffer) {
-            // ext::memory
             ReadAheadStatus::Idle => {}
             ReadAheadStatus::Drained => self.is_readable = false,
             ReadAheadStatus::Postponed(time) => self.read_ahead_at = Some(time),
@@ -174,7 +173,7 @@ impl Poller {
             runnable: Vec::new(),
             deadlines: BTreeSet::new(),
             requests: Vec::new(),
-            publishers: HeldPublishers::default(), // ext::pubsub
+            publishers: HeldPublishers::default(),
             received: Vec::new(),
             read_buffer: vec![0; READ_BYTES],
             write_buffer: Vec::new(),
@@ -199,7 +198,7 @@ impl Poller {
     pub fn run_round(&mut self, node: &Arc<Node>) {
         let now = clock::now();
         self.take_expired(now);
-        self.release_publishers(node, now); // ext::pubsub
+        self.release_publishers(node, now);
         self.serve_runnable(node, now);
         // Replies go out second, so that the new requests are replicated in the meantime.
         self.take_queue_events();
@@ -208,7 +207,6 @@ impl Poller {
 
     /// Whether a round would have work even without an event of a socket or a deadline.
     pub fn is_busy(&self) -> bool {
-        // ext::pubsub
         let has_publishers = self.queue.turns.is_wanted() || self.publishers.can_release();
         !self.runnable.is_empty() || !self.queue.events.is_empty() || has_publishers
     }
@@ -343,14 +341,13 @@ impl Poller {
         if entry.next == Next::Close {
             return self.close(node, id);
         }
-        // ext::pubsub
         if report.features.is_publishing && node.pollers.are_several() {
             entry.is_held = true;
             let requests = requests.split_off(earlier_requests);
             self.publishers.hold(&node.pollers, &self.queue, id, requests);
         }
         let mut has_more = entry.write(node, &mut self.write_buffer, now);
-        has_more |= entry.read_ahead(node, &mut self.read_buffer); // ext::memory
+        has_more |= entry.read_ahead(node, &mut self.read_buffer);
         if has_more || entry.next == Next::Continue || entry.can_read() {
             mark_runnable(entry, &mut self.runnable);
         }

@@ -70,9 +70,8 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         if report.has_output {
             fast_path::send_own_replies(node, client); // replies to PING and the like
         }
-        // ext::memory
         if !node.memory.budget.is_plentiful(0) {
-            // ext::memory: the budget covers neither these buffers nor the thread's free pages.
+            // The budget covers neither these buffers nor the thread's free pages.
             (received, requests) = (Vec::new(), Vec::new());
             mimalloc::collect(true);
         }
@@ -102,7 +101,6 @@ impl Input {
     /// Blocks until the thread is woken, or must look at the socket again.
     fn wait(&mut self, node: &Node, client: &Client, wakeups: &Wakeups, now: Instant) {
         let status = client_driver::read_ahead(node, client, &mut self.buffer);
-        // ext::memory
         if status != ReadAheadStatus::Drained {
             self.read_ahead_at = now;
         }

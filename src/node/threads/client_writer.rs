@@ -29,9 +29,8 @@ pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         if buffer.capacity() > IDLE_BYTES_MAX {
             buffer = Vec::new();
         }
-        // ext::memory
         if !node.memory.budget.is_plentiful(0) {
-            mimalloc::collect(true); // ext::memory: see `client_reader`
+            mimalloc::collect(true); // see `client_reader`
         }
         match flushed {
             Flushed::Done => {}

@@ -57,7 +57,7 @@ pub fn start(
     wakeups: Wakeups,
 ) -> Result<(), ServeError> {
     let LogFiles { journal, disk, format, clock, snapshot_urgency } = files;
-    let disk_monitor = DiskMonitor::of(setup.config, recycled_max, snapshot_urgency); // ext::disk
+    let disk_monitor = DiskMonitor::of(setup.config, recycled_max, snapshot_urgency);
     let throttle = Throttle::Considerate(disk_monitor.space_urgency());
     let segment_tasks =
         SegmentTasks::start(disk, throttle, setup.server.channels.log_writer.clone())?;
@@ -129,12 +129,11 @@ impl LogWriter<'_> {
             let (ms, entries) = ((end - start).as_millis(), write.entries.len());
             log::info!("slow disk: a write and its sync took ms={ms} entries={entries}");
         }
-        // ext::faults
         if self.node.faults.is_active.load(Relaxed) {
-            self.node.faults.delay_disk_write(); // ext::faults
+            self.node.faults.delay_disk_write();
             end = Instant::now();
         }
-        self.node.server.measurements.record_fsync(start, end); // ext::stats
+        self.node.server.measurements.record_fsync(start, end);
         Ok(end)
     }
 
@@ -203,7 +202,7 @@ impl LogWriter<'_> {
     fn maintain_segments(&mut self) -> Result<(), JournalError> {
         let newest = self.node.server.read(|server| server.raft().snapshots().newest());
         self.journal.snapshot_published(newest);
-        *self.node.disk.extent.lock() = Some(self.journal.extent()); // ext::disk
+        *self.node.disk.extent.lock() = Some(self.journal.extent());
         self.segment_tasks.exchange(&mut self.journal)
     }
 }

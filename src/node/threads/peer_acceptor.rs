@@ -40,7 +40,7 @@ impl PeerService for RunningService {
             return opening.answer_inquiries(&ours, respond).map(|()| None);
         }
         if !opening.is_fault_request() {
-            // ext::faults: a peer keeps dialling a paused server, and each attempt would leave a
+            // A peer keeps dialling a paused server, and each attempt would leave a
             // blocked thread.
             if !self.node.faults.wait_for_resume(HANDSHAKE_TIMEOUT) {
                 return Ok(None);
@@ -52,7 +52,7 @@ impl PeerService for RunningService {
     }
 
     fn receive(&self, id: ConnectionId, inbound: Inbound, address: SocketAddr) {
-        let (discovery, peer) = (&self.node.membership, inbound.peer.server); // ext::membership
+        let (discovery, peer) = (&self.node.membership, inbound.peer.server);
         match discovery.connected(peer, inbound.introduction.as_ref()) {
             Ok(Some(link)) => self.read_from(id, &link, inbound, address),
             Ok(None) => {}
@@ -83,7 +83,7 @@ impl RunningService {
         link.encryption.add_incoming(id, inbound.is_encrypted());
         link.check();
 
-        commands::recall(node, peer); // ext::faults
+        commands::recall(node, peer);
         let reason = peer_receiver::run(node, link, inbound);
 
         if logged.is_some() || start.elapsed() >= STABLE_AFTER {

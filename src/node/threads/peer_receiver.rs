@@ -46,7 +46,6 @@ pub fn run(node: &Node, link: &Link, inbound: Inbound) -> String {
     let peer = inbound.peer.server;
     let mut receiver =
         Receiver { node, link, inbound, is_recorded: false, part_reported_at: Instant::now() };
-    // ext::faults
     let (mut delayed, mut is_open) = (DelayQueue::new(), true);
     loop {
         let mut timeout = None;
@@ -89,7 +88,6 @@ impl Receiver<'_> {
             return [None, Some(Input::End(REPLACED.to_owned()))];
         }
         let (node, peer) = (self.node, self.inbound.peer.server);
-        // ext::faults
         let (notice, is_lost) = (self.inbound.take_notice(), node.faults.drops_message_from(peer));
         let removal = match notice {
             Some(Notice::Removed { committed }) if !is_lost => {
@@ -139,7 +137,6 @@ impl Receiver<'_> {
             return Some(Input::End(format!("refused: {error}")));
         }
         self.is_recorded = true;
-        // ext::dashboard
         node.dashboard.timeline.record_messages(peer, &frame.raft, &frame.gateway, delay, is_lost);
         if is_lost {
             self.inbound.take_received_bytes();

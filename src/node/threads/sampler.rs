@@ -10,12 +10,12 @@ use crate::node::services::problems;
 
 pub fn run(node: &Node) {
     let has_charts = node.config.dashboard.enabled;
-    let mut charts = has_charts.then(|| dashboard::Sampler::new(node)); // ext::dashboard
+    let mut charts = has_charts.then(|| dashboard::Sampler::new(node));
     loop {
-        problems::refresh(node, reports::collect_problems); // ext::problems
-        thread::sleep(dashboard::time_to_next_sample()); // ext::dashboard
+        problems::refresh(node, reports::collect_problems);
+        thread::sleep(dashboard::time_to_next_sample());
         if let Some(charts) = &mut charts {
-            dashboard::sample(node, charts); // ext::dashboard
+            dashboard::sample(node, charts);
         }
     }
 }

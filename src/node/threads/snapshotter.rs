@@ -61,7 +61,7 @@ impl Snapshotter<'_> {
         });
         let saved = state_file::save(&self.snapshots, &node.config.cluster, members, id, &state);
         drop(state);
-        node.memory.gauge.snapshots.end(); // ext::memory
+        node.memory.gauge.snapshots.end();
         match saved {
             Ok(file) => {
                 let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
@@ -129,7 +129,6 @@ impl Snapshotter<'_> {
     fn install(&self, transfer: SnapshotTransferId, file: Receiver<RealDisk>) {
         self.await_applier(file.stored_bytes());
         let (node, id, start) = (self.node, file.id(), Instant::now());
-        // ext::memory
         let gauge = &node.memory.gauge;
         gauge.snapshots.begin(gauge);
         let loaded = file.finish_if(|file| loading::load(gauge, file));
@@ -159,7 +158,6 @@ impl Snapshotter<'_> {
 
     /// The applier may itself wait for a state to be written, so those are written meanwhile.
     fn await_applier(&self, file_bytes: u64) {
-        // ext::memory
         while loading::must_await_applier(self.node, file_bytes) {
             match self.node.snapshot_handoff.take_to_write() {
                 Some((id, state)) => self.save(id, state),

@@ -20,7 +20,7 @@ pub fn start(threads: &Spawner<Node>) -> Result<(), ServeError> {
 }
 
 fn run(node: &Node, client_timer: &ClientTimer) {
-    let mut pace = Pace::default(); // ext::faults
+    let mut pace = Pace::default();
     for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
         let is_due = pace.wait_for_tick(node, |paused| node.dashboard.remember_state(paused));
         let answers = if is_due { node.server.tick() } else { Vec::new() };

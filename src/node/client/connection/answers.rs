@@ -43,28 +43,27 @@ impl Connection {
             Purpose::MemoryUsage { key_bytes } => {
                 self.answer(slot, memory_usage::of_key(answer, key_bytes), None);
             }
-            Purpose::SubscriberCounts => self.complete_counts(slot, answer), // ext::pubsub
+            Purpose::SubscriberCounts => self.complete_counts(slot, answer),
             Purpose::Watch => self.complete_watch(slot, answer),
             Purpose::Exec(notes) => self.complete_exec(slot, answer, *notes),
-            Purpose::LastIndex => self.complete_last_index(slot, answer), // ext::feed
-            Purpose::Subscription => self.complete_subscription(slot, answer), // ext::pubsub
-            Purpose::Wait => self.complete_wait(slot, answer),            // ext::blocking
-            Purpose::ConfirmingRead => self.complete_confirming_read(slot, answer), // ext::auth
+            Purpose::LastIndex => self.complete_last_index(slot, answer),
+            Purpose::Subscription => self.complete_subscription(slot, answer),
+            Purpose::Wait => self.complete_wait(slot, answer),
+            Purpose::ConfirmingRead => self.complete_confirming_read(slot, answer),
         }
     }
 
     /// Makes an answer the reply to its request.
     pub fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
-        // ext::auth
         if self.access.is_revoked {
-            answer = self.check_answer(slot, answer); // ext::auth
+            answer = self.check_answer(slot, answer);
         }
         let reply = match answer {
             Answer::Deferred(query) => {
                 return self.long_queries.push_back(LongQuery { slot, query, filter });
             }
             Answer::Done(reply) if reply.children().len() > UNDROPPED_ELEMENTS_MAX => {
-                self.drop_if_far_over_budget(slot, reply) // ext::memory
+                self.drop_if_far_over_budget(slot, reply)
             }
             Answer::Done(reply) => reply,
             Answer::Unknown => {
@@ -85,13 +84,12 @@ impl Connection {
             }
             self.pipeline.observe_reply(&reply);
         }
-        self.on_reply(slot, &reply); // ext::connection
+        self.on_reply(slot, &reply);
         self.replies.fill(slot, reply);
     }
 
     fn complete_watch(&mut self, slot: Slot, answer: Answer) {
         self.blocked = None;
-        // ext::auth
         match self.check_answer(slot, answer) {
             Answer::Done(Reply::Watched { seen_at, existed }) => {
                 self.reply(slot, Reply::Ok);

@@ -51,7 +51,6 @@ impl Connection {
         if self.phase != Phase::Open {
             return Some(DriverAction::Continue);
         }
-        // ext::auth
         if self.is_suspended() {
             return Some(DriverAction::Wait);
         }
@@ -117,12 +116,12 @@ impl Connection {
         if std::mem::take(&mut self.is_learning_version) && reply != Reply::Ok {
             return self.fail_to_learn_version(slot, reply);
         }
-        // ext::feed: a feed that has started accepts no further commands, so this was its FEED.
+        // A feed that has started accepts no further commands, so this was its FEED.
         if self.ext.feed.is_some() {
             return self.complete_feed_request(slot, reply);
         }
         self.reply(slot, reply);
-        self.end_user_change(); // ext::auth
+        self.end_user_change();
     }
 
     /// The end of a subscription can close the connection while its last request waits for the

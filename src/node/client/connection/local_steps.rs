@@ -54,7 +54,6 @@ impl Connection {
         };
         exec.position = position;
         let reply = match into_command(step) {
-            // ext::auth
             Ok(command) if self.authorized_revision().is_ok() => {
                 self.blocked = Some(Blocked::LocalStep(exec));
                 return Some(DriverAction::Execute(Box::new(command)));

@@ -213,7 +213,6 @@ impl Connection {
         if self.followed_generation != Some(generation) {
             self.follow_server(generation, now);
         }
-        // ext::memory
         self.memory.count_received(received.len());
         let action = match &mut self.phase {
             Phase::Open => match self.take_requests(received, now, requests) {
@@ -222,7 +221,7 @@ impl Connection {
                 {
                     read
                 }
-                action => self.after_wait(action, now), // ext::memory
+                action => self.after_wait(action, now),
             },
             Phase::Draining { .. } => self.drain(now),
             Phase::Lingering { deadline, discarded_bytes } => {
@@ -251,7 +250,6 @@ impl Connection {
     /// Whether a read or write can go straight to the gateway: the connection's user is settled,
     /// and it has no feed, no refused pipeline and no request that holds up the next one.
     fn is_ordinary(&self) -> bool {
-        // ext::connection
         self.phase == Phase::Open
             && self.access.is_settled
             && self.ext.feed.is_none()
@@ -263,7 +261,7 @@ impl Connection {
     /// Gives the session the server's current users, cluster version and settings.
     fn follow_server(&mut self, generation: u64, now: Instant) {
         self.follow_users(now);
-        self.on_settings_changed(); // ext::connection
+        self.on_settings_changed();
         self.session.set_cluster_version(self.settings.version());
         self.session.set_at_max_memory(self.settings.is_at_max_memory());
         // With `maxmemory` set, every write can change whether the store has reached it.
@@ -318,7 +316,6 @@ impl Connection {
 
     /// Whether no output may be sent now. No request can follow a FEED.
     fn is_withholding(&self) -> bool {
-        // ext::feed, ext::auth
         self.pipeline.is_withholding && self.phase == Phase::Open && self.ext.feed.is_none()
             || self.access.is_suspended && !self.is_closed()
     }
@@ -335,7 +332,7 @@ impl Connection {
         }
         self.replies.output.consume(bytes);
         self.memory.count_sent(bytes);
-        self.on_bytes_sent(bytes); // ext::connection
+        self.on_bytes_sent(bytes);
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;
         }
@@ -346,7 +343,7 @@ impl Connection {
         if self.replies.meter.has_news {
             self.replies.meter.publish(address, self.session.name());
         }
-        self.charge_memory(); // ext::memory
+        self.charge_memory();
     }
 
     // ---- Queries. ----
@@ -377,7 +374,7 @@ impl Connection {
     /// Whether the server can stop without losing a reply. Unsent changes of a FEED and messages do
     /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
-        self.is_drained() || (self.is_listening() && self.replies.is_answered()) // ext::connection
+        self.is_drained() || (self.is_listening() && self.replies.is_answered())
     }
 
     /// Measures the requests. Give it the time before each batch of answers.
@@ -391,14 +388,13 @@ impl Connection {
             requests_parsed: std::mem::take(&mut self.requests_parsed),
             protocol_error: self.protocol_error.take(),
             has_output: self.has_output(),
-            features: self.feature_report(), // ext::connection
+            features: self.feature_report(),
             may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
         }
     }
 
     /// Whether every reply has been sent.
     pub fn is_drained(&self) -> bool {
-        // ext::feed
         self.replies.is_answered() && self.replies.unsent_bytes() == 0 && !self.outlives_input()
     }
 

@@ -104,7 +104,7 @@ impl Connection {
     pub(super) fn refuse_command(&self, command: &ServerCommand) -> Option<Reply> {
         let refusal =
             self.pipeline_refusal().filter(|_| !matches!(command, ServerCommand::Introspect(_)));
-        refusal.or_else(|| self.authorized_revision().err()) // ext::auth
+        refusal.or_else(|| self.authorized_revision().err())
     }
 
     /// The reply to the rest of a refused pipeline. That includes AUTH, or the retry would run the

@@ -58,7 +58,7 @@ impl Connection {
         if !received.is_empty() {
             self.observe_input(now);
         }
-        self.on_turn(!received.is_empty()); // ext::connection
+        self.on_turn(!received.is_empty());
         self.pipeline.is_timing_pause = false;
         self.session.lend_buffer(received);
         let action = loop {
@@ -68,9 +68,8 @@ impl Connection {
         };
         self.session.reclaim_buffer(received);
         self.submit_last(&mut turn);
-        // ext::feed, ext::memory
         if self.memory.uses_budget && !self.wants_changes() {
-            self.release_reservation(); // ext::memory
+            self.release_reservation();
         }
         if self.pipeline.is_withholding {
             return self.await_pause(action, now);
@@ -99,7 +98,6 @@ impl Connection {
         if turn.reply_bytes > TURN_BYTES_MAX {
             return Some(DriverAction::Continue);
         }
-        // ext::memory
         let incoming = match self.next_request(now) {
             Ok(incoming) => incoming,
             Err(NoRequest::NeedsInput) => return Some(self.read_more(deadline, now)),
@@ -204,16 +202,13 @@ impl Connection {
     /// Encodes the last read or write, into which nothing more will be merged.
     pub(super) fn submit_last(&mut self, turn: &mut Turn<'_>) {
         let Some(Unsubmitted { slot, request, cost }) = turn.last.take() else { return };
-        // ext::auth
         let revision = self.access.revision.expect("only a user's request is submitted");
         let request = match request {
-            // ext::connection
             ClientRequest::Write(proposal) => match self.on_write(slot, &proposal) {
                 Ok(annotations) => Request::annotated(&proposal, revision, cost, &annotations),
                 Err(refusal) => return self.accept_answer(slot, Answer::Done(refusal)),
             },
             ClientRequest::Read(it) => Request { kind: RequestKind::Read(it), cost },
-            // ext::readiness
             ClientRequest::StaleRead(it) if !self.settings.allows_stale_reads.load(Relaxed) => {
                 Request { kind: RequestKind::Read(it), cost }
             }

@@ -41,7 +41,6 @@ impl Connection {
         self.count_unauthenticated_request();
         let is_handshake = is_sentinel_handshake(&self.session, incoming.command);
         match incoming.step {
-            // ext::sentinel
             _ if is_handshake && self.ext.pubsub.is_unavailable() => {
                 self.respond(Response::Nothing, pending, turn);
                 self.close(Close::AfterReply);
@@ -49,7 +48,7 @@ impl Connection {
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), pending, turn),
                 None => {
-                    self.ext.pubsub.is_publishing |= incoming.profile.is_publishing; // ext::pubsub
+                    self.ext.pubsub.is_publishing |= incoming.profile.is_publishing;
                     if let Some(filter) = incoming.filter {
                         pending.purpose = Purpose::Listing(filter);
                     } else if incoming.command.is_some_and(|it| it.has(Flag::CountsSubscribers)) {
@@ -62,7 +61,6 @@ impl Connection {
                     }
                 }
             },
-            // ext::pubsub
             Step::Reply(reply) => self.respond_or_subscribe(Response::Reply(reply), pending, turn),
             Step::Push(pushes) => {
                 let pushed_bytes: usize = pushes.iter().map(Reply::heap_bytes).sum();
@@ -84,10 +82,9 @@ impl Connection {
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
-        // ext::blocking
         if let Some(command) = blocking_call(&request) {
             self.submit_last(turn); // only adjacent requests are merged
-            self.confirm_rights(turn); // ext::auth
+            self.confirm_rights(turn);
             self.blocked = Wait::schedule(command, pending, &mut self.replies).map(Blocked::Wait);
             return;
         }
@@ -95,7 +92,6 @@ impl Connection {
         match request {
             ClientRequest::Write(proposal) => self.propose(proposal, cost, pending, turn),
             ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
-                // ext::feed
                 if self.ext.feed.is_some() {
                     pending.purpose = Purpose::LastIndex; // a feed allows no other read
                 }
@@ -152,7 +148,7 @@ impl Connection {
     ) {
         let prepare = |call| self.ext.scripts.prepare(call, self.settings.is_at_max_memory());
         proposal.script_calls().for_each(prepare);
-        self.confirm_rights(turn); // ext::auth
+        self.confirm_rights(turn);
         if let Proposal::Transaction { watches, .. } = &proposal {
             let (watches, usage_steps) = (watches.clone(), self.session.take_usage_steps());
             pending.purpose = Purpose::Exec(Box::new(ExecNotes { watches, usage_steps }));

@@ -12,7 +12,6 @@ impl Connection {
     /// Has the driver bring the version up to date. The client has not sent this command, and gets
     /// no reply to it.
     pub(super) fn learn_version(&mut self) {
-        // ext::pubsub
         if self.ext.pubsub.is_unavailable() && self.session.holds_sentinel_patterns() {
             return;
         }

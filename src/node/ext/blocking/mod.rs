@@ -36,7 +36,7 @@ pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
     let first = node.blocking.update(|waiters| {
         let first = waiters.join(client, database, call, node.blocking.now_ms());
         if is_tracked {
-            waiters.end_with_attempt(client); // ext::tracking
+            waiters.end_with_attempt(client);
         }
         first
     });
@@ -126,7 +126,7 @@ fn carry_out(
             }
         }
     }
-    // ext::tracking: before the next attempts, which hold invalidations back again.
+    // Before the next attempts, which hold invalidations back again.
     if !node.tracking.is_idle() {
         let waiting = answered.iter().filter(|id| waiters.contains(**id));
         let clients = waiting.filter_map(|id| node.clients.get(*id));

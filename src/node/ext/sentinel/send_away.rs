@@ -30,7 +30,7 @@ pub(super) fn close_standby_connections(node: &Node) {
 }
 
 fn close_connections(node: &Node, reason: Unhealthy) {
-    // ext::tracking: a library may go on using its cache until it has reconnected.
+    // A library may go on using its cache until it has reconnected.
     tracking::empty_caches(node).iter().for_each(|client| client.wake());
 
     let count = close(node, |client| {
