@@ -51,7 +51,7 @@ pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Insta
 
 /// A driver has advanced the connection once.
 pub fn turn_ended(node: &Node, client: &Client, report: &TurnReport, now: Instant) {
-    if report.features.has_pop_to_check {
+    if report.has_pop_to_check {
         redelivery::receipts::check(node, client, None, now);
     }
     node.stats.count_requests(report.requests_parsed);

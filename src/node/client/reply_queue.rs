@@ -271,11 +271,6 @@ impl ReplyQueue {
         }
     }
 
-    /// The size of the unsent output, and of what waits behind a pending reply.
-    fn backlog_bytes(&self) -> usize {
-        self.output.unsent_bytes() + self.places_bytes
-    }
-
     /// Whether the client has left too much unread to be sent a message that it has not asked for.
     pub fn is_too_slow(&self, limit: BacklogLimit) -> bool {
         let budget = self.budget();
@@ -285,7 +280,8 @@ impl ReplyQueue {
             BacklogLimit::Share(_) => budget.limit_bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),
             BacklogLimit::Fixed(bytes) => budget.limit_bytes.min(bytes),
         };
-        self.backlog_bytes() > bytes_max
+        // What waits behind a pending reply counts too.
+        self.output.unsent_bytes() + self.places_bytes > bytes_max
     }
 
     pub fn budget(&self) -> &Arc<MemoryBudget> {

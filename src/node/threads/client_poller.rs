@@ -337,11 +337,11 @@ impl Poller {
         let earlier_requests = requests.len();
         entry.read(node, received, &mut self.read_buffer, now);
         let (next, report) = client_driver::advance(node, &entry.client, received, now, requests);
-        (entry.next, entry.is_unauthenticated) = (next, report.features.is_unauthenticated);
+        (entry.next, entry.is_unauthenticated) = (next, report.is_unauthenticated);
         if entry.next == Next::Close {
             return self.close(node, id);
         }
-        if report.features.is_publishing && node.pollers.are_several() {
+        if report.is_publishing && node.pollers.are_several() {
             entry.is_held = true;
             let requests = requests.split_off(earlier_requests);
             self.publishers.hold(&node.pollers, &self.queue, id, requests);

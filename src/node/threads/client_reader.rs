@@ -62,7 +62,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         let now = Instant::now();
         let (next, report) =
             client_driver::advance(node, client, &mut received, now, &mut requests);
-        if report.features.is_publishing {
+        if report.is_publishing {
             await_earlier_input(&node.clients, client); // ext::pubsub
         }
         client_driver::submit(node, &mut requests);
@@ -132,18 +132,14 @@ impl Input {
         let timeout = deadline.map(|deadline| until(deadline).max(Duration::from_millis(1)));
         // Kept until a read times out, which saves a busy client a system call per request.
         self.is_checking |= report.may_be_refused;
-        let interval = if report.features.is_blocked_on_keys {
-            BLOCKED_CHECK_INTERVAL
-        } else {
-            REFUSAL_CHECK_INTERVAL
-        };
+        let interval =
+            if report.is_blocked_on_keys { BLOCKED_CHECK_INTERVAL } else { REFUSAL_CHECK_INTERVAL };
         let timeout = timeout.into_iter().chain(self.is_checking.then_some(interval)).min();
         if timeout != self.timeout && client.socket.tcp().set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }
-        let bytes_max =
-            client_driver::read_bytes_max(node, client, report.features.is_unauthenticated)
-                .unwrap_or(READ_BYTES);
+        let bytes_max = client_driver::read_bytes_max(node, client, report.is_unauthenticated)
+            .unwrap_or(READ_BYTES);
         match client.turns.receive(&client.socket, &mut self.buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
             Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),

@@ -64,18 +64,17 @@ impl Connection {
             _ => false,
         };
         if let Some(Blocked::AfterEarlierReplies(slot, request)) = self.blocked.take_if(is_ready) {
-            Some(self.begin_postponed(slot, request))
-        } else if let Some(action) = self.run_local_step().or_else(|| self.advance_wait()) {
-            Some(action)
-        } else if self.blocked.is_some()
-            || !self.adopt_revision()
-            || self.has_too_many_unread_replies()
-        {
-            Some(DriverAction::Wait)
-        } else {
-            self.settle_access();
-            None
+            return Some(self.begin_postponed(slot, request));
         }
+        if self.blocked.is_some() {
+            let action = self.run_local_step().or_else(|| self.advance_wait());
+            return Some(action.unwrap_or(DriverAction::Wait));
+        }
+        if !self.adopt_revision() || self.has_too_many_unread_replies() {
+            return Some(DriverAction::Wait);
+        }
+        self.settle_access();
+        None
     }
 
     fn begin_postponed(&mut self, slot: Slot, request: Postponed) -> DriverAction {
@@ -128,13 +127,11 @@ impl Connection {
     /// earlier ones. Only `obstacle` starts such a request, so it gets no reply.
     pub(super) fn drop_unstarted_request(&mut self) {
         let slot = match &self.blocked {
-            Some(Blocked::AfterEarlierReplies(slot, _)) => Some(*slot),
-            Some(Blocked::Wait(wait)) => wait.slot_before_start(),
-            _ => None,
+            Some(Blocked::AfterEarlierReplies(slot, _)) => *slot,
+            Some(Blocked::Wait(wait)) if wait.command.is_some() => wait.slot,
+            _ => return,
         };
-        if let Some(slot) = slot {
-            self.blocked = None;
-            self.replies.respond(slot, Response::Nothing);
-        }
+        self.blocked = None;
+        self.replies.respond(slot, Response::Nothing);
     }
 }

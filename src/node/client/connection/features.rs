@@ -55,20 +55,10 @@ impl View<'_> {
     }
 }
 
-/// What the driver must know about the features after a call to `advance`.
-pub struct FeatureReport {
-    /// A PUBLISH or a PUBSUB has been parsed.
-    pub is_publishing: bool,
-    pub is_unauthenticated: bool,
-    pub is_blocked_on_keys: bool,
-    /// The client has probably received the reply to a pop.
-    pub has_pop_to_check: bool,
-}
-
 impl Connection {
     // ---- A feature's access to its own part. ----
 
-    pub(super) fn split(&mut self) -> (&mut Features, View<'_>) {
+    fn split(&mut self) -> (&mut Features, View<'_>) {
         let (is_open, is_closed) = (self.is_open(), self.is_closed());
         let Connection { id, session, replies, settings, ext, .. } = self;
         (ext, View { id: *id, session, replies, settings, is_open, is_closed })
@@ -183,31 +173,15 @@ impl Connection {
         }
     }
 
+    /// Call it with every error that is taken from the socket.
     pub fn on_socket_error(&mut self, kind: ErrorKind) {
-        self.ext.redelivery.observe_socket_error(kind);
+        self.ext.redelivery.socket_error.get_or_insert(kind);
     }
 
     // ---- Queries. ----
 
-    /// Whether the client gets messages without asking. It can resume that at another server.
-    pub(super) fn is_listening(&self) -> bool {
-        self.ext.feed.is_some()
-            || self.ext.monitor.is_monitor()
-            || self.ext.pubsub.has_subscribed() && self.session.has_replicated_subscriptions()
-    }
-
     /// Whether a feature needs to know if the client receives the replies so far.
     pub fn awaits_receipt(&self) -> bool {
         self.ext.redelivery.has_in_transit()
-    }
-
-    pub fn feature_report(&self) -> FeatureReport {
-        FeatureReport {
-            is_publishing: self.ext.pubsub.is_publishing,
-            is_unauthenticated: self.is_unauthenticated(),
-            is_blocked_on_keys: self.is_blocked_on_keys(),
-            has_pop_to_check: self.ext.redelivery.has_in_transit()
-                && self.ext.redelivery.has_input_to_check(),
-        }
     }
 }

@@ -315,18 +315,6 @@ impl Connection {
             && reply_bytes + bytes < self.memory.read_ahead.bytes / 4
     }
 
-    /// Whether `bytes` more may be read ahead now. They need no reservation, because they are
-    /// charged at once.
-    pub(super) fn has_space_to_read_ahead(&mut self, bytes: usize) -> bool {
-        self.memory.account.read_ahead_on_overdraft()
-            || self.memory.account.fits(self.held_bytes() + bytes)
-    }
-
-    /// Queues for space or the overdraft. A connection that is queued already keeps its place.
-    pub(super) fn reserve_to_read_ahead(&mut self, bytes: usize) -> bool {
-        !self.memory.is_waiting() && self.reserve(bytes)
-    }
-
     /// Whether a client that does not read has a good reason: it has not finished sending.
     pub fn is_still_sending(&mut self) -> bool {
         let has_sent = self.memory.received_bytes >= SENDING_BYTES_MIN;
@@ -348,7 +336,7 @@ impl Connection {
         fits
     }
 
-    fn reserve(&mut self, bytes: usize) -> bool {
+    pub(super) fn reserve(&mut self, bytes: usize) -> bool {
         self.memory.uses_budget = true;
         self.report_held();
         self.memory.account.reserve(self.held_bytes() + bytes + SLACK_BYTES, self.has_no_replies())

@@ -49,8 +49,8 @@ use std::time::{Duration, Instant};
 use self::answers::LongQuery;
 use self::blocked::Blocked;
 pub use self::closing::Close;
+use self::features::Features;
 pub use self::features::View;
-use self::features::{FeatureReport, Features};
 use self::memory::MemoryUse;
 use self::pipeline::Pipeline;
 use self::rights::AccessState;
@@ -104,7 +104,12 @@ pub struct TurnReport {
     /// The invalid input for which the connection is being closed; reported once.
     pub protocol_error: Option<String>,
     pub has_output: bool,
-    pub features: FeatureReport,
+    /// A PUBLISH or a PUBSUB has been parsed.
+    pub is_publishing: bool,
+    pub is_unauthenticated: bool,
+    pub is_blocked_on_keys: bool,
+    /// The client has probably received the reply to a pop.
+    pub has_pop_to_check: bool,
     /// An answer may yet arrive, and with it a refusal that needs a call to `advance`.
     pub may_be_refused: bool,
 }
@@ -374,7 +379,10 @@ impl Connection {
     /// Whether the server can stop without losing a reply. Unsent changes of a FEED and messages do
     /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
-        self.is_drained() || (self.is_listening() && self.replies.is_answered())
+        let is_listening = self.ext.feed.is_some()
+            || self.ext.monitor.is_monitor()
+            || self.ext.pubsub.has_subscribed() && self.session.has_replicated_subscriptions();
+        self.is_drained() || (is_listening && self.replies.is_answered())
     }
 
     /// Measures the requests. Give it the time before each batch of answers.
@@ -388,7 +396,10 @@ impl Connection {
             requests_parsed: std::mem::take(&mut self.requests_parsed),
             protocol_error: self.protocol_error.take(),
             has_output: self.has_output(),
-            features: self.feature_report(),
+            is_publishing: self.ext.pubsub.is_publishing,
+            is_unauthenticated: self.is_unauthenticated(),
+            is_blocked_on_keys: self.is_blocked_on_keys(),
+            has_pop_to_check: self.awaits_receipt() && self.ext.redelivery.has_input_to_check(),
             may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
         }
     }

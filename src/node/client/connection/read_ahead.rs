@@ -108,13 +108,16 @@ impl Connection {
             let deadline = idle_since + LIMIT_TIMEOUT;
             return if now < deadline { Intake::WaitUntil(deadline) } else { self.refuse_rest() };
         }
-        if self.has_space_to_read_ahead(read_bytes) {
+        // The bytes need no reservation, because they are charged at once.
+        let total_bytes = self.held_bytes() + read_bytes;
+        if self.memory.account.read_ahead_on_overdraft() || self.memory.account.fits(total_bytes) {
             Intake::Read
         } else if is_blocked {
             Intake::WaitUntil(now + MEMORY_CHECK_INTERVAL)
-        } else if self.reserve_to_read_ahead(read_bytes) {
+        } else if !self.memory.is_waiting() && self.reserve(read_bytes) {
             Intake::Read
         } else {
+            // It queues for space or the overdraft. If it was queued already, it keeps its place.
             self.memory.read_ahead.needs_memory = true;
             Intake::Wait
         }

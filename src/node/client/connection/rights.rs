@@ -17,7 +17,7 @@ use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
 use crate::node::client::connection::Connection;
 use crate::node::services::auth::{Accounts, Auth, Registration};
 use crate::protocol::Session;
-use crate::protocol::acl::{Rights, Secret};
+use crate::protocol::acl::Rights;
 use crate::protocol::commands::CommandId;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::{ClientId, Slot};
@@ -162,10 +162,6 @@ impl Connection {
         let accounts = self.access.accounts.as_ref();
         accounts.is_some_and(|accounts| accounts.users.requires_authentication())
             || self.has_proved_password()
-    }
-
-    pub fn dry_run(&self, users: &Users, user: &[u8], arguments: Vec<Secret>) -> Reply {
-        self.session.acl_dry_run(users, user, arguments)
     }
 
     // ---- Requests in flight. ----

@@ -78,11 +78,6 @@ pub fn blocking_call(request: &ClientRequest) -> Option<(Database, BlockingCall)
 }
 
 impl Wait {
-    /// The slot of the command, unless it has begun.
-    pub fn slot_before_start(&self) -> Option<Slot> {
-        self.command.as_ref().map(|_| self.slot)
-    }
-
     /// Gives the command its place among the `replies`. `None` if it is refused instead.
     pub fn schedule(
         command: (Database, BlockingCall),

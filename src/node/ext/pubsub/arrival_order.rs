@@ -123,9 +123,9 @@ fn is_busy(client: &Client) -> bool {
     // In this order, because a turn begins and then its read empties the socket.
     let (has_input, is_in_turn) = (client.socket.has_input(), client.turns.get() % 2 == 1);
     // Two publishers must not wait for each other.
-    let is_held_up = |it: &mut Connection| {
-        it.is_closed() || it.is_waiting() || is_in_turn && it.feature_report().is_publishing
-    };
+    let is_publishing = |it: &mut Connection| it.with_subscriber(|it, _| it.is_publishing);
+    let is_held_up =
+        |it: &mut Connection| it.is_closed() || it.is_waiting() || is_in_turn && is_publishing(it);
     (has_input || is_in_turn) && !client.is_polled() && !client.with_connection(is_held_up)
 }
 

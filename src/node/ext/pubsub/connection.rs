@@ -31,7 +31,8 @@ pub struct Subscriber {
     number: u64,
     /// The slot of the last confirmation. Messages must follow it.
     confirmed: Option<Slot>,
-    is_provisional: bool,
+    /// It has a pattern that the cluster has not recorded.
+    pub is_provisional: bool,
     /// It may have missed a message, so it must get no later one.
     has_ended: bool,
     /// The last call to `advance` has parsed a PUBLISH or a PUBSUB.
@@ -155,11 +156,6 @@ impl Subscriber {
     /// Whether the cluster has ever recorded a change of its subscriptions.
     pub fn has_subscribed(&self) -> bool {
         self.confirmed.is_some()
-    }
-
-    /// Whether it has a pattern that the cluster has not recorded.
-    pub fn is_provisional(&self) -> bool {
-        self.is_provisional
     }
 
     pub fn is_unavailable(&self) -> bool {

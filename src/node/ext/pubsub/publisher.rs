@@ -278,10 +278,8 @@ impl Publisher {
         }
         // This server will never announce another master to the subscribers of Sentinel's events.
         if let Err(removal @ Unhealthy::Excluded(_)) = health {
-            self.end(
-                node.clients.ids_where(|it| awaits_messages(it.session())),
-                &removal.to_string(),
-            );
+            let clients = node.clients.ids_where(|it| awaits_messages(it.session()));
+            self.end(clients, &removal.to_string());
         }
         if health.is_err() || !has_master || node.settings.version() < since::CHANNELS {
             self.leaderless_at = self.checked_at;
@@ -290,7 +288,7 @@ impl Publisher {
         {
             let reason = "it began while the cluster could not record it";
             let clients =
-                node.clients.ids_where(|it| it.with_subscriber(|it, _| it.is_provisional()));
+                node.clients.ids_where(|it| it.with_subscriber(|it, _| it.is_provisional));
             self.end(clients, reason);
         }
     }

@@ -50,7 +50,8 @@ pub struct Pops {
     all_acknowledged_at: Option<Instant>,
     /// At the last check, a reply had been unacknowledged for [`STALL_MIN`].
     is_stalled: bool,
-    socket_error: Option<ErrorKind>,
+    /// The first error that was taken from the socket.
+    pub socket_error: Option<ErrorKind>,
     closing: Option<Closing>,
 }
 
@@ -173,11 +174,6 @@ impl Pops {
     /// Whether the socket must be inspected after the driver's turn.
     pub fn has_input_to_check(&self) -> bool {
         self.has_new_input || self.has_earlier_input
-    }
-
-    /// Call it with every error that is taken from the socket.
-    pub fn observe_socket_error(&mut self, kind: ErrorKind) {
-        self.socket_error.get_or_insert(kind);
     }
 
     /// Returns whether a request has arrived since the last call. No write may have begun since.

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use super::connection::send_away;
 use super::role;
 use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
@@ -25,33 +26,30 @@ pub fn tick(node: &Node) {
 
 /// This server has become the master.
 pub(super) fn close_standby_connections(node: &Node) {
-    let is_standby = |it: &mut Connection| it.with_sentinel(|client, view| client.is_standby(view));
-    close(node, |client| client.with_connection(|it| is_standby(it) && begin_closing(it)));
+    close(node, |_, connection| connection.with_sentinel(|it, view| it.is_standby(view)));
 }
 
 fn close_connections(node: &Node, reason: Unhealthy) {
     // A library may go on using its cache until it has reconnected.
     tracking::empty_caches(node).iter().for_each(|client| client.wake());
 
-    let count = close(node, |client| {
-        client.opened.elapsed() >= AGE_MIN && client.with_connection(begin_closing)
-    });
+    let count = close(node, |client, _| client.opened.elapsed() >= AGE_MIN);
     if count > 0 {
         log::warn!("closing the connections of Redis clients count={count}: {reason}");
     }
 }
 
-/// Returns `false` if the connection is spared.
-fn begin_closing(connection: &mut Connection) -> bool {
-    let Some(reason) = super::connection::send_away(connection) else { return false };
-    connection.close(reason);
-    true
-}
-
-/// Returns for how many clients `send_away` has begun to close the connection.
-fn close(node: &Node, send_away: impl Fn(&Client) -> bool) -> usize {
+/// Sends the selected clients away, unless they are spared. Returns how many must leave.
+fn close(node: &Node, is_selected: impl Fn(&Client, &mut Connection) -> bool) -> usize {
     let mut clients = node.clients.all();
-    clients.retain(|client| send_away(client));
+    clients.retain(|client| {
+        client.with_connection(|connection| {
+            let decision = send_away(connection).filter(|_| is_selected(client, connection));
+            let must_leave = decision.is_some();
+            connection.close_if(decision);
+            must_leave
+        })
+    });
     for client in &clients {
         // A driver that is blocked in a read would not notice.
         if client.with_connection(|connection| connection.is_drained()) {

@@ -33,7 +33,8 @@ pub fn execute(node: &Node, client: &Client, command: &AclCommand) -> Reply {
         AclCommand::List => show(&|accounts| acl::render::list(&accounts.users)),
         AclCommand::Users => show(&|accounts| acl::render::user_names(&accounts.users)),
         AclCommand::DryRun { user, arguments } => show(&|accounts| {
-            client.with_connection(|it| it.dry_run(&accounts.users, user, arguments.clone()))
+            let (users, arguments) = (&accounts.users, arguments.clone());
+            client.with_connection(|it| it.session().acl_dry_run(users, user, arguments))
         }),
         AclCommand::GeneratePassword { bits } => {
             Ok(acl::render::generated_password(*bits, &passwords::random()))

@@ -75,7 +75,7 @@ fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
     let mut driver = at_version_6();
     driver.receive("PSUBSCRIBE *\n");
     driver.connection.accept_answer(Slot(0), Answer::Unknown);
-    assert!(publish(&mut driver, "m") && driver.connection.ext.pubsub.is_provisional());
+    assert!(publish(&mut driver, "m") && driver.connection.ext.pubsub.is_provisional);
     let expected = "*3 +psubscribe +* :1 *4 +pmessage +* ++sdown +m ";
     assert_eq!(driver.send().replace('\n', " "), expected);
 }
