@@ -54,7 +54,7 @@ impl StateMachine {
         if let Err(refusal) = scripting::restore_texts(&self.databases.scripts, &mut proposal) {
             return refusal;
         }
-        entry.author = self.author(revision); // ext::leases
+        entry.author = self.author(revision);
         match proposal {
             Proposal::Single(statement) => self.execute_single(entry, revision, statement).0,
             Proposal::Transaction { watches, statements } => {

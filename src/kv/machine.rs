@@ -84,7 +84,7 @@ impl StateMachine {
                     apply_user_change(&mut self.users, entry.version, at, revision, change)
                 });
                 if let Some(before) = before {
-                    self.recheck_lock_waiters(&before); // ext::leases
+                    self.recheck_lock_waiters(&before);
                 }
                 Some(Applied { request, reply })
             }
@@ -101,7 +101,7 @@ impl StateMachine {
     fn finish_entry(&mut self, events: &mut Vec<Event>) {
         if self.databases.leases.waiters() > 0 {
             let (index, version) = (self.visible_index(), self.cluster.version());
-            self.databases.hand_over_locks(index, version, events); // ext::leases
+            self.databases.hand_over_locks(index, version, events);
         }
     }
 
@@ -124,7 +124,7 @@ impl StateMachine {
         match proposal {
             Proposal::Single(statement) if !matches!(statement.action, Action::Script(_)) => {
                 if matches!(statement.action, Action::Call(_)) {
-                    entry.author = self.author(revision); // ext::leases
+                    entry.author = self.author(revision);
                 }
                 let executed = self.execute_statement(entry, statement);
                 executed.unwrap_or_else(|exceeded| exceeded.refusal("command", entry))
@@ -427,7 +427,7 @@ impl StateMachine {
         entry.budget = self.cluster.entry_budget();
         self.databases.advance(&mut entry, timestamp_ms, expired_max);
         if !self.once.clients.is_empty() {
-            self.once.evict_idle(self.store().clock_ms(), entry.version); // ext::once
+            self.once.evict_idle(self.store().clock_ms(), entry.version);
         }
         entry
     }

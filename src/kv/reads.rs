@@ -39,7 +39,6 @@ impl StateMachine {
             || self.applied_index < clock.correction_index
             || matches!(statement.action, Action::Query(Query::Time));
         if may_be_too_old {
-            // ext::overdue
             return store.mark_if_too_old(statement, result, clock, self.applied_index);
         }
         result

@@ -172,7 +172,6 @@ pub(super) fn take(
 ) -> Result<Option<Vec<Reply>>, Failure> {
     let Some(list) = writer.get::<List>(key)? else { return Ok(None) };
     let popped = writer.budget.values(end.elements(list, count).map(|(_, element)| element))?;
-    // ext::redelivery
     if let Some(id) = writer.entry.pop_id {
         let origin = if let End::Left = end { PopOrigin::Left } else { PopOrigin::Right };
         writer.hold(id, key, popped.iter().map(|element| (origin, element)));

@@ -457,7 +457,6 @@ pub(super) fn take(
     writer.budget.charge(Step::RemoveFromSortedSet, ranks.len())?;
     let pairs = set.range(ranks.clone()).map(|it| pair(writer.budget, it));
     let mut pairs = pairs.collect::<Result<Vec<_>, _>>()?;
-    // ext::redelivery
     if let Some(id) = writer.entry.pop_id {
         let origins = set.range(ranks.clone()).map(|(_, it)| PopOrigin::Score(it.to_le_bytes()));
         let members: Vec<_> = origins.zip(pairs.iter().map(|[member, _]| member)).collect();

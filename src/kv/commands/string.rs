@@ -253,7 +253,7 @@ fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
     let SetOptions { condition, expiry, answer, lease } = SetOptions::parse(limits, arguments)?;
     if lease.is_some() {
-        let call = Call::new(b"SETLEASED", words.to_vec(), 0); // ext::leases
+        let call = Call::new(b"SETLEASED", words.to_vec(), 0);
         return Ok(Action::Call(call.expect("the call is in the table")));
     }
     match condition {
@@ -414,7 +414,7 @@ impl Store {
             && let Some(lease) = self.lease_of(&key)
         {
             self.replace_string(entry, key.clone(), value, lifetime, false);
-            self.leased.attach(&key, lease); // ext::leases
+            self.leased.attach(&key, lease);
         } else if holds {
             self.replace_string(entry, key, value, lifetime, matches!(expiry, Expiry::Set(_)));
         }

@@ -90,7 +90,7 @@ impl Cost {
             Action::Command(command) if command.derives_value() => (DERIVED_VALUE_BYTES, 1, 0),
             Action::Command(command) => (0, 0, usize::from(command.returns_old_value())),
             Action::Query(query) => (query.reply_bytes_max(), 0, query.values_max()),
-            Action::Call(call) if call.may_block() => (call.waiting_bytes(), 0, 0), // ext::blocking
+            Action::Call(call) if call.may_block() => (call.waiting_bytes(), 0, 0),
             Action::Call(_) | Action::Script(_) => (0, 0, 0),
         };
         let (bytes, growth, since) = (statement.bytes(), action.growth(), action.since());

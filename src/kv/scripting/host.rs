@@ -184,7 +184,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let mut parsed = self.parse(words).map_err(|error| Stop::Error(parse_error(&error)))?;
         self.check_rights(&parsed)?;
         if let Some(reads) = &mut self.log.reads {
-            reads.add(&parsed.action); // ext::tracking
+            reads.add(&parsed.action);
         }
         if self.entry.version < since::SCRIPT_STREAM_BLOCK
             && let Action::Call(call) = &parsed.action

@@ -262,7 +262,7 @@ impl<'a> EntryContext<'a> {
     #[inline]
     pub(in crate::kv) fn notify(&mut self, class: Class, event: &str, key: &[u8]) {
         if self.notifications.0 >> class as u16 & 1 == 1 {
-            self.publish_event(event, key); // ext::notifications
+            self.publish_event(event, key);
         }
     }
 

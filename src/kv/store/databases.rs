@@ -105,13 +105,13 @@ impl Databases {
     fn shared_bytes(&self) -> u64 {
         let mut bytes = 0;
         if !self.scripts.by_digest.is_empty() {
-            bytes += self.scripts.memory_bytes(); // ext::scripts
+            bytes += self.scripts.memory_bytes();
         }
         if !self.channels.0.is_empty() {
-            bytes += self.channels.memory_bytes(); // ext::pubsub
+            bytes += self.channels.memory_bytes();
         }
         if self.leases.is_used() {
-            bytes += self.lease_bytes(); // ext::leases
+            bytes += self.lease_bytes();
         }
         bytes
     }
@@ -190,13 +190,13 @@ impl Databases {
         entry.database = Database::FIRST;
         self.unused.clock = self.first().clock;
         if !self.scripts.by_digest.is_empty() {
-            self.scripts.prune(self.unused.clock.log_ms); // ext::scripts
+            self.scripts.prune(self.unused.clock.log_ms);
         }
         if self.reserve.used_bytes > 0 {
-            self.repay_reserve(); // ext::reserve
+            self.repay_reserve();
         }
         if self.leases.is_used() {
-            self.leases.clear_results(); // ext::leases
+            self.leases.clear_results();
         }
     }
 
@@ -221,7 +221,7 @@ impl Databases {
     /// The earliest deadline of any key in memory, expired keys included, in log time.
     pub(in crate::kv) fn next_deadline_ms(&self) -> Option<u64> {
         let expiring = self.iter().filter(|(_, store)| store.expiring() > 0);
-        expiring.filter_map(|(_, store)| store.next_deadline_ms()).min() // ext::expiry
+        expiring.filter_map(|(_, store)| store.next_deadline_ms()).min()
     }
 
     /// Exchanges the keys of two different databases.

@@ -153,7 +153,7 @@ impl Store {
             && let Some(row) = row
             && let Some(Large::String(_)) = self.table.large_mut(row)
         {
-            self.leased.detach(&key); // ext::leases
+            self.leased.detach(&key);
             // Reuse the allocation of the old string, if possible.
             self.begin_update(entry, row, deadline);
             if let Some(Large::String(string)) = self.table.large_mut(row) {
@@ -211,15 +211,15 @@ impl Store {
     /// Returns how many keys it has removed.
     fn advance(&mut self, entry: &mut EntryContext<'_>, now_ms: u64, removed_max: usize) -> usize {
         if self.has_garbage() {
-            self.garbage = Garbage::default(); // ext::garbage
+            self.garbage = Garbage::default();
         }
         let mut removed = 0;
         if self.expiring() > 0 {
-            removed = self.expire_until(entry, now_ms, removed_max); // ext::expiry
+            removed = self.expire_until(entry, now_ms, removed_max);
         }
         self.clock.log_ms = self.clock.log_ms.max(now_ms);
         if !self.tombstones.by_index.is_empty() {
-            self.tombstones.prune(entry.index); // ext::watch
+            self.tombstones.prune(entry.index);
         }
         removed
     }
@@ -301,7 +301,7 @@ impl Store {
         let header = RowHeader::of(key, &value, entry.index, deadline);
         if let Some(row) = row {
             if !self.leased.is_empty() {
-                self.leased.detach(key); // ext::leases
+                self.leased.detach(key);
             }
             self.begin_update(entry, row, deadline);
             self.finish_update(row, header, Some(value));
@@ -309,7 +309,7 @@ impl Store {
         }
         assert!(!self.has_passed(deadline), "a key never gets a deadline in the past");
         if !self.tombstones.by_index.is_empty() {
-            self.tombstones.remove(&Key::new(key)); // ext::watch
+            self.tombstones.remove(&Key::new(key));
         }
         entry.notify(Class::New, "new", key);
         let row = self.table.insert(key, header, value);
@@ -340,7 +340,7 @@ impl Store {
     #[inline]
     fn finish_update(&mut self, row: RowNumber, header: RowHeader, value: Option<NewValue<'_>>) {
         if let Some(Large::Collection(replaced)) = self.table.update(row, header, value) {
-            self.garbage.add_collection(replaced); // ext::garbage
+            self.garbage.add_collection(replaced);
         }
         self.totals.add(&self.table.get(row));
     }

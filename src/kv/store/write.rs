@@ -138,7 +138,7 @@ impl Store {
         let old = self.table.get(row);
         self.totals.subtract(&old);
         if !self.leased.is_empty() {
-            self.leased.detach(&old.key); // ext::leases
+            self.leased.detach(&old.key);
         }
         self.expired -= usize::from(self.has_passed(old.found.deadline));
         if let Some(Large::Collection(removed)) = self.table.remove(row) {

@@ -70,7 +70,7 @@ pub(super) fn parse_arguments(
         id = id.subcommand(word).ok_or_else(unknown)?;
     }
     let Some(guard) = context.guard else { return Ok((id, invoke(id, words, context)?)) };
-    guard.check_command(id)?; // ext::acl
+    guard.check_command(id)?;
     let invocation = invoke(id, words, context)?;
     guard.check_keys(id, &invocation)?;
     Ok((id, invocation))

@@ -135,13 +135,13 @@ impl Session {
             false => {
                 commands::parse_found(envelope.command, words, &self.context(&QueuedScripts(self)))
             }
-            true => self.parse_within_rights(*envelope, words), // ext::users
+            true => self.parse_within_rights(*envelope, words),
         };
         let (id, mut invocation) = parsed.inspect_err(|it| self.note_parse_error(*envelope, it))?;
         envelope.command = Some(id);
         if !self.is_ordinary {
             self.check_mode(id, &invocation, envelope.framing)?;
-            self.check_version(id, &invocation)?; // ext::versions
+            self.check_version(id, &invocation)?;
             self.check_max_memory(&invocation)?;
         }
         let database = if self.is_ordinary { self.database } else { self.queued_database() };
@@ -162,7 +162,7 @@ impl Session {
             if (self.login.is_restricted || is_once)
                 && let Some(rights) = &self.login.rights
             {
-                filter = acl::confine(rights, request); // ext::users
+                filter = acl::confine(rights, request);
             }
             profile = Profile::of(request);
         }

@@ -175,7 +175,7 @@ impl Session {
     pub(crate) fn next_request(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
         debug_assert!(!self.is_ordinary || self.has_ordinary_state(), "the flag is out of date");
         if self.held.is_some() {
-            return self.resume_held_request(); // ext::versions
+            return self.resume_held_request();
         }
         let decoded = self.parser.decode_next()?;
         self.framing = decoded.form;
@@ -185,7 +185,7 @@ impl Session {
         observe(&words);
         let envelope = Envelope::new(&words[0], framing, bytes);
         if !self.is_ordinary && self.may_be_outdated_for(&words) {
-            return Some(self.hold(envelope, words)); // ext::versions
+            return Some(self.hold(envelope, words));
         }
         let incoming = self.admit(envelope, &words);
         self.parser.recycle(words);
