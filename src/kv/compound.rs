@@ -5,43 +5,32 @@ use super::bytes::Bytes;
 use super::cluster::since;
 use super::dedup::Capacity;
 use super::execution::{Exceeded, Execution};
-use super::machine::{Applied, StateMachine};
+use super::machine::StateMachine;
 use super::reply::Reply;
 use super::request::encoding::{Annotated, Header};
 use super::request::{Action, PopHold, Proposal, Statement, StoreLimit};
 use super::scripting::{self, Scripting};
-use super::store::{EntryContext, Event, Host, PopId};
-use super::users::UsersError;
-use crate::config::limits::EXPIRED_PER_ENTRY_MAX;
+use super::store::{EntryContext, Host, PopId};
 
 impl StateMachine {
-    /// Applies the entry with this index and timestamp, like any other proposal.
-    pub(super) fn apply_annotated(
+    pub(super) fn execute_annotated(
         &mut self,
-        (index, timestamp_ms): (u64, u64),
-        Header { request, low_water_mark, revision }: Header,
+        entry: &mut EntryContext<'_>,
+        Header { request, revision, .. }: Header,
         Annotated { annotations, proposal }: Annotated,
-        events: &mut Vec<Event>,
-    ) -> Applied {
-        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
+    ) -> Reply {
+        if entry.version < since::ANNOTATIONS {
+            return Reply::error("ERR this command needs cluster version 7");
+        }
         entry.store_limit = annotations.limit;
-        let reply = self.sessions.admit(request, low_water_mark).then(|| {
-            if !self.users.allows_write(revision, timestamp_ms) {
-                UsersError::Revoked.into()
-            } else if entry.version < since::ANNOTATIONS {
-                Reply::error("ERR this command needs cluster version 7")
-            } else {
-                if let Some(PopHold { number, confirmed }) = annotations.hold {
-                    let host = Host { server: request.server, incarnation: request.incarnation };
-                    for number in confirmed {
-                        self.databases.confirm_pop(PopId { host, number });
-                    }
-                    entry.pop_id = Some(PopId { host, number });
-                }
-                self.execute_compound(&mut entry, revision, proposal)
+        if let Some(PopHold { number, confirmed }) = annotations.hold {
+            let host = Host { server: request.server, incarnation: request.incarnation };
+            for number in confirmed {
+                self.databases.confirm_pop(PopId { host, number });
             }
-        });
-        Applied { request, reply }
+            entry.pop_id = Some(PopId { host, number });
+        }
+        self.execute_compound(entry, revision, proposal)
     }
 
     /// `revision` is that of the user who has sent the proposal.

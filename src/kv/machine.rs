@@ -63,18 +63,15 @@ impl StateMachine {
         events: &mut Vec<Event>,
     ) -> Option<Applied> {
         let applied = match body {
-            EntryBody::Proposal(Header { request, low_water_mark, revision }, proposal) => {
-                let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
-                let reply = self.sessions.admit(request, low_water_mark).then(|| {
-                    if !self.users.allows_write(revision, timestamp_ms) {
-                        return UsersError::Revoked.into();
-                    }
-                    self.execute(&mut entry, revision, proposal)
-                });
-                Some(Applied { request, reply })
+            EntryBody::Proposal(header, proposal) => {
+                self.apply_write((index, timestamp_ms), header, events, |machine, entry| {
+                    machine.execute(entry, header.revision, proposal)
+                })
             }
             EntryBody::Annotated(header, annotated) => {
-                Some(self.apply_annotated((index, timestamp_ms), header, *annotated, events))
+                self.apply_write((index, timestamp_ms), header, events, |machine, entry| {
+                    machine.execute_annotated(entry, header, *annotated)
+                })
             }
             EntryBody::UserChange(Header { request, low_water_mark, revision }, change) => {
                 let entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
@@ -86,7 +83,7 @@ impl StateMachine {
                 if let Some(before) = before {
                     self.recheck_lock_waiters(&before);
                 }
-                Some(Applied { request, reply })
+                Applied { request, reply }
             }
             EntryBody::Control(control) => {
                 self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
@@ -94,7 +91,26 @@ impl StateMachine {
             }
         };
         self.finish_entry(events);
-        applied
+        Some(applied)
+    }
+
+    /// Calls `execute` unless the write is a duplicate, or its user's rights have been revoked.
+    #[inline]
+    fn apply_write(
+        &mut self,
+        (index, timestamp_ms): (u64, u64),
+        Header { request, low_water_mark, revision }: Header,
+        events: &mut Vec<Event>,
+        execute: impl FnOnce(&mut StateMachine, &mut EntryContext<'_>) -> Reply,
+    ) -> Applied {
+        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
+        let reply = self.sessions.admit(request, low_water_mark).then(|| {
+            if !self.users.allows_write(revision, timestamp_ms) {
+                return UsersError::Revoked.into();
+            }
+            execute(self, &mut entry)
+        });
+        Applied { request, reply }
     }
 
     #[inline]

@@ -7,6 +7,7 @@ use super::snapshot::{items, restore, round_trip};
 use super::*;
 use crate::config::limits::{FIRST_PASSWORD_GRACE_MS, RESETS_REMEMBERED};
 use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::request::{Annotations, PopHold, StoreLimit};
 use crate::kv::snapshot::record::{ByteSlice, Record};
 use crate::kv::snapshot::{RestoreError, UserCount};
 use crate::kv::users::{
@@ -112,6 +113,23 @@ fn no_kind_of_request_is_executed_under_a_revoked_revision() {
     assert_eq!(server.query(get("k")), value("1"));
     let new = server.revision("ana");
     assert_eq!(server.write_as(new, once), Reply::Integer(2), "its sequence number is unused");
+}
+
+#[test]
+fn a_write_with_a_hold_or_a_store_limit_is_not_executed_under_a_revoked_revision() {
+    let hold = Some(PopHold { number: 1, confirmed: Vec::new() });
+    let limit = Some(StoreLimit { bytes_max: 1 << 30, reserve_bytes: 1 << 20 });
+    for annotations in [Annotations { hold, limit: None }, Annotations { hold: None, limit }] {
+        let mut server = Server::default();
+        server.machine.apply_next_control(0, &Control::RaiseVersion(ClusterVersion::LATEST));
+        server.change(set_user("ana", "on nopass ~* +@all"));
+        let old = server.revision("ana");
+        let write = |text| encoding::encode_annotated(&set("k", text).into(), old, &annotations);
+        assert_eq!(server.apply_new(write("1")), Reply::Ok);
+        server.change(set_user("ana", "-set"));
+        assert_eq!(server.apply_new(write("2")), UsersError::Revoked.into(), "{annotations:?}");
+        assert_eq!(server.query(get("k")), value("1"));
+    }
 }
 
 #[test]
