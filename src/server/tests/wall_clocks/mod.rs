@@ -364,6 +364,20 @@ fn a_read_after_a_pause_waits_for_the_key_to_expire() {
 }
 
 #[test]
+fn pipelined_gets_do_not_return_a_key_after_its_deadline() {
+    let mut cluster = cluster_of(3);
+    cluster.set(1, "other", Expiry::Never);
+    cluster.lock(100);
+    cluster.run_ms(50);
+    cluster.disks_hang = true; // the entry that removes the key cannot commit
+    cluster.run_ms(1000);
+    let gets = |keys: [&str; 2]| read(Query::GetEach { keys: keys.map(Bytes::from).into() });
+    assert_eq!(cluster.ask(1, gets(["other", "lock"])), Answer::Refused(Refusal::NotInTime));
+    let replies = Reply::List(vec![Reply::Value("v".into()), Reply::Nothing]);
+    assert_eq!(cluster.ask(1, gets(["other", "absent"])), Answer::Done(replies));
+}
+
+#[test]
 fn version_1_has_no_time_of_day() {
     let mut cluster = cluster_at(3, ClusterVersion::V1);
     cluster.set_all_errors(HOUR_MS);
