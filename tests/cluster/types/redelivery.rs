@@ -115,6 +115,42 @@ fn a_reset_returns_the_element_despite_requests_from_before_the_reply() {
     }
 }
 
+/// The server reads nothing behind an unanswered WATCH, and each WAITINDEX holds up the requests
+/// behind it. So the operator's writes decide when the pop is answered and when the rest is read.
+#[test]
+fn a_request_that_arrives_before_the_reply_but_is_read_after_it_is_no_receipt() {
+    const ENTRIES_PER_STEP: usize = 50;
+    for driver in [Driver::Blocking, Driver::Polling] {
+        let cluster = start(1);
+        let _idle = driver.select(&cluster);
+        let (mut operator, mut client) = (open(&cluster, 1), open(&cluster, 1));
+        assert_eq!(operator.integer("RPUSH q job"), 1);
+        let index = client.integer("LASTINDEX") as usize;
+        let [first, second, third] =
+            [1, 2, 3].map(|step| format!("WAITINDEX {} 60000", index + step * ENTRIES_PER_STEP));
+        let mut end_next_wait = || {
+            operator.send(&"INCR n\n".repeat(ENTRIES_PER_STEP));
+            (0..ENTRIES_PER_STEP).for_each(|_| assert!(operator.read_integer() > 0));
+        };
+        client.send(&format!("PING\n{first}\nLPOP q\n{second}\nWATCH q\n"));
+        assert_eq!(client.line(), "+PONG");
+        client.send(&format!("PING\n{third}\nWATCH q\n"));
+        client.half_close(); // the socket stays readable, whenever the settler inspects it
+
+        end_next_wait();
+        client.read_integer();
+        assert_eq!(client.line(), "+job");
+
+        end_next_wait();
+        client.read_integer();
+        assert_eq!([client.line(), client.line()], ["+OK", "+PONG"]);
+
+        reset(client);
+        end_next_wait();
+        wait_for_reply(&cluster, 1, "LRANGE q 0 -1", "*1 +job");
+    }
+}
+
 #[test]
 fn a_client_that_always_resets_gets_a_job_three_times_and_the_log_names_it() {
     let cluster = start(1);
