@@ -20,6 +20,7 @@
 //! | `client/` | a client connection as a state machine without I/O, and its socket |
 //! | `commands/` | STATUS, CONFIG and the other commands that are not about keys |
 //! | `peers/`, `links/` | the other servers and the peer port; the connection to each |
+//! | `eviction_order.rs` | which waiting connection a full port closes |
 //! | `snapshots/` | the open snapshot files |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `logging/` | the log for operators |
@@ -39,6 +40,7 @@ mod clock;
 mod commands;
 mod context;
 pub(crate) mod error;
+mod eviction_order;
 pub(crate) mod ext;
 mod fast_path;
 pub(crate) mod lifecycle;

@@ -4,13 +4,13 @@
 //! silent or slow connections must not lock out a returning server. It is taken from the host that
 //! has the most, so that one host cannot interrupt the handshakes of another by connecting quickly.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::node::eviction_order::EvictionOrder;
 use crate::raft::ConnectionId;
 use crate::transport::socket;
 
@@ -31,10 +31,8 @@ impl PendingHandshakes {
         if sockets.len() <= self.max {
             return false;
         }
-        let mut counts = BTreeMap::<IpAddr, usize>::new();
-        sockets.values().for_each(|(host, _)| *counts.entry(*host).or_default() += 1);
-        let evicted = sockets.iter().min_by_key(|(id, (host, _))| (Reverse(counts[host]), **id));
-        if let Some((_, evicted)) = evicted.map(|(id, _)| *id).and_then(|id| sockets.remove(&id)) {
+        let order = EvictionOrder::new(sockets.iter().map(|(id, (host, _))| (*host, *id)));
+        if let Some((_, evicted)) = order.victim().and_then(|id| sockets.remove(&id)) {
             socket::close(&evicted); // ends its thread
         }
         true

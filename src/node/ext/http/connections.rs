@@ -4,8 +4,7 @@
 //! most. A probe sends its request at once and reads a short response, so it does not wait.
 //! Requests that wait for the server cannot be evicted, so they may take only part of the table.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,6 +13,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::Response;
 use crate::node::client::socket::ClientHost;
+use crate::node::eviction_order::EvictionOrder;
 use crate::transport::socket;
 
 /// At the limit, a connection is evicted only once it is this old for each connection that the
@@ -77,11 +77,9 @@ impl Connections {
 
     fn evict(&self, entries: &mut BTreeMap<u64, Entry>) {
         let grace = Duration::from_micros(HTTP_GRACE_US_PER_CONNECTION * self.max as u64);
-        let mut counts = HashMap::<ClientHost, usize>::new();
-        let waiting = || entries.iter().filter(|(_, it)| it.state == State::WaitsForClient);
-        waiting().for_each(|(_, it)| *counts.entry(it.host).or_default() += 1);
-        let oldest = waiting().min_by_key(|(id, it)| (Reverse(counts[&it.host]), **id));
-        let evicted = oldest.filter(|(_, it)| it.opened.elapsed() >= grace).map(|(id, _)| *id);
+        let waiting = entries.iter().filter(|(_, it)| it.state == State::WaitsForClient);
+        let victim = EvictionOrder::new(waiting.map(|(id, it)| (it.host, *id))).victim();
+        let evicted = victim.filter(|id| entries[id].opened.elapsed() >= grace);
         if let Some(entry) = evicted.and_then(|id| entries.get_mut(&id)) {
             entry.state = State::Evicted;
             socket::close(&entry.socket); // ends its thread

@@ -69,7 +69,7 @@ pub fn start(
         poll,
         queue,
         pending: BTreeMap::new(),
-        candidates: Candidates::default(),
+        candidates: Candidates::new([]),
         last_token: WAKER,
         signing_time: Duration::ZERO,
         warnings: LogSampler::default(),
