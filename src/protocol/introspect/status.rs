@@ -46,6 +46,7 @@
 //! `kind`, `severity`, `what`, `advice` and sometimes `peer`.
 
 mod details;
+mod table;
 mod whole;
 
 use std::fmt;
@@ -209,36 +210,13 @@ fn or_dash<T: fmt::Display>(value: Option<T>) -> String {
 impl StatusReport {
     /// The reply to STATUS, one field per line.
     pub fn to_lines(&self) -> Vec<String> {
-        let mut lines = vec![
-            format!("server: {}", self.server),
-            format!("cluster: {}", self.cluster),
-            format!("version: {}", self.version),
-            format!("role: {}", self.role),
-            format!("votes: {}", yes(self.votes)),
-            format!("term: {}", self.term),
-            format!("leader: {}", or_dash(self.leader)),
-            format!("voted_for: {}", or_dash(self.voted_for)),
-            format!("commit: {}", self.commit),
-            format!("applied: {}", self.applied),
-            format!("last_index: {}", self.last_index),
-            format!("durable_index: {}", self.durable_index),
-            format!("first_index: {}", self.first_index),
-            format!("snapshot: {}", self.snapshot),
-            format!("snapshot_bytes: {}", self.snapshot_bytes),
-            format!("disk_full: {}", yes(self.disk_full)),
-            format!("memory_full: {}", yes(self.memory_full)),
-            format!("committed_in_term: {}", yes(self.committed_in_term)),
-            format!("connections: {}", self.connections),
-            format!("pending: {}", self.pending),
-            format!("pending_bytes: {}", self.pending_bytes),
-        ];
+        let mut lines = self.print_fields();
         lines.extend(self.peers.iter().map(PeerReport::to_line));
         lines
     }
 
     /// Parses the output of `to_lines`. Lines with unknown keys are skipped.
     pub fn parse_lines(lines: &[String]) -> Result<StatusReport, StatusError> {
-        let fields = Fields(lines);
         let mut peers = Vec::new();
         for line in lines {
             if let Some(rest) = line.strip_prefix("peer ") {
@@ -246,31 +224,7 @@ impl StatusReport {
                 peers.push(PeerReport::parse(rest).ok_or_else(unreadable)?);
             }
         }
-        Ok(StatusReport {
-            server: fields.number("server")?,
-            cluster: fields.text("cluster")?.to_owned(),
-            version: fields.text("version")?.to_owned(),
-            role: fields.read("role", |word| value_of(&ROLES, word))?,
-            votes: fields.or("votes", true, yes_or_no)?,
-            term: fields.number("term")?,
-            leader: fields.read("leader", number_or_dash)?,
-            voted_for: fields.read("voted_for", number_or_dash)?,
-            commit: fields.number("commit")?,
-            applied: fields.number("applied")?,
-            last_index: fields.number("last_index")?,
-            durable_index: fields.number("durable_index")?,
-            // A server without snapshots does not send these lines.
-            first_index: fields.or("first_index", 1, |text| text.parse().ok())?,
-            snapshot: fields.or("snapshot", 0, |text| text.parse().ok())?,
-            snapshot_bytes: fields.or("snapshot_bytes", 0, |text| text.parse().ok())?,
-            disk_full: fields.or("disk_full", false, yes_or_no)?,
-            memory_full: fields.or("memory_full", false, yes_or_no)?,
-            committed_in_term: fields.read("committed_in_term", yes_or_no)?,
-            connections: fields.number("connections")?,
-            pending: fields.number("pending")?,
-            pending_bytes: fields.number("pending_bytes")?,
-            peers,
-        })
+        Ok(StatusReport { peers, ..StatusReport::parse_fields(lines)? })
     }
 }
 
@@ -304,57 +258,12 @@ impl PeerReport {
     }
 }
 
-/// The lines of a STATUS reply, looked up by key.
-struct Fields<'a>(&'a [String]);
-
-impl<'a> Fields<'a> {
-    fn text(&self, key: &'static str) -> Result<&'a str, StatusError> {
-        let pairs = self.0.iter().filter_map(|line| line.split_once(": "));
-        let mut values = pairs.filter(|(known, _)| *known == key).map(|(_, value)| value);
-        values.next().ok_or(StatusError::Missing(key))
-    }
-
-    fn read<T>(
-        &self,
-        key: &'static str,
-        parse: impl FnOnce(&str) -> Option<T>,
-    ) -> Result<T, StatusError> {
-        let text = self.text(key)?;
-        parse(text).ok_or_else(|| StatusError::Unreadable(format!("{key}: {text}")))
-    }
-
-    /// Like `read`, with a default for a line that older servers do not send.
-    fn or<T>(
-        &self,
-        key: &'static str,
-        default: T,
-        parse: impl FnOnce(&str) -> Option<T>,
-    ) -> Result<T, StatusError> {
-        match self.read(key, parse) {
-            Err(StatusError::Missing(_)) => Ok(default),
-            read => read,
-        }
-    }
-
-    fn number<T: FromStr>(&self, key: &'static str) -> Result<T, StatusError> {
-        self.read(key, |text| text.parse().ok())
-    }
-}
-
 fn number_or_dash<T: FromStr>(text: &str) -> Option<Option<T>> {
     if text == "-" { Some(None) } else { text.parse().ok().map(Some) }
 }
 
 fn yes(value: bool) -> &'static str {
     if value { "yes" } else { "no" }
-}
-
-fn yes_or_no(text: &str) -> Option<bool> {
-    match text {
-        "yes" => Some(true),
-        "no" => Some(false),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

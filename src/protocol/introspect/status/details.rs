@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fields, StatusError};
-use crate::config::naming;
+use super::StatusError;
 
 /// More of a server's view of itself and its cluster. The default describes a server that is too
 /// old to send these lines.
@@ -75,69 +74,12 @@ impl Default for StatusDetails {
 impl StatusDetails {
     /// The lines to add to the reply to STATUS.
     pub fn to_lines(&self) -> Vec<String> {
-        let mut lines = vec![
-            format!("cluster_version: {}", self.cluster_version),
-            format!("cluster_version_max: {}", self.cluster_version_max),
-        ];
-        lines.extend(self.entry_time_ms.map(|ms| format!("entry_time_ms: {ms}")));
-        lines.extend(self.entry_memory_bytes.map(|bytes| format!("entry_memory_bytes: {bytes}")));
-        lines.extend(self.store_limit_bytes.map(|bytes| format!("store_limit_bytes: {bytes}")));
-        let lists = [
-            ("entry_memory_limited_by", &self.entry_memory_limited_by),
-            ("store_limited_by", &self.store_limited_by),
-            ("small_read_replicas", &self.small_read_replicas),
-            ("upgrade_waits_for", &self.upgrade_waits_for),
-            ("admitted", &self.admitted),
-            ("read_replicas", &self.read_replicas),
-            ("vacated", &self.vacated),
-            ("removed", &self.removed),
-        ];
-        for (key, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
-            lines.push(format!("{key}: {}", naming::list(list, " ")));
-        }
-        lines.extend(self.member_change_pending.then(|| "member_change_pending: yes".to_owned()));
-        lines.extend(self.health.iter().map(|health| format!("health: {health}")));
-        lines.extend(self.authentication.then(|| "authentication: on".to_owned()));
-        let maps = [("client_addresses", &self.client_addresses), ("peer_links", &self.peer_links)];
-        for (key, map) in maps.into_iter().filter(|(_, map)| !map.is_empty()) {
-            let pairs: Vec<String> = map.iter().map(|(id, text)| format!("{id}={text}")).collect();
-            lines.push(format!("{key}: {}", pairs.join(" ")));
-        }
-        lines
+        self.print_fields()
     }
 
     /// Parses a reply to STATUS. Lines with unknown keys are skipped.
     pub fn parse_lines(lines: &[String]) -> Result<StatusDetails, StatusError> {
-        let fields = Fields(lines);
-        let number = |text: &str| text.parse().ok();
-        let numbers = |text: &str| text.split(' ').map(number).collect();
-        let pair = |pair: &str| {
-            let (id, text) = pair.split_once('=')?;
-            Some((id.parse().ok()?, text.to_owned()))
-        };
-        let pairs = |text: &str| text.split(' ').map(pair).collect();
-        Ok(StatusDetails {
-            cluster_version: fields.or("cluster_version", 1, number)?,
-            cluster_version_max: fields.or("cluster_version_max", 1, number)?,
-            upgrade_waits_for: fields.or("upgrade_waits_for", Vec::new(), numbers)?,
-            health: fields.text("health").ok().map(str::to_owned),
-            client_addresses: fields.or("client_addresses", BTreeMap::new(), pairs)?,
-            peer_links: fields.or("peer_links", BTreeMap::new(), pairs)?,
-            authentication: fields.text("authentication").is_ok_and(|text| text == "on"),
-            admitted: fields.or("admitted", Vec::new(), numbers)?,
-            read_replicas: fields.or("read_replicas", Vec::new(), numbers)?,
-            vacated: fields.or("vacated", Vec::new(), numbers)?,
-            removed: fields.or("removed", Vec::new(), numbers)?,
-            member_change_pending: fields.text("member_change_pending").is_ok_and(|it| it == "yes"),
-            entry_time_ms: fields.or("entry_time_ms", None, |it| it.parse().ok().map(Some))?,
-            entry_memory_bytes: fields
-                .or("entry_memory_bytes", None, |it| it.parse().ok().map(Some))?,
-            entry_memory_limited_by: fields.or("entry_memory_limited_by", Vec::new(), numbers)?,
-            store_limit_bytes: fields
-                .or("store_limit_bytes", None, |it| it.parse().ok().map(Some))?,
-            store_limited_by: fields.or("store_limited_by", Vec::new(), numbers)?,
-            small_read_replicas: fields.or("small_read_replicas", Vec::new(), numbers)?,
-        })
+        StatusDetails::parse_fields(lines)
     }
 }
 
