@@ -31,6 +31,7 @@ pub use super::probe::{Observation, Submitted};
 pub use super::shared_server::ApplyBatch;
 use super::shared_server::{Channels, Outputs, SharedServer};
 use super::snapshots::handoff::SharedHandoff;
+pub use super::snapshots::incoming::{Incoming, Received, receive};
 use super::spawner::Spawner;
 use super::start::assemble;
 use super::threads::client_poller::Poller;

@@ -13,8 +13,9 @@ use crate::node::context::Node;
 use crate::node::ext::memory::loading;
 use crate::node::notifier::Wakeups;
 use crate::node::snapshots::files::SnapshotFiles;
+use crate::node::snapshots::incoming::{Incoming, Received, receive};
 use crate::raft::quorum::Membership;
-use crate::raft::types::{Bytes, SnapshotId};
+use crate::raft::types::SnapshotId;
 use crate::raft::{SnapshotTransferId, SnapshotWork};
 use crate::server::Server;
 use crate::storage::disk::RealDisk;
@@ -32,9 +33,6 @@ struct Snapshotter<'a> {
     node: &'a Node,
     snapshots: Snapshots<RealDisk>,
 }
-
-/// A snapshot that is being received.
-type Incoming = Option<(SnapshotTransferId, Receiver<RealDisk>)>;
 
 /// `wakeups` reports a state to write or a chunk to store.
 pub fn run(node: &Node, snapshots: Snapshots<RealDisk>, wakeups: &Wakeups) {
@@ -83,43 +81,16 @@ impl Snapshotter<'_> {
         }
     }
 
-    fn receive(&self, work: SnapshotWork, incoming: &mut Incoming) {
-        match work {
-            SnapshotWork::Store { transfer, snapshot, total_bytes, offset_bytes, parts } => {
-                if offset_bytes == 0 {
-                    *incoming = self.begin(snapshot, total_bytes).map(|file| (transfer, file));
-                }
-                self.store(transfer, incoming, offset_bytes, &parts);
+    fn receive(&self, work: SnapshotWork, incoming: &mut Incoming<RealDisk>) {
+        let (transfer, received) = receive(&self.snapshots, incoming, work);
+        match received {
+            Received::Stored(bytes) => {
+                self.node.server.update(|server| server.snapshot_stored(transfer, bytes));
             }
-            SnapshotWork::Install { transfer, .. } => match incoming.take() {
-                Some((current, file)) if current == transfer => self.install(transfer, file),
-                _ => self.refuse(transfer),
-            },
-        }
-    }
-
-    fn begin(&self, snapshot: SnapshotId, total_bytes: u64) -> Option<Receiver<RealDisk>> {
-        log::info!("receiving snapshot={snapshot} bytes={total_bytes}");
-        let file = self.snapshots.receive(snapshot, total_bytes);
-        file.inspect_err(|error| self.fail(format!("cannot receive snapshot={snapshot}: {error}")))
-            .ok()
-    }
-
-    fn store(
-        &self,
-        transfer: SnapshotTransferId,
-        incoming: &mut Incoming,
-        offset_bytes: u64,
-        chunks: &[Bytes],
-    ) {
-        let Some((_, file)) = incoming.as_mut().filter(|(current, _)| *current == transfer) else {
-            return self.refuse(transfer);
-        };
-        match file.store_all(offset_bytes, chunks) {
-            Ok(bytes) => self.node.server.update(|server| server.snapshot_stored(transfer, bytes)),
-            Err(error) => {
-                self.fail(format!("cannot store a chunk of snapshot={}: {error}", file.id()));
-                *incoming = None;
+            Received::Complete(file) => self.install(transfer, file),
+            Received::NoFile => self.refuse(transfer),
+            Received::Failed(reason) => {
+                self.fail(reason);
                 self.refuse(transfer);
             }
         }
@@ -180,7 +151,7 @@ impl Snapshotter<'_> {
 
     /// Removes a partial file that no leader is sending any more: our own next snapshot may need
     /// the space.
-    fn discard_if_abandoned(&self, incoming: &mut Incoming) {
+    fn discard_if_abandoned(&self, incoming: &mut Incoming<RealDisk>) {
         let is_abandoned = |server: &Server| server.raft().snapshots().incoming().is_none();
         if let Some((_, file)) = incoming.take_if(|_| self.node.server.read(is_abandoned)) {
             log::info!("the transfer of snapshot={} was abandoned", file.id());

@@ -9,6 +9,7 @@ use super::host::Process;
 use super::queue::Event;
 use super::{CLUSTER, World};
 use crate::kv::StateMachine;
+use crate::node::simulated::{Incoming, Received, receive};
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};
@@ -24,7 +25,7 @@ pub struct Snapshotter {
     snapshots: Snapshots<Directory>,
     /// Open snapshots that the core may still send.
     files: Vec<SnapshotFile<Directory>>,
-    receiving: Option<(SnapshotTransferId, Receiver<Directory>)>,
+    receiving: Incoming<Directory>,
     job: Option<Job>,
 }
 
@@ -103,18 +104,7 @@ impl World {
         let job = self.process(host).snapshotter.job.take().expect("a job was started");
         match job {
             Job::Save(id, state) => self.save_snapshot(host, id, &state)?,
-            Job::Work(SnapshotWork::Store {
-                transfer,
-                snapshot,
-                total_bytes,
-                offset_bytes,
-                parts,
-            }) => {
-                self.store_chunks(host, transfer, (snapshot, total_bytes), offset_bytes, &parts);
-            }
-            Job::Work(SnapshotWork::Install { transfer, snapshot }) => {
-                self.install_snapshot(host, transfer, snapshot)?;
-            }
+            Job::Work(work) => self.receive_snapshot(host, work)?,
         }
         self.finish_step(host)
     }
@@ -138,40 +128,23 @@ impl World {
         Ok(())
     }
 
-    fn store_chunks(
-        &mut self,
-        host: HostId,
-        transfer: SnapshotTransferId,
-        (snapshot, total_bytes): (SnapshotId, u64),
-        offset_bytes: u64,
-        parts: &[Bytes],
-    ) {
+    fn receive_snapshot(&mut self, host: HostId, work: SnapshotWork) -> CheckResult {
         let Process { server, snapshotter, .. } = self.process(host);
-        if offset_bytes == 0 {
-            let receiver = snapshotter.snapshots.receive(snapshot, total_bytes).ok();
-            snapshotter.receiving = receiver.map(|receiver| (transfer, receiver));
+        match receive(&snapshotter.snapshots, &mut snapshotter.receiving, work) {
+            (transfer, Received::Stored(bytes)) => server.snapshot_stored(transfer, bytes),
+            (transfer, Received::Complete(file)) => self.install_snapshot(host, transfer, file)?,
+            (transfer, Received::NoFile | Received::Failed(_)) => server.snapshot_refused(transfer),
         }
-        let receiver = snapshotter.receiving.as_mut().filter(|(current, _)| *current == transfer);
-        match receiver.map(|(_, receiver)| receiver.store_all(offset_bytes, parts)) {
-            Some(Ok(stored)) => server.snapshot_stored(transfer, stored),
-            Some(Err(_)) | None => {
-                snapshotter.receiving = None;
-                server.snapshot_refused(transfer);
-            }
-        }
+        Ok(())
     }
 
     fn install_snapshot(
         &mut self,
         host: HostId,
         transfer: SnapshotTransferId,
-        id: SnapshotId,
+        receiver: Receiver<Directory>,
     ) -> CheckResult {
-        let receiving = self.process(host).snapshotter.receiving.take();
-        let Some((_, receiver)) = receiving.filter(|(current, _)| *current == transfer) else {
-            self.server(host).snapshot_refused(transfer);
-            return Ok(());
-        };
+        let id = receiver.id();
         let (file, state) = match state_file::install(receiver) {
             Ok(installed) => installed,
             Err(StateFileError::File(SnapshotError::Io { .. })) => {
