@@ -26,7 +26,7 @@ use crate::node::logging::logger;
 use crate::node::shared_server::unix_ms;
 use crate::raft;
 use crate::raft::quorum::Membership;
-use crate::raft::types::{EntryId, Index, ServerId, SnapshotId};
+use crate::raft::types::{Index, ServerId, SnapshotId};
 use crate::server::executed::Executed;
 use crate::server::{Restart, Server, StoreStats};
 use crate::storage::directory::{
@@ -35,8 +35,9 @@ use crate::storage::directory::{
     unreleased_version,
 };
 use crate::storage::disk::{RealDisk, Throttle, Urgency};
+use crate::storage::journal::Journal;
 use crate::storage::journal::outline::Outline;
-use crate::storage::journal::{Journal, recovery};
+use crate::storage::journal::recovery::{self, Recovered};
 use crate::storage::snapshot::{self, SnapshotFile, Snapshots};
 use crate::storage::state_file::{self, StateFileError};
 use crate::transport::handshake::Identity;
@@ -81,6 +82,15 @@ pub struct LogFiles {
     pub snapshot_urgency: Urgency,
 }
 
+/// The journal, and what its first reading has found. The entries are still on disk.
+struct OpenedJournal {
+    journal: Journal<RealDisk>,
+    log: Recovered,
+    outline: Outline,
+    /// The commit index that the previous incarnation has recorded.
+    committed: Index,
+}
+
 pub fn open_directory(config: &ServerConfig) -> Result<DataDirectory, DirectoryError> {
     wait_for_lock(|| DataDirectory::open(&config.data, &options::expected(config)))
 }
@@ -108,86 +118,43 @@ pub fn recover(
     progress: &Progress,
 ) -> Result<(RecoveredState, Storage), ServeError> {
     let _logging = progress.log_periodically();
-    let identity = directory.identity();
     rollback::check_may_start(&config.data)?; // ext::rollback
-    if let Some(origin) = &identity.restored {
+    if let Some(origin) = &directory.identity().restored {
         let (cluster, snapshot) = (&origin.cluster_id, origin.snapshot);
         log::info!("restored from cluster={cluster}: the log continues after {snapshot}");
     }
     let snapshot_urgency = Urgency::default();
     let (snapshots, snapshot) = open_snapshots(config, directory, snapshot_urgency.clone())?;
+
     progress.set_stage("building the state from its snapshot");
     let plan = available::plan(config); // ext::memory
     let mut machine = load_state(config, &plan, snapshot.as_ref())?;
+
     progress.set_stage("reading the journal");
     let run_id = random_id()?;
     let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
-    if identity.format >= DIRECTORY_FORMAT_OF_VERSION_6
-        && machine.cluster().version() < since::CONTROL_ENTRIES
-    {
-        check_log_versions(config, directory, snapshot_id)?;
-    }
+    check_log_versions(config, directory, snapshot_id, &machine)?;
     // A crash may have left older snapshots, and on a full disk the journal needs their space.
     if let Some(Err(error)) = snapshot.as_ref().map(|file| snapshots.keep_only(file)) {
         log::error!("cannot remove older snapshots: {error}");
     }
-    let committed = CommittedFile::in_directory(&config.data).read_index();
-    let (journal, log, outline) = open_journal(config, directory, run_id, snapshot_id, committed)?;
-    match directory.measure_sync_latency() {
-        Ok(latency) => log::info!("disk probe sync_micros={}", latency.as_micros()),
-        Err(error) => log::warn!("cannot probe the disk: {error}"),
-    }
-
-    let handshake_identity = Identity {
-        cluster_id: identity.peer_cluster_name(),
-        server: ServerId(config.id),
-        incarnation: log.incarnation,
-        run_id,
-        directory: Some(identity.journal_id),
-        membership: identity.membership.clone(),
-        has_joined: identity.membership.is_empty(),
-    };
+    let opened = open_journal(config, directory, run_id, snapshot_id)?;
+    let identity = handshake_identity(config, directory, &opened.log);
     let known_peers = directory.known_peers()?;
     // ext::membership
     let founding = FoundingFacts::new(directory, &known_peers, Conflicts::open(&config.data)?);
-    let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
-    let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
+
     progress.set_stage("applying the journal");
-    let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index); // ext::replay
-    let in_log = |file: CommittedFile| file.read().filter(|entry| outline.contains(*entry));
-    let compacted = in_log(CommittedFile::of_compaction(&config.data));
-    let last_committed = in_log(CommittedFile::in_directory(&config.data)).unwrap_or_default();
-    let mut restart = begin_restart(members, &log, compacted, snapshot_bytes).limit_memory(
-        plan.replay_bytes_max().saturating_add(plan.bytes(Pool::Log)),
-        last_committed.index,
-    );
-    let (skipped, start) = (read_skipped(&config.data)?, Instant::now());
-    let mut watch = replay_watch.unless_suspect_is_after(compacted.unwrap_or_default().index);
-    kv::limit_script_cache(plan.size(Pool::CompiledScripts));
-    journal.read_entries(&outline, &mut |mut entry| {
-        if state_file::replace_if_skipped(&skipped, &mut entry) {
-            log::warn!(
-                "skipping entry={}, as an operator has decided: it counts as failed",
-                entry.id
-            );
-        }
-        restart.push(entry, &mut machine, Observer { watch: watch.as_deref_mut(), timer: None });
-    })?;
-    kv::limit_script_cache(0); // the applier runs the scripts from now on
-    replay_watch.pause(Index(machine.applied_index()));
-    let mut server = build_server(config, &plan, restart, &log);
-    // ext::replay
-    if ReplayTime::default().add(start.elapsed(), machine.memory_bytes()) {
-        server.request_snapshot();
-    }
-    server.restore_commit_index(committed);
+    let restart = begin_restart(config, &plan, &identity, snapshot.as_ref(), &opened);
+    let (mut server, replay_watch) = replay_journal(config, &plan, &opened, restart, &mut machine)?;
     let clock = open_clock(config, directory, &mut server, &machine)?;
     declare_restore(directory, &mut server, &machine);
     log_membership(config, server.raft().membership());
-    let (disk, format) = (directory.journal_disk()?, FormatMarker::new(&config.data, identity)?);
-    let log_files = LogFiles { journal, disk, format, clock, snapshot_urgency };
-    let identity = handshake_identity;
     prepare_server(config, &plan, &mut server, &machine, &identity, &known_peers);
+
+    let disk = directory.journal_disk()?;
+    let format = FormatMarker::new(&config.data, directory.identity())?;
+    let log_files = LogFiles { journal: opened.journal, disk, format, clock, snapshot_urgency };
     let state = RecoveredState { server, machine, identity, known_peers, founding, snapshot, plan };
     Ok((state, Storage { log_files, snapshots, replay_watch }))
 }
@@ -233,7 +200,13 @@ fn check_log_versions(
     config: &ServerConfig,
     directory: &DataDirectory,
     snapshot: SnapshotId,
+    machine: &StateMachine,
 ) -> Result<(), DirectoryError> {
+    if directory.identity().format < DIRECTORY_FORMAT_OF_VERSION_6
+        || machine.cluster().version() >= since::CONTROL_ENTRIES
+    {
+        return Ok(());
+    }
     let (disk, options) = (directory.journal_disk()?, directory.identity().journal_options(0));
     let (log, _) = recovery::outline(&disk, &options, snapshot, &mut |_| {});
     let mut result = Ok(());
@@ -250,8 +223,8 @@ fn open_journal(
     directory: &DataDirectory,
     run_id: u64,
     snapshot: SnapshotId,
-    committed: Index,
-) -> Result<(Journal<RealDisk>, recovery::Recovered, Outline), ServeError> {
+) -> Result<OpenedJournal, ServeError> {
+    let committed = CommittedFile::in_directory(&config.data).read_index();
     let start = Instant::now();
     let mut options = directory.identity().journal_options(run_id);
     options.segment_bytes = config.storage.segment_bytes;
@@ -279,38 +252,87 @@ fn open_journal(
         log.incarnation,
         start.elapsed().as_millis(),
     );
-    Ok((journal, log, outline))
+    match directory.measure_sync_latency() {
+        Ok(latency) => log::info!("disk probe sync_micros={}", latency.as_micros()),
+        Err(error) => log::warn!("cannot probe the disk: {error}"),
+    }
+    Ok(OpenedJournal { journal, log, outline, committed })
 }
 
-/// `members` is empty for a server that joins an existing cluster.
+fn handshake_identity(
+    config: &ServerConfig,
+    directory: &DataDirectory,
+    log: &Recovered,
+) -> Identity {
+    let stored = directory.identity();
+    Identity {
+        cluster_id: stored.peer_cluster_name(),
+        server: ServerId(config.id),
+        incarnation: log.incarnation,
+        run_id: log.run_id,
+        directory: Some(stored.journal_id),
+        membership: stored.membership.clone(),
+        has_joined: stored.membership.is_empty(),
+    }
+}
+
+/// Decides which of the journal's entries are applied at once, and which stay in memory.
 fn begin_restart(
-    members: &[ServerId],
-    log: &recovery::Recovered,
-    compacted: Option<EntryId>,
-    snapshot_bytes: u64,
-) -> Restart {
-    let membership = match members {
-        [] => Membership::default(),
-        members => Membership::new(members.iter().copied()),
-    };
-    let recovery::Recovered { hard_state, snapshot, .. } = *log;
-    let recovered = raft::Recovered { hard_state, snapshot, snapshot_bytes, entries: Vec::new() };
-    Restart::new(recovered, membership, compacted)
-}
-
-fn build_server(
     config: &ServerConfig,
     plan: &MemoryPlan,
-    restart: Restart,
-    log: &recovery::Recovered,
-) -> Server {
+    identity: &Identity,
+    newest: Option<&SnapshotFile<RealDisk>>,
+    opened: &OpenedJournal,
+) -> Restart {
+    let membership = match &newest.map_or(&identity.membership, |it| &it.header().membership)[..] {
+        [] => Membership::default(), // the server joins an existing cluster
+        members => Membership::new(members.iter().copied()),
+    };
+    let Recovered { hard_state, snapshot, .. } = opened.log;
+    let snapshot_bytes = newest.map_or(0, SnapshotFile::length_bytes);
+    let recovered = raft::Recovered { hard_state, snapshot, snapshot_bytes, entries: Vec::new() };
+
+    let in_log = |file: CommittedFile| file.read().filter(|entry| opened.outline.contains(*entry));
+    let compacted = in_log(CommittedFile::of_compaction(&config.data));
+    let committed = in_log(CommittedFile::in_directory(&config.data)).unwrap_or_default();
+    let bytes_max = plan.replay_bytes_max().saturating_add(plan.bytes(Pool::Log));
+    Restart::new(recovered, membership, compacted).limit_memory(bytes_max, committed.index)
+}
+
+/// Passes the journal's entries to `restart`, and builds the server from those that it keeps.
+fn replay_journal(
+    config: &ServerConfig,
+    plan: &MemoryPlan,
+    OpenedJournal { journal, log, outline, committed }: &OpenedJournal,
+    mut restart: Restart,
+    machine: &mut StateMachine,
+) -> Result<(Server, ReplayWatch), ServeError> {
+    let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index); // ext::replay
+    let (skipped, start) = (read_skipped(&config.data)?, Instant::now());
+    let mut watch = replay_watch.unless_suspect_is_after(restart.compacted);
+    kv::limit_script_cache(plan.size(Pool::CompiledScripts));
+    journal.read_entries(outline, &mut |mut entry| {
+        if state_file::replace_if_skipped(&skipped, &mut entry) {
+            let id = entry.id;
+            log::warn!("skipping entry={id}, as an operator has decided: it counts as failed");
+        }
+        restart.push(entry, machine, Observer { watch: watch.as_deref_mut(), timer: None });
+    })?;
+    kv::limit_script_cache(0); // the applier runs the scripts from now on
+    replay_watch.pause(Index(machine.applied_index()));
+
     let (options, gateway) = options::server_options(config, plan);
     let id = ServerId(config.id);
     let mut server = restart.finish(|members, recovered| {
         Server::new(id, members, options, gateway, recovered, log.incarnation, log.run_id)
     });
     server.init_log_time(unix_ms());
-    server
+    // ext::replay
+    if ReplayTime::default().add(start.elapsed(), machine.memory_bytes()) {
+        server.request_snapshot();
+    }
+    server.restore_commit_index(*committed);
+    Ok((server, replay_watch))
 }
 
 /// Gives the server its settings, and what the other files say.

@@ -80,10 +80,11 @@ impl Server {
 }
 
 /// Divides the entries after the newest snapshot between the state machine and the log in memory.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Restart {
     snapshot: SnapshotId,
-    compacted: Index,
+    /// The entries up to this index are applied as they are read.
+    pub(crate) compacted: Index,
     applied_bytes: u64,
     kept: VecDeque<Entry>,
     kept_bytes: u64,
@@ -103,17 +104,8 @@ impl Restart {
         compacted: Option<EntryId>,
     ) -> Restart {
         let (snapshot, compacted) = (recovered.snapshot, compacted.unwrap_or_default().index);
-        let (kept, limit) = (VecDeque::new(), (u64::MAX, Index::ZERO));
-        Restart {
-            snapshot,
-            compacted,
-            applied_bytes: 0,
-            kept,
-            kept_bytes: 0,
-            limit,
-            recovered,
-            membership,
-        }
+        let limit = (u64::MAX, Index::ZERO);
+        Restart { snapshot, compacted, limit, recovered, membership, ..Restart::default() }
     }
 
     /// Also applies entries up to `committed` while more than `bytes_max` would be kept. This is a
