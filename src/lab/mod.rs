@@ -115,8 +115,8 @@ impl Rule {
 
     /// Whether only the runs with lease reads reach the mutant.
     #[cfg(feature = "lab")]
-    pub(crate) fn needs_leases(self) -> bool {
-        self.mutant().edits.iter().all(|edit| edit.file.ends_with("/lease.rs"))
+    pub(crate) fn needs_read_leases(self) -> bool {
+        self.mutant().edits.iter().all(|edit| edit.file.ends_with("/read_lease.rs"))
     }
 
     fn mutant(self) -> &'static Mutant {

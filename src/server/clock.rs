@@ -120,8 +120,8 @@ impl Server {
 
     pub(super) fn advance_clock(&mut self, now_ms: u64) {
         self.clock.advance(now_ms);
-        if self.leases.may_postpone_candidacy {
-            self.postpone_candidacy_during_lease(); // ext::lease
+        if self.read_leases.may_postpone_candidacy {
+            self.postpone_candidacy_during_read_lease(); // ext::read_lease
         }
         self.publish_log_time();
     }

@@ -76,7 +76,7 @@ impl Server {
             }
             self.large_writes.delay_ack(&mut message, &self.raft, &self.clock); // ext::large_writes
             self.observe_versions_in(&message); // ext::upgrade
-            self.observe_leases_in(&message); // ext::lease
+            self.observe_read_leases_in(&message); // ext::read_lease
             self.exclusion.observe(&message, &self.raft); // ext::exclusion
             self.raft.step(from, message);
         }
@@ -305,7 +305,7 @@ impl Server {
 
     /// See [`crate::raft::Raft::transfer_leadership`].
     pub fn transfer_leadership(&mut self, to: Option<ServerId>) -> Result<ServerId, Refused> {
-        self.end_lease(); // ext::lease
+        self.end_read_lease(); // ext::read_lease
         self.raft.transfer_leadership(to)
     }
 

@@ -53,7 +53,7 @@
 //! 3. On the server that accepted the read, `take_apply_tasks` returns the query after the entries
 //!    up to that index. It is executed and answered like a write in steps 6 and 7.
 //!
-//! A leader that holds a lease (`ext/lease.rs`, off by default) needs no heartbeat in step 2.
+//! A leader that holds a lease (`ext/read_lease.rs`, off by default) needs no heartbeat in step 2.
 //!
 //! # A key that expires
 //!
@@ -123,7 +123,7 @@ pub struct Server {
     /// Something that an extension depends on has changed, or an extension has work left.
     is_upkeep_due: bool,
     time: ext::time::Time,
-    leases: ext::lease::Leases,
+    read_leases: ext::read_lease::ReadLeases,
     lease_time: ext::lease_time::LeaseTime,
     versions: ext::upgrade::Versions,
     budgets: ext::budget::Budgets,
@@ -156,7 +156,7 @@ impl Server {
     ) -> Server {
         let mut versions = ext::upgrade::Versions::default();
         versions.observe_entries(&recovered.entries);
-        let leases = ext::lease::Leases::at_start(&recovered);
+        let read_leases = ext::read_lease::ReadLeases::at_start(&recovered);
         let raft = Raft::new(id, membership, raft_options, recovered, seed);
         Server {
             gateway: Gateway::new(id, incarnation, gateway_options),
@@ -170,7 +170,7 @@ impl Server {
             cluster: ClusterState::default(),
             is_upkeep_due: true,
             time: ext::time::Time::at_start(),
-            leases,
+            read_leases,
             lease_time: Default::default(),
             versions,
             budgets: Default::default(),

@@ -26,8 +26,10 @@ impl Server {
     fn request_read_index(&mut self, requester: ServerId, number: u64) {
         // ext::time
         self.time.has_readers_until_ms = self.clock.monotonic_ms() + CLOCK_ENTRY_MS_MIN;
-        // ext::lease
-        if self.leases.is_enabled && self.leases.confirm(&self.raft, self.clock.monotonic_ms()) {
+        // ext::read_lease
+        if self.read_leases.is_enabled
+            && self.read_leases.confirm(&self.raft, self.clock.monotonic_ms())
+        {
             return self.gateway.read_confirmed(number, self.raft.commit_index());
         }
         if self.raft.request_read_for(requester, ReadId(number)).is_err() {

@@ -66,7 +66,7 @@ pub fn command(rule: Rule, options: &Options, seed: u64) -> String {
 pub fn seed_for(rule: Rule, number: u64) -> u64 {
     match rule {
         _ if rule.needs_bootstrap() => bootstrap_seed(number),
-        _ if rule.needs_leases() => lease_seed(number),
+        _ if rule.needs_read_leases() => lease_seed(number),
         _ => number,
     }
 }

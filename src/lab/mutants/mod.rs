@@ -17,7 +17,7 @@ const FILES: &[(&str, &str)] = &[
     ("read_replicas.diff", include_str!("read_replicas.diff")),
     ("time.diff", include_str!("time.diff")),
     ("clock_offset.diff", include_str!("clock_offset.diff")),
-    ("leases.diff", include_str!("leases.diff")),
+    ("read_leases.diff", include_str!("read_leases.diff")),
     ("gateway.diff", include_str!("gateway.diff")),
     ("health.diff", include_str!("health.diff")),
     ("pipelines.diff", include_str!("pipelines.diff")),

@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `time` | keeps log time across restarts and failovers, and replicates the time of day |
-//! | `lease` | lets a leader answer reads without a round trip |
+//! | `read_lease` | lets a leader answer reads without a round trip |
 //! | `lease_time` | advances the time of the clients' leases while the cluster can commit |
 //! | `upgrade` | raises the cluster version, and keeps old peers out |
 //! | `budget` | keeps each entry, and the state, within what every member can afford |
@@ -31,9 +31,9 @@ pub(super) mod exclusion;
 pub(super) mod foreign;
 pub(super) mod health;
 pub(super) mod large_writes;
-pub(super) mod lease;
 pub(super) mod lease_time;
 pub(super) mod long_journal;
+pub(super) mod read_lease;
 mod replicas;
 pub(super) mod restore;
 pub(super) mod rollback;
@@ -72,7 +72,7 @@ impl Server {
 
     /// Runs after the core's tick.
     pub(super) fn tick_extensions(&mut self) {
-        self.renew_lease_if_due();
+        self.renew_read_lease_if_due();
         self.propose_lease_tick_if_due();
         self.propose_timestamp_if_due();
         self.space.transfer_leadership_if_full(&mut self.raft, &self.gateway);
@@ -88,7 +88,9 @@ impl Server {
         if !self.gateway.is_idle() || self.raft.is_leader() && self.offset_due_ms().is_some() {
             return 1;
         }
-        if self.has_roster_work() || self.leases.is_wanted(&self.raft, self.clock.monotonic_ms()) {
+        if self.has_roster_work()
+            || self.read_leases.is_wanted(&self.raft, self.clock.monotonic_ms())
+        {
             return 1;
         }
         if self.budgets_due().is_some() {

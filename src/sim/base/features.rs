@@ -51,7 +51,7 @@ features! {
     Snapshots 0: "a server installs a snapshot",
     Membership 0: "the membership changes",
     Upgrade 0: "an upgrade raises the cluster version",
-    Leases 0: "a leader with a lease gets a read",
+    ReadLeases 0: "a leader with a lease gets a read",
     Replacement 0: "a server replaces one that has lost its disk",
     // These two are shares of the runs that start from empty disks.
     ReadReplicas 7_000: "a read replica answers a read",

@@ -41,7 +41,7 @@ pub(crate) fn recovery_time_max(view: &ClusterView) -> Micros {
     let plan = view.plan;
     // A request may use up its deadline twice: queued on its connection, and then in flight.
     let old_requests = 2 * plan.gateway.deadline_ticks * TICK + plan.clients.timeout();
-    let lease = if plan.has_leases() { 1000 * LEASE_WAIT_MS } else { 0 };
+    let lease = if plan.has_read_leases() { 1000 * LEASE_WAIT_MS } else { 0 };
     let elections = lease + ELECTION_TIMEOUTS_MAX * election_timeout(view);
     let once = elections + old_requests + snapshot_time_max(view);
     // Servers join one at a time, and each may need a snapshot.

@@ -10,16 +10,16 @@
 //! stream of its own, or every recorded seed changes.
 
 mod bootstrap;
-mod leases;
 mod mode;
 mod profiles;
+mod read_leases;
 
 #[doc(hidden)]
 pub use crate::compat::sim::plan::*;
 pub(super) use bootstrap::BootstrapPlan;
 pub use bootstrap::{BOOTSTRAP_SEEDS, bootstrap_seed};
-pub use leases::{LEASE_SEEDS, lease_seed};
 pub use profiles::{DiskProfile, NetworkProfile};
+pub use read_leases::{LEASE_SEEDS, lease_seed};
 
 use super::base::{Feature, HOSTS_MAX, Micros, PerTenThousand, Random, TICK, stream};
 use super::nemesis::{Fault, Kinds, MembershipPlan, Outage, Strike, draw_schedule, draw_strikes};
@@ -128,8 +128,8 @@ impl Scenario {
             absence: Outage::draw(seed, servers, kinds).filter(|_| members.is_fixed()),
             members,
         };
-        if plan.has_leases() {
-            plan.limit_drift_for_leases();
+        if plan.has_read_leases() {
+            plan.limit_drift_for_read_leases();
         }
         Scenario { plan, strikes: draw_strikes(seed, kinds) }
     }

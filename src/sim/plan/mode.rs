@@ -5,7 +5,7 @@
 //! unlike an option, keeps a seed enough to replay a run.
 
 use super::bootstrap::BOOTSTRAP_SEEDS;
-use super::leases::LEASE_SEEDS;
+use super::read_leases::LEASE_SEEDS;
 use crate::sim::base::{Random, stream};
 
 /// How the servers of a run are started.
@@ -13,16 +13,16 @@ use crate::sim::base::{Random, stream};
 pub(super) enum Mode {
     Default,
     Bootstrap,
-    Leases,
+    ReadLeases,
 }
 
 impl Mode {
     pub(super) fn of(seed: u64) -> Mode {
         match Random::stream(seed, stream::MODE).below(16) {
             _ if BOOTSTRAP_SEEDS.contains(&seed) => Mode::Bootstrap,
-            _ if LEASE_SEEDS.contains(&seed) => Mode::Leases,
+            _ if LEASE_SEEDS.contains(&seed) => Mode::ReadLeases,
             0..6 => Mode::Bootstrap,
-            6..10 => Mode::Leases,
+            6..10 => Mode::ReadLeases,
             _ => Mode::Default,
         }
     }

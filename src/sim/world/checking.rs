@@ -97,7 +97,7 @@ impl World {
         }
         self.notice_log(host);
         self.notice_branches(host);
-        self.check_lease_wait(host);
+        self.check_read_lease_wait(host);
         self.check_true_time(host)?;
         let machine = &self.hosts[usize::from(host)];
         let Some(process) = &machine.process else { return Ok(()) };
@@ -151,7 +151,7 @@ impl World {
         if matches!(event, Event::MembersAre { .. }) && raft.is_leader() {
             self.aim_wipe_at_change(host);
         }
-        self.check_leases(host, event);
+        self.check_read_leases(host, event);
         self.rules(host).on_event(event);
         self.notice_event(host, event);
         self.trace(|| format!("        {} {event}", id_of(host)));

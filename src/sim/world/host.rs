@@ -157,7 +157,7 @@ impl World {
         if Random::stream(self.plan.seed, stream::LARGE_WRITES).chance(LARGE_WRITE_RUNS) {
             server.take_turns_above(LARGE_WRITE_BYTES);
         }
-        if self.plan.takes_leases(host.into()) {
+        if self.plan.takes_read_leases(host.into()) {
             server.enable_lease_reads();
         }
         if version >= since::ENTRY_BUDGETS {

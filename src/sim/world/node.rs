@@ -121,8 +121,8 @@ impl World {
     }
 
     fn on_submit(&mut self, host: HostId, (client, slot): (ClientId, Slot), request: &Request) {
-        if self.lease_of(host).is_some() && matches!(request.kind, RequestKind::Read(_)) {
-            self.coverage.exercise(Feature::Leases);
+        if self.read_lease_of(host).is_some() && matches!(request.kind, RequestKind::Read(_)) {
+            self.coverage.exercise(Feature::ReadLeases);
         }
         self.rules(host).on_submit(client, slot, request);
     }

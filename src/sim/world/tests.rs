@@ -42,7 +42,7 @@ fn two_seeds_in_three_have_only_the_latest_binary() {
     let worlds = || (0..1000).map(world_of);
     let upgrades = worlds().filter(|world| world.rollout.is_under_way()).count();
     assert!((100..=333).contains(&upgrades), "{upgrades} of 1000 seeds have an old binary");
-    assert!(worlds().filter(|world| world.plan.has_leases()).count() >= 100);
+    assert!(worlds().filter(|world| world.plan.has_read_leases()).count() >= 100);
     assert!(worlds().filter(|world| world.bootstrap.is_some()).count() >= 40);
 }
 

@@ -1,7 +1,7 @@
 //! The leases that clients hold, the keys under them, and the queues of locks.
 //!
 //! A lease is a promise to keep some keys for as long as a client renews it. It is not the leader's
-//! lease for reads (`server/ext/lease.rs`). A lock is an ordinary key under a lease, and its
+//! lease for reads (`server/ext/read_lease.rs`). A lock is an ordinary key under a lease, and its
 //! version is the fencing token. Only the queue of the leases that wait for it is new.
 //!
 //! | file | content |

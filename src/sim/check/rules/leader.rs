@@ -81,7 +81,7 @@ impl Rules<'_> {
 
     /// A follower that is sent a snapshot would not see the entry, and so would not wait.
     pub(super) fn check_lease(&mut self, now_ms: u64) {
-        let Some(lease) = self.server.lease_at(now_ms) else { return };
+        let Some(lease) = self.server.read_lease_at(now_ms) else { return };
         let (raft, appended_at_ms) = (self.raft(), self.own.leader.leases.get(&lease).copied());
         let holds = raft.is_leader()
             && lease.term == raft.current_term()

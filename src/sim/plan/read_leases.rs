@@ -19,16 +19,16 @@ pub fn lease_seed(number: u64) -> u64 {
 
 impl Plan {
     /// Whether the run has lease reads.
-    pub(crate) fn has_leases(&self) -> bool {
-        Mode::of(self.seed) == Mode::Leases
+    pub(crate) fn has_read_leases(&self) -> bool {
+        Mode::of(self.seed) == Mode::ReadLeases
     }
 
     /// Whether this host takes leases. In some runs one does not, as during a change of settings.
-    pub(crate) fn takes_leases(&self, host: usize) -> bool {
-        self.has_leases() && self.seed % 16 != host as u64
+    pub(crate) fn takes_read_leases(&self, host: usize) -> bool {
+        self.has_read_leases() && self.seed % 16 != host as u64
     }
 
-    pub(super) fn limit_drift_for_leases(&mut self) {
+    pub(super) fn limit_drift_for_read_leases(&mut self) {
         let (low, high) = TICK_PERCENTS.into_inner();
         self.tick_percent = self.tick_percent.map(|it| it.clamp(low.into(), high.into()));
         for fault in &mut self.faults {

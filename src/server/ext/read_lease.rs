@@ -34,19 +34,19 @@ use crate::server::coverage::{self, Branch};
 
 /// A lease that this server has appended as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Lease {
+struct ReadLease {
     entry: EntryId,
     appended_at_ms: u64,
 }
 
 /// The leases of this server, and its wait for those of others. Times are monotonic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::server) struct Leases {
+pub(in crate::server) struct ReadLeases {
     /// This server takes leases while it leads.
     pub(in crate::server) is_enabled: bool,
     last_read_at_ms: Option<u64>,
     /// The newest lease, and the one before it, which is in use until the newest commits.
-    newest: [Option<Lease>; 2],
+    newest: [Option<ReadLease>; 2],
     /// The number of ReadIndex requests that a lease has confirmed.
     confirmed: u64,
 
@@ -62,14 +62,14 @@ pub(in crate::server) struct Leases {
     has_recovered_lease: Option<bool>,
 }
 
-impl Leases {
-    pub(in crate::server) fn at_start(recovered: &Recovered) -> Leases {
+impl ReadLeases {
+    pub(in crate::server) fn at_start(recovered: &Recovered) -> ReadLeases {
         let is_lease = |entry| control_of(entry) == Some(Control::TakeLease);
-        Leases {
+        ReadLeases {
             may_postpone_candidacy: true,
             wait_covers: recovered.entries.last().map_or(recovered.snapshot.last, |entry| entry.id),
             has_recovered_lease: Some(recovered.entries.iter().any(is_lease)),
-            ..Leases::default()
+            ..ReadLeases::default()
         }
     }
 
@@ -81,7 +81,7 @@ impl Leases {
         is_held
     }
 
-    fn held_at(&self, raft: &Raft, now_ms: u64) -> Option<&Lease> {
+    fn held_at(&self, raft: &Raft, now_ms: u64) -> Option<&ReadLease> {
         self.newest.iter().flatten().find(|lease| {
             lease.is_current(raft)
                 && lease.entry.index <= raft.commit_index()
@@ -106,7 +106,7 @@ impl Leases {
     }
 }
 
-impl Lease {
+impl ReadLease {
     /// Once this server's snapshot covers the entry, a follower could get it without seeing it.
     fn is_current(&self, raft: &Raft) -> bool {
         raft.is_leader()
@@ -129,43 +129,43 @@ impl Server {
     /// Makes this server take leases while it leads, from cluster version 6 on. The caller must
     /// then call `set_time` after a request or message has arrived, and before it passes it in.
     pub fn enable_lease_reads(&mut self) {
-        self.leases.is_enabled = true;
+        self.read_leases.is_enabled = true;
     }
 
     /// How many batches of reads a lease has confirmed.
     pub fn lease_confirmations(&self) -> u64 {
-        self.leases.confirmed
+        self.read_leases.confirmed
     }
 
     /// The entry of the lease that this server would hold if its clock read `now_ms`.
-    pub(crate) fn lease_at(&self, now_ms: u64) -> Option<EntryId> {
-        self.leases.held_at(&self.raft, now_ms).map(|lease| lease.entry)
+    pub(crate) fn read_lease_at(&self, now_ms: u64) -> Option<EntryId> {
+        self.read_leases.held_at(&self.raft, now_ms).map(|lease| lease.entry)
     }
 
     /// Servers that are short of space keep what is left for deletions.
-    pub(in crate::server) fn renew_lease_if_due(&mut self) {
+    pub(in crate::server) fn renew_read_lease_if_due(&mut self) {
         let now_ms = self.clock.monotonic_ms();
-        if self.leases.is_renewal_due(&self.raft, now_ms)
+        if self.read_leases.is_renewal_due(&self.raft, now_ms)
             && self.log_has_version(since::READ_LEASES)
             && self.gateway.all_have_space()
             && let Ok(entry) = self.propose_control(&Control::TakeLease)
         {
-            let lease = Lease { entry, appended_at_ms: now_ms };
-            self.leases.newest = [Some(lease), self.leases.newest[0]];
+            let lease = ReadLease { entry, appended_at_ms: now_ms };
+            self.read_leases.newest = [Some(lease), self.read_leases.newest[0]];
             self.relay();
         }
     }
 
     /// Runs before a transfer. The successor gets the whole log before it is told to campaign, so
     /// it sees that the lease has ended. If the entry cannot be appended, the successor waits.
-    pub(in crate::server) fn end_lease(&mut self) {
+    pub(in crate::server) fn end_read_lease(&mut self) {
         let term = self.raft.current_term();
-        if self.leases.newest[0].is_some_and(|lease| lease.entry.term == term)
+        if self.read_leases.newest[0].is_some_and(|lease| lease.entry.term == term)
             && self.gateway.all_have_space()
             && self.propose_control(&Control::EndLease).is_ok()
         {
             coverage::reached(Branch::LeaseEnded);
-            self.leases.newest = [None; 2];
+            self.read_leases.newest = [None; 2];
             self.relay();
         }
     }
@@ -175,7 +175,7 @@ impl Server {
 impl Server {
     /// Looks for leases, also in entries that the core will reject. An entry supersedes those with
     /// lower ids, which are older leases of the same leader, or ones that it has waited for.
-    pub(in crate::server) fn observe_leases_in(&mut self, message: &Message) {
+    pub(in crate::server) fn observe_read_leases_in(&mut self, message: &Message) {
         let Message::AppendEntries(request) = message else { return };
         for entry in &request.entries {
             let wait_ms = match control_of(entry) {
@@ -183,10 +183,10 @@ impl Server {
                 Some(Control::EndLease) => 0,
                 _ => continue,
             };
-            if entry.id > self.leases.wait_covers {
-                self.leases.wait_covers = entry.id;
-                self.leases.wait_until_ms = self.clock.monotonic_ms() + wait_ms;
-                self.postpone_candidacy_during_lease();
+            if entry.id > self.read_leases.wait_covers {
+                self.read_leases.wait_covers = entry.id;
+                self.read_leases.wait_until_ms = self.clock.monotonic_ms() + wait_ms;
+                self.postpone_candidacy_during_read_lease();
             } else {
                 coverage::reached(Branch::LeaseEntryOutdated);
             }
@@ -194,17 +194,17 @@ impl Server {
     }
 
     /// Runs whenever the clock or the wait has changed.
-    pub(in crate::server) fn postpone_candidacy_during_lease(&mut self) {
+    pub(in crate::server) fn postpone_candidacy_during_read_lease(&mut self) {
         let now_ms = self.clock.monotonic_ms();
         // A sole voter has led since its last peer was removed, so no other server has a lease.
-        if let Some(is_in_log) = self.leases.has_recovered_lease.take()
+        if let Some(is_in_log) = self.read_leases.has_recovered_lease.take()
             && (is_in_log || self.cluster.has_had_lease)
             && has_other_voters(&self.raft)
         {
             coverage::reached(Branch::LeaseRecovered);
-            self.leases.wait_until_ms = now_ms + LEASE_WAIT_MS;
+            self.read_leases.wait_until_ms = now_ms + LEASE_WAIT_MS;
         }
-        self.leases.may_postpone_candidacy = now_ms < self.leases.wait_until_ms;
-        self.raft.postpone_candidacy(self.leases.may_postpone_candidacy);
+        self.read_leases.may_postpone_candidacy = now_ms < self.read_leases.wait_until_ms;
+        self.raft.postpone_candidacy(self.read_leases.may_postpone_candidacy);
     }
 }
