@@ -89,6 +89,14 @@ pub(crate) struct Verbatim {
 // A long list holds one of these for each element.
 const _: () = assert!(size_of::<Reply>() <= 32);
 
+pub(crate) fn text(text: &(impl AsRef<[u8]> + ?Sized)) -> Reply {
+    Reply::Value(Bytes::from(text))
+}
+
+pub(crate) fn map<'a>(fields: impl IntoIterator<Item = (&'a str, Reply)>) -> Reply {
+    Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
+}
+
 /// Groups alternating names and values.
 pub(crate) fn in_pairs(items: impl IntoIterator<Item = Reply>) -> Vec<[Reply; 2]> {
     let mut items = items.into_iter();

@@ -2,10 +2,9 @@
 
 use std::collections::VecDeque;
 
-use super::render::text;
 use crate::config::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS, ACL_LOG_TEXT_BYTES_MAX};
 use crate::kv::bytes::Bytes;
-use crate::kv::reply::integer;
+use crate::kv::reply::{integer, map, text};
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
@@ -178,7 +177,7 @@ impl Entry {
     fn reply(&self, unix_ms: u64) -> Reply {
         let Denial { event, client_info } = &self.denial;
         let age_ms = unix_ms.saturating_sub(self.updated_ms);
-        let fields = [
+        map([
             ("count", integer(self.count)),
             ("reason", text(event.reason)),
             ("context", text(event.context)),
@@ -189,7 +188,6 @@ impl Entry {
             ("entry-id", integer(self.id)),
             ("timestamp-created", integer(self.created_ms)),
             ("timestamp-last-updated", integer(self.updated_ms)),
-        ];
-        Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
+        ])
     }
 }

@@ -7,7 +7,7 @@
 use sha1_smol::Sha1;
 
 use crate::config::limits::GENERATED_PASSWORD_BITS_MAX;
-use crate::kv::bytes::Bytes;
+use crate::kv::reply::{map, text};
 use crate::kv::users::{KeyPattern, PasswordHash, User, Users};
 use crate::protocol::types::Reply;
 
@@ -28,15 +28,14 @@ pub(crate) fn list(users: &Users) -> Reply {
 pub(crate) fn get_user(users: &Users, name: &[u8]) -> Reply {
     let Some(user) = users.get(name) else { return Reply::Nothing };
     let passwords = user.passwords().iter().map(|hash| text(&identifier(hash)));
-    let fields = [
+    map([
         ("flags", Reply::List(flags(user).map(text).collect())),
         ("passwords", Reply::List(passwords.collect())),
         ("commands", text(&commands(user).join(&b' '))),
         ("keys", text(&keys(user).join(&b' '))),
         ("channels", text(&channels(user).join(&b' '))),
         ("selectors", Reply::List(Vec::new())),
-    ];
-    Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
+    ])
 }
 
 /// ACL GENPASS bits: hexadecimal digits from `random`, which must come from a secure generator.
@@ -92,8 +91,4 @@ fn keys(user: &User) -> Vec<Vec<u8>> {
 
 fn channels(user: &User) -> Vec<Vec<u8>> {
     user.channel_patterns().iter().map(|pattern| [b"&", &pattern[..]].concat()).collect()
-}
-
-pub(super) fn text(text: &(impl AsRef<[u8]> + ?Sized)) -> Reply {
-    Reply::Value(Bytes::from(text))
 }

@@ -9,6 +9,7 @@ use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Arguments, Flag, Keys, Section, Spec, is};
 use crate::kv::glob::Pattern;
+use crate::kv::reply::{integer, text};
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
 use super::table::{find, listed};
@@ -26,7 +27,7 @@ pub(super) fn command(context: &Context<'_>, mut arguments: Arguments<'_>) -> Pa
         Some(word) if is(word, "INFO") => info(within_limit(names)?),
         Some(word) if is(word, "DOCS") => docs(within_limit(names)?),
         Some(word) if is(word, "GETKEYS") => key_positions::keys_of(names)?,
-        Some(word) if is(word, "COUNT") && names.is_empty() => count(),
+        Some(word) if is(word, "COUNT") && names.is_empty() => integer(listed().count()),
         Some(word) if is(word, "LIST") => list(context, names)?,
         Some(word) if is(word, "HELP") => help::subcommands(arguments.spec),
         Some(word) => {
@@ -45,11 +46,6 @@ fn within_limit(names: &[Bytes]) -> Parsed<&[Bytes]> {
         return Err(InvalidRequest::TooBig(text));
     }
     Ok(names)
-}
-
-/// COMMAND COUNT
-fn count() -> Reply {
-    Reply::Integer(i64::try_from(listed().count()).expect("a table is short"))
 }
 
 /// COMMAND LIST [FILTERBY MODULE name|ACLCAT category|PATTERN glob]. It includes the subcommands.
@@ -278,8 +274,4 @@ fn described(
         fields.push([text("arguments"), Reply::List(inside)]);
     }
     Reply::Map(fields)
-}
-
-fn text(text: &str) -> Reply {
-    Reply::Value(Bytes::from(text.as_bytes()))
 }

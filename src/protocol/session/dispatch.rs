@@ -5,6 +5,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
 use crate::kv::commands::Flag;
 use crate::kv::database::Database;
+use crate::kv::reply::{integer, text};
 use crate::kv::request::{Proposal, Statement};
 use crate::protocol::commands::{CommandId, Hello, Invocation, ReplyMode, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
@@ -244,7 +245,7 @@ impl Session {
             SessionCommand::SetNoTouch(is_on) => self.set_no_touch(is_on),
             SessionCommand::GetName if self.name.is_empty() => Reply::Nothing,
             SessionCommand::GetName => Reply::Value(self.name.clone()),
-            SessionCommand::Id => Reply::Integer(self.id()),
+            SessionCommand::Id => integer(self.client_id),
             SessionCommand::Info => {
                 let command = ServerCommand::Introspect(Introspection::ClientInfo);
                 return Ok(Step::Execute(ClientRequest::Server(command)));
@@ -287,22 +288,17 @@ impl Session {
     pub(super) fn hello(&mut self, Hello { version, name }: Hello, framing: Framing) -> Reply {
         self.version = version.unwrap_or(self.version);
         self.name = name.unwrap_or_else(|| self.name.clone());
-        let text = |text: &str| Reply::Value(Bytes::from(text.as_bytes()));
         let mut fields = vec![
             [text("server"), text("raft-server")],
             [text("version"), text(REDIS_VERSION)],
             [text("proto"), Reply::Integer(self.protocol(framing).number())],
-            [text("id"), Reply::Integer(self.id())],
+            [text("id"), integer(self.client_id)],
             [text("mode"), text(self.mode.name())],
         ];
         let role = if self.accepts_writes { "master" } else { "replica" };
         fields.extend((self.mode != Mode::Sentinel).then(|| [text("role"), text(role)]));
         fields.push([text("modules"), Reply::List(Vec::new())]);
         Reply::Map(fields)
-    }
-
-    fn id(&self) -> i64 {
-        i64::try_from(self.client_id).unwrap_or(i64::MAX)
     }
 
     pub(crate) fn client_info(&self, framing: Framing) -> String {

@@ -6,6 +6,7 @@
 use super::admit::{Envelope, Profile};
 use super::{Session, Step};
 use crate::kv::commands::Flag;
+use crate::kv::reply::text;
 use crate::protocol::types::{
     ClientRequest, InvalidRequest, Reply, ServerCommand, TrackingMode, TrackingOptions,
 };
@@ -123,10 +124,6 @@ impl Session {
             [text("prefixes"), Reply::List(prefixes.into_iter().map(Reply::Value).collect())],
         ])
     }
-}
-
-fn text(text: &str) -> Reply {
-    Reply::Value(text.into())
 }
 
 fn cannot_switch(what: &str) -> InvalidRequest {

@@ -14,7 +14,7 @@ mod tests;
 use std::fmt::Display;
 
 use super::types::{Reply, TopologyQuery};
-use crate::kv::reply::integer;
+use crate::kv::reply::{integer, map};
 
 pub use events::{Event, MasterChange};
 pub use sentinel::unknown_master;
@@ -173,8 +173,4 @@ impl Topology {
 
 fn text(value: impl Display) -> Reply {
     Reply::Value(value.to_string().into())
-}
-
-fn map(fields: Vec<(&str, Reply)>) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
 }

@@ -27,7 +27,7 @@
 use super::line::{self, LineEnd};
 use super::value::Sink;
 use crate::kv::bytes::Bytes;
-use crate::kv::reply::{Reply, integer};
+use crate::kv::reply::{Reply, integer, text};
 use crate::kv::store::Change;
 
 /// The protocol in which a request is answered.
@@ -237,7 +237,6 @@ impl Protocol {
             return out.extend_from_slice(end.bytes());
         }
 
-        let text = |text: &str| Reply::Value(Bytes::from(text));
         let items = vec![text("modified"), integer(index), Reply::Value(key.clone()), text(kind)];
         self.encode_push_into(&Reply::List(items), out);
     }
