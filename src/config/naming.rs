@@ -59,6 +59,17 @@ pub(crate) fn replaces_cluster(cluster: &str) -> bool {
     configured_cluster(cluster) != cluster
 }
 
+/// The port of `host:port`.
+pub(crate) fn port(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
+}
+
+/// Whether `text` is not empty, and has only ASCII letters, digits and the given `punctuation`.
+pub(crate) fn is_name(text: &str, punctuation: &str) -> bool {
+    !text.is_empty()
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || punctuation.contains(it))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

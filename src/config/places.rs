@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterConfig, Member, Origin, ServerConfig, check_address};
-use crate::config::naming::{host, place};
+use crate::config::naming::{host, place, port};
 
 /// The addresses at which others reach a server, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,7 +157,6 @@ fn with_new_port(
     old: Option<&String>,
     new: Option<&String>,
 ) -> Option<String> {
-    let port = |address: &String| address.rsplit_once(':')?.1.parse::<u16>().ok();
     let listen: SocketAddr = listen?.parse().ok()?;
     let follows = listen.ip().is_unspecified() && listen.port() == port(old?)?;
     follows.then_some(SocketAddr::new(listen.ip(), port(new?)?).to_string())

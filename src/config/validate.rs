@@ -8,6 +8,7 @@ use super::dependent::REQUEST_BYTES_MIN;
 use super::text::with_lookalike;
 use super::{ClusterConfig, ConfigError, PLACEHOLDER_CLUSTER, ServerSection};
 use crate::config::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
+use crate::config::naming::is_name;
 
 /// Timings above a minute indicate a wrong unit rather than a slow network.
 const TIMING_MS_MAX: u64 = 60_000;
@@ -219,8 +220,7 @@ fn at_least(key: &str, value: u64, min: u64, why: &str) -> Result<(), String> {
 }
 
 fn check_cluster_id(id: &str) -> Result<(), String> {
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    if !id.is_empty() && id.len() <= CLUSTER_ID_BYTES_MAX && id.bytes().all(allowed) {
+    if is_name(id, "._-") && id.len() <= CLUSTER_ID_BYTES_MAX {
         return Ok(());
     }
     let problem = format!(
@@ -309,8 +309,7 @@ fn host_of(address: &str) -> Result<&str, String> {
             Err(_) => Err(format!("{address:?}: {inside:?} is not an IPv6 address; {shape}")),
         };
     }
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-    if host.is_empty() || !host.bytes().all(allowed) {
+    if !is_name(host, "._-") {
         return Err(format!("{address:?}: {host:?} is not a host; {shape}"));
     }
     Ok(host)

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use crate::cli::client;
-use crate::config::naming::{PLACE_MAX, place};
+use crate::config::naming::{PLACE_MAX, is_name, place};
 use crate::config::{ClusterConfig, ServerSection, TlsMode};
 use crate::transport::tls::{PeerName, TlsError, pem};
 use rustls::pki_types::DnsName;
@@ -262,8 +262,7 @@ pub fn parse_host(text: &str) -> Result<String, &'static str> {
 
 /// The name becomes part of a file name.
 pub fn parse_client_name(text: &str) -> Result<String, String> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@".contains(&byte);
-    match (1..=CLIENT_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) {
+    match is_name(text, "._-@") && text.len() <= CLIENT_NAME_BYTES_MAX {
         true => Ok(text.to_owned()),
         false => Err(format!("expected 1 to {CLIENT_NAME_BYTES_MAX} of a-z A-Z 0-9 . _ - @")),
     }

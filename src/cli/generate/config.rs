@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
-use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER};
+use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER, naming};
 use crate::storage::directory::random_id;
 use clap::Args;
 
@@ -136,8 +136,7 @@ fn parse_host(text: &str) -> Result<String, String> {
     if let Ok(address) = text.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
         return Ok(format!("[{address}]"));
     }
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-    match !text.is_empty() && text.bytes().all(is_allowed) {
+    match naming::is_name(text, "._-") {
         true => Ok(text.to_ascii_lowercase()),
         false => Err("give a host name or an IP address, without a port".to_owned()),
     }

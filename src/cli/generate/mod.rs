@@ -15,6 +15,7 @@ use clap_complete::Shell;
 
 use super::exit::{self, Failure};
 use super::output::{self, Stdout};
+use crate::config::naming::is_name;
 
 #[derive(Subcommand)]
 pub enum GenerateCommand {
@@ -91,9 +92,8 @@ fn quoted(text: &str) -> String {
 
 /// Accepts what an image name or a URL consists of, none of which a shell interprets.
 fn parse_reference(text: &str) -> Result<String, String> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@+~%".contains(&byte);
     match text.starts_with(|first: char| first.is_ascii_alphanumeric()) {
-        true if text.bytes().all(is_allowed) => Ok(text.to_owned()),
+        true if is_name(text, "._-/:@+~%") => Ok(text.to_owned()),
         _ => Err("use only letters, digits and ._-/:@+~%, and begin with a letter or digit".into()),
     }
 }

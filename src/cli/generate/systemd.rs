@@ -9,6 +9,7 @@ use clap::Args;
 use super::fill;
 use crate::cli::exit::{FAILED, Failure};
 use crate::cli::values;
+use crate::config::naming::is_name;
 
 #[derive(Args)]
 pub struct SystemdArguments {
@@ -52,9 +53,8 @@ fn word(path: &Path) -> Result<String, Failure> {
 }
 
 fn parse_user(text: &str) -> Result<String, String> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
     let starts_well = text.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_');
-    match starts_well && text.len() <= 31 && text.bytes().all(is_allowed) {
+    match starts_well && text.len() <= 31 && is_name(text, "_-") {
         true => Ok(text.to_owned()),
         false => Err("use up to 31 letters, digits, _ and -, and begin with a letter".to_owned()),
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::addresses;
 use crate::cli::output::shell_word;
+use crate::config::naming::port;
 use crate::config::{ClusterConfig, ServerSection, is_standard_stream};
 use crate::kv::roster::Addresses;
 use crate::protocol::introspect::MemberReport;
@@ -42,7 +43,6 @@ fn data_directory(file: &ClusterConfig, place: u32) -> Option<PathBuf> {
 
 /// Listens on all interfaces wherever `model` does.
 fn listen_flags(model: &ServerSection, own: &Addresses) -> String {
-    let port = |address: &String| address.rsplit_once(':')?.1.parse::<u16>().ok();
     // The roster has no Sentinel address. The model's port is free if the server has its own host.
     let has_own_host = port(&own.client) == port(&model.client);
     let ports = [

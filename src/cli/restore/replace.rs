@@ -27,8 +27,7 @@ const NEXT_STEP_ALONE: &str = "it is the only voter: start it, then start the ot
 
 /// Parses `--name`.
 pub fn name(text: &str) -> Result<String, String> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    match (1..=RESTORE_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) {
+    match naming::is_name(text, "._-") && text.len() <= RESTORE_NAME_BYTES_MAX {
         true => Ok(text.to_owned()),
         false => Err(format!(
             "use 1 to {RESTORE_NAME_BYTES_MAX} letters, digits, dots, dashes or underscores"

@@ -8,6 +8,8 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::time::ASN1Time;
 
+use crate::config::naming::is_name;
+
 /// Which server of which cluster a certificate belongs to. It is written as a URI among the subject
 /// alternative names: `raft://CLUSTER/server/ID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,10 +30,8 @@ impl PeerName {
     /// Accepts only what `Display` writes, so that a server has exactly one name.
     pub(super) fn parse(uri: &str) -> Option<PeerName> {
         let (cluster, server) = uri.strip_prefix("raft://")?.split_once("/server/")?;
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
         let name = PeerName::new(cluster, server.parse().ok()?);
-        let is_valid = !cluster.is_empty() && cluster.bytes().all(is_allowed);
-        (is_valid && name.to_string() == uri).then_some(name)
+        (is_name(cluster, "._-") && name.to_string() == uri).then_some(name)
     }
 }
 
