@@ -119,8 +119,4 @@ impl Source for PastSource {
         })?;
         self.visit_all(pending, visit).map(|()| Caveats::default())
     }
-
-    fn has_gained(&mut self, _database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
-        Ok(vec![false; keys.len()])
-    }
 }

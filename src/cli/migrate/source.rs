@@ -13,8 +13,11 @@ pub trait Source {
     /// Visits every key within the scope once.
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure>;
 
-    /// For each of these keys, which the last scan did not find, whether it exists now.
-    fn has_gained(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure>;
+    /// For each of these keys, which the last scan did not find, whether it exists now. Only a
+    /// running server can gain keys.
+    fn has_gained(&mut self, _database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
+        Ok(vec![false; keys.len()])
+    }
 }
 
 pub type Visit<'a> = &'a mut dyn FnMut(Batch<'_>) -> Result<(), Failure>;

@@ -204,10 +204,6 @@ impl Source for FileSource {
         }
         Ok(caveats)
     }
-
-    fn has_gained(&mut self, _database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
-        Ok(vec![false; keys.len()])
-    }
 }
 
 /// The user may have meant a Redis.
