@@ -107,7 +107,12 @@ impl From<io::Error> for Failure {
 
 /// For `map_err`: says which operation on which file has failed.
 pub fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    move |error| Failure::new(FAILED, format!("cannot {verb} {}: {error}", path.display()))
+    failed(format!("{verb} {}", path.display()))
+}
+
+/// Like [`cannot`], for an action that involves no file.
+pub fn failed(action: impl Into<String>) -> impl FnOnce(io::Error) -> Failure {
+    move |error| Failure::new(FAILED, format!("cannot {}: {error}", action.into()))
 }
 
 /// Converts an error that `serve` could also encounter, giving it the same exit code.

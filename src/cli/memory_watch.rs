@@ -10,7 +10,7 @@ use std::{process, thread};
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
-use super::exit::{FAILED, Failure};
+use super::exit::{FAILED, Failure, failed};
 use crate::node::ext::memory::{available, gauge};
 
 const INTERVAL: Duration = Duration::from_millis(2);
@@ -47,8 +47,8 @@ impl MemoryWatch {
                 }
             }
         };
-        let started = thread::Builder::new().name("memory watch".to_owned()).spawn(watch);
-        started.map_err(|error| Failure::new(FAILED, format!("cannot start a thread: {error}")))?;
+        let builder = thread::Builder::new().name("memory watch".to_owned());
+        builder.spawn(watch).map_err(failed("start a thread"))?;
         Ok(MemoryWatch { _running })
     }
 }

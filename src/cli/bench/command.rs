@@ -15,7 +15,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
 use crate::cli::connection::ConnectionArguments;
-use crate::cli::exit::{DENIED, FAILED, Failure, OK};
+use crate::cli::exit::{DENIED, FAILED, Failure, OK, failed};
 use crate::cli::{output, values};
 
 const CLIENTS: usize = 64;
@@ -148,8 +148,7 @@ fn seconds(text: &str) -> Result<Duration, String> {
 pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
     let (addresses, connector) = arguments.connection.resolve(&arguments.addresses)?;
     let options = options(arguments, addresses)?;
-    let stop = stop_on_signal()
-        .map_err(|error| Failure::new(FAILED, format!("cannot handle Ctrl-C: {error}")))?;
+    let stop = stop_on_signal().map_err(failed("handle Ctrl-C"))?;
     let shows_progress = arguments.progress || io::stderr().is_terminal();
     let mut on_progress = |progress: &Progress| {
         if shows_progress {

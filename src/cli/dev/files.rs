@@ -9,8 +9,8 @@ use crate::storage::directory::{lock_holder, random_id};
 use crate::storage::disk::replace::ignore_not_found;
 
 use super::console::Console;
-use super::{Cluster, DevArguments, failed};
-use crate::cli::exit::{self, Failure, cannot, failure};
+use super::{Cluster, DevArguments};
+use crate::cli::exit::{self, Failure, cannot, failed, failure};
 use crate::cli::temp_file::{self, TempFile};
 
 /// `--clean` recognizes the directories of earlier runs by this line, so it must not change.

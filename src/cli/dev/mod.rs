@@ -16,18 +16,18 @@ mod files;
 mod instructions;
 mod servers;
 
+use std::env;
 use std::ffi::OsStr;
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{self, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use std::{env, io};
 
 use crate::config::ENVIRONMENT_PREFIX;
 use clap::Args;
 
-use super::exit::{self, Failure};
+use super::exit::{self, Failure, failed};
 use super::values;
 use console::Console;
 use servers::Servers;
@@ -190,8 +190,4 @@ impl Cluster {
         command.arg(self.file());
         command
     }
-}
-
-fn failed(action: impl Into<String>) -> impl FnOnce(io::Error) -> Failure {
-    move |error| Failure::new(exit::FAILED, format!("cannot {}: {error}", action.into()))
 }

@@ -14,8 +14,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::console::Console;
 use super::instructions::{self, Access};
-use super::{Cluster, failed, files};
-use crate::cli::exit::{self, Failure};
+use super::{Cluster, files};
+use crate::cli::exit::{self, Failure, failed};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -38,7 +38,7 @@ use self::job::Job;
 use self::supervisor::Supervisor;
 use self::watchdog::{Watchdog, uptime};
 use super::connection::ConnectionArguments;
-use super::exit::{FAILED, Failure, LOCK_LOST};
+use super::exit::{Failure, LOCK_LOST, failed};
 use super::{host, output};
 
 const AFTER_HELP: &str = "\
@@ -138,9 +138,8 @@ enum Event {
 pub fn run(arguments: &LockArguments) -> Result<i32, Failure> {
     let target = arguments.connection.target(&arguments.server, "--server")?;
     let (timing, (sender, events)) = (Timing::of(arguments.ttl), channel());
-    let cannot_start = |error| Failure::new(FAILED, format!("cannot supervise a command: {error}"));
-    let watchdog = Watchdog::start().map_err(cannot_start)?;
-    job::report_signals(sender.clone()).map_err(cannot_start)?;
+    let watchdog = Watchdog::start().map_err(failed("supervise a command"))?;
+    job::report_signals(sender.clone()).map_err(failed("supervise a command"))?;
     let gives_up = arguments.no_wait || arguments.hold_at_least.is_some();
     let wait = arguments.wait.unwrap_or(if gives_up { Duration::ZERO } else { Duration::MAX });
     let default_value = || format!("{}:{}", host::name(), process::id());
