@@ -9,7 +9,7 @@ use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::addresses::{self, AddressArguments};
 use super::arrival::{self, APPEARANCE};
-use super::cluster::{Answer, Cluster};
+use super::cluster::Cluster;
 use super::name::Name;
 use super::view::{Liveness, View};
 use super::{Context, reachability};
@@ -162,7 +162,7 @@ fn is_lost(view: &View, member: &MemberReport) -> Result<Option<bool>, String> {
 /// Repeats RAFT ADMIT until it returns the new server's id.
 fn admit(
     cluster: &mut Cluster,
-    mut view: View,
+    view: View,
     place: u32,
     newcomer: Newcomer,
     new: Option<&Addresses>,
@@ -180,15 +180,8 @@ fn admit(
     };
     let mut words: Vec<&str> = start.split(' ').collect();
     words.extend(new.into_iter().flat_map(addresses::to_words));
-    loop {
-        match cluster.request(&view, &words)? {
-            Answer::Done(Received::Integer(id)) if let Ok(id) = u32::try_from(id) => return Ok(id),
-            Answer::Done(other) => {
-                let error = blocking::unexpected(&other);
-                return Err(Failure::new(FAILED, format!("the leader {error}")));
-            }
-            Answer::Waiting(step) => cluster.wait(&step)?,
-        }
-        view = cluster.view()?;
+    match cluster.complete(view, &words)? {
+        Received::Integer(id) if let Ok(id) = u32::try_from(id) => Ok(id),
+        other => Err(Failure::new(FAILED, format!("the leader {}", blocking::unexpected(&other)))),
     }
 }

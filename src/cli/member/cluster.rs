@@ -169,6 +169,17 @@ impl Cluster {
         }
     }
 
+    /// Repeats a request, to whichever server leads, until it is done. Returns the last reply.
+    pub fn complete(&mut self, mut view: View, words: &[&str]) -> Result<Received, Failure> {
+        loop {
+            match self.request(&view, words)? {
+                Answer::Done(reply) => return Ok(reply),
+                Answer::Waiting(step) => self.wait(&step)?,
+            }
+            view = self.view()?;
+        }
+    }
+
     /// Reports what the command is waiting for, and pauses. Fails after the deadline.
     pub fn wait(&mut self, what: &str) -> Result<(), Failure> {
         if self.is_overdue() {

@@ -2,7 +2,6 @@
 
 use crate::protocol::introspect::MemberState;
 
-use super::cluster::Answer;
 use super::name::Name;
 use super::view::names;
 use super::{Context, Wait};
@@ -10,7 +9,7 @@ use crate::cli::exit::Failure;
 
 /// Returns what to report.
 pub fn run(context: &mut Context, name: Name) -> Result<String, Failure> {
-    let mut view = context.view_with_read_replicas()?;
+    let view = context.view_with_read_replicas()?;
     let member = name.find(&view.report)?;
     let (id, was_voter) = (member.id, member.state == MemberState::Voter);
     if context.wait == Wait::No {
@@ -18,13 +17,8 @@ pub fn run(context: &mut Context, name: Name) -> Result<String, Failure> {
     }
     let cluster = &mut context.cluster;
     // Only the leader knows of a promotion, so the request is repeated until it has committed.
-    while let Answer::Waiting(step) = cluster.request(&view, &["PROMOTE", &id.to_string()])? {
-        cluster.wait(&step)?;
-        view = cluster.view()?;
-    }
+    cluster.complete(view, &["PROMOTE", &id.to_string()])?;
     let already = if was_voter { "already " } else { "" };
-    Ok(format!(
-        "n{id} is {already}a voter; the voters are {}",
-        names(cluster.view()?.report.voters())
-    ))
+    let voters = names(cluster.view()?.report.voters());
+    Ok(format!("n{id} is {already}a voter; the voters are {voters}"))
 }
