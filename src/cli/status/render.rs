@@ -7,6 +7,7 @@ use crate::protocol::introspect::{
 };
 
 use super::probe::{Probe, statuses};
+use crate::config::naming;
 
 pub fn to_json(probes: &[Probe]) -> Vec<String> {
     let json = match probes {
@@ -81,8 +82,7 @@ fn notice_lines(probes: &[Probe]) -> BTreeSet<String> {
     let problems = statuses(probes).flat_map(|status| &status.problems);
     let line = |problem: &Problem| {
         let with_it = statuses(probes).filter(|status| status.problems.contains(problem));
-        let servers: Vec<String> = with_it.map(|it| format!("n{}", it.report.server)).collect();
-        format!("notice for {}: {problem}", servers.join(" "))
+        format!("notice for {}: {problem}", names(with_it.map(|it| &it.report.server)))
     };
     problems.filter(|problem| problem.severity == Severity::Notice).map(line).collect()
 }
@@ -113,11 +113,10 @@ fn version_line(probes: &[Probe]) -> Option<String> {
     let details = statuses(probes).map(|status| &status.details);
     let StatusDetails { cluster_version, cluster_version_max, upgrade_waits_for, .. } =
         details.max_by_key(|it| (it.cluster_version, it.cluster_version_max))?;
-    let servers: Vec<String> = upgrade_waits_for.iter().map(|id| format!("n{id}")).collect();
     let mut line = format!("cluster version {cluster_version}");
-    if !servers.is_empty() {
-        line +=
-            &format!("; {cluster_version_max} waits for {} (older, or down)", servers.join(" "));
+    if !upgrade_waits_for.is_empty() {
+        let servers = names(upgrade_waits_for);
+        line += &format!("; {cluster_version_max} waits for {servers} (older, or down)");
     }
     Some(line)
 }
@@ -126,24 +125,23 @@ fn version_line(probes: &[Probe]) -> Option<String> {
 fn budget_line(probes: &[Probe]) -> Option<String> {
     let details = &statuses(probes).max_by_key(|status| status.report.applied)?.details;
     let (ms, mib) = (details.entry_time_ms?, details.entry_memory_bytes? >> 20);
-    let mut line = format!("an entry may take {ms} ms and {mib} MiB");
-    if !details.entry_memory_limited_by.is_empty() {
-        line += "; the memory is limited by";
-        line.extend(details.entry_memory_limited_by.iter().map(|id| format!(" n{id}")));
-    }
-    Some(line)
+    let cause = limited_by("the memory", &details.entry_memory_limited_by);
+    Some(format!("an entry may take {ms} ms and {mib} MiB{cause}"))
 }
 
 /// The limit on the store, according to the server that has applied most.
 fn store_line(probes: &[Probe]) -> Option<String> {
     let details = &statuses(probes).max_by_key(|status| status.report.applied)?.details;
-    let bytes = details.store_limit_bytes?;
-    let mut line = format!("the store may take {:.1} MiB", bytes as f64 / f64::from(1 << 20));
-    if !details.store_limited_by.is_empty() {
-        line += "; it is limited by";
-        line.extend(details.store_limited_by.iter().map(|id| format!(" n{id}")));
-    }
-    Some(line)
+    let mib = details.store_limit_bytes? as f64 / f64::from(1 << 20);
+    Some(format!("the store may take {mib:.1} MiB{}", limited_by("it", &details.store_limited_by)))
+}
+
+fn limited_by(what: &str, ids: &[u32]) -> String {
+    if ids.is_empty() { String::new() } else { format!("; {what} is limited by {}", names(ids)) }
+}
+
+fn names<'a>(ids: impl IntoIterator<Item = &'a u32>) -> String {
+    naming::list(ids.into_iter().map(|id| format!("n{id}")), " ")
 }
 
 /// For example `n2 stream match 120 12 ms ago`.
