@@ -114,7 +114,10 @@ pub fn run(command: SnapshotCommand) -> Result<i32, Failure> {
     if is_standard_stream(&path) {
         output::require_reader();
     }
-    print(&path, Format { json, detail }, &mut BufWriter::new(output::Stdout::default()))
+    let mut stdout = BufWriter::new(output::Stdout::default());
+    let code = print(&path, Format { json, detail }, &mut stdout)?;
+    stdout.flush()?;
+    Ok(code)
 }
 
 /// Prints and verifies the snapshots of a data directory, newest first, or a single file.
@@ -122,30 +125,25 @@ fn print(path: &Path, format: Format, output: &mut impl Write) -> Result<i32, Fa
     if is_standard_stream(path) || path.exists() && !path.is_dir() {
         let spool = Spool::open(path)?;
         let file = path.file_name().unwrap_or_default().to_string_lossy();
-        let code = print_one(|| spool.reader(), &file, format, || verify_file(&spool), output)?;
-        output.flush()?;
-        return Ok(code);
+        return print_one(|| spool.reader(), &file, format, || verify_file(&spool), output);
     }
     if !path.try_exists().unwrap_or(true) {
         let text = format!("there is no file or directory {}", path.display());
         return Err(Failure::new(DIRECTORY, text));
     }
     let owner = directory::read_identity(path).map_err(failure)?;
-    let Some(disk) = files::open_snapshots(path)? else {
-        return print_none(format.json, output);
-    };
-    let listing = snapshot::list(&disk).map_err(failure)?;
-    if listing.snapshots.is_empty() {
-        return print_none(format.json, output);
+    let mut codes = Vec::new();
+    if let Some(disk) = files::open_snapshots(path)? {
+        for last in snapshot::list(&disk).map_err(failure)?.snapshots {
+            let verify = || Ok(snapshot::verify(&disk, last, &owner.cluster_id)?);
+            let file = file_name(last);
+            codes.push(print_one(|| snapshot::open(&disk, &file), &file, format, verify, output)?);
+        }
     }
-    let mut code = OK;
-    for last in listing.snapshots {
-        let verify = || Ok(snapshot::verify(&disk, last, &owner.cluster_id)?);
-        let file = file_name(last);
-        code = code.max(print_one(|| snapshot::open(&disk, &file), &file, format, verify, output)?);
+    if codes.is_empty() && !format.json {
+        writeln!(output, "there is no snapshot")?;
     }
-    output.flush()?;
-    Ok(code)
+    Ok(codes.into_iter().max().unwrap_or(OK))
 }
 
 fn print_one<R: DiskReader>(
@@ -207,14 +205,6 @@ fn read_users_and_roster(mut reader: Reader<impl DiskReader>) -> (Option<usize>,
         }
     }
     (count.finish(), roster.unwrap_or_default())
-}
-
-fn print_none(json: bool, output: &mut impl Write) -> Result<i32, Failure> {
-    if !json {
-        writeln!(output, "there is no snapshot")?;
-    }
-    output.flush()?;
-    Ok(OK)
 }
 
 /// Why printing a snapshot's contents stopped.
