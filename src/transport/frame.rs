@@ -63,8 +63,7 @@ impl Notice {
 
     /// Appends a frame that holds only this notice.
     pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        let payload = postcard::to_stdvec(&(MessageBatch::default(), self));
-        let payload = payload.expect("writing to memory cannot fail");
+        let payload = to_bytes(&(MessageBatch::default(), self));
         let mut header = [0; HEADER_BYTES];
         write_header(&mut header, &payload);
         buffer.extend(header.into_iter().chain(payload));

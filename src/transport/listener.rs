@@ -245,12 +245,12 @@ impl Opening {
 
     /// Whether the dialler has come to forward a fault, and not to send frames.
     pub(crate) fn is_fault_request(&self) -> bool {
-        self.packet.is_fault_request()
+        self.packet.kind == wire::FAULT
     }
 
     /// Whether the dialler has come with an inquiry, and not to send frames.
     pub(crate) fn is_inquiry(&self) -> bool {
-        self.packet.is_inquiry()
+        self.packet.kind == wire::INQUIRY
     }
 
     /// Passes the inquiry to `respond` if it is meant for this server, and replies with the result.

@@ -30,15 +30,15 @@ pub(super) const REFUSAL: u8 = 3;
 /// A refusal whose text follows a `RefusalReport`. It answers only a hello that has a standing.
 pub(super) const REFUSAL_WITH_REPORT: u8 = 4;
 /// A request to inject a fault, instead of a hello, and the reply unless it is a refusal.
-pub(super) const FAULT: u8 = 5;
+pub(in crate::transport) const FAULT: u8 = 5;
 pub(super) const FAULT_INJECTED: u8 = 6;
 /// Part of an inquiry, instead of a hello, and part of its answer.
-pub(super) const INQUIRY: u8 = 7;
+pub(in crate::transport) const INQUIRY: u8 = 7;
 pub(super) const ANSWER: u8 = 8;
 
 pub(in crate::transport) struct Packet {
     pub(super) version: u32,
-    pub(super) kind: u8,
+    pub(in crate::transport) kind: u8,
     pub(super) body: Vec<u8>,
 }
 
@@ -47,14 +47,6 @@ impl Packet {
     pub(super) fn truncated(kind: u8, mut body: Vec<u8>) -> Packet {
         body.truncate(HANDSHAKE_BYTES_MAX);
         Packet { version: PEER_PROTOCOL_VERSION, kind, body }
-    }
-
-    pub(in crate::transport) fn is_fault_request(&self) -> bool {
-        self.kind == FAULT
-    }
-
-    pub(in crate::transport) fn is_inquiry(&self) -> bool {
-        self.kind == INQUIRY
     }
 }
 

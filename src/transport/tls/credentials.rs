@@ -203,7 +203,7 @@ impl Loaded {
 fn check_as_peers_do(key: &CertifiedKey, verifier: &PeerVerifier, own: u32) -> Result<(), Error> {
     let verifier = PeerVerifier { server: Some(own), ..verifier.clone() };
     let (certificate, intermediates, now) = (&key.cert[0], &key.cert[1..], UnixTime::now());
-    verifier.check_dialler(certificate, intermediates, now)?;
+    verifier.verify_client_cert(certificate, intermediates, now)?;
     verifier.check_acceptor(certificate, intermediates, now)
 }
 

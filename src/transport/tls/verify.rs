@@ -70,17 +70,6 @@ impl PeerVerifier {
         verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)?;
         self.check_name(certificate)
     }
-
-    /// Checks the certificate of the dialling side.
-    pub fn check_dialler(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<(), Error> {
-        self.client_chains.verify_client_cert(certificate, intermediates, now)?;
-        self.check_name(certificate)
-    }
 }
 
 /// The methods that the verifiers of clients and of servers share. They check that the other side
@@ -138,7 +127,8 @@ impl ClientCertVerifier for PeerVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.check_dialler(certificate, intermediates, now)?;
+        self.client_chains.verify_client_cert(certificate, intermediates, now)?;
+        self.check_name(certificate)?;
         Ok(ClientCertVerified::assertion())
     }
 
