@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::wire::{self, FAULT, FAULT_INJECTED, Packet, REFUSAL};
 use super::{HandshakeError, Identity, PEER_PROTOCOL_VERSION, Refusal};
 use super::{authenticate, checks, escape, message, refuse};
-use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX};
+use crate::config::limits::CLUSTER_NAME_BYTES_MAX;
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
 use crate::transport::frame::to_bytes;
@@ -55,9 +55,6 @@ pub(in crate::transport) fn request(
 ) -> Result<String, HandshakeError> {
     let (sender, cluster_id) = (ours.server, ours.cluster_id.clone());
     let body = to_bytes(&Request { sender, receiver, cluster_id, fault: fault.clone() });
-    if body.len() > HANDSHAKE_BYTES_MAX {
-        return Err(HandshakeError::Malformed("it is too long"));
-    }
     wire::send(channel, &Packet { version: PEER_PROTOCOL_VERSION, kind: FAULT, body }, deadline)?;
     let reply = wire::receive(channel, deadline)?;
     let text = escape(&String::from_utf8_lossy(&reply.body));
