@@ -4,8 +4,8 @@
 //! Items are only decoded. Validating their order and the hash is left to
 //! [`Restore`](super::Restore).
 
-use super::record::{Record, is_supported};
-use super::restore::RestoreError;
+use super::record::Record;
+use super::restore::{RestoreError, take_record};
 use crate::kv::collections::Element;
 use crate::kv::database::Database;
 use crate::kv::roster;
@@ -84,17 +84,7 @@ pub fn contents<E: From<RestoreError>>(
 ) -> Result<(), E> {
     let mut rest = item;
     while !rest.is_empty() {
-        let (record, after) = postcard::take_from_bytes(rest).map_err(|_| {
-            let what = "unknown or malformed record";
-            RestoreError::Damaged { item: number, what }
-        })?;
-        rest = after;
-        if let Record::Encoding(found) = record
-            && !is_supported(found)
-        {
-            return Err(RestoreError::Encoding { found }.into());
-        }
-        content_of(record).map_or(Ok(()), &mut *each)?;
+        content_of(take_record(number, &mut rest)?).map_or(Ok(()), &mut *each)?;
     }
     Ok(())
 }

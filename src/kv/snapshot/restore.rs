@@ -106,15 +106,8 @@ impl Restore {
         self.items += 1;
         let mut rest = item;
         while !rest.is_empty() {
-            let (record, after) = postcard::take_from_bytes(rest)
-                .map_err(|_| self.damaged("unknown or malformed record"))?;
-            rest = after;
-            if let Record::Encoding(found) = record
-                && !is_supported(found)
-            {
-                return Err(RestoreError::Encoding { found });
-            }
-            self.record(record).map_err(|what| self.damaged(what))?;
+            let record = take_record(self.items, &mut rest)?;
+            self.record(record).map_err(|what| RestoreError::Damaged { item: self.items, what })?;
         }
         Ok(())
     }
@@ -174,10 +167,6 @@ impl Restore {
         machine.adopt_limits();
         let found = machine.state_hash();
         if found == expected { Ok(machine) } else { Err(RestoreError::Hash { found, expected }) }
-    }
-
-    fn damaged(&self, what: &'static str) -> RestoreError {
-        RestoreError::Damaged { item: self.items, what }
     }
 
     fn record(&mut self, record: Record<'_>) -> Validation {
@@ -384,5 +373,17 @@ impl Restore {
         ensure(is_open && self.stage <= stage, "a record is out of order")?;
         self.stage = stage;
         Ok(())
+    }
+}
+
+/// Decodes the next record of the item with the number `item`, and removes it from `rest`.
+#[inline]
+pub(super) fn take_record<'a>(item: u64, rest: &mut &'a [u8]) -> Result<Record<'a>, RestoreError> {
+    let malformed = |_| RestoreError::Damaged { item, what: "unknown or malformed record" };
+    let (record, after) = postcard::take_from_bytes(rest).map_err(malformed)?;
+    *rest = after;
+    match record {
+        Record::Encoding(found) if !is_supported(found) => Err(RestoreError::Encoding { found }),
+        record => Ok(record),
     }
 }
