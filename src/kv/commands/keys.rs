@@ -7,13 +7,10 @@ use super::support::{
 use crate::config::limits::{FLUSHED_KEYS_MAX, LISTED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
-use crate::kv::collections::Collection;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
-use crate::kv::store::{
-    EntryContext, Found, PatchedString, Store, StoredDeadline, StoredString, Value,
-};
+use crate::kv::store::{EntryContext, Found, Large, PatchedString, Store, StoredDeadline, Value};
 
 /// The memory of the event for a flushed key, besides its name. Part of the log format.
 const LISTED_KEY_BYTES: usize = 320;
@@ -149,25 +146,13 @@ impl Store {
 
 /// A key's value and deadline, detached from the store so that they can be written to another key.
 struct Detached {
-    value: OwnedValue,
+    value: Large,
     deadline: Option<StoredDeadline>,
-}
-
-enum OwnedValue {
-    String(Bytes),
-    Patched(PatchedString),
-    /// A clone, which takes constant time.
-    Collection(Collection),
 }
 
 impl From<Found<'_>> for Detached {
     fn from(found: Found<'_>) -> Detached {
-        let value = match found.value {
-            Value::String(StoredString::Patched(string)) => OwnedValue::Patched(string.clone()),
-            Value::String(string) => OwnedValue::String(string.to_bytes()),
-            Value::Collection(collection) => OwnedValue::Collection(collection.clone()),
-        };
-        Detached { value, deadline: found.deadline }
+        Detached { value: found.value.into(), deadline: found.deadline }
     }
 }
 
@@ -254,12 +239,12 @@ impl Store {
     ) {
         match value {
             // A plain string is hashed together with its key, so each move would read all of it.
-            OwnedValue::String(it) if entry.patches(it.len()) => {
+            Large::String(it) if entry.patches(it.len()) => {
                 self.put_patched(entry, key, PatchedString::new(it), deadline);
             }
-            OwnedValue::String(string) => self.put(entry, key, string, deadline),
-            OwnedValue::Patched(it) => self.put_patched(entry, key, it, deadline),
-            OwnedValue::Collection(it) => self.put_collection(entry, &key, it, deadline),
+            Large::String(string) => self.put(entry, key, string, deadline),
+            Large::Patched(it) => self.put_patched(entry, key, it, deadline),
+            Large::Collection(it) => self.put_collection(entry, &key, it, deadline),
         }
     }
 
@@ -271,11 +256,11 @@ impl Store {
     fn put_copied(&mut self, entry: &mut EntryContext<'_>, key: Bytes, copied: Detached) {
         self.notify_replaced(entry, &key);
         match copied.value {
-            OwnedValue::String(it) => self.put_copy(entry, key.clone(), it, copied.deadline),
-            OwnedValue::Patched(it) => {
+            Large::String(it) => self.put_copy(entry, key.clone(), it, copied.deadline),
+            Large::Patched(it) => {
                 self.put_copy(entry, key.clone(), it.joined().clone(), copied.deadline);
             }
-            OwnedValue::Collection(_) => self.put_moved(entry, key.clone(), copied),
+            Large::Collection(_) => self.put_moved(entry, key.clone(), copied),
         }
         entry.notify(Class::Generic, "copy_to", &key);
     }

@@ -7,7 +7,7 @@
 use super::leases::{LeasedKeys, Leases};
 use super::table::{Large, NewValue, RowHeader};
 use super::tombstones::Tombstones;
-use super::{Databases, Store, StoredString, Value};
+use super::{Databases, Store};
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 
@@ -74,12 +74,7 @@ impl Store {
     /// The row of a key, even of an expired one. A collection shares its memory with the original.
     fn copy_of_row(&self, key: &[u8]) -> Option<(RowHeader, Large)> {
         let row = self.table.get(self.table.row_of(key)?);
-        let value = match row.found.value {
-            Value::String(StoredString::Patched(string)) => Large::Patched(string.clone()),
-            Value::String(string) => Large::String(string.to_bytes()),
-            Value::Collection(collection) => Large::Collection(collection.clone()),
-        };
-        Some((row.header(), value))
+        Some((row.header(), row.found.value.into()))
     }
 
     fn restore_row(&mut self, key: &[u8], saved: Option<(RowHeader, Large)>) {

@@ -46,9 +46,7 @@ use super::bytes::{Bytes, Slice};
 use super::collections::Collection;
 use super::digest::Sum;
 use key::Key;
-use table::{
-    Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader, RowNumber, Table, pair_digest,
-};
+use table::{NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader, RowNumber, Table, pair_digest};
 use tally::Tally;
 use tombstones::Tombstones;
 
@@ -74,6 +72,7 @@ pub(super) use scan_order::scan_position;
 pub(crate) use scripts::ScriptTable;
 pub(super) use scripts::{ScriptStatus, StoredScript};
 pub(crate) use table::DefragmentCursor;
+pub(super) use table::Large;
 pub use value::Versioned;
 pub(super) use value::{Found, StoredString, Value};
 

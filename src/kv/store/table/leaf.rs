@@ -74,7 +74,7 @@ pub(in crate::kv::store) struct RowHeader {
 
 /// A key or value that is not packed into its row.
 #[derive(Clone, Debug)]
-pub(in crate::kv::store) enum Large {
+pub(in crate::kv) enum Large {
     String(Bytes),
     Patched(PatchedString),
     Collection(Collection),
@@ -146,6 +146,17 @@ impl RowHeader {
         };
         let digest = (string.len() > REHASHED_STRING_BYTES_MAX).then(|| pair_digest(key, string));
         RowHeader { version, deadline, digest }
+    }
+}
+
+/// Detaches a value of any size from its row. Cloning a collection takes constant time.
+impl From<Value<'_>> for Large {
+    fn from(value: Value<'_>) -> Large {
+        match value {
+            Value::String(Patched(string)) => Large::Patched(string.clone()),
+            Value::String(string) => Large::String(string.to_bytes()),
+            Value::Collection(collection) => Large::Collection(collection.clone()),
+        }
     }
 }
 

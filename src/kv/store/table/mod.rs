@@ -46,7 +46,8 @@ use leaf::{LEAF_ROWS, Leaf};
 use tree::Tree;
 
 pub(crate) use defragment::DefragmentCursor;
-pub(super) use leaf::{Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader};
+pub(in crate::kv) use leaf::Large;
+pub(super) use leaf::{NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader};
 pub(super) use leaf::{collection_digest, finish_hash, pair_digest};
 
 /// A clone increments one reference count per branch, and the first write to a branch after that
