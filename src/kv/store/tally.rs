@@ -1,20 +1,20 @@
-//! A counter for statistics that is not part of the replicated state.
+//! A counter, or another record of what has happened, that is not part of the replicated state.
 
 use std::hash::{Hash, Hasher};
 
-/// It starts at 0 in a store that is loaded from a snapshot, so it differs between equal stores.
+/// It starts empty in a store that is loaded from a snapshot, so it differs between equal stores.
 /// All values therefore compare and hash as equal.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Tally(pub u64);
+pub(super) struct Tally<T = u64>(pub T);
 
-impl PartialEq for Tally {
-    fn eq(&self, _: &Tally) -> bool {
+impl<T> PartialEq for Tally<T> {
+    fn eq(&self, _: &Tally<T>) -> bool {
         true
     }
 }
 
-impl Eq for Tally {}
+impl<T> Eq for Tally<T> {}
 
-impl Hash for Tally {
+impl<T> Hash for Tally<T> {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }

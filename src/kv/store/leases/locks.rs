@@ -6,8 +6,6 @@
 //! The entry that removes a lock's key, for whatever reason, also writes it for the first waiter.
 //! So a handover takes no further entry, and nobody can take the lock in between.
 
-use std::hash::{Hash, Hasher};
-
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +14,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::digest::Sum;
-use crate::kv::store::{Class, Databases, Effect, EntryContext, Event};
+use crate::kv::store::{Class, Databases, Effect, EntryContext, Event, Tally};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct LockName {
@@ -62,20 +60,7 @@ pub(crate) struct LockResult {
 }
 
 /// The outcomes of the last entry. A snapshot does not have them, so all values compare as equal.
-#[derive(Clone, Debug, Default)]
-pub(super) struct EntryResults(OrdMap<(LockName, LeaseId), LockOutcome>);
-
-impl PartialEq for EntryResults {
-    fn eq(&self, _: &EntryResults) -> bool {
-        true
-    }
-}
-
-impl Eq for EntryResults {}
-
-impl Hash for EntryResults {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
-}
+pub(super) type EntryResults = Tally<OrdMap<(LockName, LeaseId), LockOutcome>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Queues {
