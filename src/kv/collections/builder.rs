@@ -3,11 +3,12 @@
 use triomphe::Arc;
 
 use super::sequence::{Entry, INLINE_BYTES_MAX, Layout, Packed, Sequence, Text, Tree};
-use super::set::{decode_integer, encode_integer, parse_integer};
+use super::set::{decode_integer, encode_integer};
 use super::sorted_set::{INLINE_MEMBER_BYTES_MAX, Members, Trees, encode_score, score_order};
 use super::table::{Table, entry_hash, named, sorted_by_name};
 use super::{Collection, Element, Form, Hash, List, Set, SortedSet};
 use crate::config::limits::PACKED_ELEMENT_BYTES_MAX;
+use crate::kv::bytes::parse_integer;
 use crate::kv::digest::Sum;
 use crate::kv::validate::{Validation, ensure};
 

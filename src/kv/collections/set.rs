@@ -11,7 +11,7 @@ use super::partition_point;
 use super::sequence::{Entry, Text, Tree};
 use super::table::{Table, entry_hash};
 use crate::config::limits::{PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX};
-use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::bytes::{Bytes, Slice, parse_integer};
 
 /// The length of `i64::MIN` as text.
 const DIGITS_MAX: usize = 20;
@@ -128,14 +128,11 @@ pub(in crate::kv) enum Member<'a> {
 
 impl Member<'_> {
     fn of_integer(integer: i64) -> Member<'static> {
-        let (mut digits, mut start) = ([b'-'; DIGITS_MAX], DIGITS_MAX);
-        let mut rest = integer.unsigned_abs();
-        while rest > 0 || start == DIGITS_MAX {
-            start -= 1;
-            digits[start] = b'0' + (rest % 10) as u8;
-            rest /= 10;
-        }
-        Member::Printed { digits, start: start as u8 - u8::from(integer < 0) }
+        let (mut digits, mut buffer) = ([0; DIGITS_MAX], itoa::Buffer::new());
+        let text = buffer.format(integer);
+        let start = DIGITS_MAX - text.len();
+        digits[start..].copy_from_slice(text.as_bytes());
+        Member::Printed { digits, start: start as u8 }
     }
 
     pub(in crate::kv) fn as_slice(&self) -> Slice<'_> {
@@ -189,12 +186,6 @@ impl Ord for Member<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         (**self).cmp(other)
     }
-}
-
-/// The integer that prints as exactly this member. `+1`, `01` and `-0` are not integers.
-pub(super) fn parse_integer(member: &[u8]) -> Option<i64> {
-    let text = str::from_utf8(member.get(..DIGITS_MAX).unwrap_or(member)).ok()?;
-    text.parse().ok().filter(|integer| *Member::of_integer(*integer) == *member)
 }
 
 /// Little-endian, without the high bytes that only repeat the sign.

@@ -38,7 +38,9 @@ impl Hash {
 
     /// Returns whether the field existed.
     pub(in crate::kv) fn remove(&mut self, field: &[u8]) -> bool {
-        self.0.remove(field)
+        let (position, Some(old)) = self.0.find(field) else { return false };
+        self.0.replace(position, Some(entry_hash(old)), None);
+        true
     }
 
     /// The field and value at this position of `iter`, which must be below `len`.
@@ -127,19 +129,11 @@ impl Table {
         let (mut long_name, mut long_value) = (None, None);
         let name = Text::new(name, INLINE_BYTES_MAX, &mut long_name);
         let value = Text::new(value, INLINE_BYTES_MAX, &mut long_value);
-        let new = Entry { order: name_order(name.digest()), name, value };
-        self.replace(position, old.map(entry_hash), Some(new));
+        self.replace(position, old.map(entry_hash), Some(named(name, value)));
         if self.0.len() > packed_max {
             self.unpack();
         }
         is_new
-    }
-
-    /// Returns whether the name existed.
-    pub(super) fn remove(&mut self, name: &[u8]) -> bool {
-        let (position, Some(old)) = self.find(name) else { return false };
-        self.replace(position, Some(entry_hash(old)), None);
-        true
     }
 
     /// Puts `new` at a position, in place of the entry there if its hash is given.
@@ -159,7 +153,7 @@ impl Table {
         let Sequence::Packed(packed) = &self.0 else { return };
         let mut tree = Tree::new(Layout { has_orders: true, has_values: packed.has_values() });
         for entry in packed.iter() {
-            tree.insert_sorted(Entry { order: name_order(entry.name.digest()), ..entry });
+            tree.insert_sorted(named(entry.name, entry.value));
         }
         self.0 = Sequence::of_tree(tree, packed.sum());
     }
