@@ -14,7 +14,9 @@ pub(crate) use self::wait::BlockingCall;
 use super::list::{self, End};
 use super::sorted_set;
 use super::support::float::parse_double;
-use super::support::{Arguments, CommandRow, Executed, Failure, Positions, Writer, commands};
+use super::support::{
+    Arguments, CommandRow, Executed, Failure, Positions, Writer, commands, first_existing,
+};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{List, SortedSet};
@@ -119,24 +121,18 @@ fn keys(arguments: Arguments<'_>) -> Result<&[Bytes], Failure> {
 }
 
 fn pop_element(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>, end: End) -> Executed {
-    for key in keys(arguments)? {
-        if writer.get::<List>(key)?.is_some() {
-            let mut reply = vec![writer.budget.value(Slice::Packed(key))?];
-            reply.extend(list::take(writer, key, end, 1)?.unwrap_or_default());
-            return Ok(Reply::List(reply));
-        }
-    }
-    Ok(Reply::NullList)
+    let keys = keys(arguments)?;
+    let Some(key) = first_existing::<List>(writer, keys)? else { return Ok(Reply::NullList) };
+    let mut reply = vec![writer.budget.value(Slice::Packed(key))?];
+    reply.extend(list::take(writer, key, end, 1)?.unwrap_or_default());
+    Ok(Reply::List(reply))
 }
 
 fn pop_member(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>, is_max: bool) -> Executed {
-    for key in keys(arguments)? {
-        if writer.get::<SortedSet>(key)?.is_some() {
-            let mut reply = vec![writer.budget.value(Slice::Packed(key))?];
-            let popped = sorted_set::take(writer, key, is_max, 1)?;
-            reply.extend(popped.into_iter().flat_map(sorted_set::with_double));
-            return Ok(Reply::List(reply));
-        }
-    }
-    Ok(Reply::NullList)
+    let keys = keys(arguments)?;
+    let Some(key) = first_existing::<SortedSet>(writer, keys)? else { return Ok(Reply::NullList) };
+    let mut reply = vec![writer.budget.value(Slice::Packed(key))?];
+    let popped = sorted_set::take(writer, key, is_max, 1)?;
+    reply.extend(popped.into_iter().flat_map(sorted_set::with_double));
+    Ok(Reply::List(reply))
 }

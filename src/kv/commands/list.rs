@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::support::{
     Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
-    all_if_zero, commands, index_range, integer, length,
+    all_if_zero, commands, first_existing, index_range, integer, length,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::since;
@@ -153,14 +153,10 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> E
 pub(super) fn pop_first(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
     let (keys, is_right, count) = arguments.multi_pop(End::KEYWORDS)?;
     let end = if is_right { End::Right } else { End::Left };
-    for key in keys {
-        if writer.get::<List>(key)?.is_some() {
-            let name = writer.budget.value(Slice::Packed(key))?;
-            let popped = take(writer, key, end, count)?.unwrap_or_default();
-            return Ok(Reply::List(vec![name, Reply::List(popped)]));
-        }
-    }
-    Ok(Reply::NullList)
+    let Some(key) = first_existing::<List>(writer, keys)? else { return Ok(Reply::NullList) };
+    let name = writer.budget.value(Slice::Packed(key))?;
+    let popped = take(writer, key, end, count)?.unwrap_or_default();
+    Ok(Reply::List(vec![name, Reply::List(popped)]))
 }
 
 /// Pops up to `count` elements, unless they do not fit in the reply. `None` if the key is absent.

@@ -9,7 +9,7 @@ use super::support::float::{format_double, parse_double};
 use super::support::random::Sample;
 use super::support::{
     Arguments, BLOCK_BYTES, Budget, Class, CommandRow, Executed, Failure, Reader, Step, Writer,
-    all_if_zero, commands, integer, is, length, scan,
+    all_if_zero, commands, first_existing, integer, is, length, scan,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
@@ -433,15 +433,11 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, is_max: bool) 
 /// ZMPOP
 pub(super) fn pop_first(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
     let (keys, is_max, count) = arguments.multi_pop(["MIN", "MAX"])?;
-    for key in keys {
-        if writer.get::<SortedSet>(key)?.is_some() {
-            writer.budget.reply(1, key.len())?;
-            let pairs = take(writer, key, is_max, count)?.into_iter();
-            let pairs = pairs.map(|pair| Reply::List(with_double(pair).into())).collect();
-            return Ok(Reply::List(vec![Reply::Value(key[..].into()), Reply::List(pairs)]));
-        }
-    }
-    Ok(Reply::NullList)
+    let Some(key) = first_existing::<SortedSet>(writer, keys)? else { return Ok(Reply::NullList) };
+    writer.budget.reply(1, key.len())?;
+    let pairs = take(writer, key, is_max, count)?.into_iter();
+    let pairs = pairs.map(|pair| Reply::List(with_double(pair).into())).collect();
+    Ok(Reply::List(vec![Reply::Value(key[..].into()), Reply::List(pairs)]))
 }
 
 /// Removes members from one end, and returns each with its score. The reply is charged first, so

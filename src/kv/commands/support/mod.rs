@@ -37,6 +37,7 @@ use std::ops::Deref;
 
 pub(super) use super::execute::flag;
 pub(super) use super::table::form;
+use crate::kv::bytes::Bytes;
 use crate::kv::collections::CollectionType;
 pub(super) use crate::kv::reply::integer;
 pub(super) use crate::kv::store::Class;
@@ -64,4 +65,17 @@ pub(super) fn stored_bytes(elements: &[impl Deref<Target = [u8]>]) -> usize {
     elements
         .iter()
         .fold(0, |sum, element| (budget::ELEMENT_BYTES + element.len()).saturating_add(sum))
+}
+
+/// The key that a pop from several keys takes from. An earlier key of another type is an error.
+pub(super) fn first_existing<'k, C: CollectionType>(
+    writer: &Writer<'_, '_>,
+    keys: &'k [Bytes],
+) -> Result<Option<&'k Bytes>, Failure> {
+    for key in keys {
+        if writer.get::<C>(key)?.is_some() {
+            return Ok(Some(key));
+        }
+    }
+    Ok(None)
 }
