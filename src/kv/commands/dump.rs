@@ -134,7 +134,7 @@ fn restore(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     let (key, ttl, payload) = (arguments.word()?, arguments.word()?, arguments.word()?);
     let Options { replaces, is_absolute } = Options::parse(arguments)?;
     if !replaces && writer.reader().value(key).is_some() {
-        return Err(Failure::Error(Reply::error("BUSYKEY Target key name already exists.")));
+        return Err(Failure::with_code("BUSYKEY Target key name already exists."));
     }
     let lifetime = lifetime(writer.reader(), ttl, is_absolute)?;
     let value = decode(writer.budget, payload)?;

@@ -74,8 +74,7 @@ fn merge(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed 
 }
 
 fn find<'a>(reader: Reader<'a>, key: &[u8]) -> Result<Option<Encoded<'a>>, Failure> {
-    let invalid =
-        || Failure::Error(Reply::error("WRONGTYPE Key is not a valid HyperLogLog string value."));
+    let invalid = || Failure::with_code("WRONGTYPE Key is not a valid HyperLogLog string value.");
     reader
         .joined_string(key)?
         .map(|string| Encoded::new(string.get()).ok_or_else(invalid))
@@ -92,7 +91,7 @@ fn find_all<'a>(reader: Reader<'a>, keys: &[Bytes]) -> Result<Vec<Encoded<'a>>, 
 fn union(budget: &Budget, sources: &[Encoded<'_>]) -> Result<Registers, Failure> {
     budget.hold(REGISTERS + DENSE_BYTES)?;
     budget.visit(sources.iter().map(|it| it.visits()).sum())?;
-    let corrupt = |_| Failure::Error(Reply::error("INVALIDOBJ Corrupted HLL object detected"));
+    let corrupt = |_| Failure::with_code("INVALIDOBJ Corrupted HLL object detected");
     let mut registers = Registers::new();
     sources.iter().try_for_each(|it| it.merge_into(&mut registers)).map_err(corrupt)?;
     Ok(registers)

@@ -167,8 +167,8 @@ fn check_capacity(table: &Subscribers, names: &[Bytes]) -> Result<(), Failure> {
     if table.bytes() + bytes <= SERVER_SUBSCRIPTIONS_BYTES_MAX {
         return Ok(());
     }
-    Err(Failure::Error(Reply::error(&format!(
+    Err(Failure::with_code(&format!(
         "TOOBIG the subscriptions at this server would take more than \
          {SERVER_SUBSCRIPTIONS_BYTES_MAX} bytes; subscribe at another server"
-    ))))
+    )))
 }

@@ -174,9 +174,9 @@ fn set_leased(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exec
 /// The lease, unless it has ended. Fails if the user may not use it.
 fn find(writer: &Writer<'_, '_>, id: LeaseId) -> Result<Option<Lease>, Failure> {
     match writer.databases.leases.get(id) {
-        Some(lease) if !lease.is_open_to(writer.entry.author) => Err(Failure::Error(Reply::error(
-            &format!("NOPERM lease {} belongs to another user", id.0),
-        ))),
+        Some(lease) if !lease.is_open_to(writer.entry.author) => {
+            Err(Failure::with_code(&format!("NOPERM lease {} belongs to another user", id.0)))
+        }
         lease => Ok(lease),
     }
 }
@@ -202,5 +202,5 @@ fn no_lease(LeaseId(id): LeaseId) -> Reply {
 }
 
 fn too_big(text: String) -> Failure {
-    Failure::Error(Reply::error(&format!("TOOBIG the limit is reached: {text}")))
+    Failure::with_code(&format!("TOOBIG the limit is reached: {text}"))
 }

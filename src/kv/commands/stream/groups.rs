@@ -83,7 +83,7 @@ fn create(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2], start: Start<'_
         word => words::id(word)?,
     };
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
-        return Err(Failure::Error(Reply::error("BUSYGROUP Consumer Group name already exists")));
+        return Err(Failure::with_code("BUSYGROUP Consumer Group name already exists"));
     }
     words::check_name(name)?;
     writer.budget.charge(Step::CreateStream, 1 + usize::from(stream.is_none()))?;

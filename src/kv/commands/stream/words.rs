@@ -81,9 +81,9 @@ pub(in crate::kv::commands) fn check_entry(words: &[Bytes]) -> Result<(), Failur
 
 fn check_size(what: &str, bytes: usize, bytes_max: usize) -> Result<(), Failure> {
     (bytes <= bytes_max).then_some(()).ok_or_else(|| {
-        Failure::Error(Reply::error(&format!(
+        Failure::with_code(&format!(
             "TOOBIG {what} has {bytes} bytes, and the limit is {bytes_max}; nothing was executed"
-        )))
+        ))
     })
 }
 
@@ -102,9 +102,7 @@ pub(super) fn find_group<'a>(
     let found = reader.get::<Stream>(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
     found.ok_or_else(|| {
         let (key, name) = (quoted(key), quoted(name));
-        Failure::Error(Reply::error(&format!(
-            "NOGROUP No such key {key} or consumer group {name}{context}"
-        )))
+        Failure::with_code(&format!("NOGROUP No such key {key} or consumer group {name}{context}"))
     })
 }
 
@@ -115,9 +113,7 @@ pub(super) fn group_of<'a>(
 ) -> Result<&'a Group, Failure> {
     stream.group(name).ok_or_else(|| {
         let (key, name) = (quoted(key), quoted(name));
-        Failure::Error(Reply::error(&format!(
-            "NOGROUP No such consumer group {name} for key name {key}"
-        )))
+        Failure::with_code(&format!("NOGROUP No such consumer group {name} for key name {key}"))
     })
 }
 

@@ -32,7 +32,12 @@ impl Failure {
 
     /// An error with the code `ERR`.
     pub(in crate::kv::commands) fn new(message: &str) -> Failure {
-        Failure::Error(Reply::error(&format!("ERR {message}")))
+        Failure::with_code(&format!("ERR {message}"))
+    }
+
+    /// An error whose text starts with its code, such as `NOGROUP`.
+    pub(in crate::kv::commands) fn with_code(text: &str) -> Failure {
+        Failure::Error(Reply::error(text))
     }
 
     pub(in crate::kv::commands) fn wrong_type() -> Failure {
@@ -64,7 +69,7 @@ impl From<InvalidRequest> for Failure {
     fn from(error: InvalidRequest) -> Failure {
         match error {
             InvalidRequest::NotInteger => Failure::not_integer(),
-            error => Failure::Error(Reply::error(&error.resp_message())),
+            error => Failure::with_code(&error.resp_message()),
         }
     }
 }
