@@ -56,10 +56,7 @@ impl Tombstones {
         if index <= self.horizon {
             return; // the horizon already covers it
         }
-        self.sum.add(hash(key.name(), index));
-        self.bytes += key.name().len();
-        self.by_index.insert((index, KeyBytes::clone(key.name())));
-        self.by_key.insert(key, index);
+        self.insert(key, index);
         let bytes_max =
             if version >= since::TOMBSTONE_BYTES_LIMIT { TOMBSTONE_BYTES_MAX } else { usize::MAX };
         while self.by_key.len() > TOMBSTONES_MAX || self.bytes > bytes_max {
@@ -133,12 +130,15 @@ impl Tombstones {
         // A tombstone is at the horizon if only some of one entry's tombstones were pruned.
         ensure(index >= self.horizon, "a tombstone is older than the horizon")?;
         ensure(self.by_key.len() < TOMBSTONES_MAX, "too many tombstones")?;
-        let name = KeyBytes::from(key);
-        self.sum.add(hash(key, index));
-        self.bytes += key.len();
-        self.by_index.insert((index, KeyBytes::clone(&name)));
-        self.by_key.insert(Key::new(name), index);
+        self.insert(Key::new(KeyBytes::from(key)), index);
         Ok(())
+    }
+
+    fn insert(&mut self, key: Key, index: u64) {
+        self.sum.add(hash(key.name(), index));
+        self.bytes += key.name().len();
+        self.by_index.insert((index, KeyBytes::clone(key.name())));
+        self.by_key.insert(key, index);
     }
 
     /// Recomputes the hash sum from the tombstones.
