@@ -23,11 +23,11 @@
 //! | the leader is paused | the clock runs on, and is read after each request has arrived |
 //! | settings differ | every server waits, whether or not it would take a lease itself |
 
+use super::upgrade::control_of;
 use crate::config::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
 use crate::kv::cluster::{Control, since};
-use crate::kv::request::encoding;
 use crate::raft::message::Message;
-use crate::raft::types::{Entry, EntryId, Payload};
+use crate::raft::types::{Entry, EntryId};
 use crate::raft::{Raft, Recovered};
 use crate::server::Server;
 use crate::server::coverage::{self, Branch};
@@ -64,7 +64,7 @@ pub(in crate::server) struct ReadLeases {
 
 impl ReadLeases {
     pub(in crate::server) fn at_start(recovered: &Recovered) -> ReadLeases {
-        let is_lease = |entry| control_of(entry) == Some(Control::TakeLease);
+        let is_lease = |entry: &Entry| control_of(&entry.payload) == Some(Control::TakeLease);
         ReadLeases {
             may_postpone_candidacy: true,
             wait_covers: recovered.entries.last().map_or(recovered.snapshot.last, |entry| entry.id),
@@ -117,11 +117,6 @@ impl ReadLease {
 
 fn has_other_voters(raft: &Raft) -> bool {
     raft.membership().peers_of(raft.id()).next().is_some()
-}
-
-fn control_of(entry: &Entry) -> Option<Control> {
-    let Payload::Command(command) = &entry.payload else { return None };
-    encoding::decode_control(&command.0)
 }
 
 /// The leader.
@@ -178,7 +173,7 @@ impl Server {
     pub(in crate::server) fn observe_read_leases_in(&mut self, message: &Message) {
         let Message::AppendEntries(request) = message else { return };
         for entry in &request.entries {
-            let wait_ms = match control_of(entry) {
+            let wait_ms = match control_of(&entry.payload) {
                 Some(Control::TakeLease) => LEASE_WAIT_MS,
                 Some(Control::EndLease) => 0,
                 _ => continue,

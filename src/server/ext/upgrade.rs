@@ -45,8 +45,7 @@ pub(in crate::server) struct Versions {
 impl Versions {
     pub(in crate::server) fn observe_entries(&mut self, entries: &[Entry]) {
         for entry in entries {
-            if let Payload::Command(command) = &entry.payload
-                && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
+            if let Some(Control::RaiseVersion(version)) = control_of(&entry.payload)
                 && (..=ClusterVersion::LATEST).contains(&version)
             {
                 self.observe_raise(version, entry.id);
@@ -75,6 +74,12 @@ fn is_stored(log: &Log, entry: EntryId) -> bool {
     log.term_at(entry.index) == Some(entry.term)
 }
 
+#[inline]
+pub(super) fn control_of(payload: &Payload) -> Option<Control> {
+    let Payload::Command(command) = payload else { return None };
+    encoding::decode_control(&command.0)
+}
+
 /// The result of `pick` for the last control entry after the index `after` for which it has one.
 pub(super) fn last_control<T>(
     log: &Log,
@@ -82,10 +87,8 @@ pub(super) fn last_control<T>(
     pick: impl Fn(Index, Control) -> Option<T>,
 ) -> Option<T> {
     let first = after.max(log.base().index).next();
-    (first.0..=log.last_index().0).rev().map(Index).find_map(|index| {
-        let Payload::Command(command) = log.payload_at(index) else { return None };
-        pick(index, encoding::decode_control(&command.0)?)
-    })
+    let mut indexes = (first.0..=log.last_index().0).rev().map(Index);
+    indexes.find_map(|index| pick(index, control_of(log.payload_at(index))?))
 }
 
 impl Server {

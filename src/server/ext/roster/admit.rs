@@ -9,7 +9,7 @@ use crate::raft::types::ServerId;
 use crate::server::Server;
 use crate::server::coverage::{self, Branch};
 
-type Step = Result<AdmissionStep, AdmissionError>;
+pub(super) type Step = Result<AdmissionStep, AdmissionError>;
 
 impl Server {
     /// On the leader, takes the next step of an admission. Repeat the call, on whichever server

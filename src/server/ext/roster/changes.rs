@@ -1,14 +1,14 @@
 //! The operator's other changes: adding a running server, removing one, and setting addresses.
 
-use super::admit::is_transient;
-use super::{AdmissionError, AdmissionStep};
+use super::AdmissionError;
+use super::admit::{Step, is_transient};
 use crate::config::naming;
 use crate::kv::cluster::{Control, since};
-use crate::kv::request::encoding;
 use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::raft::Refused;
-use crate::raft::types::{Index, Payload, ServerId};
+use crate::raft::types::{Index, ServerId};
 use crate::server::Server;
+use crate::server::ext::upgrade::control_of;
 
 impl Server {
     /// See [`crate::raft::Raft::add_server`]. From cluster version 6 on, it also refuses with
@@ -37,9 +37,8 @@ impl Server {
         let mut unapplied = applied_index.next().0..=self.places.leadership.last_change_index.0;
         self.occupant(place).is_some_and(|occupant| occupant != server)
             || unapplied.any(|index| {
-                matches!(log.payload_at(Index(index)), Payload::Command(command)
-                    if matches!(encoding::decode_control(&command.0), Some(Control::Roster(changes))
-                        if changes.iter().any(admits_other)))
+                matches!(control_of(log.payload_at(Index(index))), Some(Control::Roster(changes))
+                    if changes.iter().any(admits_other))
             })
     }
 
@@ -126,11 +125,7 @@ impl Server {
         self.commit(Control::Roster(changes)).map(|_| false)
     }
 
-    pub(super) fn pin(
-        &mut self,
-        place: u32,
-        addresses: &Addresses,
-    ) -> Result<AdmissionStep, AdmissionError> {
+    pub(super) fn pin(&mut self, place: u32, addresses: &Addresses) -> Step {
         self.check_addresses_unused(place, addresses)?;
         let addresses = addresses.clone();
         self.commit(Control::Roster(vec![RosterChange::Pin { place, addresses }]))

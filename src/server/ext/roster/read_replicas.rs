@@ -10,7 +10,7 @@
 //!
 //! Invariant: the successor of a read replica is a read replica.
 
-use super::admit::is_transient;
+use super::admit::{Step, is_transient};
 use super::{AdmissionError, AdmissionStep, Contact};
 use crate::config::limits::PROMOTION_ELECTION_TIMEOUTS;
 use crate::kv::cluster::{Control, IdUse};
@@ -19,8 +19,6 @@ use crate::raft::Refused;
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use crate::server::coverage::{self, Branch};
-
-type Step = Result<AdmissionStep, AdmissionError>;
 
 impl Server {
     /// Whether `server` is a read replica. The roster is the last to record a promotion.
