@@ -1,13 +1,13 @@
 //! Raises the format in `identity.json`, so that older binaries refuse to open the directory.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::error::DirectoryError;
 use super::fs::open_disk;
 use super::identity::{Identity, to_json};
 use super::layout::{IDENTITY, IDENTITY_NEW};
-use crate::storage::disk::RealDisk;
 use crate::storage::disk::replace::{rename_durably, write_temporary};
+use crate::storage::disk::{Disk, RealDisk};
 use crate::storage::journal::JournalError;
 use crate::storage::journal::reserve::is_no_space;
 
@@ -19,7 +19,6 @@ use crate::storage::journal::reserve::is_no_space;
 #[derive(Debug)]
 pub(crate) struct FormatMarker {
     root: RealDisk,
-    file: PathBuf,
     identity: Identity,
     /// `raise_for` has nothing to do up to this cluster version.
     pub(crate) raised_for: u32,
@@ -28,9 +27,8 @@ pub(crate) struct FormatMarker {
 impl FormatMarker {
     /// `path` must be the locked directory of `identity`.
     pub(crate) fn new(path: &Path, identity: &Identity) -> Result<FormatMarker, DirectoryError> {
-        let (root, file) = (open_disk(path)?, path.join(IDENTITY));
         let raised_for = identity.format.saturating_sub(1).max(1);
-        Ok(FormatMarker { root, file, identity: identity.clone(), raised_for })
+        Ok(FormatMarker { root: open_disk(path)?, identity: identity.clone(), raised_for })
     }
 
     /// Durably records the format for a log of this cluster version, unless that has been done. On
@@ -45,7 +43,7 @@ impl FormatMarker {
             Err(error) if is_no_space(&error) => return Ok(()),
             written => written.and_then(|()| rename_durably(&self.root, IDENTITY_NEW, IDENTITY)),
         };
-        let file = self.file.clone();
+        let file = self.root.path(IDENTITY);
         replaced.map_err(|source| JournalError::Io { doing: "replacing", file, source })?;
         (self.identity, self.raised_for) = (raised, cluster_version);
         Ok(())

@@ -77,10 +77,7 @@ pub(super) fn remove_durably(path: &Path, name: &str) -> Result<(), DirectoryErr
     let file = path.join(name);
     match fs::remove_file(&file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => {
-            let synced = removed.and_then(|()| File::open(path)?.sync_all());
-            synced.map_err(io_error("removing", &file))
-        }
+        removed => removed.and_then(|()| sync_directory(path)).map_err(io_error("removing", &file)),
     }
 }
 
@@ -93,8 +90,11 @@ pub(super) fn sync_files(path: &Path) -> Result<(), DirectoryError> {
             opened => opened.and_then(|it| it.sync_all()).map_err(io_error("syncing", file))?,
         }
     }
-    let synced = File::open(path).and_then(|directory| directory.sync_all());
-    synced.map_err(io_error("syncing", path))
+    sync_directory(path).map_err(io_error("syncing", path))
+}
+
+pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
 }
 
 /// Syncs a directory and its ancestors up to the mount point, which makes its whole path durable.

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 
 use super::create::check_unused;
 use super::error::{DirectoryError, io_error};
-use super::fs::{check_access, create_directory, entries, sync_with_ancestors};
+use super::fs::{check_access, create_directory, entries, sync_directory, sync_with_ancestors};
 use super::identity::{Identity, read_identity};
 use super::layout::{IDENTITY, JOURNAL, LOCK, SNAPSHOTS, TMP};
 use super::lock::lock;
@@ -218,9 +218,8 @@ fn move_into(entry: &Path, directory: &Path) -> Result<(), DirectoryError> {
 
 fn rename(from: &Path, to: &Path) -> Result<(), DirectoryError> {
     fs::rename(from, to).map_err(io_error("moving", from))?;
-    [to, from].into_iter().filter_map(Path::parent).try_for_each(|parent| {
-        File::open(parent).and_then(|it| it.sync_all()).map_err(io_error("syncing", parent))
-    })
+    let mut parents = [to, from].into_iter().filter_map(Path::parent);
+    parents.try_for_each(|parent| sync_directory(parent).map_err(io_error("syncing", parent)))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::{DirectoryError, io_error};
-use super::fs::open_disk;
+use super::fs::{open_disk, sync_directory};
 use crate::storage::disk::replace::replace;
 
 /// `None` if there is no such file.
@@ -53,7 +53,7 @@ pub(crate) fn replace_for_owner(
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(directory.join(temporary), directory.join(name))?;
-    File::open(directory)?.sync_all()
+    sync_directory(directory)
 }
 
 pub(super) fn create_private(path: &Path) -> io::Result<File> {
