@@ -105,7 +105,11 @@ fn every_mutant_is_detected() {
         let hit =
             |from, seeds| find(rule, &options(from, seeds)).filter(|hit| is_expected(rule, hit));
         // Fall back to a short search, in case the simulator has changed.
-        let others = || (0..400).find_map(|from| hit(from * 5, 5));
+        let others = || {
+            eprintln!("{}: seed {seed} is outdated", rule.lesson().name);
+            let found = (0..400).find_map(|from| hit(from * 5, 5));
+            found.inspect(|hit| eprintln!("pin instead: {} {}", rule.lesson().name, hit.seed))
+        };
         (seed, hit(seed, 1).or_else(others), unmutated)
     });
     let mut errors = Vec::new();
