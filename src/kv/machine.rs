@@ -63,18 +63,15 @@ impl StateMachine {
         events: &mut Vec<Event>,
     ) -> Option<Applied> {
         let applied = match body {
-            EntryBody::Proposal(Header { request, low_water_mark, revision }, proposal) => {
-                let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
-                let reply = self.sessions.admit(request, low_water_mark).then(|| {
-                    if !self.users.allows_write(revision, timestamp_ms) {
-                        return UsersError::Revoked.into();
-                    }
-                    self.execute(&mut entry, revision, proposal)
-                });
-                Some(Applied { request, reply })
+            EntryBody::Proposal(header, proposal) => {
+                self.apply_write((index, timestamp_ms), header, events, |machine, entry| {
+                    machine.execute(entry, header.revision, proposal)
+                })
             }
             EntryBody::Annotated(header, annotated) => {
-                Some(self.apply_annotated((index, timestamp_ms), header, *annotated, events))
+                self.apply_write((index, timestamp_ms), header, events, |machine, entry| {
+                    machine.execute_annotated(entry, header, *annotated)
+                })
             }
             EntryBody::UserChange(Header { request, low_water_mark, revision }, change) => {
                 let entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
@@ -84,9 +81,9 @@ impl StateMachine {
                     apply_user_change(&mut self.users, entry.version, at, revision, change)
                 });
                 if let Some(before) = before {
-                    self.recheck_lock_waiters(&before); // ext::leases
+                    self.recheck_lock_waiters(&before);
                 }
-                Some(Applied { request, reply })
+                Applied { request, reply }
             }
             EntryBody::Control(control) => {
                 self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
@@ -94,14 +91,33 @@ impl StateMachine {
             }
         };
         self.finish_entry(events);
-        applied
+        Some(applied)
+    }
+
+    /// Calls `execute` unless the write is a duplicate, or its user's rights have been revoked.
+    #[inline]
+    fn apply_write(
+        &mut self,
+        (index, timestamp_ms): (u64, u64),
+        Header { request, low_water_mark, revision }: Header,
+        events: &mut Vec<Event>,
+        execute: impl FnOnce(&mut StateMachine, &mut EntryContext<'_>) -> Reply,
+    ) -> Applied {
+        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
+        let reply = self.sessions.admit(request, low_water_mark).then(|| {
+            if !self.users.allows_write(revision, timestamp_ms) {
+                return UsersError::Revoked.into();
+            }
+            execute(self, &mut entry)
+        });
+        Applied { request, reply }
     }
 
     #[inline]
     fn finish_entry(&mut self, events: &mut Vec<Event>) {
         if self.databases.leases.waiters() > 0 {
             let (index, version) = (self.visible_index(), self.cluster.version());
-            self.databases.hand_over_locks(index, version, events); // ext::leases
+            self.databases.hand_over_locks(index, version, events);
         }
     }
 
@@ -124,7 +140,7 @@ impl StateMachine {
         match proposal {
             Proposal::Single(statement) if !matches!(statement.action, Action::Script(_)) => {
                 if matches!(statement.action, Action::Call(_)) {
-                    entry.author = self.author(revision); // ext::leases
+                    entry.author = self.author(revision);
                 }
                 let executed = self.execute_statement(entry, statement);
                 executed.unwrap_or_else(|exceeded| exceeded.refusal("command", entry))
@@ -427,7 +443,7 @@ impl StateMachine {
         entry.budget = self.cluster.entry_budget();
         self.databases.advance(&mut entry, timestamp_ms, expired_max);
         if !self.once.clients.is_empty() {
-            self.once.evict_idle(self.store().clock_ms(), entry.version); // ext::once
+            self.once.evict_idle(self.store().clock_ms(), entry.version);
         }
         entry
     }

@@ -46,9 +46,7 @@ use super::bytes::{Bytes, Slice};
 use super::collections::Collection;
 use super::digest::Sum;
 use key::Key;
-use table::{
-    Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader, RowNumber, Table, pair_digest,
-};
+use table::{NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader, RowNumber, Table, pair_digest};
 use tally::Tally;
 use tombstones::Tombstones;
 
@@ -74,6 +72,7 @@ pub(super) use scan_order::scan_position;
 pub(crate) use scripts::ScriptTable;
 pub(super) use scripts::{ScriptStatus, StoredScript};
 pub(crate) use table::DefragmentCursor;
+pub(super) use table::Large;
 pub use value::Versioned;
 pub(super) use value::{Found, StoredString, Value};
 
@@ -153,7 +152,7 @@ impl Store {
             && let Some(row) = row
             && let Some(Large::String(_)) = self.table.large_mut(row)
         {
-            self.leased.detach(&key); // ext::leases
+            self.leased.detach(&key);
             // Reuse the allocation of the old string, if possible.
             self.begin_update(entry, row, deadline);
             if let Some(Large::String(string)) = self.table.large_mut(row) {
@@ -211,15 +210,15 @@ impl Store {
     /// Returns how many keys it has removed.
     fn advance(&mut self, entry: &mut EntryContext<'_>, now_ms: u64, removed_max: usize) -> usize {
         if self.has_garbage() {
-            self.garbage = Garbage::default(); // ext::garbage
+            self.garbage = Garbage::default();
         }
         let mut removed = 0;
         if self.expiring() > 0 {
-            removed = self.expire_until(entry, now_ms, removed_max); // ext::expiry
+            removed = self.expire_until(entry, now_ms, removed_max);
         }
         self.clock.log_ms = self.clock.log_ms.max(now_ms);
         if !self.tombstones.by_index.is_empty() {
-            self.tombstones.prune(entry.index); // ext::watch
+            self.tombstones.prune(entry.index);
         }
         removed
     }
@@ -301,7 +300,7 @@ impl Store {
         let header = RowHeader::of(key, &value, entry.index, deadline);
         if let Some(row) = row {
             if !self.leased.is_empty() {
-                self.leased.detach(key); // ext::leases
+                self.leased.detach(key);
             }
             self.begin_update(entry, row, deadline);
             self.finish_update(row, header, Some(value));
@@ -309,7 +308,7 @@ impl Store {
         }
         assert!(!self.has_passed(deadline), "a key never gets a deadline in the past");
         if !self.tombstones.by_index.is_empty() {
-            self.tombstones.remove(&Key::new(key)); // ext::watch
+            self.tombstones.remove(&Key::new(key));
         }
         entry.notify(Class::New, "new", key);
         let row = self.table.insert(key, header, value);
@@ -340,7 +339,7 @@ impl Store {
     #[inline]
     fn finish_update(&mut self, row: RowNumber, header: RowHeader, value: Option<NewValue<'_>>) {
         if let Some(Large::Collection(replaced)) = self.table.update(row, header, value) {
-            self.garbage.add_collection(replaced); // ext::garbage
+            self.garbage.add_collection(replaced);
         }
         self.totals.add(&self.table.get(row));
     }
