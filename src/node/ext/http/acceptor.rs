@@ -23,7 +23,7 @@ pub fn run(
     loop {
         let error = match listener.accept() {
             Accepted::Connection(socket, address) => {
-                let connection = connections.add(socket, address);
+                let connection = connections.add(Arc::new(socket), address);
                 let (routes, tls) = (Arc::clone(routes), tls.cloned());
                 let serve = move || exchange::run(&connection, &routes, tls.as_deref());
                 let thread = thread::Builder::new().name("http".to_owned());

@@ -58,11 +58,7 @@ impl Connections {
     }
 
     /// Adds a connection. At the limit, blocks until another one has been closed.
-    pub fn add(self: &Arc<Self>, socket: TcpStream, address: SocketAddr) -> Registration {
-        self.insert(Arc::new(socket), address)
-    }
-
-    fn insert(self: &Arc<Self>, socket: Arc<TcpStream>, address: SocketAddr) -> Registration {
+    pub fn add(self: &Arc<Self>, socket: Arc<TcpStream>, address: SocketAddr) -> Registration {
         let mut entries = self.entries.lock();
         while entries.len() >= self.max {
             self.evict(&mut entries);
@@ -115,7 +111,7 @@ impl Registration {
     /// Like `wait_for_server`, for `work` that opens a file descriptor, which takes a second place
     /// in the table.
     pub fn wait_with_descriptor<R>(&self, work: impl FnOnce() -> R) -> Result<R, Response> {
-        let second_place = || self.table.insert(Arc::clone(&self.socket), self.address);
+        let second_place = || self.table.add(Arc::clone(&self.socket), self.address);
         self.wait_for_server(|| second_place().wait_for_server(work))?
     }
 

@@ -7,6 +7,7 @@ use std::io::{self, Read, Write};
 
 use rustls::{ServerConnection, Stream};
 
+use super::api::Call;
 use super::{Caller, Registration, Request, Response, Routes, Socket};
 use crate::transport::socket::is_local;
 use crate::transport::tls::{self, TlsCredentials};
@@ -32,7 +33,8 @@ fn serve(
     let mut caller = Caller { address, is_local, is_encrypted: false, has_certificate: false };
     let respond = |request: Result<Request, Response>, caller, input: &mut dyn Read| match request {
         Ok(request) => {
-            routes.respond(&request, caller, connection, input).encode(request.method != "HEAD")
+            let call = Call { request: &request, caller, connection };
+            routes.respond(call, input).encode(request.method != "HEAD")
         }
         Err(refusal) => refusal.encode(true),
     };

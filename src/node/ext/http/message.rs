@@ -28,7 +28,7 @@ pub struct Request {
 }
 
 pub struct Response {
-    status: u16,
+    pub status: u16,
     content_type: &'static str,
     fields: Vec<(&'static str, String)>,
     content_policy: Option<String>,
@@ -153,10 +153,6 @@ impl Response {
     /// The refusal of any method but `methods`.
     pub fn not_allowed(methods: &str) -> Response {
         Response::text(405, format!("use one of {methods}")).with_field("Allow", methods)
-    }
-
-    pub fn status(&self) -> u16 {
-        self.status
     }
 
     /// The line of a response from [`text`](Self::text).

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use serde::Serialize;
 
 use super::api::{Call, Dashboard};
-use super::{Caller, Policy, Registration, Request, Response, access};
+use super::{Policy, Request, Response, access};
 use crate::node::commands::status_lines;
 use crate::node::context::Node;
 use crate::node::ext::reports::metrics;
@@ -38,16 +38,9 @@ impl Routes {
     }
 
     /// `input` continues with the body of the request.
-    pub fn respond(
-        &self,
-        request: &Request,
-        caller: Caller,
-        connection: &Registration,
-        input: &mut dyn Read,
-    ) -> Response {
-        let page = |page| self.page(page, request, caller, connection);
+    pub fn respond(&self, call: Call<'_>, input: &mut dyn Read) -> Response {
         // A health check of HAProxy is `OPTIONS /`, unless it is configured otherwise.
-        let result = match (request.method.as_str(), request.path.as_str()) {
+        let result = match (call.request.method.as_str(), call.request.path.as_str()) {
             ("GET" | "HEAD" | "OPTIONS", "/livez") => {
                 // A server that is starting is live: recovery may take long, and a restart would
                 // repeat it.
@@ -56,25 +49,20 @@ impl Routes {
             ("GET" | "HEAD" | "OPTIONS", "/readyz") | ("OPTIONS", "/" | "*") => {
                 self.node().and_then(|node| probe(node.readiness.check_ready()))
             }
-            ("GET" | "HEAD", "/status") => page(status),
-            ("GET" | "HEAD", "/metrics") => page(scrape),
+            ("GET" | "HEAD", "/status") => self.page(status, call),
+            ("GET" | "HEAD", "/metrics") => self.page(scrape, call),
             (_, "/livez" | "/readyz") => Err(Response::not_allowed("GET, HEAD, OPTIONS")),
             (_, "/status" | "/metrics") => Err(Response::not_allowed("GET, HEAD")),
             (_, path) if Dashboard::has_path(path) => {
-                Ok(self.dashboard.respond(self.node(), Call { request, caller, connection }, input))
+                Ok(self.dashboard.respond(self.node(), call, input))
             }
             _ => Err(Response::text(404, "the paths are /, /livez, /readyz, /status and /metrics")),
         };
         result.unwrap_or_else(|refusal| refusal)
     }
 
-    fn page(
-        &self,
-        page: Page,
-        request: &Request,
-        caller: Caller,
-        connection: &Registration,
-    ) -> Result<Response, Response> {
+    fn page(&self, page: Page, call: Call<'_>) -> Result<Response, Response> {
+        let Call { request, caller, connection } = call;
         self.policy.check(caller)?;
         let node = self.node()?;
         // Each scrape would keep its connection, until none is left for the dashboard's RESUME.

@@ -35,7 +35,7 @@ const CONSOLE_REQUESTS_FOR_FAULT: usize = 4;
 /// Each further part of a body of this size counts as another request.
 const CONSOLE_BYTES_PER_REQUEST: usize = 512 * 1024;
 
-/// Executes the commands of HTTP requests.
+/// Limits the commands that HTTP requests have in progress.
 #[derive(Default)]
 pub struct Console {
     /// The requests in progress, weighted by their size.
@@ -43,56 +43,44 @@ pub struct Console {
 }
 
 /// One request's part of the load, for as long as it exists.
-struct Share<'a> {
+pub struct Share<'a> {
     load: &'a AtomicUsize,
     weight: usize,
 }
 
-impl Console {
-    /// `/api/command`. An error of a command is a reply like any other, and has the status 200.
-    pub fn execute(
-        &self,
-        node: &Arc<Node>,
-        call: Call<'_>,
-        input: &mut dyn Read,
-    ) -> Result<Response, Response> {
-        let (text, _share) = self.read_command(call, input)?;
-        Ok(Response::json(&self.run(node, call, Script::parse(&text))?))
-    }
+/// `/api/command`. An error of a command is a reply like any other, and has the status 200.
+pub fn execute(node: &Arc<Node>, call: Call<'_>, text: &str) -> Result<Response, Response> {
+    Ok(Response::json(&run(node, call, Script::parse(text))?))
+}
 
-    /// `/api/explain`: the reply to EXPLAIN and, unless that is an error, its `diagram`. The word
-    /// EXPLAIN may be left out.
-    pub fn explain(
-        &self,
-        node: &Arc<Node>,
-        call: Call<'_>,
-        input: &mut dyn Read,
-    ) -> Result<Response, Response> {
-        let (text, _share) = self.read_command(call, input)?;
-        let has_name = starts_with_word(&text, "EXPLAIN");
-        let line = format!("{}{}\n", if has_name { "" } else { "EXPLAIN " }, text.trim());
-        let script = match line.lines().count() {
-            1 => Script::parse(&line),
-            _ => Err("EXPLAIN takes one command, on one line".to_owned()),
-        };
-        let mut result = self.run(node, call, script)?;
-        if result["reply"]["type"] != "error" {
-            // The connection has checked the user's rights. This session only finds the route.
-            let mut session =
-                client_acceptor::new_session(node, ClientId(0), call.caller.address, true);
-            session.push(line.as_bytes());
-            if let Some(Step::Execute(ClientRequest::Server(ServerCommand::Introspect(query)))) =
-                session.next_request(|_| ()).map(|incoming| incoming.step)
-                && let Introspection::Explain { command, route } = query
-            {
-                let diagram = call.connection.wait_for_server(|| diagram(node, command, route))?;
-                result["diagram"] = json!(diagram);
-            }
+/// `/api/explain`: the reply to EXPLAIN and, unless that is an error, its `diagram`. The word
+/// EXPLAIN may be left out.
+pub fn explain(node: &Arc<Node>, call: Call<'_>, text: &str) -> Result<Response, Response> {
+    let has_name = starts_with_word(text, "EXPLAIN");
+    let line = format!("{}{}\n", if has_name { "" } else { "EXPLAIN " }, text.trim());
+    let script = match line.lines().count() {
+        1 => Script::parse(&line),
+        _ => Err("EXPLAIN takes one command, on one line".to_owned()),
+    };
+    let mut result = run(node, call, script)?;
+    if result["reply"]["type"] != "error" {
+        // The connection has checked the user's rights. This session only finds the route.
+        let mut session =
+            client_acceptor::new_session(node, ClientId(0), call.caller.address, true);
+        session.push(line.as_bytes());
+        if let Some(Step::Execute(ClientRequest::Server(ServerCommand::Introspect(query)))) =
+            session.next_request(|_| ()).map(|incoming| incoming.step)
+            && let Introspection::Explain { command, route } = query
+        {
+            let diagram = call.connection.wait_for_server(|| diagram(node, command, route))?;
+            result["diagram"] = json!(diagram);
         }
-        Ok(Response::json(&result))
     }
+    Ok(Response::json(&result))
+}
 
-    fn read_command(
+impl Console {
+    pub fn read_command(
         &self,
         call: Call<'_>,
         input: &mut dyn Read,
@@ -116,34 +104,33 @@ impl Console {
         }
         Ok((command, share))
     }
+}
 
-    /// Executes `script` on a new client connection, as the request's user.
-    fn run(
-        &self,
-        node: &Arc<Node>,
-        call: Call<'_>,
-        script: Result<Script, String>,
-    ) -> Result<Value, Response> {
-        let refuse = |reply| Ok(result(vec![reply], Duration::ZERO));
-        let script = match script {
-            Ok(script) => script,
-            Err(why) => return refuse(replies::error(&format!("ERR {why}"))),
-        };
-        call.connection.wait_with_descriptor(|| {
-            let (socket, own_end) = ClientSocket::relayed(call.is_local())
-                .map_err(|error| Response::text(503, format!("cannot open a socket: {error}")))?;
-            client_acceptor::admit(node, socket, call.caller.address);
-            let mut relay = Relay::new(own_end);
-            if let Some(credentials) = Credentials::of(call.request)
-                && let Err(refusal) = relay.log_in(&credentials)
-            {
-                return refuse(refusal);
-            }
-            let start = Instant::now();
-            let replies = relay.execute(&script.text, script.command_count);
-            Ok(result(replies, start.elapsed()))
-        })?
-    }
+/// Executes `script` on a new client connection, as the request's user.
+fn run(
+    node: &Arc<Node>,
+    call: Call<'_>,
+    script: Result<Script, String>,
+) -> Result<Value, Response> {
+    let refuse = |reply| Ok(result(vec![reply], Duration::ZERO));
+    let script = match script {
+        Ok(script) => script,
+        Err(why) => return refuse(replies::error(&format!("ERR {why}"))),
+    };
+    call.connection.wait_with_descriptor(|| {
+        let (socket, own_end) = ClientSocket::relayed(call.is_local())
+            .map_err(|error| Response::text(503, format!("cannot open a socket: {error}")))?;
+        client_acceptor::admit(node, socket, call.caller.address);
+        let mut relay = Relay::new(own_end);
+        if let Some(credentials) = Credentials::of(call.request)
+            && let Err(refusal) = relay.log_in(&credentials)
+        {
+            return refuse(refusal);
+        }
+        let start = Instant::now();
+        let replies = relay.execute(&script.text, script.command_count);
+        Ok(result(replies, start.elapsed()))
+    })?
 }
 
 fn starts_with_word(text: &str, word: &str) -> bool {

@@ -11,10 +11,11 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use super::Call;
 use crate::node::client::socket::ClientHost;
 use crate::node::context::Node;
+use crate::node::ext::http::Response;
 use crate::node::ext::http::access::{Credentials, no_credentials};
-use crate::node::ext::http::{Caller, Request, Response};
 use crate::node::services::auth::passwords::Digest;
 use crate::node::services::auth::{Accounts, Lookup, Throttle};
 use crate::protocol::acl::Rights;
@@ -29,24 +30,19 @@ pub struct Logins {
 
 impl Logins {
     /// The rights of the request's user. Without credentials, those of an anonymous client.
-    pub fn identify(
-        &self,
-        node: &Node,
-        request: &Request,
-        caller: Caller,
-    ) -> Result<Arc<Rights>, Response> {
+    pub fn identify(&self, node: &Node, call: Call<'_>) -> Result<Arc<Rights>, Response> {
         let accounts = node.auth.directory.current();
-        let Some(credentials) = Credentials::of(request) else {
+        let Some(credentials) = Credentials::of(call.request) else {
             return accounts.anonymous_rights().cloned().ok_or_else(no_credentials);
         };
         let known = look_up(node, &accounts, &credentials);
-        let (host, now) = (ClientHost::of(caller.address.ip()), Instant::now());
+        let (host, now) = (ClientHost::of(call.caller.address.ip()), Instant::now());
         let mut throttle = self.throttle.lock();
         throttle.expire(now);
         let Some(rights) = known else {
             throttle.count_failure(host, now);
             drop(throttle);
-            return credentials.check(node, caller);
+            return credentials.check(node, call.caller);
         };
         let delay = throttle.success_delay(host, now);
         drop(throttle);

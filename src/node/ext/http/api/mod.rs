@@ -138,9 +138,10 @@ impl Dashboard {
                 request.require_method("POST")?;
                 let node = node?;
                 self.check_may_connect(node, call)?;
+                let (text, _share) = self.console.read_command(call, input)?;
                 match path {
-                    "/api/command" => self.console.execute(node, call, input),
-                    _ => self.console.explain(node, call, input),
+                    "/api/command" => console::execute(node, call, &text),
+                    _ => console::explain(node, call, &text),
                 }
             }
             _ => Err(Response::text(404, "there is no such path")),
@@ -156,9 +157,9 @@ impl Dashboard {
         });
         let user = rights.as_ref().ok().map(|it| String::from_utf8_lossy(it.name()).into_owned());
         let refusal = rights.err();
-        let needs_login = refusal.as_ref().is_some_and(|it| matches!(it.status(), 401 | 403));
+        let needs_login = refusal.as_ref().is_some_and(|it| matches!(it.status, 401 | 403));
         let has_tried = call.request.field("Authorization").is_some();
-        let refusal = refusal.filter(|refusal| has_tried || refusal.status() != 401);
+        let refusal = refusal.filter(|refusal| has_tried || refusal.status != 401);
         let config = running.map_or(&self.config, |node| &node.config);
         let members = sites::members(config, running.map(|node| &**node.peers));
         let servers = members.iter().filter(|_| self.policy.check(call.caller).is_ok());
@@ -183,7 +184,7 @@ impl Dashboard {
     }
 
     fn monitor_rights(&self, node: &Node, call: Call<'_>) -> Result<Arc<Rights>, Response> {
-        let rights = self.logins.identify(node, call.request, call.caller)?;
+        let rights = self.logins.identify(node, call)?;
         check_may_monitor(&rights).map(|()| rights)
     }
 
@@ -194,8 +195,7 @@ impl Dashboard {
                         to, so commands are refused here too: see client_listen";
             return Err(Response::text(403, text));
         }
-        let identify = || self.logins.identify(node, call.request, call.caller);
-        call.connection.wait_for_server(identify)?.map(drop)
+        call.connection.wait_for_server(|| self.logins.identify(node, call))?.map(drop)
     }
 }
 
