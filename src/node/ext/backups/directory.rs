@@ -39,35 +39,20 @@ impl BackupDirectory {
     /// Copies a snapshot, verifies the copy, and only then gives it its name, durably.
     pub fn write(&self, unix_s: u64, source: &SnapshotFile<RealDisk>) -> io::Result<PathBuf> {
         let name = self.names.backup(BackupName { index: source.id().last.index, unix_s });
-        self.create(&name, |file, partial| copy(source, file).and_then(|()| self.verify(partial)))
+        let (partial, path) = (self.names.partial(self.server), self.path.join(name));
+        let fill = |file| copy(source, file).and_then(|()| self.verify(&partial));
+        create_atomically(&self.path, &partial, &path, fill).map(|()| path)
     }
 
     /// Exempts all files so far from retention.
     pub fn mark_founding(&self, unix_s: u64) -> io::Result<()> {
         let text = self.read(Scope::BackupsAndLog, unix_s)?.founding_mark();
         self.remove_partial_files()?;
-        let fill = |mut file: File, _: &str| {
-            file.write_all(text.as_bytes()).and_then(|()| file.sync_data())
-        };
+        let fill = |mut file: File| file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
         // A mark of the same second must not be replaced.
-        let mut names = (unix_s..).map(|unix_s| self.names.founding_mark(unix_s));
-        let name = names.find(|name| !self.path.join(name).exists()).expect("a name is free");
-        self.create(&name, fill).map(drop)
-    }
-
-    /// `fill` gets the file and its temporary name.
-    fn create(
-        &self,
-        name: &str,
-        fill: impl FnOnce(File, &str) -> io::Result<()>,
-    ) -> io::Result<PathBuf> {
-        let temporary = self.names.partial(self.server);
-        let (partial, path) = (self.path.join(&temporary), self.path.join(name));
-        fill(create_private(&partial)?, &temporary)
-            .and_then(|()| fs::rename(&partial, &path))
-            .inspect_err(|_| drop(fs::remove_file(&partial)))?;
-        sync_directory(&self.path)?;
-        Ok(path)
+        let mut paths = (unix_s..).map(|unix_s| self.path.join(self.names.founding_mark(unix_s)));
+        let path = paths.find(|path| !path.exists()).expect("a name is free");
+        create_atomically(&self.path, &self.names.partial(self.server), &path, fill)
     }
 
     /// Removes what an interrupted backup has left.
@@ -138,7 +123,7 @@ impl BackupDirectory {
 
 /// Some shared folders and network file systems cannot sync a directory. A backup there is better
 /// than none.
-pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
+fn sync_directory(path: &Path) -> io::Result<()> {
     match File::open(path)?.sync_all() {
         Err(error) if matches!(error.kind(), InvalidInput | Unsupported) => Ok(()),
         result => result,
@@ -167,7 +152,21 @@ pub(super) fn create_if_missing(path: &Path) -> io::Result<()> {
     sync_directory(&path.join(".."))
 }
 
-pub(super) fn create_private(path: &Path) -> io::Result<File> {
+/// Fills a private file named `partial` in `directory`, and then durably renames it to `path`.
+pub(super) fn create_atomically(
+    directory: &Path,
+    partial: &str,
+    path: &Path,
+    fill: impl FnOnce(File) -> io::Result<()>,
+) -> io::Result<()> {
+    let partial = directory.join(partial);
+    fill(create_private(&partial)?)
+        .and_then(|()| fs::rename(&partial, path))
+        .inspect_err(|_| drop(fs::remove_file(&partial)))?;
+    sync_directory(directory)
+}
+
+fn create_private(path: &Path) -> io::Result<File> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     // The umask may have cleared bits of the mode. Some network file systems refuse every chmod.
     let _ = file.set_permissions(Permissions::from_mode(0o600));

@@ -1,11 +1,10 @@
 //! Writes one place's subdirectory of the [log archive](crate::storage::archive).
 
-use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use super::directory::{create_if_missing, create_private, remove_if_present, sync_directory};
+use super::directory::{create_atomically, create_if_missing, remove_if_present};
 use crate::config::limits::THROTTLE_CHUNK_BYTES_MAX;
 use crate::config::naming;
 use crate::raft::types::{Entry, Index};
@@ -69,18 +68,14 @@ impl LogDirectory {
 
     /// Creates or replaces a file, atomically and durably.
     pub fn write(&self, name: Name, header: &Header, entries: &[Entry]) -> io::Result<()> {
-        let partial = self.path.join(PARTIAL);
-        remove_if_present(&partial)?;
-        let write = || {
-            let mut file = create_private(&partial)?;
+        remove_if_present(&self.path.join(PARTIAL))?;
+        create_atomically(&self.path, PARTIAL, &name.path_in(&self.path), |mut file| {
             // The journal may be on the same disk, and its syncs would wait for a large one.
             for chunk in file::encode(header, entries).chunks(THROTTLE_CHUNK_BYTES_MAX as usize) {
                 file.write_all(chunk)?;
                 file.sync_data()?;
             }
-            fs::rename(&partial, name.path_in(&self.path))
-        };
-        write().inspect_err(|_| drop(fs::remove_file(&partial)))?;
-        sync_directory(&self.path)
+            Ok(())
+        })
     }
 }

@@ -12,17 +12,11 @@ pub fn collect(node: &Node, out: &mut Scrape) {
         return;
     }
     out.gauge("backup_interval_seconds", "The time between two backups.", settings.interval_s);
+    let [unix_s, failures] =
+        [&stats.last_success_unix_s, &stats.failures].map(|it| it.load(Relaxed));
     let help = "When the newest backup was taken; 0 if there is none.";
-    out.gauge(
-        "backup_last_success_timestamp_seconds",
-        help,
-        stats.last_success_unix_s.load(Relaxed),
-    );
-    out.counter(
-        "backup_failures",
-        "Scheduled backups that have failed.",
-        stats.failures.load(Relaxed),
-    );
+    out.gauge("backup_last_success_timestamp_seconds", help, unix_s);
+    out.counter("backup_failures", "Scheduled backups that have failed.", failures);
     archive(node, out);
 }
 
