@@ -31,7 +31,8 @@ pub struct FoundingFacts {
     /// The end of the log as `restore` left it.
     restored_at: Option<Index>,
     founders: Option<Founders>,
-    progress: Progress,
+    /// Held while `conflicts.json` is written, and locked before the server.
+    progress: Mutex<Progress>,
 }
 
 /// What the handshakes have shown so far.
@@ -59,7 +60,7 @@ impl FoundingFacts {
             initial_members: members.into_iter().collect(),
             restored_at: identity.restored.as_ref().map(|origin| origin.snapshot.last.index),
             founders: directory.founders(),
-            progress: Progress { unseen, has_used_peer: false, conflicts },
+            progress: Mutex::new(Progress { unseen, has_used_peer: false, conflicts }),
         }
     }
 }
@@ -67,11 +68,7 @@ impl FoundingFacts {
 /// Suspends and resumes the server according to its handshakes.
 pub struct Founding {
     server: Arc<SharedServer>,
-    initial_members: Vec<ServerId>,
-    restored_at: Option<Index>,
-    founders: Option<Founders>,
-    /// Held while `conflicts.json` is written, and locked before the server.
-    progress: Mutex<Progress>,
+    facts: FoundingFacts,
     started: Instant,
     /// The log was empty at the start, and some initial member has not been reached since.
     awaits_members: AtomicBool,
@@ -79,27 +76,19 @@ pub struct Founding {
 
 impl Founding {
     /// Suspends the server if it was suspended before its restart.
-    pub fn new(record: FoundingFacts, server: Arc<SharedServer>) -> Founding {
-        let FoundingFacts { initial_members, restored_at, founders, progress } = record;
+    pub fn new(mut facts: FoundingFacts, server: Arc<SharedServer>) -> Founding {
         let last_index = server.read(|it| it.raft().log().last_index());
-        let is_new = last_index == restored_at.unwrap_or(Index::ZERO);
-        let conflicts = &progress.conflicts;
+        let is_new = last_index == facts.restored_at.unwrap_or(Index::ZERO);
+        let Progress { unseen, conflicts, .. } = facts.progress.get_mut();
         conflicts.peers().keys().for_each(|peer| log_conflict(*peer, conflicts));
         server.update(|it| it.set_suspended(!conflicts.peers().is_empty()));
-        Founding {
-            server,
-            initial_members,
-            restored_at,
-            founders,
-            awaits_members: AtomicBool::new(is_new && !progress.unseen.is_empty()),
-            progress: Mutex::new(progress),
-            started: Instant::now(),
-        }
+        let awaits_members = AtomicBool::new(is_new && !unseen.is_empty());
+        Founding { server, facts, started: Instant::now(), awaits_members }
     }
 
     /// The directories that `serve --bootstrap` has founded the cluster with, if this is one.
     pub fn founders(&self) -> Option<Founders> {
-        self.founders.clone()
+        self.facts.founders.clone()
     }
 
     /// Whether this server must not win a pre-vote yet. An initial member that it has not reached
@@ -115,13 +104,13 @@ impl Founding {
             log: self.log_state(server),
             removed_at: server.removal_notice(peer).map(|notice| notice.committed),
             voters: server.raft().membership().servers().collect(),
-            began_empty: self.restored_at.is_none() && !self.initial_members.is_empty(),
+            began_empty: self.facts.restored_at.is_none() && !self.facts.initial_members.is_empty(),
         }
     }
 
     /// Takes a handshake in which each side has accepted the other. That may resume the server.
     pub fn observe_agreement(&self, peer: ServerId, theirs: Option<&Standing>) {
-        let mut progress = self.progress.lock();
+        let mut progress = self.facts.progress.lock();
         let was_last = progress.unseen.remove(&peer) && progress.unseen.is_empty();
         self.awaits_members.fetch_and(!progress.unseen.is_empty(), Ordering::Relaxed);
         progress.has_used_peer |= theirs.is_some_and(|it| it.log == LogState::Used);
@@ -141,7 +130,7 @@ impl Founding {
 
     /// Takes a handshake with a conflicting peer. That may suspend the server.
     pub fn observe_conflict(&self, peer: ServerId, theirs: Option<&Standing>, used_to_agree: bool) {
-        let mut progress = self.progress.lock();
+        let mut progress = self.facts.progress.lock();
         if suspends(self.founder(&progress), Conflict::New { standing: theirs, used_to_agree }) {
             let mut peers = progress.conflicts.peers().clone();
             let voters = theirs.map(|it| it.voters.clone()).unwrap_or_default();
@@ -162,7 +151,7 @@ impl Founding {
     }
 
     fn founder(&self, progress: &Progress) -> Founder<'_> {
-        let has_joined = self.initial_members.is_empty();
+        let has_joined = self.facts.initial_members.is_empty();
         let stage = self.server.read(|server| {
             if has_joined || progress.has_used_peer || self.log_state(server) == LogState::Used {
                 Stage::Used
@@ -172,8 +161,8 @@ impl Founding {
                 Stage::Incomplete
             }
         });
-        let is_restored = self.restored_at.is_some();
-        Founder { stage, initial_members: &self.initial_members, is_restored }
+        let is_restored = self.facts.restored_at.is_some();
+        Founder { stage, initial_members: &self.facts.initial_members, is_restored }
     }
 
     fn log_state(&self, server: &Server) -> LogState {
@@ -182,7 +171,8 @@ impl Founding {
             Payload::Membership(_) => true,
             Payload::Command(command) => encoding::decode_control(&command.0).is_none(),
         };
-        let (log, initial_index) = (server.raft().log(), self.restored_at.unwrap_or(Index::ZERO));
+        let (log, initial_index) =
+            (server.raft().log(), self.facts.restored_at.unwrap_or(Index::ZERO));
         if log.last_index() == initial_index {
             LogState::Empty
         } else if log.base().index > initial_index || has_entry(server, is_use) {
