@@ -16,6 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::discovery::Discovery;
+use crate::config;
+use crate::kv::roster;
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
 use crate::node::notifier::{Wakeups, notifier};
@@ -49,6 +51,11 @@ fn run_discovery(node: &Node, wakeups: &Wakeups) {
         has_failed = result.is_err();
         node.membership.store();
     }
+}
+
+/// The replicated form of a server's addresses.
+fn for_roster(config::Addresses { client, peer, http }: config::Addresses) -> roster::Addresses {
+    roster::Addresses { client, peer, http }
 }
 
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {

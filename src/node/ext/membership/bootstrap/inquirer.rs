@@ -90,22 +90,18 @@ impl Inquirers {
         // Without a thread there is no answer, and the next round tries again.
         drop(thread.spawn(move || {
             let Some(mut last_address) = last_address.try_lock() else { return };
-            let result = inquire(&target.address, &mut last_address, &request, tls.as_ref());
+            let (name, tls) = (&target.address, tls.as_ref());
+            let result = dial::inquire(name, *last_address, &request, tls, ROUND_TIMEOUT);
+            let result = result.inspect(|(address, _)| *last_address = Some(*address));
             drop(last_address);
-            drop(results.send((target, result))); // the round may have ended
+            drop(results.send((target, decode(result)))); // the round may have ended
         }));
     }
 }
 
-fn inquire(
-    name: &str,
-    last_address: &mut Option<SocketAddr>,
-    request: &Request,
-    tls: Option<&PeerTls>,
-) -> Result<InquiryReply, String> {
-    match dial::inquire(name, *last_address, request, tls, ROUND_TIMEOUT) {
+fn decode(result: Result<(SocketAddr, Vec<u8>), DialError>) -> Result<InquiryReply, String> {
+    match result {
         Ok((address, bytes)) => {
-            *last_address = Some(address);
             postcard::from_bytes(&bytes).map_err(|_| format!("{address}: the answer is invalid"))
         }
         Err(error) if is_refusal(&error) => {

@@ -19,7 +19,6 @@ mod rounds;
 pub mod undecided;
 
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::{env, io};
@@ -189,18 +188,15 @@ fn join(
     let mut expected = options::expected(&config);
     expected.membership.clear();
     // Before the identity: the server must be able to find a leader that its file lacks.
-    let write_addresses = |path: PathBuf, config: &mut ServerConfig| {
-        config.data.clone_from(&path);
-        let written = addresses::write_cache(config, records.iter().map(Listing::from));
-        written.map_err(|source| DirectoryError::Io { doing: "writing into", path, source })
-    };
+    if let Unnamed::Damaged(directory) = &directory {
+        config.data = directory.stage()?;
+    }
+    addresses::write_cache(&config, records.iter().map(Listing::from)).map_err(|source| {
+        DirectoryError::Io { doing: "writing into", path: config.data, source }
+    })?;
     match directory {
-        Unnamed::Empty(directory, _) => {
-            write_addresses(config.data.clone(), &mut config)?;
-            directory.initialize(&expected, None)
-        }
+        Unnamed::Empty(directory, _) => directory.initialize(&expected, None),
         Unnamed::Damaged(directory) => {
-            write_addresses(directory.stage()?, &mut config)?;
             let (directory, aside) = directory.replace(&expected)?;
             damage::report_set_aside(&aside);
             Ok(directory)

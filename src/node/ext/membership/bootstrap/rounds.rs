@@ -10,8 +10,9 @@ use super::undecided::Undecided;
 use super::{Unnamed, damage};
 use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
 use crate::config::{self, ServerConfig, naming};
-use crate::kv::roster::{Addresses, Record};
+use crate::kv::roster::Record;
 use crate::node::error::{MajorityLost, ServeError};
+use crate::node::ext::membership::for_roster;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::peers::port::PeerPort;
 use crate::raft::types::ServerId;
@@ -69,8 +70,7 @@ fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
         let addresses = config::Addresses::new(other.client.clone(), other.peer.clone(), None);
         blocks.insert(naming::place(other.id), addresses);
     }
-    let file = (blocks.into_iter())
-        .map(|(place, it)| (place, Addresses { client: it.client, peer: it.peer, http: it.http }));
+    let file = blocks.into_iter().map(|(place, addresses)| (place, for_roster(addresses)));
     let cluster = naming::configured_cluster(&config.cluster).to_owned();
     Setup { mode, cluster, place, token, file: file.collect(), is_damaged }
 }
@@ -82,7 +82,7 @@ fn decide(
     inquirers: &mut Inquirers,
     progress: &Progress,
 ) -> Result<Option<Conclusion>, ServeError> {
-    let mut log = WaitLog::new();
+    let mut log = WaitLog { started: Instant::now(), recent: Vec::new() };
     loop {
         let (inquiry, targets) = rule.round();
         let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets);
@@ -136,10 +136,6 @@ struct WaitLog {
 impl WaitLog {
     /// More reasons than this within one interval are noise.
     const RECENT_MAX: usize = 16;
-
-    fn new() -> WaitLog {
-        WaitLog { started: Instant::now(), recent: Vec::new() }
-    }
 
     /// The pause before the next round. It grows while nothing changes.
     fn pause(&self) -> Duration {

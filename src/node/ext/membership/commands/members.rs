@@ -6,7 +6,7 @@ use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::{Addresses, State};
 use crate::node::commands::status;
 use crate::node::context::Node;
-use crate::node::ext::membership::commands;
+use crate::node::ext::membership::{commands, for_roster};
 use crate::protocol::introspect::MembersReport;
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest};
 use crate::raft::types::ServerId;
@@ -24,11 +24,7 @@ pub fn report(node: &Node) -> String {
         node.server.read(|server| (server.cluster().clone(), server.raft().status().peers));
     for member in &mut report.members {
         let (id, record) = (ServerId(member.id), cluster.roster().of_server(member.id));
-        let in_force = node.peers.member(id).map(|config::Member { client, peer, .. }| Addresses {
-            client,
-            peer,
-            http: node.peers.http_address(id),
-        });
+        let in_force = node.peers.addresses(id).map(for_roster);
         // A server keeps its own old addresses until it restarts.
         let pinned = record.filter(|it| it.is_pinned).map(|it| it.addresses.clone());
         if let Some(it) = pinned.or(in_force).or(record.map(|it| it.addresses.clone())) {
@@ -83,8 +79,7 @@ fn remove(node: &Node, server: u32) -> Result<Outcome, AdmissionError> {
 fn admit(node: &Node, admission: Admission) -> Result<Outcome, AdmissionError> {
     admission.addresses.iter().try_for_each(check)?;
     let Admission { place, replaces, .. } = admission;
-    if let Some(former) = replaces.filter(|former| crate::config::naming::place(former.0) != place)
-    {
+    if let Some(former) = replaces.filter(|former| config::naming::place(former.0) != place) {
         return Ok(Outcome::Refused(format!("{former} is not a server of place {place}")));
     }
     node.server.update(|server| {

@@ -20,10 +20,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::for_roster;
 use crate::config::naming::{configured_cluster, place};
 use crate::config::{Addresses, ClusterConfig, ServerConfig};
 use crate::kv::cluster::IdUse;
-use crate::kv::roster::{self, Roster};
+use crate::kv::roster::Roster;
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
 use crate::node::links::Links;
@@ -211,8 +212,7 @@ impl Discovery {
             for (&id, addresses) in &state.addresses {
                 let is_ours = id.0 == self.config.id;
                 let addresses = if is_ours { self.config.addresses() } else { addresses.clone() };
-                let Addresses { client, peer, http, .. } = addresses;
-                server.report_addresses(id, roster::Addresses { client, peer, http });
+                server.report_addresses(id, for_roster(addresses));
             }
         });
         for (&id, addresses) in &state.addresses {
