@@ -18,9 +18,8 @@ use std::sync::Arc;
 use self::connection::{Notice, Tracker};
 pub use self::observer::TrackingObserver;
 pub use self::table::SharedTracking;
-use self::table::TooManyPrefixes;
 use crate::config::memory::Pool;
-use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::reply::Reply;
 use crate::node::client::Client;
 use crate::node::client::answer::refuse_listener;
 use crate::node::client::connection::View;
@@ -50,16 +49,11 @@ pub fn set(node: &Node, client: &Client, options: Option<&TrackingOptions>) -> R
         );
     }
     leave_if_off(node, client);
-    match node.tracking.update(|table| table.join(client.id, &options.prefixes)) {
-        Ok(()) => {
-            with_tracker(client, |tracker, view| tracker.set_tracking(Some(options.clone()), view));
-            Reply::Ok
-        }
-        Err(TooManyPrefixes { bytes_max }) => Reply::from(InvalidRequest::TooBig(format!(
-            "the tracked prefixes of this server may take {bytes_max} bytes; use fewer, or \
-             raise limits.client_memory_bytes"
-        ))),
+    if let Err(too_many) = node.tracking.update(|table| table.join(client.id, &options.prefixes)) {
+        return too_many.into();
     }
+    with_tracker(client, |tracker, view| tracker.set_tracking(Some(options.clone()), view));
+    Reply::Ok
 }
 
 /// RESET turns tracking off in the session alone. The client stays in the table, and gets nothing,

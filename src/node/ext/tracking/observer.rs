@@ -9,7 +9,6 @@ use crate::config::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
 use crate::kv::store::{Effect, Event};
-use crate::node::context::Node;
 use crate::node::services::auth::users;
 use crate::protocol::types::Invalidation;
 use crate::raft::types::Index;
@@ -23,7 +22,6 @@ const REQUEST_KEYS_MAX: usize = 10_000;
 
 pub struct TrackingObserver<'a, 'node, O> {
     inner: O,
-    node: &'node Node,
     invalidator: &'a mut Invalidator<'node>,
     /// The requests behind the entries that this server's clients have proposed.
     origins: BTreeMap<Index, (ClientId, Slot)>,
@@ -42,28 +40,16 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
         invalidator: &'a mut Invalidator<'node>,
         tasks: &VecDeque<Task>,
     ) -> Self {
-        let node = invalidator.node;
-        let origins = node.server.read(|server| {
+        let origins = invalidator.node.server.read(|server| {
             let origins = tasks.iter().filter_map(|task| {
                 let Task::Apply(committed) = task else { return None };
-                Some((
-                    committed.entry.id.index,
-                    server.gateway().origin_of_entry(&committed.entry)?,
-                ))
+                let origin = server.gateway().origin_of_entry(&committed.entry)?;
+                Some((committed.entry.id.index, origin))
             });
             origins.collect()
         });
         let (requester, flushes_before, is_restoring) = (None, None, false);
-        Self {
-            inner,
-            node,
-            invalidator,
-            origins,
-            requester,
-            flushes_before,
-            is_restoring,
-            keys_read: 0,
-        }
+        Self { inner, invalidator, origins, requester, flushes_before, is_restoring, keys_read: 0 }
     }
 
     fn begin_request(&self, task: &Task) -> Option<(ClientId, RequestTracking)> {
@@ -72,10 +58,10 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
             Task::Apply(committed) => *self.origins.get(&committed.entry.id.index)?,
             Task::Restore(_) | Task::Freeze(_) => return None,
         };
-        if !self.node.tracking.update(|table| table.contains(id)) {
+        if !self.invalidator.node.tracking.update(|table| table.contains(id)) {
             return None;
         }
-        let tracking = self.node.clients.get(id)?.with_connection(|connection| {
+        let tracking = self.invalidator.node.clients.get(id)?.with_connection(|connection| {
             let may_wait_forever = connection.may_wait_forever(slot);
             connection.with_tracker(|it, view| it.begin_execution(slot, may_wait_forever, view))
         });
@@ -87,8 +73,9 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
         if self.keys_read > REQUEST_KEYS_MAX {
             return;
         }
-        for (evicted, reader) in self.node.tracking.update(|table| table.remember(client, key)) {
-            self.invalidator.invalidate(reader, Invalidation::Keys(vec![evicted]));
+        let evicted = self.invalidator.node.tracking.update(|table| table.remember(client, key));
+        for (key, reader) in evicted {
+            self.invalidator.invalidate(reader, Invalidation::Keys(vec![key]));
         }
     }
 
@@ -103,7 +90,7 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
             // A copy, so that an unread invalidation does not keep the whole entry alive.
             let key = Bytes::from(&*event.key);
             let spared = writer.filter(|_| position >= expired);
-            let readers = self.node.tracking.update(|table| {
+            let readers = self.invalidator.node.tracking.update(|table| {
                 table.for_each_listener(&key, |listener| {
                     if Some(listener) != spared {
                         bytes += TRACKED_KEY_OVERHEAD_BYTES + key.len();
@@ -151,14 +138,14 @@ impl<O: Observer> Observer for TrackingObserver<'_, '_, O> {
             self.invalidator.invalidate(client, Invalidation::All);
         }
         if self.is_restoring {
-            users::publish(self.node, machine);
+            users::publish(self.invalidator.node, machine);
             return self.invalidator.invalidate_all();
         }
         let Some(flushes_before) = self.flushes_before else { return };
         // The state is hashed after every change to the users. A revocation must be in force
         // before the names of the next entry's keys are sent.
         if executed.hash.is_some_and(|it| it.index.0 == machine.applied_index()) {
-            users::publish(self.node, machine);
+            users::publish(self.invalidator.node, machine);
         }
         if machine.flushes() == flushes_before {
             // A handover writes the lock's key for another client, so NOLOOP must not hide it.

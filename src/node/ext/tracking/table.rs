@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::config::limits::TRACKED_KEY_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
+use crate::kv::reply::InvalidRequest;
 use crate::node::ext::feed::prefix_map::{PrefixMap, for_each_match};
 use crate::node::services::memory::shares::PoolLimit;
 use crate::server::gateway::ClientId;
@@ -69,21 +70,20 @@ struct Reads {
     bytes: usize,
 }
 
-/// The prefixes of all clients together would exceed their limit.
-pub struct TooManyPrefixes {
-    pub bytes_max: usize,
-}
-
 impl TrackingTable {
     pub fn bytes(&self) -> usize {
         self.reads.bytes + self.prefix_bytes
     }
 
     /// Adds a client, or replaces its prefixes.
-    pub fn join(&mut self, client: ClientId, prefixes: &[Bytes]) -> Result<(), TooManyPrefixes> {
+    pub fn join(&mut self, client: ClientId, prefixes: &[Bytes]) -> Result<(), InvalidRequest> {
         let old_bytes = self.clients.get(&client).map_or(0, |it| prefix_bytes(&it.prefixes));
         if self.prefix_bytes - old_bytes + prefix_bytes(prefixes) > self.prefix_bytes_max {
-            return Err(TooManyPrefixes { bytes_max: self.prefix_bytes_max });
+            return Err(InvalidRequest::TooBig(format!(
+                "the tracked prefixes of this server may take {} bytes; use fewer, or raise \
+                 limits.client_memory_bytes",
+                self.prefix_bytes_max
+            )));
         }
         let first_read = self.unregister(client).map_or(self.next_read, |it| it.first_read);
         for prefix in prefixes {
