@@ -29,6 +29,8 @@ use crate::transport::dial::{self, DialError};
 use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
+const THREAD: &str = "clients-of-peer";
+
 /// The timeout for each step of an inquiry, in addition to [`ROUND_TRIPS`].
 const TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -78,7 +80,8 @@ enum Failure {
 
 /// The lines of CLIENT LIST from the peers that answer.
 pub(super) fn lines(node: &Node, filter: &ClientFilter) -> Vec<String> {
-    let lists = for_each_peer(node, filter.ids.as_ref(), |peer| lines_of(node, peer, filter));
+    let peers = reachable_peers(node, filter.ids.as_ref());
+    let lists = in_parallel(THREAD, &peers, |peer| lines_of(node, peer, filter));
     lists.into_iter().flatten().collect()
 }
 
@@ -106,7 +109,9 @@ pub(super) fn change(
     request: &ClientsRequest,
 ) -> Result<u32, Reply> {
     let (mut total, mut unknown) = (0_u32, None);
-    for (id, result) in for_each_peer(node, ids, |peer| (peer.id, inquire(node, peer, request))) {
+    let peers = reachable_peers(node, ids);
+    let results = in_parallel(THREAD, &peers, |peer| (peer.id, inquire(node, peer, request)));
+    for (id, result) in results {
         match result {
             Ok(count) => total = total.saturating_add(count),
             Err(Failure::NotSent) => {}
@@ -118,15 +123,7 @@ pub(super) fn change(
     unknown.filter(|_| total == 0).map_or(Ok(total), Err)
 }
 
-/// Runs `work` in parallel for the reachable peers that may have one of these connections.
-fn for_each_peer<T: Send>(
-    node: &Node,
-    ids: Option<&BTreeSet<u64>>,
-    work: impl Fn(&Member) -> T + Sync,
-) -> Vec<T> {
-    in_parallel("clients-of-peer", &reachable_peers(node, ids), work)
-}
-
+/// The reachable peers that may have one of these connections.
 fn reachable_peers(node: &Node, ids: Option<&BTreeSet<u64>>) -> Vec<Member> {
     if node.config.redis.cluster_mode || node.faults.is_paused() {
         return Vec::new();

@@ -20,9 +20,6 @@ use crate::transport::handshake::inquiry::{CRASHED, Origin, Request};
 /// The refusal of a server that has no state to report.
 pub const LOCKED: &str = "its state is locked";
 
-/// How long a report waits for the applier to finish a batch.
-const REPORT_STORE_LOCK_MS_MAX: u64 = 10;
-
 /// The body of a peer's request, as JSON.
 #[derive(Serialize, Deserialize)]
 pub struct ReportRequest {
@@ -50,7 +47,7 @@ pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Repor
         age_ms: captured.at.elapsed().as_millis() as u64,
         tick_ms: node.faults.tick_length().as_millis() as u64,
         state: captured.state.clone(),
-        store: dashboard.store.get(|| capture_store(node)),
+        store: dashboard.store.get(|| StoreCapture::of(&node.state_machine)),
         is_teaching: node.config.teaching.faults,
         why: match faults.is_paused {
             true => vec![format!("server {} is paused on purpose (FAULT)", node.config.id)],
@@ -83,12 +80,6 @@ fn capture(node: &Node) -> Option<Arc<Described>> {
         }
     }
     captures.latest()
-}
-
-fn capture_store(node: &Node) -> Option<StoreCapture> {
-    let machine =
-        node.state_machine.try_lock_for(Duration::from_millis(REPORT_STORE_LOCK_MS_MAX))?;
-    Some(StoreCapture::of(&machine))
 }
 
 /// Answers a peer's request, or says why not.

@@ -154,11 +154,10 @@ fn classify(error: DialError) -> Failure {
 fn decode(bytes: &[u8], id: u32) -> Result<Report, Failure> {
     let invalid = || Failure::Other("its report is invalid".to_owned());
     let report: Report = serde_json::from_slice(bytes).map_err(|_| invalid())?;
-    let events = report.events.iter().flat_map(|it| {
-        [Some(&it.topic), Some(&it.text), it.tag.as_ref(), it.section.as_ref()]
-            .into_iter()
-            .flatten()
-    });
+    let events = report
+        .events
+        .iter()
+        .flat_map(|it| [&it.topic, &it.text].into_iter().chain(&it.tag).chain(&it.section));
     let texts = events.chain(report.messages.iter().flat_map(|it| [&it.kind, &it.text]));
     let is_bounded = texts.map(String::len).max() <= Some(REPORT_TEXT_BYTES_MAX)
         && report.store.as_ref().is_none_or(StoreView::is_bounded);

@@ -106,14 +106,6 @@ impl Life {
         }
     }
 
-    pub(super) fn check_can_pause(&self) -> Result<(), &'static str> {
-        if matches!(self, Life::Crashed { .. }) {
-            Err("has crashed; restart it first")
-        } else {
-            Ok(())
-        }
-    }
-
     pub(super) fn predicate(&self) -> Option<String> {
         match self {
             Life::Running | Life::Crashing { .. } => None,

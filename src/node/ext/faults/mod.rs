@@ -164,7 +164,9 @@ impl Faults {
         self.change(|inner| {
             inner.check_running()?;
             if let Some(ms) = pause_ms {
-                inner.life.check_can_pause()?;
+                if matches!(inner.life, Life::Crashed { .. }) {
+                    return Err("has crashed; restart it first");
+                }
                 inner.pause_duration = Duration::from_millis(ms);
                 inner.paused_at = inner.paused_at.map(|_| Instant::now());
             }

@@ -25,9 +25,8 @@ pub struct FaultState {
 
 impl Default for FaultState {
     fn default() -> FaultState {
-        let cut_off = BTreeSet::new();
         FaultState {
-            cut_off,
+            cut_off: BTreeSet::new(),
             drop_percent: 0,
             delay_ms: 0,
             disk_ms: 0,

@@ -1,38 +1,25 @@
 //! FEED.
 
 use super::Feeds;
-use super::initial::InitialKeys;
 use crate::config::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::kv::reply::{Reply, integer};
 use crate::node::client::Client;
 use crate::node::client::answer::{refuse_listener, to_reply};
 use crate::node::context::Node;
 use crate::protocol::types::request::{FeedRequest, FeedStart};
-use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answer;
 
 /// FEED: replies with the first index that the feed covers.
 pub fn subscribe(node: &Node, client: &Client, request: &FeedRequest) -> Reply {
-    match open(node, client.id, request) {
-        Ok((from, initial)) => {
-            let buffer = &node.feed.buffer;
-            client.with_connection(|it| it.with_feed(|feed, _| feed.read_from(buffer, initial)));
-            integer(from)
-        }
-        Err(refusal) => refusal,
-    }
+    open(node, client, request).map_or_else(|refusal| refusal, integer)
 }
 
-fn open(
-    node: &Node,
-    client: ClientId,
-    request: &FeedRequest,
-) -> Result<(u64, Option<InitialKeys>), Reply> {
+fn open(node: &Node, client: &Client, request: &FeedRequest) -> Result<u64, Reply> {
     let Feeds { buffer, views } = &node.feed;
     buffer.health().map_err(refuse_listener)?;
     let (from, machine) = match request.from {
         FeedStart::Now => (next_uncommitted_index(node).ok_or_else(commit_unknown)?, None),
-        FeedStart::Index(from) => (refuse_foreign_index(node, from).map_or(Ok(from), Err)?, None),
+        FeedStart::Index(from) => (check_index(node, from)?, None),
         FeedStart::Initial if !views.thread.start() => {
             return Err(Reply::busy("the system allows no more threads"));
         }
@@ -45,9 +32,11 @@ fn open(
     };
     let keys = (request.database, &request.prefix[..]);
     let progress_ticks = request.progress_ms.map(|ms| ms.div_ceil(TICK_MS));
-    let subscribed = buffer.subscribe(client, keys, from, progress_ticks);
+    let subscribed = buffer.subscribe(client.id, keys, from, progress_ticks);
     subscribed.map_err(|gone| Reply::err(gone.to_string()))?;
-    Ok((from, machine.map(|machine| views.open(machine.database(keys.0), keys, from))))
+    let initial = machine.map(|machine| views.open(machine.database(keys.0), keys, from));
+    client.with_connection(|it| it.with_feed(|feed, _| feed.read_from(buffer, initial)));
+    Ok(from)
 }
 
 /// Blocks until this server has applied every write that has been acknowledged.
@@ -76,13 +65,13 @@ fn next_uncommitted_index(node: &Node) -> Option<u64> {
 
 /// An index far beyond the log comes from another restore of the same backup. A feed that waited
 /// for it would stay silent forever.
-fn refuse_foreign_index(node: &Node, from: u64) -> Option<Reply> {
+fn check_index(node: &Node, from: u64) -> Result<u64, Reply> {
     let committed =
         node.server.read(|it| it.raft().leader_commit().0 + it.cluster().index_offset());
     if from.saturating_sub(committed) <= FEED_AHEAD_ENTRIES_MAX {
-        return None;
+        return Ok(from);
     }
-    Some(match next_uncommitted_index(node) {
+    Err(match next_uncommitted_index(node) {
         Some(next) if from.saturating_sub(next) > FEED_AHEAD_ENTRIES_MAX => Reply::err(format!(
             "index {from} is not from this cluster, whose log has reached {next}; read the keys, \
              then FEED again"

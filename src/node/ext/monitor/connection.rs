@@ -100,11 +100,8 @@ impl Monitoring {
         if !lines.is_empty() {
             let bytes = lines.iter().map(|line| size_of::<Reply>() + line.len()).sum();
             let response = Response::Pushes(lines.into_iter().map(Reply::Status).collect());
-            view.replies.push(PendingReply::new(
-                view.session.last_protocol(),
-                bytes,
-                Some(response),
-            ));
+            let protocol = view.session.last_protocol();
+            view.replies.push(PendingReply::new(protocol, bytes, Some(response)));
         }
         Ok(true)
     }

@@ -9,7 +9,7 @@ use super::role;
 use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
 use crate::node::ext::tracking;
-use crate::server::{Server, Unhealthy};
+use crate::server::Server;
 
 /// A younger connection may be a tool's that has only logged in so far. If it is an application's,
 /// it is closed after its first refusal.
@@ -20,23 +20,18 @@ pub fn tick(node: &Node) {
     let was_sending_away = node.sentinel.sends_clients_away.swap(reason.is_some(), Relaxed);
     role::publish(node); // first, because a client that is sent away reconnects and asks for it
     if let Some(reason) = reason.filter(|_| !was_sending_away) {
-        close_connections(node, reason);
+        // A library may go on using its cache until it has reconnected.
+        tracking::empty_caches(node).iter().for_each(|client| client.wake());
+        let count = close(node, |client, _| client.opened.elapsed() >= AGE_MIN);
+        if count > 0 {
+            log::warn!("closing the connections of Redis clients count={count}: {reason}");
+        }
     }
 }
 
 /// This server has become the master.
 pub(super) fn close_standby_connections(node: &Node) {
     close(node, |_, connection| connection.with_sentinel(|it, view| it.is_standby(view)));
-}
-
-fn close_connections(node: &Node, reason: Unhealthy) {
-    // A library may go on using its cache until it has reconnected.
-    tracking::empty_caches(node).iter().for_each(|client| client.wake());
-
-    let count = close(node, |client, _| client.opened.elapsed() >= AGE_MIN);
-    if count > 0 {
-        log::warn!("closing the connections of Redis clients count={count}: {reason}");
-    }
 }
 
 /// Sends the selected clients away, unless they are spared. Returns how many must leave.

@@ -166,12 +166,6 @@ fn instance(node: &Node, &Sighting { id, is_up, offset }: &Sighting) -> Option<I
     let Member { client, peer, .. } = node.peers.member(id)?;
     let (endpoint, peer_port) = (Endpoint::of(&client), Endpoint::of(&peer).port);
     let sentinel = node.peers.sentinel_address(id).as_deref().map(Endpoint::of);
-    Some(Instance {
-        id: node_id(&node.config.cluster, id.0),
-        endpoint,
-        sentinel,
-        peer_port,
-        is_up,
-        offset,
-    })
+    let id = node_id(&node.config.cluster, id.0);
+    Some(Instance { id, endpoint, sentinel, peer_port, is_up, offset })
 }

@@ -33,10 +33,7 @@ pub struct Group {
 
 impl Group {
     pub fn of(handshake: &Handshake) -> Group {
-        Group {
-            host: ClientHost::of(handshake.address.ip()),
-            is_answered: handshake.has_answered(),
-        }
+        Group { host: ClientHost::of(handshake.address.ip()), is_answered: handshake.has_answered }
     }
 }
 

@@ -31,10 +31,11 @@ pub struct Handshake {
     pub address: SocketAddr,
     /// The deadline counts from here, however the client spaces its bytes.
     pub started: Instant,
-    socket: TcpStream,
+    pub socket: TcpStream,
     stage: Stage,
     received_bytes: usize,
-    has_answered: bool,
+    /// The server has answered the first message. That takes a signature, which is slow.
+    pub has_answered: bool,
     unsent: Vec<u8>,
 }
 
@@ -92,18 +93,9 @@ impl Handshake {
         }
     }
 
-    pub fn socket(&self) -> &TcpStream {
-        &self.socket
-    }
-
     /// Whether the client has not begun a handshake.
     pub fn is_silent(&self) -> bool {
         matches!(self.stage, Stage::Silent)
-    }
-
-    /// Whether the server has answered the first message. That takes a signature, which is slow.
-    pub fn has_answered(&self) -> bool {
-        self.has_answered
     }
 
     pub fn is_refused(&self) -> bool {

@@ -178,7 +178,7 @@ impl Handshaker {
     fn register(&mut self, handshake: Handshake) {
         self.last_token.0 += 1;
         let (token, interest) = (self.last_token, Interest::READABLE | Interest::WRITABLE);
-        let mut source = SourceFd(&handshake.socket().as_raw_fd());
+        let mut source = SourceFd(&handshake.socket.as_raw_fd());
         match self.poll.registry().register(&mut source, token, interest) {
             Ok(()) => {
                 self.candidates.insert(Group::of(&handshake), token);
@@ -195,7 +195,7 @@ impl Handshaker {
         let Some(handshake) = self.pending.get_mut(&token) else { return };
         let (began, group) = (Instant::now(), Group::of(handshake));
         let step = handshake.advance(&self.shared.credentials);
-        if handshake.has_answered() && !group.is_answered {
+        if handshake.has_answered && !group.is_answered {
             self.signing_time += began.elapsed();
             self.candidates.remove(group, token);
             self.candidates.insert(Group::of(handshake), token);
@@ -241,7 +241,7 @@ impl Handshaker {
         let handshake = self.pending.remove(&token)?;
         self.candidates.remove(Group::of(&handshake), token);
         let _only_causes_ignored_events =
-            self.poll.registry().deregister(&mut SourceFd(&handshake.socket().as_raw_fd()));
+            self.poll.registry().deregister(&mut SourceFd(&handshake.socket.as_raw_fd()));
         self.shared.end();
         Some(handshake)
     }

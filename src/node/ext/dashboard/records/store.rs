@@ -18,6 +18,9 @@ const REPORT_KEYS_MAX: usize = 32;
 /// The bytes that it shows of each key and each value.
 const REPORT_KEY_BYTES_MAX: usize = 64;
 
+/// How long a report waits for the applier to finish a batch.
+const REPORT_STORE_LOCK_MS_MAX: u64 = 10;
+
 /// `StoreView` in `web/shared/types.js`.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct StoreView {
@@ -55,12 +58,11 @@ pub struct StoreCapture {
 pub struct LatestStore(Mutex<(Option<StoreView>, Option<Instant>)>);
 
 impl StoreCapture {
-    pub fn of(machine: &StateMachine) -> StoreCapture {
-        StoreCapture {
-            applied_index: machine.applied_index(),
-            key_count: machine.store().len(),
-            pairs: machine.preview(REPORT_KEYS_MAX, REPORT_KEY_BYTES_MAX),
-        }
+    pub fn of(machine: &Mutex<StateMachine>) -> Option<StoreCapture> {
+        let machine = machine.try_lock_for(Duration::from_millis(REPORT_STORE_LOCK_MS_MAX))?;
+        let pairs = machine.preview(REPORT_KEYS_MAX, REPORT_KEY_BYTES_MAX);
+        let (applied_index, key_count) = (machine.applied_index(), machine.store().len());
+        Some(StoreCapture { applied_index, key_count, pairs })
     }
 }
 

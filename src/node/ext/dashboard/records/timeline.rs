@@ -105,11 +105,8 @@ impl Timeline {
     /// Records events of the core, outside the server mutex.
     pub fn record(&self, events: &[Event], Moment { time_ms, leader }: Moment) {
         let is_due = || {
-            self.state.lock().commit_rate.admits(
-                Instant::now(),
-                REPORT_COMMIT_INTERVAL,
-                REPORT_BURST,
-            )
+            let rate = &mut self.state.lock().commit_rate;
+            rate.admits(Instant::now(), REPORT_COMMIT_INTERVAL, REPORT_BURST)
         };
         for event in events.iter().filter(|it| !is_commit(it) || self.is_watched() && is_due()) {
             self.narrate(Narration::under(self.id, leader, event), time_ms);

@@ -163,13 +163,8 @@ impl DiskMonitor {
             self.check(server, journal)?;
         }
         let (reported, wanted, is_blocked, is_late) = server.read(|server| {
-            let raft = server.raft();
-            (
-                raft.free_bytes(),
-                self.wanted_bytes(server),
-                raft.wants_more_space(),
-                raft.snapshot_is_late(),
-            )
+            let (raft, wanted) = (server.raft(), self.wanted_bytes(server));
+            (raft.free_bytes(), wanted, raft.wants_more_space(), raft.snapshot_is_late())
         });
         self.snapshot_urgency.set(is_late || self.space_urgency.is_on());
         let mut reserved = journal.reserve(wanted)?;

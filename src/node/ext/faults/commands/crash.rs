@@ -20,7 +20,7 @@ pub(super) fn crash(node: &Node, ms: Option<u64>) -> Result<String, &'static str
     node.faults.begin_crash()?;
     let (id, members) = (node.config.id, node.peers.members());
     let announce = |member: &_, narrate| {
-        matches!(forward::request(node, member, &ClusterFault::Crashing { narrate }), Ok(Some(_)))
+        forward::request(node, member, &ClusterFault::Crashing { narrate }).is_some()
     };
     let answers = in_parallel("fault-forward", &members, |member| announce(member, false));
     let survivor = members.iter().zip(answers).find_map(|(member, runs)| runs.then_some(member));

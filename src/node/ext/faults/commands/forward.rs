@@ -70,22 +70,20 @@ pub fn recall(node: &Node, peer: ServerId) {
         && !is_founding
         && node.faults.begin_recall(peer)
         && let Some(member) = node.peers.member(peer)
-        && let Ok(Some(answer)) = request(node, &member, &ClusterFault::Recall)
+        && let Some(answer) = request(node, &member, &ClusterFault::Recall)
     {
         node.faults.finish_recall(peer, &answer);
     }
 }
 
-/// `None` if the peer has closed the connection, as one does that is too old for the request.
-pub(super) fn request(
-    node: &Node,
-    member: &Member,
-    fault: &ClusterFault,
-) -> Result<Option<String>, DialError> {
-    node.peers.dialler(ServerId(member.id), FORWARD_TIMEOUT).request_fault(&member.peer, fault)
+/// `None` unless the peer has accepted the request.
+pub(super) fn request(node: &Node, member: &Member, fault: &ClusterFault) -> Option<String> {
+    let dialler = node.peers.dialler(ServerId(member.id), FORWARD_TIMEOUT);
+    dialler.request_fault(&member.peer, fault).ok()?
 }
 
-/// Like [`request`], but repeats it while the peer is between its old and its new program.
+/// Repeats a request while the peer is between its old and its new program. `None` if the peer has
+/// closed the connection, as one does that is too old for the request.
 fn request_past_crash(
     node: &Node,
     member: &Member,

@@ -10,13 +10,11 @@ use crate::raft::types::ServerId;
 /// Narrates an action that applies to `only` one server, or else to all.
 pub(super) fn narrate(node: &Node, action: &FaultAction, only: Option<ServerId>) {
     let Some(text) = sentence(action, only.unwrap_or(ServerId(node.config.id))) else { return };
-    events::fault_injected(
-        node,
-        match only.filter(|_| action.is_cluster_wide()) {
-            Some(server) => format!("{text}, on {server} only."),
-            None => format!("{text}."),
-        },
-    );
+    let sentence = match only.filter(|_| action.is_cluster_wide()) {
+        Some(server) => format!("{text}, on {server} only."),
+        None => format!("{text}."),
+    };
+    events::fault_injected(node, sentence);
 }
 
 pub(super) fn narrate_crash(node: &Node, server: ServerId) {

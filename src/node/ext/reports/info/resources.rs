@@ -45,10 +45,12 @@ pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
 /// `used_memory` is the resident memory, including what the allocator keeps for reuse.
 pub fn memory(node: &Node) -> Vec<String> {
     let process = ProcessUsage::read();
+    let used = process.resident_bytes.unwrap_or(0);
+    let peak = process.peak_resident_bytes;
     let sizes = [
-        ("used_memory", Some(process.resident_bytes.unwrap_or(0))),
+        ("used_memory", Some(used)),
         ("used_memory_rss", process.resident_bytes),
-        ("used_memory_peak", process.peak_resident_bytes),
+        ("used_memory_peak", peak),
         ("total_system_memory", system_memory_bytes()),
         ("maxmemory", Some(store_bytes_max(node))),
     ];
@@ -56,8 +58,7 @@ pub fn memory(node: &Node) -> Vec<String> {
     for (name, bytes) in sizes.into_iter().filter_map(|(name, bytes)| Some((name, bytes?))) {
         lines.extend([format!("{name}:{bytes}"), format!("{name}_human:{}", human(bytes))]);
     }
-    let (used, dataset) =
-        (process.resident_bytes.unwrap_or(0), node.server.read(Server::store_memory_bytes));
+    let dataset = node.server.read(Server::store_memory_bytes);
     let percent = |part: u64, whole: u64| 100.0 * part.min(whole) as f64 / whole.max(1) as f64;
     let (scripts, script_bytes) = node.scripts.usage();
     lines.extend([
@@ -67,10 +68,7 @@ pub fn memory(node: &Node) -> Vec<String> {
         format!("used_memory_dataset:{dataset}"),
         format!("used_memory_dataset_perc:{:.2}%", percent(dataset, used)),
         format!("used_memory_overhead:{}", used.saturating_sub(dataset)),
-        format!(
-            "used_memory_peak_perc:{:.2}%",
-            percent(used, process.peak_resident_bytes.unwrap_or(used))
-        ),
+        format!("used_memory_peak_perc:{:.2}%", percent(used, peak.unwrap_or(used))),
         // These two compare `used_memory_rss` with `used_memory`, which is the same figure here.
         "mem_fragmentation_ratio:1.00".to_owned(),
         "mem_fragmentation_bytes:0".to_owned(),

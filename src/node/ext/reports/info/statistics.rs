@@ -28,7 +28,8 @@ const ALWAYS_ZERO: [&str; 6] = [
 ];
 
 pub fn stats(node: &Node) -> Vec<String> {
-    let mut lines: Vec<String> = general(node).iter().map(|it| line(node, it)).collect();
+    let line = |counter: &Counter| format!("{}:{}", counter.0, since_reset(node, counter));
+    let mut lines: Vec<String> = general(node).iter().map(line).collect();
     lines.extend(ALWAYS_ZERO.map(|name| format!("{name}:0")));
     let names = ["pubsub_channels", "pubsub_patterns", "pubsubshard_channels"];
     let counts = names.iter().zip(&node.pubsub.names);
@@ -104,10 +105,6 @@ pub fn reset(node: &Node) -> Reply {
     let counters = general(node).into_iter().chain(errors(node)).chain(commands).collect();
     *node.stats.baseline.lock() = counters;
     Reply::Ok
-}
-
-fn line(node: &Node, counter: &Counter) -> String {
-    format!("{}:{}", counter.0, since_reset(node, counter))
 }
 
 fn since_reset(node: &Node, (name, total): &Counter) -> u64 {

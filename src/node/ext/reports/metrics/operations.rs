@@ -14,10 +14,6 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     let build = out.family("build_info", "Always 1. The label is the program's version.");
     build.add(&[("version", env!("CARGO_PKG_VERSION"))], Value::Gauge(1));
     out.gauge("id", "This server's id.", node.config.id.into());
-    process(node, out);
-}
-
-fn process(node: &Node, out: &mut Scrape) {
     // Computed once, because a change would look like a restart.
     static STARTED: OnceLock<SystemTime> = OnceLock::new();
     let started = *STARTED.get_or_init(|| SystemTime::now() - node.started.elapsed());
