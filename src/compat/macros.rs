@@ -1,4 +1,4 @@
-//! The patterns that most adapters follow: an old name, and a type that has been copied.
+//! The patterns that most adapters follow: an old name, a wrapper, and a copied type.
 
 /// Declares a method, a function or a constant under its former name: `old => new`.
 macro_rules! deprecated {
@@ -26,6 +26,20 @@ macro_rules! deprecated {
     (pub const $old:ident: $type:ty => $new:ident) => {
         #[deprecated = concat!("use `", stringify!($new), "`")]
         pub const $old: $type = $new;
+    };
+}
+
+/// Declares a method of a wrapper, which passes its arguments on: `method => field.method`.
+macro_rules! forward {
+    (fn $method:ident(&self $(, $name:ident: $type:ty)*) -> $result:ty => $($target:tt)+) => {
+        pub fn $method(&self $(, $name: $type)*) -> $result {
+            self.$($target)+($($name),*)
+        }
+    };
+    (fn $method:ident(&mut self $(, $name:ident: $type:ty)*) => $($target:tt)+) => {
+        pub fn $method(&mut self $(, $name: $type)*) {
+            self.$($target)+($($name),*);
+        }
     };
 }
 

@@ -35,17 +35,9 @@ impl Overrides {
     pub fn all_from_environment(
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(Overrides, ExtraOverrides), ConfigError> {
-        let ConfigOverrides {
-            config,
-            id,
-            data,
-            client_listen,
-            peer_listen,
-            http_listen,
-            log_format,
-            ..
-        } = ConfigOverrides::from_environment(variables)?;
-        let extra = ExtraOverrides { http_listen, log_format };
+        let all = ConfigOverrides::from_environment(variables)?;
+        let extra = ExtraOverrides { http_listen: all.http_listen, log_format: all.log_format };
+        let ConfigOverrides { config, id, data, client_listen, peer_listen, .. } = all;
         Ok((Overrides { config, id, data, client_listen, peer_listen }, extra))
     }
 
@@ -130,31 +122,11 @@ impl Effective {
         self.members.iter().find(|it| it.id == self.id).expect("this server is among the members")
     }
 
-    pub fn origin(&self, name: &str) -> Option<Origin> {
-        self.loaded.origin(name)
-    }
-
-    pub fn client_tls(&self) -> TlsMode {
-        self.current().client_tls()
-    }
-
-    pub fn peer_tls(&self) -> TlsMode {
-        self.current().peer_tls()
-    }
-
-    pub fn to_lines(&self) -> Vec<String> {
-        self.current().to_lines()
-    }
-
-    pub fn settings(&self) -> Vec<(String, String, String)> {
-        self.current().settings()
-    }
-
-    pub fn addresses(&self) -> Addresses {
-        self.current().addresses()
-    }
-
-    pub fn blocks(&self) -> BTreeMap<u32, Addresses> {
-        self.current().blocks()
-    }
+    forward!(fn origin(&self, name: &str) -> Option<Origin> => loaded.origin);
+    forward!(fn client_tls(&self) -> TlsMode => current().client_tls);
+    forward!(fn peer_tls(&self) -> TlsMode => current().peer_tls);
+    forward!(fn to_lines(&self) -> Vec<String> => current().to_lines);
+    forward!(fn settings(&self) -> Vec<(String, String, String)> => current().settings);
+    forward!(fn addresses(&self) -> Addresses => current().addresses);
+    forward!(fn blocks(&self) -> BTreeMap<u32, Addresses> => current().blocks);
 }

@@ -32,7 +32,7 @@ pub struct ClusterFile {
     pub servers: Vec<Server>,
     pub extra_servers: BTreeMap<u32, ExtraServer>,
     /// The source of everything that the fields above lack.
-    loaded: ClusterConfig,
+    pub(super) loaded: ClusterConfig,
 }
 
 mirror!(ClusterFile of ClusterConfig {
@@ -52,10 +52,6 @@ impl ClusterFile {
         ClusterConfig { servers: self.servers.iter().map(section).collect(), ..self.current() }
     }
 
-    pub(super) fn raw(&self) -> toml::Table {
-        self.loaded.raw.clone()
-    }
-
     pub fn load(path: &Path) -> Result<ClusterFile, ConfigError> {
         ClusterConfig::load(path).map(ClusterFile::with_servers)
     }
@@ -68,9 +64,7 @@ impl ClusterFile {
         members(&self.servers)
     }
 
-    pub fn blocks(&self) -> BTreeMap<u32, Addresses> {
-        self.with_changes().blocks()
-    }
+    forward!(fn blocks(&self) -> BTreeMap<u32, Addresses> => with_changes().blocks);
 
     pub fn http_of(&self, id: u32) -> Option<&str> {
         self.extra_servers.get(&id)?.http.as_deref()
@@ -80,13 +74,8 @@ impl ClusterFile {
         self.with_changes().backup_of(id)
     }
 
-    pub fn tls_of(&self, id: u32) -> Result<Tls, ConfigError> {
-        self.with_changes().tls_of(id)
-    }
-
-    pub fn auth_of(&self, id: u32) -> Result<Auth, ConfigError> {
-        self.with_changes().auth_of(id)
-    }
+    forward!(fn tls_of(&self, id: u32) -> Result<Tls, ConfigError> => with_changes().tls_of);
+    forward!(fn auth_of(&self, id: u32) -> Result<Auth, ConfigError> => with_changes().auth_of);
 
     pub fn check_not_placeholder(&self) -> Result<(), ConfigError> {
         self.with_changes().check_not_placeholder()

@@ -25,7 +25,7 @@ pub struct Config {
 
 impl From<ClusterFile> for Config {
     fn from(file: ClusterFile) -> Config {
-        let raw = file.raw();
+        let raw = file.loaded.raw.clone();
         let ClusterFile { cluster, raft, limits, storage, teaching, servers, path, .. } = file;
         Config { cluster, raft, limits, storage, teaching, servers, file: path, present: raw }
     }

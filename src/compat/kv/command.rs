@@ -34,9 +34,7 @@ impl Write {
         self.cost().bytes + if matches!(self, Write::Command(_)) { OVERHEAD_BYTES } else { 0 }
     }
 
-    pub fn needs_space(&self) -> bool {
-        self.cost().needs_space()
-    }
+    forward!(fn needs_space(&self) -> bool => cost().needs_space);
 
     pub fn allocation_bytes(&self) -> usize {
         self.cost().memory_bytes
@@ -55,6 +53,10 @@ impl Write {
     fn cost(&self) -> Cost {
         Cost::of(&self.clone().into())
     }
+
+    deprecated!(fn needs_room(&self) -> bool => needs_space);
+    deprecated!(fn made_bytes(&self) -> usize => allocation_bytes);
+    deprecated!(fn join(&mut self, next: &Write) -> bool => coalesce);
 }
 
 impl Command {
@@ -62,9 +64,7 @@ impl Command {
         request::Command::set(key, value, condition).into()
     }
 
-    pub fn bytes(&self) -> usize {
-        self.statement().bytes()
-    }
+    forward!(fn bytes(&self) -> usize => statement().bytes);
 
     fn statement(&self) -> request::Statement {
         request::Statement::in_first(request::Action::Command(self.clone().into()))
@@ -91,13 +91,8 @@ impl Query {
         postcard::from_bytes(from.strip_prefix(&[STATEMENT_MARK]).filter(|_| to.is_empty())?).ok()
     }
 
-    pub fn requests(&self) -> usize {
-        self.statement().requests()
-    }
-
-    pub fn bytes(&self) -> usize {
-        self.statement().bytes()
-    }
+    forward!(fn requests(&self) -> usize => statement().requests);
+    forward!(fn bytes(&self) -> usize => statement().bytes);
 
     pub fn reply_bytes_max(&self) -> usize {
         Cost::of_statement(&self.statement()).memory_bytes
@@ -115,6 +110,9 @@ impl Query {
     fn statement(&self) -> request::Statement {
         request::Statement::in_first(request::Action::Query(self.clone().into()))
     }
+
+    deprecated!(fn answer_bytes_max(&self) -> usize => reply_bytes_max);
+    deprecated!(fn join(&mut self, next: &Query) -> bool => coalesce);
 }
 
 impl RangeLimit {
@@ -192,14 +190,3 @@ display_as!(Proposal => request::Proposal::from);
 display_as!(Statement => request::Statement::from);
 display_as!(Command => request::Command::from);
 display_as!(Query => request::Statement::from);
-
-impl Write {
-    deprecated!(fn needs_room(&self) -> bool => needs_space);
-    deprecated!(fn made_bytes(&self) -> usize => allocation_bytes);
-    deprecated!(fn join(&mut self, next: &Write) -> bool => coalesce);
-}
-
-impl Query {
-    deprecated!(fn answer_bytes_max(&self) -> usize => reply_bytes_max);
-    deprecated!(fn join(&mut self, next: &Query) -> bool => coalesce);
-}

@@ -98,17 +98,9 @@ impl Conversation {
         Conversation(Session::new(client_id, peer, limits, scripts))
     }
 
-    pub fn push(&mut self, bytes: &[u8]) {
-        self.0.push(bytes);
-    }
-
-    pub fn lend(&mut self, received: &mut Vec<u8>) {
-        self.0.lend_buffer(received);
-    }
-
-    pub fn give_back(&mut self, lent: &mut Vec<u8>) {
-        self.0.reclaim_buffer(lent);
-    }
+    forward!(fn push(&mut self, bytes: &[u8]) => 0.push);
+    forward!(fn lend(&mut self, received: &mut Vec<u8>) => 0.lend_buffer);
+    forward!(fn give_back(&mut self, lent: &mut Vec<u8>) => 0.reclaim_buffer);
 
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Parsed> {
@@ -121,29 +113,12 @@ impl Conversation {
         self.0.finish().map(Parsed::of)
     }
 
-    pub fn watched(&mut self, seen: Option<(u64, Vec<bool>)>) {
-        self.0.complete_watch(seen);
-    }
-
-    pub fn is_within_request(&self) -> bool {
-        self.0.has_partial_request()
-    }
-
-    pub fn is_closed(&self) -> bool {
-        self.0.is_closed()
-    }
-
-    pub fn held_bytes(&self) -> usize {
-        self.0.held_bytes()
-    }
-
-    pub fn name(&self) -> &[u8] {
-        self.0.name()
-    }
-
-    pub fn feed_refused(&mut self) {
-        self.0.cancel_feed();
-    }
+    forward!(fn watched(&mut self, seen: Option<(u64, Vec<bool>)>) => 0.complete_watch);
+    forward!(fn is_within_request(&self) -> bool => 0.has_partial_request);
+    forward!(fn is_closed(&self) -> bool => 0.is_closed);
+    forward!(fn held_bytes(&self) -> usize => 0.held_bytes);
+    forward!(fn name(&self) -> &[u8] => 0.name);
+    forward!(fn feed_refused(&mut self) => 0.cancel_feed);
 }
 
 impl Parsed {
@@ -293,18 +268,12 @@ pub(super) mod help {
 
         pub(crate) const fn of(category: Category) -> Group {
             match category {
-                Category::Data
-                | Category::Hash
-                | Category::List
-                | Category::Set
-                | Category::SortedSet
-                | Category::Stream
-                | Category::Bitmap => Group::Data,
                 Category::Transactions => Group::Transactions,
                 Category::Expiry => Group::Expiry,
                 Category::Scan => Group::Scan,
                 Category::Server => Group::Insight,
                 Category::Connection => Group::Connection,
+                _ => Group::Data,
             }
         }
     }

@@ -4,7 +4,9 @@ use crate::compat::kv::command::Outcome;
 use crate::kv::arity::Arity;
 pub use crate::kv::commands::excerpt as shown;
 pub use crate::kv::reply::TransactionError;
-use crate::kv::reply::{self as new, InvalidRequest as NewInvalidRequest, Refused as NewRefused};
+use crate::kv::reply::{
+    self as new, Error as NewError, InvalidRequest as NewInvalidRequest, Refused as NewRefused,
+};
 pub use InvalidRequest as Wrong;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,17 +127,17 @@ pub struct Unknown(pub String);
 impl Error {
     /// The error code in the line protocol: the stable first word of the reply.
     pub fn code(&self) -> &'static str {
-        new::Error::from(self.clone()).code()
+        NewError::from(self.clone()).code()
     }
 
     /// The code and message for RESP clients. Matches Redis wherever Redis has an equivalent.
     pub fn resp_message(&self) -> String {
-        new::Error::from(self.clone()).resp_message()
+        NewError::from(self.clone()).resp_message()
     }
 }
 
 // The message in the line protocol, without the code.
-display_as!(Error => new::Error::from);
+display_as!(Error => NewError::from);
 display_as!(InvalidRequest => Error::Wrong);
 display_as!(Refused => Error::Refused);
 
@@ -225,22 +227,14 @@ convert! {
     }
 }
 
-impl From<new::Error> for Error {
-    fn from(error: new::Error) -> Error {
-        match error {
-            new::Error::Invalid(invalid) => Error::Wrong(invalid.into()),
-            new::Error::Refused(refused) => Error::Refused(refused.into()),
-            new::Error::Unknown(_) => Error::Unknown(Unknown(error.to_string())),
-        }
+convert! {
+    shared { Refused(refused), }
+    from Error {
+        Error::Wrong(invalid) => Self::Invalid(invalid.into()),
+        Error::Unknown(Unknown(text)) => Self::Unknown(new::Unknown::Other(text)),
     }
-}
-
-impl From<Error> for new::Error {
-    fn from(error: Error) -> new::Error {
-        match error {
-            Error::Wrong(invalid) => new::Error::Invalid(invalid.into()),
-            Error::Refused(refused) => new::Error::Refused(refused.into()),
-            Error::Unknown(Unknown(text)) => new::Error::Unknown(new::Unknown::Other(text)),
-        }
+    from NewError {
+        NewError::Invalid(invalid) => Self::Wrong(invalid.into()),
+        error @ NewError::Unknown(_) => Self::Unknown(Unknown(error.to_string())),
     }
 }

@@ -236,14 +236,7 @@ impl ClientRequest {
             ClientRequest::Watch { keys, .. } => keys.iter().map(|key| key.len()).sum(),
             ClientRequest::MemoryUsage { key, .. } => key.len(),
             ClientRequest::Feed { prefix, .. } => prefix.len(),
-            ClientRequest::WaitIndex { .. }
-            | ClientRequest::Introspect(_)
-            | ClientRequest::Admin(_)
-            | ClientRequest::Authenticate { .. }
-            | ClientRequest::Select(_)
-            | ClientRequest::LearnVersion
-            | ClientRequest::Acl(_)
-            | ClientRequest::Quit => 0,
+            _ => 0,
         }
     }
 

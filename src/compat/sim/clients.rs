@@ -171,9 +171,7 @@ impl Clients {
         Ok(())
     }
 
-    pub fn count(&self) -> u16 {
-        self.inner.count()
-    }
+    forward!(fn count(&self) -> u16 => inner.count);
 
     pub fn host_of(&self, client: u16, now: Micros, profile: &ClientProfile) -> Option<HostId> {
         self.inner.host_of(client, now, profile)
@@ -188,16 +186,9 @@ impl Clients {
         self.inner.remaining_requests_max(profile)
     }
 
-    pub fn all_served(&self) -> bool {
-        self.inner.all_served()
-    }
+    forward!(fn all_served(&self) -> bool => inner.all_served);
+    forward!(fn is_idle(&self) -> bool => inner.is_idle);
 
-    pub fn is_idle(&self) -> bool {
-        self.inner.is_idle()
-    }
-}
-
-impl Clients {
     deprecated!(
         fn place_of(&self, who: u16, now: Micros, habits: &ClientProfile)
             -> Option<HostId> => host_of
