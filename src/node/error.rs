@@ -1,5 +1,6 @@
 //! Why a server stops or cannot start.
 
+use std::error::Error;
 use std::io;
 use std::path::PathBuf;
 
@@ -55,8 +56,7 @@ pub(crate) struct RolledBack {
 
 impl From<RolledBack> for ServeError {
     fn from(error: RolledBack) -> ServeError {
-        let doing = "committed entries are missing from the cluster";
-        ServeError::System { doing, source: io::Error::other(error) }
+        ServeError::other("committed entries are missing from the cluster", error)
     }
 }
 
@@ -123,6 +123,13 @@ pub enum ServeError {
         /// The operating system's error.
         source: io::Error,
     },
+}
+
+impl ServeError {
+    /// A step has failed with an error that is not the operating system's.
+    pub(crate) fn other(doing: &'static str, error: impl Error + Send + Sync + 'static) -> Self {
+        ServeError::System { doing, source: io::Error::other(error) }
+    }
 }
 
 impl From<SnapshotError> for ServeError {

@@ -1,6 +1,5 @@
 //! The main thread: opens the ports, recovers, starts the other threads, and stops the server.
 
-use std::io;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -126,10 +125,8 @@ fn start_logger(config: &ServerConfig) -> Result<Logger, ServeError> {
     if config.log.format == LogFormat::Json {
         logger::use_json();
     }
-    let logger = logger::install().map_err(|error| ServeError::System {
-        doing: "installing the logger",
-        source: io::Error::other(error),
-    })?;
+    let logger =
+        logger::install().map_err(|error| ServeError::other("installing the logger", error))?;
     let writer = logger.clone();
     spawn("logger", move || writer.run())?;
     logger::set_context(config.id, 0, b'F');

@@ -122,5 +122,5 @@ fn has_stored_password(config: &ServerConfig) -> Option<bool> {
 fn unusable_backup_directory(path: &Path, error: &io::Error) -> ServeError {
     let problem = format!("no backup can be written there: {}", small_file::explain(path, error));
     let error = ConfigError::Invalid { file: path.to_owned(), problem };
-    ServeError::System { doing: "[backup] directory", source: io::Error::other(error) }
+    ServeError::other("[backup] directory", error)
 }

@@ -1,7 +1,6 @@
 //! The files that a server reads besides its configuration and its data: the certificates and the
 //! first password. `serve` and `serve --check-config` both load them here.
 
-use std::io;
 use std::sync::Arc;
 
 use crate::config::{self, ConfigError, Password, ServerConfig};
@@ -25,10 +24,8 @@ pub struct Inputs {
 impl Inputs {
     /// Reads each file once, because it may be a pipe.
     pub fn load(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Inputs, ServeError> {
-        let tls = tls::credentials(config).map_err(|error| ServeError::System {
-            doing: "loading the certificates",
-            source: io::Error::other(error),
-        })?;
+        let tls = tls::credentials(config)
+            .map_err(|error| ServeError::other("loading the certificates", error))?;
         let is_empty =
             || matches!(read_identity(&config.data), Err(DirectoryError::NotInitialized { .. }));
         let password = match config.auth.password_file.as_deref().map(config::read_password) {
@@ -48,5 +45,5 @@ impl Inputs {
 }
 
 pub fn unusable_password(error: ConfigError) -> ServeError {
-    ServeError::System { doing: "[auth] password_file", source: io::Error::other(error) }
+    ServeError::other("[auth] password_file", error)
 }

@@ -1,7 +1,5 @@
 //! Loads a snapshot, unless it would kill the server.
 
-use std::io;
-
 use thiserror::Error;
 
 use super::available;
@@ -45,9 +43,7 @@ impl From<LoadError> for ServeError {
     fn from(error: LoadError) -> ServeError {
         match error {
             LoadError::File(error) => error.into(),
-            error => {
-                ServeError::System { doing: "loading the data", source: io::Error::other(error) }
-            }
+            error => ServeError::other("loading the data", error),
         }
     }
 }
