@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use super::Connection;
+use super::pipeline::invites_retry;
 use crate::kv::reply::{Reply, SlowQuery, Supervisor};
 use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
@@ -54,7 +55,7 @@ impl Connection {
     }
 
     /// Makes an answer the reply to its request.
-    pub fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
+    pub(super) fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
         if self.access.is_revoked {
             answer = self.check_answer(slot, answer);
         }
@@ -76,7 +77,7 @@ impl Connection {
     }
 
     /// Puts a reply in its place in the queue.
-    pub fn reply(&mut self, slot: Slot, mut reply: Reply) {
+    pub(super) fn reply(&mut self, slot: Slot, mut reply: Reply) {
         if let Reply::Error(error) = &reply {
             // The state machine refuses a new LOCK at `maxmemory`, without knowing that setting.
             if self.settings.is_at_max_memory() && error.resp_message().starts_with("NOSPACE") {
@@ -104,7 +105,9 @@ impl Connection {
 
     fn complete_exec(&mut self, slot: Slot, mut answer: Answer, notes: ExecNotes) {
         memory_usage::in_transaction(&mut answer, notes.usage_steps);
-        self.restore_watches_if_refused(&answer, notes.watches);
+        if !notes.watches.is_empty() && invites_retry(&answer) {
+            self.session.restore_watches(notes.watches);
+        }
         self.reply_after_local_steps(slot, to_reply(answer));
     }
 

@@ -118,7 +118,11 @@ impl Connection {
     }
 
     /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
-    pub fn on_write(&mut self, slot: Slot, proposal: &Proposal) -> Result<Annotations, Reply> {
+    pub(super) fn on_write(
+        &mut self,
+        slot: Slot,
+        proposal: &Proposal,
+    ) -> Result<Annotations, Reply> {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
         self.ext.sentinel.has_written = true;
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();

@@ -272,7 +272,7 @@ impl Connection {
             || self.may_take_input()
     }
 
-    fn has_no_replies(&self) -> bool {
+    pub(super) fn has_no_replies(&self) -> bool {
         self.replies.is_answered() && self.replies.unsent_bytes() == 0
     }
 
@@ -388,7 +388,7 @@ impl Connection {
     }
 
     /// Reports to the budget what the connection holds, and ends what it no longer needs.
-    pub(super) fn update_account(&mut self) {
+    fn update_account(&mut self) {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
             self.session.discard_input();

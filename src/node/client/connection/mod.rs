@@ -239,13 +239,10 @@ impl Connection {
                 }
             }
             // A connection counts against the limit for as long as a thread works for it.
-            Phase::Closed => {
-                if self.has_work_in_progress() {
-                    DriverAction::Wait
-                } else {
-                    DriverAction::Close
-                }
-            }
+            Phase::Closed => match self.has_work_in_progress() {
+                true => DriverAction::Wait,
+                false => DriverAction::Close,
+            },
         };
         received.clear();
         self.is_waiting = matches!(action, DriverAction::Wait);
@@ -406,7 +403,7 @@ impl Connection {
 
     /// Whether every reply has been sent.
     pub fn is_drained(&self) -> bool {
-        self.replies.is_answered() && self.replies.unsent_bytes() == 0 && !self.outlives_input()
+        self.has_no_replies() && !self.outlives_input()
     }
 
     fn has_work_in_progress(&self) -> bool {

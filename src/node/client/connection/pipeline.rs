@@ -18,7 +18,7 @@ use super::{Close, Connection, DriverAction};
 use crate::config::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::kv::database::Database;
 use crate::kv::reply::{Refused, Reply};
-use crate::kv::request::{Proposal, Watch};
+use crate::kv::request::Proposal;
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 use crate::server::gateway::Slot;
@@ -126,17 +126,6 @@ impl Connection {
         self.replies.fill(slot, refusal.unwrap_or(Reply::Ok));
     }
 
-    /// Gives a refused EXEC's watches back to the session.
-    pub(super) fn restore_watches_if_refused(
-        &mut self,
-        answer: &Answer,
-        watches: Vec<(Database, Watch)>,
-    ) {
-        if !watches.is_empty() && invites_retry(answer) {
-            self.session.restore_watches(watches);
-        }
-    }
-
     /// Adjusts the result of parsing, so that a refused pipeline comes to an end.
     pub(super) fn await_pause(&mut self, action: DriverAction, now: Instant) -> DriverAction {
         let pipeline = &mut self.pipeline;
@@ -176,7 +165,7 @@ impl Connection {
     }
 }
 
-fn invites_retry(answer: &Answer) -> bool {
+pub(super) fn invites_retry(answer: &Answer) -> bool {
     match answer {
         Answer::Refused(refusal) => refusal.invites_retry(),
         Answer::Done(reply) => reply.as_refused().is_some(),

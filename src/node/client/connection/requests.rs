@@ -117,7 +117,7 @@ impl Connection {
     }
 
     /// The next request. Its `bytes` include the estimate for its execution.
-    pub fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+    fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
         if self.memory.uses_budget || !self.replies.budget().is_plentiful(0) {
             return self.next_within_budget(now);
         }

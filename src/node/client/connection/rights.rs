@@ -215,7 +215,7 @@ impl Connection {
                 // A later write may have been executed, so the pipeline must not be sent again.
                 match self.replies.has_write_after(slot) {
                     true => Answer::Unknown,
-                    false => Answer::Done(Reply::from(UsersError::Revoked)),
+                    false => Answer::Done(revoked()),
                 }
             }
             answer => answer,

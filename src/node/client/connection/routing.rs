@@ -26,10 +26,7 @@ const REPLY_BYTES_MIN: usize = 256;
 
 impl Connection {
     pub(super) fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
-        if matches!(
-            incoming.step,
-            Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion))
-        ) {
+        if let Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)) = incoming.step {
             return self.learn_version();
         }
         let mut pending = self.begin_request(&incoming);
@@ -158,7 +155,12 @@ impl Connection {
     }
 
     /// A request whose reply is known at once.
-    pub fn respond(&mut self, response: Response, mut pending: PendingReply, turn: &mut Turn<'_>) {
+    pub(super) fn respond(
+        &mut self,
+        response: Response,
+        mut pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
         self.submit_last(turn); // only adjacent requests are merged
         if let Response::Reply(reply) = &response {
             self.pipeline.observe_reply(reply);
