@@ -23,10 +23,8 @@ impl Node {
 
     /// Makes a linearizable read. If it is done, this server has applied every earlier write.
     pub fn catch_up(&self, timeout: Duration) -> Answer {
-        self.execute(
-            Request::read(Statement::in_first(Action::Query(Query::AppliedIndex))),
-            timeout,
-        )
+        let read = Statement::in_first(Action::Query(Query::AppliedIndex));
+        self.execute(Request::read(read), timeout)
     }
 
     /// Executes a write with which the server cleans up after its clients. It is accepted even

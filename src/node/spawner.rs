@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::thread;
+use std::thread::{self, Builder};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -12,15 +12,11 @@ use super::logging::sampler::LogSampler;
 
 /// Starts a named thread that the server cannot run without.
 pub fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<(), ServeError> {
-    spawn_with(thread::Builder::new(), name, body)
+    spawn_with(Builder::new().name(name.to_owned()), body)
 }
 
-fn spawn_with(
-    thread: thread::Builder,
-    name: &str,
-    body: impl FnOnce() + Send + 'static,
-) -> Result<(), ServeError> {
-    let started = thread.name(name.to_owned()).spawn(body);
+fn spawn_with(thread: Builder, body: impl FnOnce() + Send + 'static) -> Result<(), ServeError> {
+    let started = thread.spawn(body);
     started.map(drop).map_err(|source| ServeError::System { doing: "starting a thread", source })
 }
 
@@ -58,8 +54,8 @@ impl<T: Send + Sync + 'static> Spawner<T> {
         stack_bytes: usize,
         body: impl FnOnce(&Arc<T>) + Send + 'static,
     ) -> Result<(), ServeError> {
-        let (shared, thread) = (Arc::clone(&self.shared), thread::Builder::new());
-        spawn_with(thread.stack_size(stack_bytes), name, move || body(shared.wait()))
+        let (shared, thread) = (Arc::clone(&self.shared), Builder::new().name(name.to_owned()));
+        spawn_with(thread.stack_size(stack_bytes), move || body(shared.wait()))
     }
 
     /// Prepares a thread without starting it.
@@ -114,7 +110,7 @@ impl LazyThread {
         if !self.is_started() {
             let body = Arc::clone(&self.body);
             let take_body = move || body.lock().take().expect("a thread is started once");
-            match thread::Builder::new().name(self.name.clone()).spawn(move || take_body()()) {
+            match Builder::new().name(self.name.clone()).spawn(move || take_body()()) {
                 Ok(_) => self.is_started.store(true, Ordering::Release),
                 Err(error) if let Some(times) = self.failures.count("", Instant::now()) => {
                     log::warn!("cannot start the thread {} times={times}: {error}", self.name);
@@ -134,9 +130,8 @@ pub fn in_parallel<T: Sync, R: Send>(
 ) -> Vec<R> {
     let work = &work;
     thread::scope(|scope| {
-        let start = |item| {
-            thread::Builder::new().name(name.to_owned()).spawn_scoped(scope, move || work(item))
-        };
+        let start =
+            |item| Builder::new().name(name.to_owned()).spawn_scoped(scope, move || work(item));
         let threads: Vec<_> = items.iter().map(start).collect();
         let results = items.iter().zip(threads).map(|(item, thread)| match thread {
             Ok(thread) => thread.join().expect("a panic ends the process"),

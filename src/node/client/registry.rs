@@ -36,12 +36,6 @@ struct Table {
     evicted: BTreeSet<ClientId>,
 }
 
-impl Table {
-    fn places_taken(&self) -> usize {
-        self.open.len() - self.evicted.len()
-    }
-}
-
 impl Clients {
     pub fn new(connections_max: usize, ids: ClientIds, slow_reads: Arc<SlowReads>) -> Clients {
         let (accepted, leaves_answers, table) = Default::default();
@@ -60,7 +54,8 @@ impl Clients {
             client.is_local || client.with_connection(|it| it.is_unauthenticated());
         let reserved = if may_be_operator { 0 } else { CONNECTIONS_FOR_OPERATORS };
         let mut table = self.table.write();
-        let has_capacity = table.places_taken() + reserved < self.connections_max;
+        let places_taken = table.open.len() - table.evicted.len();
+        let has_capacity = places_taken + reserved < self.connections_max;
         if has_capacity {
             table.open.insert(client.id, Arc::clone(client));
         }

@@ -21,7 +21,8 @@ use crate::transport::tls::Encryption;
 pub struct ClientSocket {
     stream: Stream,
     tls: Option<Box<Encryption>>,
-    relay: Option<Relay>,
+    /// `Some` if the other end is a thread of this server, which acts for an HTTP client.
+    is_http_client_local: Option<bool>,
     /// Set while it matters whether the client receives the last reply. A client that has read it
     /// and has closed its socket would answer `close_notify` with a reset, as if the reply were
     /// lost.
@@ -47,11 +48,6 @@ pub trait SimulatedSocket: Send + Sync {
     fn unacknowledged_bytes(&self) -> Option<u64>;
 }
 
-/// The other end of the socket is a thread of this server, which acts for an HTTP client.
-struct Relay {
-    is_client_local: bool,
-}
-
 impl ClientSocket {
     /// A connection without TLS.
     pub fn plain(tcp: TcpStream) -> ClientSocket {
@@ -66,7 +62,7 @@ impl ClientSocket {
         ClientSocket {
             stream,
             tls: None,
-            relay: None,
+            is_http_client_local: None,
             is_sentinel: false,
             omits_close_notify: false.into(),
         }
@@ -85,18 +81,18 @@ impl ClientSocket {
         let ends: [UnixStream; 2] = UnixStream::pair()?.into();
         let [tcp, other_end] = ends.map(|end| TcpStream::from(OwnedFd::from(end)));
         let mut socket = ClientSocket::plain(tcp);
-        socket.relay = Some(Relay { is_client_local });
+        socket.is_http_client_local = Some(is_client_local);
         Ok((socket, other_end))
     }
 
     /// Whether it comes from [`relayed`](Self::relayed), and so has no TCP options or addresses.
     pub fn is_relayed(&self) -> bool {
-        self.relay.is_some()
+        self.is_http_client_local.is_some()
     }
 
     pub fn is_local(&self, address: SocketAddr) -> bool {
-        match (&self.relay, &self.stream) {
-            (Some(relay), _) => relay.is_client_local,
+        match (self.is_http_client_local, &self.stream) {
+            (Some(is_local), _) => is_local,
             (None, Stream::Tcp(tcp)) => is_local(tcp, address),
             (None, Stream::Simulated(_)) => false,
         }

@@ -63,21 +63,20 @@ fn log_lines(node: &Node, from: u64, count: usize) -> Vec<String> {
         (Vec::from_iter(entries), server.raft().commit_index())
     });
     let mut decoded_bytes = 0;
-    let line = |(is_clock, entry)| log_line(&entry, is_clock, commit_index, &mut decoded_bytes);
+    let line = |(is_clock, entry): (bool, Entry)| {
+        let text = describe_payload(&entry, is_clock, &mut decoded_bytes);
+        let state = if entry.id.index <= commit_index { "" } else { " (not committed)" };
+        format!("{} {} {}ms {text}{state}", entry.id.index, entry.id.term, entry.stamp.0)
+    };
     entries.into_iter().map(line).collect()
 }
 
-fn log_line(
-    entry: &Entry,
-    is_clock: bool,
-    commit_index: Index,
-    decoded_bytes: &mut usize,
-) -> String {
+fn describe_payload(entry: &Entry, is_clock: bool, decoded_bytes: &mut usize) -> String {
     let is_decoded = *decoded_bytes < LOG_BYTES_MAX;
     if let Payload::Command(command) = &entry.payload {
         *decoded_bytes += command.len();
     }
-    let text = match &entry.payload {
+    match &entry.payload {
         Payload::Command(command) if !is_decoded => {
             format!("(a command of {} bytes: see LOG {})", command.len(), entry.id.index)
         }
@@ -90,7 +89,5 @@ fn log_line(
         Payload::Command(command) => {
             encoding::describe(&command.0).unwrap_or_else(|error| format!("({error})"))
         }
-    };
-    let state = if entry.id.index <= commit_index { "" } else { " (not committed)" };
-    format!("{} {} {}ms {text}{state}", entry.id.index, entry.id.term, entry.stamp.0)
+    }
 }

@@ -15,20 +15,18 @@ use crate::protocol::types::request::matches_replicated_setting;
 
 /// The settings whose names match one of the glob patterns.
 pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
-    let fixed = FIXED_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let fixed = FIXED_SETTINGS.map(|(name, value)| (name, value.to_owned()));
     let derived = [
-        (
-            "cluster-enabled".to_owned(),
-            if node.config.redis.cluster_mode { "yes" } else { "no" }.to_owned(),
-        ),
-        ("port".to_owned(), port_of(&node.config.client_listen).to_owned()),
-        ("proto-max-bulk-len".to_owned(), node.config.limits.value_bytes.to_string()),
-        ("maxclients".to_owned(), node.clients.connections_max.to_string()),
-        ("maxmemory".to_owned(), store_bytes_max(node).to_string()),
+        ("cluster-enabled", if node.config.redis.cluster_mode { "yes" } else { "no" }.to_owned()),
+        ("port", port_of(&node.config.client_listen).to_owned()),
+        ("proto-max-bulk-len", node.config.limits.value_bytes.to_string()),
+        ("maxclients", node.clients.connections_max.to_string()),
+        ("maxmemory", store_bytes_max(node).to_string()),
     ];
+    let of_redis = fixed.into_iter().chain(derived).map(|(name, value)| (name.to_owned(), value));
     let own = node.config.settings().into_iter();
     let own = own.map(|(section, key, value)| (format!("{section}.{key}"), value));
-    let all = fixed.into_iter().chain(derived).chain(slow_log::commands::settings(node)).chain(own);
+    let all = of_redis.chain(slow_log::commands::settings(node)).chain(own);
     let globs: Vec<Pattern> =
         patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
     let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));

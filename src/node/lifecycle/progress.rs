@@ -17,11 +17,6 @@ pub struct Progress {
     stage: Arc<Mutex<&'static str>>,
 }
 
-/// Progress is logged until this is dropped.
-pub struct Logging {
-    _until_dropped: Sender<()>,
-}
-
 impl Progress {
     /// The stage between FAULT CRASH and FAULT RESTART.
     pub const CRASHED: &'static str = "crashed by FAULT CRASH";
@@ -38,8 +33,8 @@ impl Progress {
         *self.stage.lock() = stage;
     }
 
-    /// Starts a thread that logs the stage.
-    pub fn log_periodically(&self) -> Logging {
+    /// Starts a thread that logs the stage until the result is dropped.
+    pub fn log_periodically(&self) -> Sender<()> {
         let (sender, dropped) = bounded(0);
         let progress = self.clone();
         let log = move || {
@@ -51,6 +46,6 @@ impl Progress {
         if let Err(error) = thread::Builder::new().name("progress".to_owned()).spawn(log) {
             log::warn!("cannot start a thread to log the progress: {error}");
         }
-        Logging { _until_dropped: sender }
+        sender
     }
 }

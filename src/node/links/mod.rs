@@ -114,16 +114,14 @@ impl Links {
 impl Link {
     /// A link, initially down, whose sender waits on these notifiers.
     pub fn new(send: Notifier, redial: Notifier) -> Arc<Link> {
-        let (connection, encryption, has_said_goodbye, is_removed) = Default::default();
-        let presence = Mutex::new(Presence::Awaited(Instant::now()));
         Arc::new(Link {
-            connection,
-            encryption,
-            presence,
+            connection: PeerLink::default(),
+            encryption: LinkEncryption::default(),
+            presence: Mutex::new(Presence::Awaited(Instant::now())),
             round_trip: Mutex::new(RoundTrip::new(Instant::now())),
             outage: Mutex::default(),
-            has_said_goodbye,
-            is_removed,
+            has_said_goodbye: AtomicBool::new(false),
+            is_removed: AtomicBool::new(false),
             send,
             redial,
         })

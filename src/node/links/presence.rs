@@ -10,18 +10,14 @@ use crate::raft::Raft;
 use crate::raft::types::ServerId;
 
 /// How long a peer that has vanished without a goodbye may be unreachable before a warning.
-const VANISHED_MS: u64 = 1000;
+const VANISHED: Duration = Duration::from_secs(1);
 
 /// The timeout for a peer that has not been seen yet or has said goodbye, counted from the last
 /// time that any peer arrived or left.
-const ABSENCE_MS: u64 = 10_000;
+const ABSENCE: Duration = Duration::from_secs(10);
 
 /// The longest such timeout, so that a peer which keeps restarting does not hide another's absence.
-const ABSENCE_MS_MAX: u64 = 60_000;
-
-const ABSENCE: Duration = Duration::from_millis(ABSENCE_MS);
-const ABSENCE_MAX: Duration = Duration::from_millis(ABSENCE_MS_MAX);
-const VANISHED: Duration = Duration::from_millis(VANISHED_MS);
+const ABSENCE_MAX: Duration = Duration::from_secs(60);
 
 /// The last thing that a peer has done, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -178,10 +178,8 @@ impl Peers {
 
 impl PeerHistory for Peers {
     fn last_met(&self, peer: ServerId) -> Option<Run> {
-        let known = self.known.lock();
-        known
-            .last_seen(peer)
-            .map(|&PeerIncarnation { incarnation, run_id, .. }| Run { incarnation, run_id })
+        let PeerIncarnation { incarnation, run_id, .. } = *self.known.lock().last_seen(peer)?;
+        Some(Run { incarnation, run_id })
     }
 
     /// Accepts a peer that has the same data directory as before, unless it is an older incarnation

@@ -59,7 +59,9 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
     if let Some(times) = node.client_warnings.count(refusal, clock::now()) {
         log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }
-    refuse(&client.socket);
+    // These are the first few bytes, so the socket takes them all unless the client is gone.
+    let _ = client.socket.send_nonblocking(REFUSAL);
+    client.socket.shut_down(Shutdown::Write);
 }
 
 pub fn create_client(node: &Node, socket: ClientSocket, address: SocketAddr) -> Arc<Client> {
@@ -108,10 +110,4 @@ pub fn wait_for_evicted(node: &Node) {
     {
         thread::sleep(Duration::from_micros(100));
     }
-}
-
-/// These are the first few bytes, so the socket takes them all unless the client is gone.
-fn refuse(socket: &ClientSocket) {
-    let _ = socket.send_nonblocking(REFUSAL);
-    socket.shut_down(Shutdown::Write);
 }

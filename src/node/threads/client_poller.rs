@@ -212,12 +212,8 @@ impl Poller {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines
-            .first()
-            .map(|(at, _)| *at)
-            .into_iter()
-            .chain(self.publishers.deadline())
-            .min()
+        let first = self.deadlines.first().map(|(at, _)| *at);
+        first.into_iter().chain(self.publishers.deadline()).min()
     }
 
     fn wait(&mut self, node: &Node, events: &mut Events) {

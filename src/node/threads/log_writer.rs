@@ -149,10 +149,7 @@ impl LogWriter<'_> {
             let needs_space = raft.wants_more_space() || raft.wanted_bytes() > available_bytes;
             (needs_space, server.last_durable_commit(), server.take_clock_offset())
         };
-        let (needs_space, commit, clock_offset_ms) = match self.node.config.tuning.fast_paths {
-            true => fast_path::update(self.node, input),
-            false => self.node.server.update(input),
-        };
+        let (needs_space, commit, clock_offset_ms) = fast_path::update(self.node, input);
         self.record_clock_offset(clock_offset_ms)?;
         Ok((needs_space, commit))
     }

@@ -93,16 +93,13 @@ impl PeerSender<'_> {
             let connected_at = Instant::now();
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
-            let has_pings = self.server.read(|server| server.peer_has(self.peer, since::PINGS));
-            let is_sentinel_due =
-                self.server.read(|it| it.peer_has(self.peer, since::SENTINEL_ADDRESSES));
-            let version = connection.version;
+            let peer_has = |feature| self.server.read(|it| it.peer_has(self.peer, feature));
             let mut notices = Notices {
-                version,
+                version: connection.version,
                 removal_due: connected_at,
                 has_said_goodbye: false,
-                has_pings,
-                is_sentinel_due,
+                has_pings: peer_has(since::PINGS),
+                is_sentinel_due: peer_has(since::SENTINEL_ADDRESSES),
             };
             let is_encrypted = session.is_some();
             link.connection.install_stream(connection.stream, session);
@@ -284,11 +281,8 @@ impl PeerSender<'_> {
 
 /// Blocks until the current frame has been written. Returns `false` if the connection broke.
 fn finish(link: &mut LinkGuard<'_>, mut sent: Sent) -> bool {
-    loop {
-        match sent {
-            Sent::All => return true,
-            Sent::Broken(_) => return false,
-            Sent::Rest => sent = link.finish_blocking(),
-        }
+    while matches!(sent, Sent::Rest) {
+        sent = link.finish_blocking();
     }
+    matches!(sent, Sent::All)
 }

@@ -121,12 +121,8 @@ impl AddressBook {
     /// Takes a record of the roster at this revision.
     pub(crate) fn learn(&mut self, listing: Listing, revision: u64) {
         self.cache.revision = self.cache.revision.max(revision);
-        let is_news = self
-            .cache
-            .places
-            .get(&place(listing.server))
-            .is_none_or(|known| (listing.server, revision) > (known.server, known.revision));
-        if is_news {
+        let known = self.cache.places.get(&place(listing.server));
+        if known.is_none_or(|it| (listing.server, revision) > (it.server, it.revision)) {
             self.insert(listing, revision);
         }
     }

@@ -227,15 +227,13 @@ impl Auth {
     /// may have stored it, under another salt. Computes a slow hash, so it is for a hashing thread.
     pub fn compare_password_file(&self) -> bool {
         let default = Arc::clone(self.directory.current().users.default_user());
-        let stored = match &self.password_file {
-            PasswordFile::Read { password, .. }
-                if self.cache.verify(password, default.passwords()) =>
-            {
-                self.cache.look_up(password, default.passwords())
-            }
-            _ => Lookup::Wrong,
-        };
-        let hash = if let Lookup::Right(hash) = stored { Some(hash) } else { None };
+        let mut hash = None;
+        if let PasswordFile::Read { password, .. } = &self.password_file
+            && self.cache.verify(password, default.passwords())
+            && let Lookup::Right(stored) = self.cache.look_up(password, default.passwords())
+        {
+            hash = Some(stored);
+        }
         self.stored_file_password.get_or_init(|| hash).is_some()
     }
 

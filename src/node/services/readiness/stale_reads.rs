@@ -15,17 +15,14 @@ pub(super) fn tick(node: &Node) {
         return;
     }
 
-    let (has_replayed, has_applied_admission, is_caught_up) = node.server.read(|server| {
+    let is_allowed = node.server.read(|server| {
         // If the log has become shorter, a leader has replaced entries that were never committed.
         let target = node.readiness.recovered_index.min(server.raft().log().last_index());
-        (
-            server.executed_index() >= target,
-            server.roster().of_server(server.raft().id().0).is_some(),
-            server.keeps_pace(),
-        )
+        // A replacement is admitted after everything that the former server had applied. A cluster
+        // of an old version has no roster to show that.
+        let is_admitted = server.roster().of_server(server.raft().id().0).is_some();
+        let covers_former_server = !node.readiness.has_joined || is_admitted || server.keeps_pace();
+        server.executed_index() >= target && covers_former_server
     });
-    // A replacement is admitted after everything that the former server had applied. A cluster of
-    // an old version has no roster to show that.
-    let covers_former_server = !node.readiness.has_joined || has_applied_admission || is_caught_up;
-    node.settings.allows_stale_reads.store(has_replayed && covers_former_server, Relaxed);
+    node.settings.allows_stale_reads.store(is_allowed, Relaxed);
 }

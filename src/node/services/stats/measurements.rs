@@ -125,11 +125,6 @@ impl LatestTimes {
         };
         self.0.lock().iter().map(timing).collect()
     }
-
-    /// What a leader has measured says nothing about a later term.
-    fn forget_leadership(&self) {
-        self.0.lock().retain(|(step, ..)| *step == Timed::Fsync);
-    }
 }
 
 /// Times a leader's commits, and its replication to each follower. The entries that one input
@@ -156,7 +151,8 @@ impl CommitTimer {
         let was_leader = mem::replace(&mut self.is_leader, raft.is_leader());
         if !self.is_leader {
             if was_leader {
-                measurements.latest.forget_leadership();
+                // What a leader has measured says nothing about a later term.
+                measurements.latest.0.lock().retain(|(step, ..)| *step == Timed::Fsync);
                 *self = CommitTimer { last_index, ..CommitTimer::default() };
             }
             return;

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use super::requests::{Counters, RequestStats};
 use super::{Stats, slow_log};
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::Secrets;
@@ -233,13 +232,6 @@ impl RequestMeter {
     /// The memory that must be charged to the connection.
     pub fn held_bytes(&self) -> usize {
         self.arguments.held_bytes()
-    }
-}
-
-impl RequestStats {
-    pub(super) fn counters(&self, command: Option<CommandId>) -> &Counters {
-        let position = command.map(CommandId::position);
-        position.map_or(&self.unknown, |(row, part)| &self.commands[row][part])
     }
 }
 

@@ -14,8 +14,8 @@ const UNKNOWN_COMMAND: &str = "unknown";
 
 pub struct RequestStats {
     /// By [`CommandId::position`].
-    pub(super) commands: Vec<Vec<Counters>>,
-    pub(super) unknown: Counters,
+    commands: Vec<Vec<Counters>>,
+    unknown: Counters,
 }
 
 #[derive(Default)]
@@ -57,6 +57,11 @@ impl Default for RequestStats {
 }
 
 impl RequestStats {
+    pub(super) fn counters(&self, command: Option<CommandId>) -> &Counters {
+        let position = command.map(CommandId::position);
+        position.map_or(&self.unknown, |(row, part)| &self.commands[row][part])
+    }
+
     /// The latency of the latest `command` that was executed, unless it was too short to measure.
     pub fn latest_us(&self, command: CommandId) -> Option<u64> {
         Some(self.counters(Some(command)).latest_us.load(Ordering::Relaxed)).filter(|us| *us > 0)

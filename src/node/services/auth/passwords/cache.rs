@@ -44,9 +44,7 @@ impl PasswordCache {
         let mut mac = hmac::Context::with_key(&self.key);
         mac.update(&password.0);
         mac.update(context);
-        let mut fingerprint = [0; 32];
-        fingerprint.copy_from_slice(mac.sign().as_ref());
-        fingerprint
+        mac.sign().as_ref().try_into().expect("a SHA-256 has 32 bytes")
     }
 
     /// Compares `password` with the known ones, in constant time.

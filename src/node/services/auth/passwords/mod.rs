@@ -32,9 +32,8 @@ pub struct Digest(pub [u8; 32]);
 
 impl Digest {
     pub fn of(password: &[u8]) -> Digest {
-        let mut bytes = [0; 32];
-        bytes.copy_from_slice(digest::digest(&digest::SHA256, password).as_ref());
-        Digest(bytes)
+        let digest = digest::digest(&digest::SHA256, password);
+        Digest(digest.as_ref().try_into().expect("a SHA-256 has 32 bytes"))
     }
 }
 

@@ -14,14 +14,13 @@ use crate::node::client::ClientHost;
 const FAILURES_BEFORE_THROTTLING: u32 = 5;
 
 /// One of an address's failures is forgotten after each such interval.
-const FAILURE_FORGOTTEN_MS: u64 = 5000;
+const FAILURE: Duration = Duration::from_secs(5);
 
 /// Maximum number of addresses whose failures are counted. Beyond it all others are throttled.
 const THROTTLED_ADDRESSES_MAX: usize = 16_384;
 
 const DELAY_MIN: Duration = Duration::from_millis(*THROTTLE_DELAY_MS.start());
 const DELAY_MAX: Duration = Duration::from_millis(*THROTTLE_DELAY_MS.end());
-const FAILURE: Duration = Duration::from_millis(FAILURE_FORGOTTEN_MS);
 
 /// Further failures are not counted, so that throttling ends soon after a flood.
 const FAILURES_MAX: u32 = FAILURES_BEFORE_THROTTLING + 4;

@@ -78,11 +78,8 @@ impl Waiters {
         let waiter = match self.turn {
             _ if self.extra_turns > 0 => self.by_age.get(self.newcomers.first()?).copied(),
             Turn::Smallest => self.smallest(),
-            Turn::Oldest => self.by_age.values().next().copied(),
-            Turn::Newest => match self.newcomers.last() {
-                Some(ticket) => self.by_age.get(ticket).copied(),
-                None => self.by_age.values().next().copied(),
-            },
+            Turn::Newest if let Some(it) = self.newcomers.last() => self.by_age.get(it).copied(),
+            Turn::Oldest | Turn::Newest => self.by_age.values().next().copied(),
         };
         waiter.map(|(client, _)| client)
     }
