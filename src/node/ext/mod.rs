@@ -22,9 +22,9 @@
 //! | [`tls`] | certificates, and the handshakes of clients |
 //! | [`tracking`] | client-side caching |
 //!
-//! A feature has one field in [`Node`](super::context::Node), and one function `start` that creates
+//! Most features have a field in [`Node`](super::context::Node), and a function `start` that creates
 //! this state and the feature's threads. A thread that is not needed yet is a
-//! [`LazyThread`](super::spawner::LazyThread). Its commands are in `commands`, and its state for
+//! [`LazyThread`](super::spawner::LazyThread). Commands are in `commands`, and the state for
 //! one client connection is in `connection`.
 //!
 //! A feature follows the [events of the server](super::events) and

@@ -98,7 +98,7 @@ impl Connection {
         if turn.reply_bytes > TURN_BYTES_MAX {
             return Some(DriverAction::Continue);
         }
-        let incoming = match self.next_request(now) {
+        let incoming = match self.parse_if_memory_allows(now) {
             Ok(incoming) => incoming,
             Err(NoRequest::NeedsInput) => return Some(self.read_more(deadline, now)),
             Err(NoRequest::NeedsMemory) => return Some(DriverAction::Wait),
@@ -117,7 +117,7 @@ impl Connection {
     }
 
     /// The next request. Its `bytes` include the estimate for its execution.
-    fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+    fn parse_if_memory_allows(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
         if self.memory.uses_budget || !self.replies.budget().is_plentiful(0) {
             return self.next_within_budget(now);
         }

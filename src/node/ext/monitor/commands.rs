@@ -20,7 +20,7 @@ pub fn begin(node: &Node, client: &Client) -> Reply {
     let is_monitor = |it: &mut Connection| it.with_monitoring(|part, _| part.is_monitor());
     let Some(client) = node.clients.get(client.id).filter(|it| !it.with_connection(is_monitor))
     else {
-        return Reply::Ok;
+        return Reply::Ok; // it is a monitor already, or has gone
     };
     let (notifier, wakeups) = notifier();
     let Some(queue) = node.monitor.add(notifier) else {
@@ -30,7 +30,7 @@ pub fn begin(node: &Node, client: &Client) -> Reply {
     };
     node.settings.advance_generation(); // every connection then calls `follow_server`
     client.with_connection(|connection| connection.with_monitoring(|it, _| it.begin(&queue)));
-    let monitor = Monitor {
+    let monitor = Registration {
         queue,
         monitors: Arc::clone(&node.monitor),
         settings: Arc::clone(&node.settings),
@@ -42,20 +42,20 @@ pub fn begin(node: &Node, client: &Client) -> Reply {
 }
 
 /// Gets lines until it is dropped.
-struct Monitor {
+struct Registration {
     queue: Arc<MonitorQueue>,
     monitors: Arc<Monitors>,
     settings: Arc<RuntimeSettings>,
 }
 
-impl Drop for Monitor {
+impl Drop for Registration {
     fn drop(&mut self) {
         self.monitors.queues.write().retain(|other| !Arc::ptr_eq(other, &self.queue));
         self.settings.advance_generation();
     }
 }
 
-fn deliver(client: &Client, monitor: &Monitor, wakeups: &Wakeups) {
+fn deliver(client: &Client, monitor: &Registration, wakeups: &Wakeups) {
     loop {
         wakeups.wait_timeout(CHECK_INTERVAL);
         let is_still_monitor = client.with_connection(|connection| {

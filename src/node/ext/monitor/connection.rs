@@ -51,9 +51,11 @@ impl Monitoring {
             (Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)), _, arguments) => {
                 self.held = arguments;
             }
-            // Any word of an invalid or forbidden request may be a misplaced password.
+            // Any word of an invalid or forbidden request may be a misplaced password, unless
+            // `excerpt` hides all of its arguments anyway.
             (Step::Reply(Reply::Error(_)), Some(command), _)
                 if command.spec().secrets != Secrets::All => {}
+            // As in Redis, admin commands are not shown.
             (step, Some(command), Some(arguments))
                 if !command.categories().contains(&AclCategory::Admin) =>
             {
