@@ -56,6 +56,8 @@ pub(super) struct Host {
     pub(super) committed: Index,
     /// The latest result of `last_compacted` at any tick.
     pub(super) compacted: Option<EntryId>,
+    /// The highest base that the log had at any crash.
+    log_base: Index,
 }
 
 /// A running server: everything that a crash destroys.
@@ -118,6 +120,7 @@ impl Host {
             clock_offset_ms: None,
             committed: Index::ZERO,
             compacted: None,
+            log_base: Index::ZERO,
         }
     }
 
@@ -176,6 +179,7 @@ impl World {
             server.restore_clock_offset(offset_ms);
         }
         self.restore_commit_index(host, &mut server)?;
+        self.check_recovered_base(host, &server)?;
         check_recovered_users(&server, &state)?;
         self.true_time.on_start(host, self.now, server.raft());
         let mut server = Box::new(server);
@@ -220,6 +224,15 @@ impl World {
             self.schedule_dial(host, peer);
         }
         self.finish_step(host)
+    }
+
+    /// A follower may need any entry that the running server has kept in memory.
+    fn check_recovered_base(&self, host: HostId, server: &Server) -> CheckResult {
+        let (base, snapshot) = (server.raft().log().base(), server.raft().snapshots().newest());
+        let dropped = self.host(host).log_base.max(snapshot.last.index);
+        ensure(base.index <= dropped, "Compaction keeps what a follower needs", || {
+            format!("{} had compacted up to {dropped}, but restarts after {base}", id_of(host))
+        })
     }
 
     /// A real server would take a shorter log for damage.
@@ -271,6 +284,7 @@ impl World {
         };
         self.stats.crashes += 1;
         machine.incarnation += 1;
+        machine.log_base = machine.log_base.max(process.server.raft().log().base().index);
         machine.frozen_until = 0;
         self.network.on_crash(host);
         self.waits.on_crash(host);
