@@ -22,10 +22,10 @@
 //! | [`tls`] | certificates, and the handshakes of clients |
 //! | [`tracking`] | client-side caching |
 //!
-//! Most features have a field in [`Node`](super::context::Node), and a function `start` that creates
-//! this state and the feature's threads. A thread that is not needed yet is a
-//! [`LazyThread`](super::spawner::LazyThread). Commands are in `commands`, and the state for
-//! one client connection is in `connection`.
+//! Most features have a field in [`Node`](super::context::Node), and a function `start` that
+//! creates this state and the feature's threads. A thread that is not needed yet is a
+//! [`LazyThread`](super::spawner::LazyThread). Commands are in `commands`, and the state for one
+//! client connection is in `connection`.
 //!
 //! A feature follows the [events of the server](super::events) and
 //! [those of a connection](super::client::connection::features). It may use the
