@@ -107,6 +107,10 @@ impl<'a, 'b> Cluster<'a, 'b> {
         Rng(self.seed.rotate_left(32) ^ u64::from(self.now * 8 + id.0))
     }
 
+    pub fn next(&mut self, (server, action): (ServerId, Action)) -> Check {
+        self.execute(Step { number: self.now + 1, server, action })
+    }
+
     /// Executes a step and checks it. A step that is impossible in this state is skipped.
     pub fn execute(&mut self, step: Step) -> Check {
         let (id, received) = (step.server, step.find_packet(&self.network));

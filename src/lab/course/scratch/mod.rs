@@ -9,7 +9,8 @@
 //! | `handout/` | the specification and the skeletons |
 //! | `protocol.rs`, `program.rs` | the events and answers, and the process that exchanges them |
 //! | `cluster.rs` | simulated servers, disks and the network |
-//! | `schedule.rs` | which steps are likely; Liveness |
+//! | `schedule.rs` | which steps are likely |
+//! | `recovery.rs` | the periods without faults; Liveness |
 //! | `properties.rs` | the safety properties that can be seen from outside |
 //! | `replay.rs` | a step in words and as a picture |
 //! | `search.rs`, `grade.rs` | finds and shrinks a failing run; reports on the stages |
@@ -22,6 +23,7 @@ mod live;
 mod program;
 mod properties;
 mod protocol;
+mod recovery;
 mod replay;
 mod schedule;
 mod search;

@@ -1,0 +1,99 @@
+//! A period without faults, in which the servers must make progress.
+
+use serde_json::Value;
+
+use super::cluster::{Cluster, Server};
+use super::properties::{Check, LIVENESS, Violation};
+use super::protocol::Role;
+use super::schedule::Stage;
+use crate::config::limits::{SCRATCH_RECOVERY_TICKS_MAX, SCRATCH_SETTLE_EVENTS_MAX};
+use crate::lab::course::engine::scheduler::Rng;
+use crate::lab::course::engine::{Action, Packet};
+use crate::raft::types::ServerId;
+
+/// Longer than any election timeout, so that a leader lasts only if its heartbeats work.
+const STABLE_TICKS: u32 = 120;
+
+impl Cluster<'_, '_> {
+    /// Ends the faults, and checks Liveness. The messages that were in flight are lost.
+    pub fn recover(&mut self, stage: Stage) -> Check {
+        let (mut ids, mut rng) = (self.ids(), Rng(self.seed));
+        if stage >= Stage::Persistence && rng.percent(40) {
+            ids.iter().try_for_each(|&id| self.next((id, Action::Restart)))?;
+        }
+        if self.seed > 3 && rng.percent(40) {
+            // The majority that knows the least must still have everything that was applied.
+            ids.sort_by_key(|id| (self.servers[id].applied, self.servers[id].role == Role::Leader));
+            self.check_progress(stage, &ids[..ids.len() / 2 + 1])?;
+        }
+        self.check_progress(stage, &self.ids())
+    }
+
+    fn check_progress(&mut self, stage: Stage, ids: &[ServerId]) -> Check {
+        let operations: &[&str] = match stage {
+            Stage::Election => &[],
+            Stage::Replication | Stage::Persistence => &["set"],
+            Stage::Reads => &["get", "set", "get"],
+        };
+        let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
+        let (mut delivered, mut missing) =
+            (self.network.len(), "they agree on no leader".to_owned());
+        let (mut reign, mut since, mut done, mut pending) = (None, 0, 0, None);
+        for tick in 0..SCRATCH_RECOVERY_TICKS_MAX {
+            ids.iter().try_for_each(|&id| self.next((id, Action::Tick)))?;
+            self.settle(ids, &mut delivered)?;
+            let Some((leader, term)) = self.agreed_leader(ids) else { continue };
+            if reign.replace(term) != reign {
+                (since, done, pending) = (tick, 0, None);
+            } else if let Some(&is_done) = pending.and_then(|id| self.history.replies.get(&id)) {
+                (done, pending) = (done + usize::from(is_done), None);
+            }
+            let is_behind = |id: &&ServerId| self.servers[id].applied < self.history.applied.len();
+            missing = if tick < since + stable_ticks {
+                format!("no leader lasts for {stable_ticks} ticks")
+            } else if let Some(&operation) = operations.get(done) {
+                if pending.is_none() {
+                    let is_set = operation == "set";
+                    self.next((
+                        leader,
+                        if is_set { Action::Propose } else { Action::Read(leader) },
+                    ))?;
+                    pending = Some(self.now.into());
+                }
+                format!("the leader {leader} does not serve a {operation}")
+            } else if let Some(id) = ids.iter().find(is_behind) {
+                format!("{id} does not apply all sets")
+            } else {
+                return Ok(());
+            };
+        }
+        let names = Vec::from_iter(ids.iter().map(ServerId::to_string)).join(", ");
+        let period = format!("{SCRATCH_RECOVERY_TICKS_MAX} ticks pass without faults");
+        Err(Violation::new(LIVENESS, format!("{period} among {names}, but {missing}")))
+    }
+
+    fn agreed_leader(&self, ids: &[ServerId]) -> Option<(ServerId, u64)> {
+        let leader = ids.iter().find(|id| self.servers[id].role == Role::Leader)?;
+        let term = self.servers[leader].term;
+        let agrees = |it: &Server| it.term == term && it.role != Role::Candidate;
+        ids.iter().all(|id| agrees(&self.servers[id])).then_some((*leader, term))
+    }
+
+    /// Completes all writes and delivers all messages among these servers.
+    fn settle(&mut self, ids: &[ServerId], delivered: &mut usize) -> Check {
+        let is_lost = |it: &&Packet<Value>| !ids.contains(&it.from) || !ids.contains(&it.to);
+        for _ in 0..=SCRATCH_SETTLE_EVENTS_MAX {
+            *delivered += self.network[*delivered..].iter().take_while(is_lost).count();
+            if let Some(&id) = ids.iter().find(|id| !self.servers[id].writes.is_empty()) {
+                self.next((id, Action::Sync))?;
+            } else if let Some(packet) = self.network.get(*delivered) {
+                *delivered += 1;
+                self.next(packet.receive())?;
+            } else {
+                return Ok(());
+            }
+        }
+        let detail = "the servers write or send without end, although no time passes";
+        Err(Violation::new(LIVENESS, detail.into()))
+    }
+}
