@@ -34,7 +34,7 @@ pub enum Request {
 }
 
 /// Each list may also be `null`, which is how Go encodes an empty slice.
-#[derive(Deserialize)]
+#[derive(PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with seq, role and term")]
 pub struct Answer {
     pub seq: usize,
@@ -56,14 +56,14 @@ pub enum Role {
     Leader,
 }
 
-#[derive(Deserialize)]
+#[derive(PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with to and message")]
 pub struct Outgoing {
     pub to: ServerId,
     pub message: Value,
 }
 
-#[derive(Deserialize)]
+#[derive(PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with an id")]
 pub struct Reply {
     pub id: u64,
@@ -72,9 +72,17 @@ pub struct Reply {
 }
 
 impl Answer {
+    /// Sorts what a program may emit in the order of a hash table, so that its runs still repeat.
+    pub fn normalized(line: &str) -> serde_json::Result<Answer> {
+        let mut answer: Answer = serde_json::from_str(line)?;
+        answer.send.get_or_insert_default().sort_by_key(|it| it.to);
+        answer.reply.get_or_insert_default().sort_by_key(|it| it.id);
+        Ok(answer)
+    }
+
     /// Parses the answer to the event `seq` in a cluster of `size` servers.
     pub fn parse(line: &str, seq: usize, size: u32) -> Result<Answer, String> {
-        let answer: Answer = serde_json::from_str(line)
+        let answer = Answer::normalized(line)
             .map_err(|it| format!("{it}. Only answers may go to standard output"))?;
         if answer.seq != seq {
             return Err(format!("its seq must be {seq}. Print exactly one line per event"));

@@ -1,9 +1,8 @@
 //! Runs the seeds of a stage, makes sure that they repeat, and shrinks a run that fails.
 
-use serde_json::Value;
-
 use super::cluster::{Cluster, Mode, Pool, Trace};
 use super::properties::{Check, DETERMINISM, LIVENESS, NO_HANG, Violation};
+use super::protocol::Answer;
 use super::schedule::Stage;
 use crate::lab::course::engine::{Step, shrink};
 
@@ -57,8 +56,7 @@ fn run(
 
 /// The result of two runs of one seed.
 fn check_same(first: &Outcome, second: &Outcome) -> Check {
-    // The fields of an object may come in any order.
-    let parse = |line| serde_json::from_str::<Value>(line).ok();
+    let parse = |line| Answer::normalized(line).ok();
     let mut pairs = first.trace.exchanges.iter().zip(&second.trace.exchanges);
     let difference =
         pairs.find(|(a, b)| a.answer != b.answer && parse(&a.answer) != parse(&b.answer));
