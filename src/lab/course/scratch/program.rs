@@ -93,9 +93,12 @@ impl Program {
         let watchdog = shell("read _; kill -9 0").stdin(Stdio::piped()).process_group(0).spawn()?;
         // Not the address space, of which the runtimes of Go, Java and Node.js reserve far more.
         let limits = format!("ulimit -c 0; ulimit -S -d {}", GRADER_MEMORY_BYTES_MAX >> 10);
+        // A JVM sizes its default heap by the host's memory, and cannot start if that is too much.
+        let java_options = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();
         let mut child = shell(&format!("{{ {limits}; }} 2>/dev/null; {}", self.command))
             .current_dir(&self.directory)
             .env("PYTHONHASHSEED", "0")
+            .env("JAVA_TOOL_OPTIONS", format!("-XX:ErgoHeapSizeLimit=1g {java_options}"))
             .process_group(watchdog.id().cast_signed())
             .stdin(OwnedFd::from(stdin))
             .stdout(OwnedFd::from(stdout))
