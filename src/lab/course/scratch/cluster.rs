@@ -9,7 +9,9 @@ use serde_json::Value;
 use super::program::{Echo, Exchange, Process, Program};
 use super::properties::{Check, History, VALID_ANSWER, Violation};
 use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
+use super::recovery::Recovery;
 use super::replay;
+use super::schedule::Stage;
 use crate::config::limits::{
     SCRATCH_RUN_BYTES_MAX, SCRATCH_RUN_MESSAGES_MAX, SCRATCH_TIMEOUT_TICKS_MAX,
 };
@@ -66,28 +68,32 @@ pub struct Trace {
     pub condensed: Vec<Step>,
     pub exchanges: Vec<Exchange>,
     pub scenes: Vec<Scene>,
+    answer_bytes: usize,
+    /// What the current step has done, in words.
+    effects: Vec<String>,
+    pub recovery: Recovery,
 }
 
 pub struct Cluster<'a, 'b> {
     pool: &'a mut Pool<'b>,
     mode: Mode,
+    pub stage: Stage,
     pub seed: u64,
     pub servers: BTreeMap<ServerId, Server>,
     pub network: Vec<Packet<Value>>,
+    /// The packets before this position have been delivered or lost by `next_packet`.
+    pub delivered: usize,
     pub history: History,
     pub trace: Trace,
     /// The number of the current step.
     pub now: u32,
-    answer_bytes: usize,
-    /// What the current step has done, in words.
-    effects: Vec<String>,
 }
 
 impl<'a, 'b> Cluster<'a, 'b> {
-    pub fn new(pool: &'a mut Pool<'b>, mode: Mode, seed: u64, size: u32) -> Self {
+    pub fn new(pool: &'a mut Pool<'b>, mode: Mode, stage: Stage, seed: u64, size: u32) -> Self {
         let servers = (1..=size).map(|id| (ServerId(id), Server::default())).collect();
-        let (network, history, trace, effects, now, answer_bytes) = Default::default();
-        Cluster { pool, mode, seed, servers, network, history, trace, now, answer_bytes, effects }
+        let (network, history, trace) = Default::default();
+        Cluster { pool, mode, stage, seed, servers, network, delivered: 0, history, trace, now: 0 }
     }
 
     pub fn ids(&self) -> Vec<ServerId> {
@@ -111,6 +117,10 @@ impl<'a, 'b> Cluster<'a, 'b> {
         self.execute(Step { number: self.now + 1, server, action })
     }
 
+    pub fn at_each(&mut self, ids: &[ServerId], action: Action) -> Check {
+        ids.iter().try_for_each(|&id| self.next((id, action)))
+    }
+
     /// Executes a step and checks it. A step that is impossible in this state is skipped.
     pub fn execute(&mut self, step: Step) -> Check {
         let (id, received) = (step.server, step.find_packet(&self.network));
@@ -130,15 +140,15 @@ impl<'a, 'b> Cluster<'a, 'b> {
             count += 1;
         }
         self.trace.steps.push(step);
+        let effects = std::mem::take(&mut self.trace.effects);
+        let is_idle = look(self) == before && effects.is_empty() && result.is_ok();
         match step.action {
-            Action::Tick if look(self) == before && self.effects.is_empty() && result.is_ok() => {
-                return Ok(());
-            }
+            Action::Tick if is_idle => return Ok(()),
             Action::Tick => self.trace.condensed.push(Step { action: Action::Timeout, ..step }),
             _ => self.trace.condensed.push(step),
         }
         if self.mode == Mode::Record {
-            let sentence = replay::sentence(step, &event, count, std::mem::take(&mut self.effects));
+            let sentence = replay::sentence(step, &event, count, effects);
             let state = replay::picture(id, &self.servers[&id], self.servers.len() as u32);
             let sent =
                 self.network[sent_from..].iter().map(|it| it.with(replay::label(&it.message)));
@@ -176,7 +186,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
             }
             Action::Restart => {
                 if self.mode == Mode::Record && !server.writes.is_empty() {
-                    self.effects.push("loses the records that were not durable".into());
+                    self.trace.effects.push("loses the records that were not durable".into());
                 }
                 (server.writes, server.applied, server.state) = Default::default();
                 let (disk, picture) = (server.disk.clone(), self.mode == Mode::Record);
@@ -197,9 +207,9 @@ impl<'a, 'b> Cluster<'a, 'b> {
         let (seq, random) = (self.trace.exchanges.len() + 1, rng.below(RANDOM_BOUND));
         let (answer, exchange) = process.exchange(&Input { seq, random, event })?;
         processes.insert(id, process);
-        self.answer_bytes += exchange.answer.len();
+        self.trace.answer_bytes += exchange.answer.len();
         self.trace.exchanges.push(exchange);
-        if self.answer_bytes > SCRATCH_RUN_BYTES_MAX
+        if self.trace.answer_bytes > SCRATCH_RUN_BYTES_MAX
             || self.network.len() > SCRATCH_RUN_MESSAGES_MAX
         {
             let detail = "the answers of one run exceed 32 MiB or 100,000 messages";
@@ -211,7 +221,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
     fn perform(&mut self, id: ServerId, answer: Answer) -> Check {
         let server = self.servers.get_mut(&id).expect("the server has answered");
         if self.mode == Mode::Record {
-            self.effects.extend(replay::effects(server, &answer));
+            self.trace.effects.extend(replay::effects(server, &answer));
         }
         if answer.term != server.term {
             (server.proposals, server.commits) = (0, 0);

@@ -92,7 +92,7 @@ fn explain(
 ) -> io::Result<()> {
     let Err(Violation { property, mut detail }) = outcome.result.clone() else { return Ok(()) };
     if outcome.is_stuck() {
-        let faulty = outcome.faulty_scenes;
+        let faulty = outcome.trace.recovery.scenes;
         outcome.trace.scenes.truncate(faulty + RECOVERY_STEPS_SHOWN);
         detail += &format!(".\nThe recovery follows step {faulty}. Only its start is shown");
     }

@@ -10,6 +10,7 @@
 //! | `protocol.rs`, `program.rs` | the events and answers, and the process that exchanges them |
 //! | `cluster.rs` | simulated servers, disks and the network |
 //! | `schedule.rs` | which steps are likely |
+//! | `scenarios.rs` | faults in an order that chance would seldom find |
 //! | `recovery.rs` | the periods without faults; Liveness |
 //! | `properties.rs` | the safety properties that can be seen from outside |
 //! | `replay.rs` | a step in words and as a picture |
@@ -25,6 +26,7 @@ mod properties;
 mod protocol;
 mod recovery;
 mod replay;
+mod scenarios;
 mod schedule;
 mod search;
 

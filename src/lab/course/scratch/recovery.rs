@@ -1,7 +1,5 @@
 //! A period without faults, in which the servers must make progress.
 
-use serde_json::Value;
-
 use super::cluster::{Cluster, Server};
 use super::properties::{Check, LIVENESS, Violation};
 use super::protocol::Role;
@@ -14,34 +12,47 @@ use crate::raft::types::ServerId;
 /// Longer than any election timeout, so that a leader lasts only if its heartbeats work.
 const STABLE_TICKS: u32 = 120;
 
+/// The latest recovery of a run, and how much of the `Trace` precedes it.
+#[derive(Clone, Copy, Default)]
+pub struct Recovery {
+    pub is_last: bool,
+    pub steps: usize,
+    pub condensed: usize,
+    pub scenes: usize,
+}
+
 impl Cluster<'_, '_> {
-    /// Ends the faults, and checks Liveness. The messages that were in flight are lost.
-    pub fn recover(&mut self, stage: Stage) -> Check {
-        let (mut ids, mut rng) = (self.ids(), Rng(self.seed));
-        if stage >= Stage::Persistence && rng.percent(40) {
-            ids.iter().try_for_each(|&id| self.next((id, Action::Restart)))?;
+    /// Ends the faults, and checks Liveness. A minority may stay behind until the last recovery.
+    pub fn recover(&mut self, is_last: bool) -> Check {
+        let (steps, condensed) = (self.trace.steps.len(), self.trace.condensed.len());
+        let scenes = self.trace.scenes.len();
+        self.trace.recovery = Recovery { is_last, steps, condensed, scenes };
+        let (mut ids, mut rng) = (self.ids(), Rng(if is_last { !self.seed } else { self.seed }));
+        if self.stage >= Stage::Persistence && rng.percent(40) {
+            self.at_each(&ids, Action::Restart)?;
         }
-        if self.seed > 3 && rng.percent(40) {
+        let is_partitioned = self.seed > 3 && rng.percent(40);
+        if is_partitioned {
             // The majority that knows the least must still have everything that was applied.
             ids.sort_by_key(|id| (self.servers[id].applied, self.servers[id].role == Role::Leader));
-            self.check_progress(stage, &ids[..ids.len() / 2 + 1])?;
+            self.check_progress(&ids[..ids.len() / 2 + 1])?;
         }
-        self.check_progress(stage, &self.ids())
+        if is_last || !is_partitioned { self.check_progress(&self.ids()) } else { Ok(()) }
     }
 
-    fn check_progress(&mut self, stage: Stage, ids: &[ServerId]) -> Check {
-        let operations: &[&str] = match stage {
+    fn check_progress(&mut self, ids: &[ServerId]) -> Check {
+        let operations: &[&str] = match self.stage {
             Stage::Election => &[],
             Stage::Replication | Stage::Persistence => &["set"],
             Stage::Reads => &["get", "set", "get"],
         };
         let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
-        let (mut delivered, mut missing) =
-            (self.network.len(), "they agree on no leader".to_owned());
+        self.delivered = self.network.len();
+        let mut missing = "they agree on no leader".to_owned();
         let (mut reign, mut since, mut done, mut pending) = (None, 0, 0, None);
         for tick in 0..SCRATCH_RECOVERY_TICKS_MAX {
-            ids.iter().try_for_each(|&id| self.next((id, Action::Tick)))?;
-            self.settle(ids, &mut delivered)?;
+            self.at_each(ids, Action::Tick)?;
+            self.settle(ids)?;
             let Some((leader, term)) = self.agreed_leader(ids) else { continue };
             if reign.replace(term) != reign {
                 (since, done, pending) = (tick, 0, None);
@@ -80,20 +91,25 @@ impl Cluster<'_, '_> {
     }
 
     /// Completes all writes and delivers all messages among these servers.
-    fn settle(&mut self, ids: &[ServerId], delivered: &mut usize) -> Check {
-        let is_lost = |it: &&Packet<Value>| !ids.contains(&it.from) || !ids.contains(&it.to);
+    fn settle(&mut self, ids: &[ServerId]) -> Check {
         for _ in 0..=SCRATCH_SETTLE_EVENTS_MAX {
-            *delivered += self.network[*delivered..].iter().take_while(is_lost).count();
-            if let Some(&id) = ids.iter().find(|id| !self.servers[id].writes.is_empty()) {
-                self.next((id, Action::Sync))?;
-            } else if let Some(packet) = self.network.get(*delivered) {
-                *delivered += 1;
-                self.next(packet.receive())?;
-            } else {
-                return Ok(());
+            match self.next_sync(ids).or_else(|| self.next_packet(ids)) {
+                Some(step) => self.next(step)?,
+                None => return Ok(()),
             }
         }
         let detail = "the servers write or send without end, although no time passes";
         Err(Violation::new(LIVENESS, detail.into()))
+    }
+
+    /// The first of these servers has the slowest disk.
+    pub fn next_sync(&self, ids: &[ServerId]) -> Option<(ServerId, Action)> {
+        ids.iter().rfind(|id| !self.servers[id].writes.is_empty()).map(|&id| (id, Action::Sync))
+    }
+
+    /// Takes the oldest packet in flight among these servers. Other packets before it are lost.
+    pub fn next_packet(&mut self, ids: &[ServerId]) -> Option<(ServerId, Action)> {
+        let mut in_flight = self.network[self.delivered..].iter().inspect(|_| self.delivered += 1);
+        in_flight.find(|it| ids.contains(&it.from) && ids.contains(&it.to)).map(Packet::receive)
     }
 }

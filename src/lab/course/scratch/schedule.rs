@@ -62,7 +62,7 @@ impl Simulated for Cluster<'_, '_> {
     }
 
     fn step(&mut self, step: Step) -> Check {
-        self.execute(step)
+        self.next((step.server, step.action))
     }
 
     /// Figure 8 needs leaders that fail after their first entry or their first commit. With a

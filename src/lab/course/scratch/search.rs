@@ -3,6 +3,7 @@
 use super::cluster::{Cluster, Mode, Pool, Trace};
 use super::properties::{Check, DETERMINISM, LIVENESS, NO_HANG, Violation};
 use super::protocol::Answer;
+use super::scenarios;
 use super::schedule::Stage;
 use crate::lab::course::engine::{Step, shrink};
 
@@ -14,19 +15,11 @@ pub struct Outcome {
     pub seed: u64,
     pub size: u32,
     pub trace: Trace,
-    /// How many steps and scenes precede the recovery.
-    faulty_steps: usize,
-    pub faulty_scenes: usize,
     pub result: Check,
 }
 
 pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
-    let run = |pool: &mut Pool| {
-        let mut scheduler = stage.scheduler(seed);
-        let cluster = Cluster::new(pool, Mode::Quiet, seed, scheduler.size);
-        let steps = stage.faulty_steps(seed, scheduler.size);
-        run(cluster, stage, true, |it| scheduler.run_with_faults(it, steps))
-    };
+    let run = |pool: &mut Pool| simulate(pool, stage, seed);
     let is_fresh = pool.processes.is_empty();
     let mut outcome = run(pool);
     // Used processes reveal state that survives a start, and new ones what differs by process.
@@ -41,17 +34,27 @@ pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
     outcome
 }
 
-fn run(
-    mut cluster: Cluster,
-    stage: Stage,
-    recovers: bool,
-    faults: impl FnOnce(&mut Cluster) -> Check,
-) -> Outcome {
-    let result = cluster.start().and_then(|()| faults(&mut cluster));
-    let (faulty_steps, faulty_scenes) = (cluster.trace.steps.len(), cluster.trace.scenes.len());
-    let result = result.and_then(|()| if recovers { cluster.recover(stage) } else { Ok(()) });
-    let (seed, size) = (cluster.seed, cluster.servers.len() as u32);
-    Outcome { stage, seed, size, trace: cluster.trace, faulty_steps, faulty_scenes, result }
+/// Faults and recovery alternate. A program may refuse all requests during faults, but the writes
+/// that it must serve in the first recovery are then exposed to more faults.
+fn simulate(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
+    let (mut scheduler, scenario) = (stage.scheduler(seed), scenarios::choose(stage, seed));
+    scheduler.size = scenario.map_or(scheduler.size, |_| scenarios::ALL.len() as u32);
+    let steps = stage.faulty_steps(seed, scheduler.size);
+    run(Cluster::new(pool, Mode::Quiet, stage, seed, scheduler.size), |cluster| {
+        match scenario {
+            Some(scenario) => scenario(cluster)?,
+            None => scheduler.run_with_faults(cluster, steps)?,
+        }
+        cluster.recover(false)?;
+        scheduler.run_with_faults(cluster, steps / 2)?;
+        cluster.recover(true)
+    })
+}
+
+fn run(mut cluster: Cluster, schedule: impl FnOnce(&mut Cluster) -> Check) -> Outcome {
+    let result = cluster.start().and_then(|()| schedule(&mut cluster));
+    let Cluster { stage, seed, servers, trace, .. } = cluster;
+    Outcome { stage, seed, size: servers.len() as u32, trace, result }
 }
 
 /// The result of two runs of one seed.
@@ -84,13 +87,15 @@ impl Outcome {
     }
 
     fn needed_steps(&self) -> Vec<Step> {
-        let count = if self.is_stuck() { self.faulty_steps } else { self.trace.steps.len() };
-        self.trace.steps[..count].to_vec()
+        let Trace { steps, recovery, .. } = &self.trace;
+        if self.is_stuck() { steps[..recovery.steps].to_vec() } else { steps.clone() }
     }
 
     fn vary(&self, pool: &mut Pool, mode: Mode, size: u32, steps: &[Step]) -> Outcome {
-        let faults = |it: &mut Cluster| steps.iter().try_for_each(|&step| it.execute(step));
-        run(Cluster::new(pool, mode, self.seed, size), self.stage, self.is_stuck(), faults)
+        run(Cluster::new(pool, mode, self.stage, self.seed, size), |cluster| {
+            steps.iter().try_for_each(|&step| cluster.execute(step))?;
+            if self.is_stuck() { cluster.recover(self.trace.recovery.is_last) } else { Ok(()) }
+        })
     }
 
     /// The same run with its scenes.
@@ -99,9 +104,11 @@ impl Outcome {
     }
 
     pub fn shrink(&mut self, pool: &mut Pool) {
-        if !self.is_stuck() {
-            self.attempt(pool, self.size, &self.trace.condensed.clone());
+        let mut condensed = self.trace.condensed.clone();
+        if self.is_stuck() {
+            condensed.truncate(self.trace.recovery.condensed);
         }
+        self.attempt(pool, self.size, &condensed);
         shrink::shrink(self.size, self.needed_steps(), &mut |size, it| {
             self.attempt(pool, size, &it)
         });

@@ -1,0 +1,140 @@
+//! Scripted faults, for situations that need more coincidences than random faults provide.
+//!
+//! A scenario only decides whose clock runs and who can reach whom, and it demands no progress. If
+//! a design does not elect the intended server, the rest is still a legal schedule.
+//!
+//! In each group of servers, the first is the candidate or the leader.
+
+use super::cluster::{Cluster, Server};
+use super::properties::Check;
+use super::protocol::Role;
+use super::schedule::Stage;
+use crate::lab::course::engine::{Action, Packet};
+use crate::raft::types::ServerId;
+
+pub const ALL: [ServerId; 5] = [ServerId(1), ServerId(2), ServerId(3), ServerId(4), ServerId(5)];
+/// Enough for a candidate to catch up with the terms of its voters.
+const CAMPAIGNS_MAX: u32 = 6;
+/// Servers may exchange messages for as long as a write is pending.
+const DELIVERIES_MAX: u32 = 200;
+
+pub fn choose(stage: Stage, seed: u64) -> Option<fn(&mut Cluster) -> Check> {
+    match (stage, seed % 12) {
+        (Stage::Election | Stage::Replication | Stage::Persistence, 6) => Some(contested_election),
+        (Stage::Replication | Stage::Persistence, 8) => Some(reelection),
+        (Stage::Replication, 10) => Some(figure_8),
+        _ => None,
+    }
+}
+
+/// `a` wins a term in which `b` campaigns too. After a crash or a heartbeat, `b` asks again.
+fn contested_election(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    let has_uneven_logs = cluster.rng(a).percent(50);
+    if has_uneven_logs {
+        // `d` and `e` will refuse the first entry of `a`, which would make them refuse `b`.
+        cluster.elect(&ALL)?;
+        cluster.replicate(&[a, b, d, e], 1)?;
+        cluster.replicate(&[a, b], 1)?;
+        // They learn the term from `c`, which cannot win, so their votes need separate writes.
+        cluster.time_out(&[c, a, b, d, e])?;
+        cluster.time_out(&[c, d, e])?;
+    }
+    let term = cluster.servers[&b].term;
+    cluster.campaign(&[b, d, e], |it| it.term > term)?;
+    cluster.deliver(&[b], |_| false)?;
+    cluster.elect(&[a, d, e])?;
+    if cluster.stage == Stage::Persistence {
+        cluster.at_each(&[a, d, e], Action::Restart)?;
+    } else {
+        cluster.time_out(&[a])?;
+        cluster.repeat_messages(a, &[d, e])?;
+    }
+    cluster.repeat_messages(b, &ALL)?;
+    cluster.deliver(&[b, a, c, d, e], |_| false)
+}
+
+/// `a` leads again after its log was cut. What `b` has acknowledged must no longer count.
+fn reelection(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    cluster.elect(&ALL)?;
+    cluster.replicate(&[a, b], 5)?;
+    cluster.elect(&[c, d, e])?;
+    cluster.replicate(&[c, a, d, e], 1)?;
+    cluster.elect(&[a, d, e])?;
+    cluster.replicate(&[a, c], cluster.rng(a).pick(&[1, 4]))?;
+    cluster.repeat_messages(b, &[a])?;
+    cluster.replicate(&[a, c], 0)?;
+    cluster.elect(&[d, b, e])?;
+    cluster.replicate(&[d, b, e], 1)
+}
+
+/// `a` spreads its entries of an old term, and fails at its first commit. `e` may overwrite them.
+fn figure_8(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    cluster.elect(&ALL)?;
+    cluster.replicate(&[a, b], cluster.rng(a).pick(&[1, 4, 12]))?;
+    cluster.elect(&[e, c, d])?;
+    cluster.replicate(&[e], 1)?;
+    cluster.elect(&[a, c, b])?;
+    cluster.campaign(&[a, b, c], |it| it.applied > 0)?;
+    cluster.elect(&[e, c, d])?;
+    cluster.replicate(&[e, c, d], 1)
+}
+
+impl Cluster<'_, '_> {
+    /// Ends as soon as the candidate has won, before its first entries arrive anywhere.
+    fn elect(&mut self, group: &[ServerId]) -> Check {
+        let term = self.servers[&group[0]].term;
+        self.campaign(group, |it| it.role == Role::Leader && it.term > term)
+    }
+
+    /// Lets the first server time out until it reaches the goal.
+    fn campaign(&mut self, group: &[ServerId], goal: impl Fn(&Server) -> bool) -> Check {
+        for attempt in 0..CAMPAIGNS_MAX {
+            if goal(&self.servers[&group[0]]) {
+                break;
+            } else if attempt == 2 && self.servers[&group[0]].role != Role::Leader {
+                // Voters may ignore candidates until they miss their leader themselves (§6).
+                group[1..].iter().try_for_each(|&voter| self.time_out(&[voter]))?;
+            }
+            self.next((group[0], Action::Timeout))?;
+            self.deliver(group, &goal)?;
+        }
+        Ok(())
+    }
+
+    /// Some designs send entries only with heartbeats. Others step down after a few heartbeats
+    /// that reach no majority.
+    fn replicate(&mut self, group: &[ServerId], sets: usize) -> Check {
+        if self.stage >= Stage::Replication {
+            self.at_each(&vec![group[0]; sets], Action::Propose)?;
+        }
+        self.deliver(group, |_| false)?;
+        (0..self.rng(group[0]).pick(&[1, 2, 5])).try_for_each(|_| self.time_out(group))
+    }
+
+    fn time_out(&mut self, group: &[ServerId]) -> Check {
+        self.next((group[0], Action::Timeout))?;
+        self.deliver(group, |_| false)
+    }
+
+    /// Messages go before writes, so that a crash afterwards loses as much as possible.
+    fn deliver(&mut self, group: &[ServerId], goal: impl Fn(&Server) -> bool) -> Check {
+        for _ in 0..DELIVERIES_MAX {
+            if !goal(&self.servers[&group[0]])
+                && let Some(step) = self.next_packet(group).or_else(|| self.next_sync(group))
+            {
+                self.next(step)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Loses what is in flight, and delivers all that `sender` has ever sent to these servers.
+    fn repeat_messages(&mut self, sender: ServerId, receivers: &[ServerId]) -> Check {
+        self.delivered = self.network.len();
+        let sent = self.network.iter().filter(|it| it.from == sender && receivers.contains(&it.to));
+        Vec::from_iter(sent.map(Packet::receive)).into_iter().try_for_each(|it| self.next(it))
+    }
+}
