@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{Args, value_parser};
+use clap::{Args, ValueEnum, value_parser};
 
 use super::exit::{FAILED, Failure, OK};
 use super::output::{self, Stdout, shell_word};
@@ -18,6 +18,9 @@ pub struct ScratchArguments {
     /// For scratch: grade only this stage
     #[arg(long)]
     stage: Option<Stage>,
+    /// For scratch: also grade the stages retries and snapshots
+    #[arg(long, conflicts_with = "stage")]
+    all: bool,
     /// For scratch: print only the scores, as JSON
     #[arg(long)]
     json: bool,
@@ -56,7 +59,8 @@ pub fn exercise(language: Option<Language>, directory: Option<&Path>) -> Result<
 impl ScratchArguments {
     /// Whether the options or the directory call for this exercise's grader.
     pub fn apply_to(&self, directory: &Path) -> bool {
-        self.run.is_some() || self.stage.is_some() || self.json || Program::is_in(directory)
+        let has_option = self.run.is_some() || self.stage.is_some() || self.all || self.json;
+        has_option || Program::is_in(directory)
     }
 
     /// `command` is the command line so far, for the report's advice.
@@ -71,8 +75,9 @@ impl ScratchArguments {
         let run = self.run.as_ref().map(|it| format!(" --run {}", shell_word(Path::new(it))));
         let command = &format!("{command}{}", run.unwrap_or_default());
         let program = &Program::prepare(directory, self.run.as_deref())?;
-        let grading =
-            Grading { program, stage: self.stage, seed, seed_count, is_json: self.json, command };
+        let mut stages = Stage::value_variants().to_vec();
+        stages.retain(|&it| self.stage.map_or(self.all || it <= Stage::Reads, |only| it == only));
+        let grading = Grading { program, stages, seed, seed_count, is_json: self.json, command };
         Ok(if scratch::grade(&grading, &mut Stdout::default())? { OK } else { FAILED })
     }
 }

@@ -23,6 +23,9 @@ pub const SCRATCH_TIMEOUT_TICKS_MAX: u32 = 50;
 /// The deadline for progress. It allows for a leader that repairs one entry per heartbeat.
 pub const SCRATCH_RECOVERY_TICKS_MAX: u32 = 2000;
 
+/// A simulated disk in the stage `snapshots`, once the faults have ended.
+pub const SCRATCH_COMPACTED_BYTES_MAX: usize = 10_000;
+
 /// The messages and writes that may follow from one tick or request.
 pub const SCRATCH_SETTLE_EVENTS_MAX: u32 = 5000;
 
@@ -44,5 +47,5 @@ pub const SCRATCH_REQUEST_BYTES_MAX: usize = 1024;
 /// How long a real client waits for its reply.
 pub const SCRATCH_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A real server's file. Nothing compacts it, and a `start` event holds all of it.
+/// A real server's file. A `start` event holds all of it.
 pub const SCRATCH_DISK_BYTES_MAX: u64 = 64 << 20;

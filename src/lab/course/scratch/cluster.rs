@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::Value;
 
+use super::clients;
 use super::program::{Echo, Exchange, Process, Program};
 use super::properties::{Check, History, VALID_ANSWER, Violation};
 use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
@@ -44,20 +45,27 @@ pub struct Server {
     pub state: Value,
     /// The log in `state` when no write was last pending.
     pub durable_log: Value,
-    /// The sets that it has applied since it started.
+    /// The writes that it has applied since it started.
     pub applied: usize,
-    disk: Vec<Value>,
-    /// The records of each answer that are not yet durable.
-    pub writes: VecDeque<Vec<Value>>,
+    pub disk: Vec<Value>,
+    /// The records that have been replaced since it started. A `durable` event still counts them.
+    replaced: usize,
+    pub writes: VecDeque<Write>,
     /// Positions in `Cluster::network`.
     pub received: Vec<usize>,
     /// The packets that it has first received as a candidate. Its votes are among them.
     pub ballots: Vec<usize>,
     pub has_just_started: bool,
-    /// The sets that it has been sent in its term.
+    /// The writes that it has been sent in its term.
     pub proposals: usize,
-    /// The sets that it has been the first to apply in its term.
+    /// The writes that it has been the first to apply in its term.
     pub commits: usize,
+}
+
+/// The records of one answer, while they are not yet durable.
+pub struct Write {
+    records: Vec<Value>,
+    replaces: bool,
 }
 
 /// What has happened in a run.
@@ -72,6 +80,15 @@ pub struct Trace {
     /// What the current step has done, in words.
     effects: Vec<String>,
     pub recovery: Recovery,
+    pub cost: Cost,
+}
+
+/// What the servers have sent to each other, and how many writes they have committed.
+#[derive(Clone, Copy, Default)]
+pub struct Cost {
+    pub messages: usize,
+    pub bytes: usize,
+    pub writes: usize,
 }
 
 pub struct Cluster<'a, 'b> {
@@ -160,13 +177,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
 
     /// Does what happens outside the program, and returns the event that the program gets.
     fn begin(&mut self, step: Step, received: Option<usize>) -> Option<Event> {
-        let size = self.servers.len() as u32;
+        let (size, id) = (self.servers.len() as u32, step.number.into());
         let server = self.servers.get_mut(&step.server)?;
-        let (id, key) = (step.number.into(), if step.number % 8 == 7 { "y" } else { "x" });
-        let mut request = |request: Request| {
-            self.history.requests.insert(id, (request.clone(), self.history.applied.len()));
-            Event::Request { request }
-        };
         server.has_just_started = step.action == Action::Restart;
         Some(match step.action {
             Action::Tick | Action::Timeout => Event::Tick,
@@ -177,26 +189,32 @@ impl<'a, 'b> Cluster<'a, 'b> {
                 server.received.push(received?);
                 Event::Message { from, message: self.network[received?].message.clone() }
             }
+            Action::Sync if server.writes.is_empty() => return None,
             Action::Sync => {
-                server.disk.extend(server.writes.pop_front()?);
-                if step.number.is_multiple_of(2) {
-                    server.disk.extend(server.writes.drain(..).flatten());
+                let count = if step.number.is_multiple_of(2) { server.writes.len() } else { 1 };
+                for write in server.writes.drain(..count) {
+                    if write.replaces {
+                        server.replaced += std::mem::take(&mut server.disk).len();
+                    }
+                    server.disk.extend(write.records);
                 }
-                Event::Durable { count: server.disk.len() }
+                Event::Durable { count: server.replaced + server.disk.len() }
             }
             Action::Restart => {
                 if self.mode == Mode::Record && !server.writes.is_empty() {
                     self.trace.effects.push("loses the records that were not durable".into());
                 }
-                (server.writes, server.applied, server.state) = Default::default();
+                (server.writes, server.replaced, server.applied, server.state) = Default::default();
                 let (disk, picture) = (server.disk.clone(), self.mode == Mode::Record);
                 Event::Start { id: step.server, servers: (1..=size).collect(), disk, picture }
             }
             Action::Propose => {
                 server.proposals += 1;
-                request(Request::Set { id, key: key.into(), value: format!("v{id}") })
+                let rng = Rng(!self.seed.rotate_left(32) ^ id);
+                let request = clients::next_write(&mut self.history, self.stage, id, rng);
+                self.history.send(request)
             }
-            Action::Read(_) => request(Request::Get { id, key: key.into() }),
+            Action::Read(_) => self.history.send(Request::Get { id, key: clients::key(id) }),
             Action::Snapshot | Action::Install | Action::Remove(_) | Action::Add(_) => return None,
         })
     }
@@ -228,22 +246,32 @@ impl<'a, 'b> Cluster<'a, 'b> {
         }
         (server.role, server.term) = (answer.role, answer.term);
         server.state = answer.state.unwrap_or(server.state.take());
-        server.writes.extend(answer.write.filter(|it| !it.is_empty()));
+        if let Some(records) = answer.write.filter(|it| !it.is_empty()) {
+            let replaces = answer.replace == Some(true);
+            server.writes.push_back(Write { records, replaces });
+        }
         if server.writes.is_empty() {
             server.durable_log = server.state["log"].clone();
         }
         for (position, Outgoing { to, message }) in (0..).zip(answer.send.unwrap_or_default()) {
             let (kind, serial) = (replay::kind(&message), (self.now, position));
+            self.trace.cost.messages += 1;
+            self.trace.cost.bytes += message.to_string().len();
             self.network.push(Packet { from: id, to, kind, serial, message });
         }
         if server.role == Role::Leader {
             self.history.check_leader(id, server.term)?;
+        }
+        if let Some(count) = answer.restore {
+            self.history.check_restore(id, server.applied, count)?;
+            server.applied = count;
         }
         let known = self.history.applied.len();
         for request in answer.apply.unwrap_or_default() {
             self.history.check_apply(id, &mut server.applied, request)?;
         }
         server.commits += self.history.applied.len() - known;
+        self.trace.cost.writes = self.history.applied.len();
         answer.reply.iter().flatten().try_for_each(|it| self.history.check_reply(id, it))
     }
 }

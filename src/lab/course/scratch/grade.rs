@@ -3,10 +3,9 @@
 use std::fs;
 use std::io::{self, Write};
 
-use clap::ValueEnum;
 use serde_json::json;
 
-use super::cluster::{Pool, Server};
+use super::cluster::{Cost, Pool, Server};
 use super::program::{Echo, Program};
 use super::properties::Violation;
 use super::replay;
@@ -23,7 +22,7 @@ const RECOVERY_STEPS_SHOWN: usize = 30;
 
 pub struct Grading<'a> {
     pub program: &'a Program,
-    pub stage: Option<Stage>,
+    pub stages: Vec<Stage>,
     /// Run only this seed, and show its lines.
     pub seed: Option<u64>,
     pub seed_count: Option<u64>,
@@ -35,14 +34,15 @@ pub struct Grading<'a> {
 /// Prints the report, and returns whether all chosen stages have passed.
 pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
     let pool = |echo| Pool { program: grading.program, echo, processes: Default::default() };
-    let stages = grading.stage.as_ref().map_or(Stage::value_variants(), std::slice::from_ref);
     let (mut verdicts, mut score, mut quiet) = (Vec::new(), 0, pool(Echo::Nothing));
-    for &stage in stages {
+    for &stage in &grading.stages {
         let name = format!("{stage:?}").to_lowercase();
         let mut outcome = run_seed(&mut quiet, stage, grading.seed.unwrap_or(1));
         let seed_count = grading.seed_count.unwrap_or(SCRATCH_SEEDS);
+        let mut costs = vec![outcome.trace.cost];
         while grading.seed.is_none() && outcome.result.is_ok() && outcome.seed < seed_count {
             outcome = run_seed(&mut quiet, stage, outcome.seed + 1);
+            costs.push(outcome.trace.cost);
         }
         let (seed, has_passed) = (outcome.seed, outcome.result.is_ok());
         // Later stages mostly fail for the same reason as the first.
@@ -52,13 +52,19 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
             .as_ref()
             .err()
             .map(|it| json!({ "seed": seed, "property": it.property, "detail": it.detail }));
-        verdicts.push(json!({ "name": name, "passed": has_passed, "failure": failure }));
+        let mut verdict = json!({ "name": name, "passed": has_passed, "failure": failure });
+        let mut cost = String::new();
+        if let Some((messages, bytes)) = cost_per_write(&costs).filter(|_| has_passed) {
+            verdict["per_write"] = json!({ "messages": messages, "bytes": bytes });
+            cost = format!("  ({messages} messages and {bytes} bytes per committed write)");
+        }
+        verdicts.push(verdict);
         score += usize::from(has_passed);
         match outcome.property() {
             _ if grading.is_json => continue,
             Some(property) => writeln!(output, "{name:<12} FAILED  seed {seed}: {property}")?,
             None if grading.seed.is_some() => writeln!(output, "{name:<12} passed  seed {seed}")?,
-            None => writeln!(output, "{name:<12} passed  {seed_count} seeds")?,
+            None => writeln!(output, "{name:<12} passed  {seed_count} seeds{cost}")?,
         }
         output.flush()?;
         if is_first_failure && outcome.is_repeatable() {
@@ -73,7 +79,7 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
             explain(grading, &name, outcome, output)?;
         }
     }
-    let (count, has_passed) = (stages.len(), score == stages.len());
+    let (count, has_passed) = (verdicts.len(), score == verdicts.len());
     if grading.is_json {
         let scores =
             json!({ "passed": has_passed, "score": score, "score_max": count, "stages": verdicts });
@@ -82,6 +88,13 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
         writeln!(output, "\n{}", if has_passed { "PASSED" } else { "FAILED" })?;
     }
     output.flush().map(|()| has_passed)
+}
+
+/// Messages and bytes, including those of elections, heartbeats and reads.
+fn cost_per_write(runs: &[Cost]) -> Option<(usize, usize)> {
+    let total = |field: fn(&Cost) -> usize| runs.iter().map(field).sum::<usize>();
+    let writes = total(|it| it.writes);
+    (writes > 0).then(|| (total(|it| it.messages) / writes, total(|it| it.bytes) / writes))
 }
 
 fn explain(

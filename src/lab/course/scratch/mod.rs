@@ -9,6 +9,7 @@
 //! | `handout/` | the specification and the skeletons |
 //! | `protocol.rs`, `program.rs` | the events and answers, and the process that exchanges them |
 //! | `cluster.rs` | simulated servers, disks and the network |
+//! | `clients.rs` | the requests, and their retries |
 //! | `schedule.rs` | which steps are likely |
 //! | `scenarios.rs` | faults in an order that chance would seldom find |
 //! | `recovery.rs` | the periods without faults; Liveness |
@@ -17,6 +18,7 @@
 //! | `search.rs`, `grade.rs` | finds and shrinks a failing run; reports on the stages |
 //! | `live/` | the real cluster |
 
+mod clients;
 mod cluster;
 mod grade;
 mod handout;

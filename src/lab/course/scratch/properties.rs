@@ -1,13 +1,13 @@
 //! What a cluster promises to an observer who cannot read its messages, logs or disks.
 //!
-//! The order in which sets are first applied is the order in which they take effect. So checking a
-//! read needs no search for a linearization.
+//! The order in which writes are first applied is the order in which they take effect. So checking
+//! a read needs no search for a linearization.
 
 use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::protocol::{Reply, Request};
+use super::protocol::{Event, Reply, Request};
 use crate::config::limits::SCRATCH_SHOWN_BYTES_MAX;
 use crate::raft::types::ServerId;
 
@@ -43,8 +43,14 @@ impl Violation {
     }
 }
 
-/// A program's text as one line that cannot control a terminal.
+/// What makes a value large.
+pub fn padding() -> String {
+    ".".repeat(990)
+}
+
+/// A program's text as one line that cannot control a terminal, and without padding.
 pub fn shorten(text: &str, bytes_max: usize) -> String {
+    let text = text.replace(&padding(), "…");
     let start = text[..text.floor_char_boundary(bytes_max)].replace(char::is_control, " ");
     start + if text.len() > bytes_max { "…" } else { "" }
 }
@@ -52,15 +58,43 @@ pub fn shorten(text: &str, bytes_max: usize) -> String {
 #[derive(Default)]
 pub struct History {
     pub leaders: BTreeMap<u64, ServerId>,
-    /// Each request, and how many sets had been applied when it was sent.
+    /// Each request, and how many writes had been applied when it was sent.
     pub requests: BTreeMap<u64, (Request, usize)>,
-    /// The id of each applied set, and the server that applied it first.
+    /// The id of each applied write, and the server that applied it first.
     pub applied: Vec<(u64, ServerId)>,
     /// Whether each request that has a reply has succeeded.
     pub replies: BTreeMap<u64, bool>,
+    /// The ids of each client's appends, in the order of their serial numbers.
+    pub appends: BTreeMap<usize, Vec<u64>>,
+    /// The request that was sent last, if its client waits for the reply.
+    pub awaited: Option<u64>,
 }
 
 impl History {
+    pub fn send(&mut self, request: Request) -> Event {
+        self.awaited = self.is_current(&request).then_some(request.id());
+        self.replies.remove(&request.id());
+        self.requests.insert(request.id(), (request.clone(), self.applied.len()));
+        Event::Request { request }
+    }
+
+    /// A server needs to remember only the reply to a client's latest append (§8).
+    fn is_current(&self, request: &Request) -> bool {
+        let Request::Append { client, serial, .. } = request else { return true };
+        *serial == self.appends[client].len()
+    }
+
+    /// A server that had `applied` writes loads a snapshot of `count` writes.
+    pub fn check_restore(&self, server: ServerId, applied: usize, count: usize) -> Check {
+        let problem = match self.applied.len() {
+            all if count > all => format!("only {all} have been applied anywhere"),
+            _ if count < applied => format!("it has already applied {applied}"),
+            _ => return Ok(()),
+        };
+        let detail = format!("{server} restores a snapshot of {count} writes, but {problem}");
+        Err(Violation::new(STATE_MACHINE_SAFETY, detail))
+    }
+
     pub fn check_leader(&mut self, server: ServerId, term: u64) -> Check {
         let first = *self.leaders.entry(term).or_insert(server);
         if first != server {
@@ -70,7 +104,7 @@ impl History {
         Ok(())
     }
 
-    /// `count` is how many sets the server has applied since it started.
+    /// `count` is how many writes the server has applied since it started.
     pub fn check_apply(&mut self, server: ServerId, count: &mut usize, id: u64) -> Check {
         if let (Request::Get { .. }, _) = self.request(server, id)? {
             return Ok(());
@@ -85,7 +119,7 @@ impl History {
         *count += 1;
         if id != expected {
             let detail = format!(
-                "{server} applies request {id} as its set number {count}, but {first} has applied \
+                "{server} applies request {id} as its write number {count}, but {first} has applied \
                  request {expected} at that position"
             );
             return Err(Violation::new(STATE_MACHINE_SAFETY, detail));
@@ -96,27 +130,30 @@ impl History {
     pub fn check_reply(&mut self, server: ServerId, reply: &Reply) -> Check {
         let id = reply.id;
         *self.replies.entry(id).or_default() |= reply.error.is_none();
-        match self.request(server, id)? {
-            _ if reply.error.is_some() => Ok(()),
-            (Request::Set { .. }, _) if self.applied.iter().any(|it| it.0 == id) => Ok(()),
-            (Request::Set { .. }, _) => {
+        let (request, start) = self.request(server, id)?;
+        let position = self.applied.iter().position(|it| it.0 == id);
+        // The reply must have the key's value after one of these numbers of writes.
+        let (key, counts, moment) = match (request, position) {
+            _ if reply.error.is_some() || !self.is_current(request) => return Ok(()),
+            (Request::Get { key, .. }, _) => (key, *start..=self.applied.len(), "was sent"),
+            (Request::Append { key, .. }, Some(at)) => (key, at + 1..=at + 1, "took effect"),
+            (Request::Set { .. }, Some(_)) => return Ok(()),
+            (_, None) => {
                 let detail =
                     format!("{server} acknowledges request {id}, which nobody has applied");
-                Err(Violation::new(ACKNOWLEDGED, detail))
+                return Err(Violation::new(ACKNOWLEDGED, detail));
             }
-            (Request::Get { key, .. }, start) => {
-                let mut values = (*start..=self.applied.len()).map(|it| self.value_after(it, key));
-                if values.any(|it| it == reply.value.as_ref()) {
-                    return Ok(());
-                }
-                let (value, expected) = (json!(reply.value), json!(self.value_after(*start, key)));
-                let detail = format!(
-                    "{server} answers request {id} with {value}, but {key} was {expected} when the \
-                     request was sent, and has not been {value} since"
-                );
-                Err(Violation::new(LINEARIZABILITY, detail))
-            }
+        };
+        let values = Vec::from_iter(counts.map(|it| self.value_after(it, key)));
+        if values.contains(&reply.value) {
+            return Ok(());
         }
+        let [value, expected] = [&reply.value, &values[0]].map(|it| json!(it));
+        let detail = format!(
+            "{server} answers request {id} with {value}, but {key} was {expected} when the request \
+             {moment}"
+        );
+        Err(Violation::new(LINEARIZABILITY, detail))
     }
 
     fn request(&self, server: ServerId, id: u64) -> Check<&(Request, usize)> {
@@ -124,10 +161,13 @@ impl History {
         self.requests.get(&id).ok_or_else(|| Violation::new(VALID_ANSWER, detail()))
     }
 
-    fn value_after(&self, count: usize, wanted: &str) -> Option<&String> {
-        self.applied[..count].iter().rev().find_map(|(id, _)| match &self.requests[id].0 {
-            Request::Set { key, value, .. } if key == wanted => Some(value),
-            _ => None,
+    fn value_after(&self, count: usize, wanted: &str) -> Option<String> {
+        self.applied[..count].iter().fold(None, |old, (id, _)| match &self.requests[id].0 {
+            Request::Set { key, value, .. } if key == wanted => Some(value.clone()),
+            Request::Append { key, value, .. } if key == wanted => {
+                Some(old.unwrap_or_default() + value)
+            }
+            _ => old,
         })
     }
 }

@@ -31,6 +31,7 @@ pub enum Event {
 pub enum Request {
     Set { id: u64, key: String, value: String },
     Get { id: u64, key: String },
+    Append { id: u64, key: String, value: String, client: usize, serial: usize },
 }
 
 /// Each list may also be `null`, which is how Go encodes an empty slice.
@@ -42,6 +43,8 @@ pub struct Answer {
     pub term: u64,
     pub send: Option<Vec<Outgoing>>,
     pub write: Option<Vec<Value>>,
+    pub replace: Option<bool>,
+    pub restore: Option<usize>,
     pub apply: Option<Vec<u64>>,
     pub reply: Option<Vec<Reply>>,
     pub state: Option<Value>,
@@ -86,11 +89,20 @@ impl Answer {
             .map_err(|it| format!("{it}. Only answers may go to standard output"))?;
         if answer.seq != seq {
             return Err(format!("its seq must be {seq}. Print exactly one line per event"));
+        } else if answer.replace == Some(true) && answer.write.as_ref().is_none_or(Vec::is_empty) {
+            return Err("replace needs at least one record in write".into());
         }
         match answer.send.iter().flatten().find(|it| !(1..=size).contains(&it.to.0)) {
             Some(it) => Err(format!("there is no server {}", it.to.0)),
             None => Ok(answer),
         }
+    }
+}
+
+impl Request {
+    pub fn id(&self) -> u64 {
+        let (Request::Set { id, .. } | Request::Get { id, .. } | Request::Append { id, .. }) = self;
+        *id
     }
 }
 

@@ -4,13 +4,17 @@ use super::cluster::{Cluster, Server};
 use super::properties::{Check, LIVENESS, Violation};
 use super::protocol::Role;
 use super::schedule::Stage;
-use crate::config::limits::{SCRATCH_RECOVERY_TICKS_MAX, SCRATCH_SETTLE_EVENTS_MAX};
+use crate::config::limits::{
+    SCRATCH_COMPACTED_BYTES_MAX, SCRATCH_RECOVERY_TICKS_MAX, SCRATCH_SETTLE_EVENTS_MAX,
+};
 use crate::lab::course::engine::scheduler::Rng;
 use crate::lab::course::engine::{Action, Packet};
 use crate::raft::types::ServerId;
 
 /// Longer than any election timeout, so that a leader lasts only if its heartbeats work.
 const STABLE_TICKS: u32 = 120;
+/// A follower that misses this many writes usually needs a snapshot.
+const WRITES_TO_FILL_A_DISK: usize = 18;
 
 /// The latest recovery of a run, and how much of the `Trace` precedes it.
 #[derive(Clone, Copy, Default)]
@@ -41,11 +45,14 @@ impl Cluster<'_, '_> {
     }
 
     fn check_progress(&mut self, ids: &[ServerId]) -> Check {
-        let operations: &[&str] = match self.stage {
-            Stage::Election => &[],
-            Stage::Replication | Stage::Persistence => &["set"],
-            Stage::Reads => &["get", "set", "get"],
+        let writes = match self.stage {
+            Stage::Election => 0,
+            Stage::Replication | Stage::Persistence | Stage::Reads => 1,
+            Stage::Snapshots if ids.len() < self.servers.len() => WRITES_TO_FILL_A_DISK,
+            Stage::Retries | Stage::Snapshots => 3,
         };
+        let gets = vec!["get"; usize::from(self.stage >= Stage::Reads)];
+        let operations = [&gets[..], &vec!["write"; writes], &gets].concat();
         let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
         self.delivered = self.network.len();
         let mut missing = "they agree on no leader".to_owned();
@@ -64,16 +71,16 @@ impl Cluster<'_, '_> {
                 format!("no leader lasts for {stable_ticks} ticks")
             } else if let Some(&operation) = operations.get(done) {
                 if pending.is_none() {
-                    let is_set = operation == "set";
-                    self.next((
-                        leader,
-                        if is_set { Action::Propose } else { Action::Read(leader) },
-                    ))?;
-                    pending = Some(self.now.into());
+                    let action =
+                        if operation == "get" { Action::Read(leader) } else { Action::Propose };
+                    self.next((leader, action))?;
+                    pending = self.history.awaited;
                 }
                 format!("the leader {leader} does not serve a {operation}")
             } else if let Some(id) = ids.iter().find(is_behind) {
-                format!("{id} does not apply all sets")
+                format!("{id} does not apply all writes")
+            } else if let Some(id) = ids.iter().find(|&&id| self.needs_compaction(id)) {
+                format!("{id} keeps over {SCRATCH_COMPACTED_BYTES_MAX} bytes on its disk")
             } else {
                 return Ok(());
             };
@@ -81,6 +88,11 @@ impl Cluster<'_, '_> {
         let names = Vec::from_iter(ids.iter().map(ServerId::to_string)).join(", ");
         let period = format!("{SCRATCH_RECOVERY_TICKS_MAX} ticks pass without faults");
         Err(Violation::new(LIVENESS, format!("{period} among {names}, but {missing}")))
+    }
+
+    fn needs_compaction(&self, id: ServerId) -> bool {
+        let sizes = self.servers[&id].disk.iter().map(|it| it.to_string().len());
+        self.stage == Stage::Snapshots && sizes.sum::<usize>() > SCRATCH_COMPACTED_BYTES_MAX
     }
 
     fn agreed_leader(&self, ids: &[ServerId]) -> Option<(ServerId, u64)> {

@@ -50,6 +50,7 @@ pub fn effects(before: &Server, answer: &Answer) -> Vec<String> {
     effects.extend(answer.write.iter().flatten().take(1).map(|_| "begins a write".into()));
     let sent = answer.send.iter().flatten();
     effects.extend(sent.map(|it| format!("sends {} to {}", kind(&it.message), it.to)));
+    effects.extend(answer.restore.map(|count| format!("restores a snapshot of {count} writes")));
     effects.extend(answer.apply.iter().flatten().map(|id| format!("applies request {id}")));
     effects.extend(answer.reply.iter().flatten().map(|it| match it.error {
         Some(_) => format!("refuses request {}", it.id),
@@ -70,7 +71,14 @@ pub fn sentence(step: Step, event: &Event, count: u32, effects: Vec<String>) -> 
             format!("{name} receives {} from {from} ({})", kind(message), label(message).text)
         }
         Event::Request { request: Request::Set { id, key, value } } => {
-            format!("A client sends {name} request {id}: set {key} to {value}")
+            format!(
+                "A client sends {name} request {id}: set {key} to {}",
+                shorten(value, TEXT_BYTES_MAX)
+            )
+        }
+        Event::Request { request: Request::Append { id, key, value, client, serial } } => {
+            let request = format!("request {id} (serial {serial})");
+            format!("Client {client} sends {name} {request}: append {value} to {key}")
         }
         Event::Request { request: Request::Get { id, key } } => {
             format!("A client sends {name} request {id}: get {key}")

@@ -19,6 +19,8 @@ pub enum Stage {
     Replication,
     Persistence,
     Reads,
+    Retries,
+    Snapshots,
 }
 
 impl Stage {
@@ -37,6 +39,7 @@ impl Stage {
             Stage::Replication => (0, 0),
             Stage::Persistence => (rng.pick(&[1, 2]), 0),
             Stage::Reads => (rng.pick(&[0, 0, 1]), rng.pick(&[10, 30])),
+            Stage::Retries | Stage::Snapshots => (rng.pick(&[0, 1, 2]), rng.pick(&[0, 0, 5])),
         };
         mix
     }
@@ -47,7 +50,7 @@ impl Stage {
         match self {
             _ if seed <= 3 => 0,
             _ if size < 3 => 20 * size,
-            Stage::Election => 150,
+            Stage::Election | Stage::Retries | Stage::Snapshots => 150,
             _ => 300,
         }
     }

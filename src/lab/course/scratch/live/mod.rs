@@ -18,7 +18,7 @@ use self::disk::Disk;
 use self::network::Arrival;
 use super::program::{Echo, Program};
 use super::properties::Violation;
-use super::protocol::{Event, Input, Outgoing, RANDOM_BOUND, Reply, Request};
+use super::protocol::{Event, Input, Outgoing, RANDOM_BOUND, Reply};
 use crate::config::limits::SCRATCH_REQUEST_TIMEOUT;
 use crate::lab::course::CourseError;
 use crate::raft::types::ServerId;
@@ -105,7 +105,8 @@ impl Server {
                 }
             }
             if let Some(records) = answer.write.filter(|it| !it.is_empty()) {
-                self.disk.append(&records)?;
+                let write = if answer.replace == Some(true) { Disk::replace } else { Disk::append };
+                write(&mut self.disk, &records)?;
                 count += records.len();
                 next = Some(Event::Durable { count });
             }
@@ -120,8 +121,7 @@ impl Server {
             Some(Arrival::Crash) => None,
             Some(Arrival::Message(from, message)) => Some(Event::Message { from, message }),
             Some(Arrival::Request(request, client)) => {
-                let (Request::Set { id, .. } | Request::Get { id, .. }) = request;
-                self.clients.insert(id, (client, Instant::now()));
+                self.clients.insert(request.id(), (client, Instant::now()));
                 Some(Event::Request { request })
             }
             None => {

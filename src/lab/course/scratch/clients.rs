@@ -1,0 +1,34 @@
+//! What the simulated clients request. A new request has the number of its step as its id.
+
+use super::properties::{History, padding};
+use super::protocol::Request;
+use super::schedule::Stage;
+use crate::lab::course::engine::scheduler::Rng;
+
+pub fn key(id: u64) -> String {
+    if id % 8 == 7 { "y" } else { "x" }.into()
+}
+
+/// A set, a new append, or a copy of an earlier append.
+pub fn next_write(history: &mut History, stage: Stage, id: u64, mut rng: Rng) -> Request {
+    if stage == Stage::Snapshots && rng.percent(60) {
+        // Large values fill a disk in few events. No append returns one, so snapshots stay small.
+        return Request::Set { id, key: "y".into(), value: format!("v{id}{}", padding()) };
+    } else if stage < Stage::Retries || rng.percent(10) {
+        return Request::Set { id, key: key(id), value: format!("v{id}") };
+    }
+    let client = rng.pick(&[1, 2]);
+    let sent = history.appends.entry(client).or_default();
+    let repeated = match sent[..] {
+        // The network has delayed a copy.
+        [.., previous, _] if rng.percent(15) => previous,
+        // Even a successful reply may be lost.
+        [.., last] if history.replies.get(&last) != Some(&true) || rng.percent(35) => last,
+        _ => {
+            sent.push(id);
+            let (key, value) = ("x".into(), format!("+{id}"));
+            return Request::Append { id, key, value, client, serial: sent.len() };
+        }
+    };
+    history.requests[&repeated].0.clone()
+}
