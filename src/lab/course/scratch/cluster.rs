@@ -12,7 +12,9 @@ use super::properties::{Check, History, VALID_ANSWER, Violation};
 use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
 use super::recovery::Recovery;
 use super::replay;
+use super::rules::Rules;
 use super::schedule::Stage;
+use super::state::State;
 use crate::config::limits::{
     SCRATCH_RUN_BYTES_MAX, SCRATCH_RUN_MESSAGES_MAX, SCRATCH_TIMEOUT_TICKS_MAX,
 };
@@ -42,9 +44,9 @@ pub enum Mode {
 pub struct Server {
     pub role: Role,
     pub term: u64,
-    pub state: Value,
-    /// The log in `state` when no write was last pending.
-    pub durable_log: Value,
+    pub state: State,
+    /// `state` without the changes that wait for a write.
+    pub durable: State,
     /// The writes that it has applied since it started.
     pub applied: usize,
     pub disk: Vec<Value>,
@@ -66,6 +68,7 @@ pub struct Server {
 pub struct Write {
     records: Vec<Value>,
     replaces: bool,
+    state: State,
 }
 
 /// What has happened in a run.
@@ -81,6 +84,9 @@ pub struct Trace {
     effects: Vec<String>,
     pub recovery: Recovery,
     pub cost: Cost,
+    rules: Rules,
+    /// The first broken rule, and the number of its scene.
+    pub mistake: Option<(String, usize)>,
 }
 
 /// What the servers have sent to each other, and how many writes they have committed.
@@ -197,6 +203,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
                         server.replaced += std::mem::take(&mut server.disk).len();
                     }
                     server.disk.extend(write.records);
+                    server.durable = write.state;
                 }
                 Event::Durable { count: server.replaced + server.disk.len() }
             }
@@ -204,7 +211,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
                 if self.mode == Mode::Record && !server.writes.is_empty() {
                     self.trace.effects.push("loses the records that were not durable".into());
                 }
-                (server.writes, server.replaced, server.applied, server.state) = Default::default();
+                (server.writes, server.replaced, server.applied) = Default::default();
+                server.state = server.durable.clone();
                 let (disk, picture) = (server.disk.clone(), self.mode == Mode::Record);
                 Event::Start { id: step.server, servers: (1..=size).collect(), disk, picture }
             }
@@ -238,20 +246,21 @@ impl<'a, 'b> Cluster<'a, 'b> {
 
     fn perform(&mut self, id: ServerId, answer: Answer) -> Check {
         let server = self.servers.get_mut(&id).expect("the server has answered");
+        let old = std::mem::take(&mut server.state);
         if self.mode == Mode::Record {
-            self.trace.effects.extend(replay::effects(server, &answer));
+            let committed = &self.trace.rules.committed;
+            server.state = old.updated(answer.term, answer.state.as_ref(), committed);
+            self.trace.effects.extend(replay::effects(server, &old, &answer));
         }
         if answer.term != server.term {
             (server.proposals, server.commits) = (0, 0);
         }
         (server.role, server.term) = (answer.role, answer.term);
-        server.state = answer.state.unwrap_or(server.state.take());
         if let Some(records) = answer.write.filter(|it| !it.is_empty()) {
             let replaces = answer.replace == Some(true);
-            server.writes.push_back(Write { records, replaces });
-        }
-        if server.writes.is_empty() {
-            server.durable_log = server.state["log"].clone();
+            server.writes.push_back(Write { records, replaces, state: server.state.clone() });
+        } else if server.writes.is_empty() {
+            server.durable = server.state.clone();
         }
         for (position, Outgoing { to, message }) in (0..).zip(answer.send.unwrap_or_default()) {
             let (kind, serial) = (replay::kind(&message), (self.now, position));
@@ -259,6 +268,12 @@ impl<'a, 'b> Cluster<'a, 'b> {
             self.trace.cost.bytes += message.to_string().len();
             self.network.push(Packet { from: id, to, kind, serial, message });
         }
+        if self.mode == Mode::Record
+            && let Some(mistake) = self.trace.rules.check(id, &old, &self.servers)
+        {
+            self.trace.mistake.get_or_insert((mistake, self.trace.scenes.len() + 1));
+        }
+        let server = self.servers.get_mut(&id).expect("the server has answered");
         if server.role == Role::Leader {
             self.history.check_leader(id, server.term)?;
         }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use super::cluster::{Cost, Pool, Server};
+use super::cluster::{Cost, Pool, Server, Trace};
 use super::program::{Echo, Program};
 use super::properties::Violation;
 use super::replay;
@@ -106,20 +106,19 @@ fn explain(
     let Err(Violation { property, mut detail }) = outcome.result.clone() else { return Ok(()) };
     if outcome.is_stuck() {
         let faulty = outcome.trace.recovery.scenes;
-        outcome.trace.scenes.truncate(faulty + RECOVERY_STEPS_SHOWN);
+        let guilty = outcome.trace.mistake.as_ref().map_or(0, |it| it.1);
+        outcome.trace.scenes.truncate(guilty.max(faulty + RECOVERY_STEPS_SHOWN));
         detail += &format!(".\nThe recovery follows step {faulty}. Only its start is shown");
     }
     writeln!(output, "\n  {}\n", detail.replace('\n', "\n  "))?;
     let (seed, size, scenes) = (outcome.seed, outcome.size, &outcome.trace.scenes);
-    let first = scenes.len().saturating_sub(GRADER_STEPS_SHOWN_MAX);
-    for (number, scene) in (1..).zip(scenes).skip(first) {
-        writeln!(output, "{number:>6}  {}", scene.sentence)?;
-    }
+    let mistake = outcome.trace.mistake.as_ref();
+    print_steps(&outcome.trace, output)?;
     if !scenes.is_empty() {
         let blank = |id| replay::picture(ServerId(id), &Server::default(), size);
         let (start, detail) = ((1..=size).map(blank).collect(), &detail);
         let recording =
-            Recording { seed, start, scenes, property, detail, location: None, mistake: None };
+            Recording { seed, start, scenes, property, detail, location: None, mistake };
         // No text may end the script element.
         let element = RECORDING_ELEMENT.to_owned() + &recording.to_json().replace('<', "\\u003c");
         let html =
@@ -132,4 +131,21 @@ fn explain(
         }
     }
     writeln!(output, "  replay  {} --stage {stage} --seed {seed}\n", grading.command)
+}
+
+/// Prints the steps that lead to the first mistake, and those that lead to the violation.
+fn print_steps(Trace { scenes, mistake, .. }: &Trace, output: &mut dyn Write) -> io::Result<()> {
+    let packets = Vec::from_iter(scenes.iter().flat_map(|it| &it.sent));
+    let guilty = mistake.as_ref().map_or(scenes.len(), |it| it.1);
+    for (number, scene) in (1..).zip(scenes).skip(guilty.saturating_sub(GRADER_STEPS_SHOWN_MAX)) {
+        writeln!(output, "{number:>6}  {}", scene.sentence)?;
+        if let Some(position) = scene.received {
+            writeln!(output, "            {}", packets[position].message.text)?;
+        }
+        if let Some((text, _)) = mistake.as_ref().filter(|_| number == guilty) {
+            writeln!(output, "   ^^^  The first mistake: {text}.")?;
+        }
+    }
+    let Some((text, _)) = mistake else { return Ok(()) };
+    writeln!(output, "\n  cause   step {guilty}: {text}")
 }

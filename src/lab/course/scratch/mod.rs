@@ -14,6 +14,7 @@
 //! | `scenarios.rs` | faults in an order that chance would seldom find |
 //! | `recovery.rs` | the periods without faults; Liveness |
 //! | `properties.rs` | the safety properties that can be seen from outside |
+//! | `state.rs`, `rules.rs` | the state that a program reports, and its first mistake |
 //! | `replay.rs` | a step in words and as a picture |
 //! | `search.rs`, `grade.rs` | finds and shrinks a failing run; reports on the stages |
 //! | `live/` | the real cluster |
@@ -28,9 +29,11 @@ mod properties;
 mod protocol;
 mod recovery;
 mod replay;
+mod rules;
 mod scenarios;
 mod schedule;
 mod search;
+mod state;
 
 pub(crate) use self::grade::{Grading, grade};
 pub(crate) use self::handout::{Language, NAME, SUMMARY, write};

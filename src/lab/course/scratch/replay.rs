@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::cluster::Server;
 use super::properties::shorten;
 use super::protocol::{Answer, Event, Request};
+use super::state::State;
 use crate::config::limits::SCRATCH_KINDS_MAX;
 use crate::lab::course::engine::recording::Label;
 use crate::lab::course::engine::{Action, Step};
@@ -42,11 +43,18 @@ pub fn label(message: &Value) -> Label {
     Label { term, entries, is_refusal: false, text: shorten(&text, TEXT_BYTES_MAX) }
 }
 
-pub fn effects(before: &Server, answer: &Answer) -> Vec<String> {
-    let mut effects = Vec::new();
-    if (before.role, before.term) != (answer.role, answer.term) {
+/// `server` has its new `state`, but still its old role and term.
+pub fn effects(server: &Server, old: &State, answer: &Answer) -> Vec<String> {
+    let (mut effects, new) = (Vec::new(), &server.state);
+    if (server.role, server.term) != (answer.role, answer.term) {
         effects.push(format!("becomes {} in term {}", answer.role.name(), answer.term));
     }
+    effects.extend(new.new_vote(old).map(|it| format!("votes for {it}")));
+    let kept = new.shared(&old.log);
+    effects.extend(change("drops", kept, old.log.len()));
+    effects.extend(change("appends", kept.max(new.snapshot_index), new.log.len()));
+    effects.extend(change("commits", old.commit_index, new.commit_index));
+    effects.extend(change("compacts", old.snapshot_index, new.snapshot_index));
     effects.extend(answer.write.iter().flatten().take(1).map(|_| "begins a write".into()));
     let sent = answer.send.iter().flatten();
     effects.extend(sent.map(|it| format!("sends {} to {}", kind(&it.message), it.to)));
@@ -59,6 +67,13 @@ pub fn effects(before: &Server, answer: &Answer) -> Vec<String> {
     effects
 }
 
+fn change(verb: &str, after: usize, last: usize) -> Option<String> {
+    match last.checked_sub(after + 1)? {
+        0 => Some(format!("{verb} entry {last}")),
+        _ => Some(format!("{verb} entries {} to {last}", after + 1)),
+    }
+}
+
 /// Describes a step that has sent `event` to its server `count` times.
 pub fn sentence(step: Step, event: &Event, count: u32, effects: Vec<String>) -> String {
     let name = step.server;
@@ -68,7 +83,7 @@ pub fn sentence(step: Step, event: &Event, count: u32, effects: Vec<String>) -> 
         Event::Tick if count == 1 => format!("A tick passes at {name}"),
         Event::Tick => format!("{count} ticks pass at {name}"),
         Event::Message { from, message } => {
-            format!("{name} receives {} from {from} ({})", kind(message), label(message).text)
+            format!("{name} receives {} from {from}", kind(message))
         }
         Event::Request { request: Request::Set { id, key, value } } => {
             format!(
@@ -102,19 +117,17 @@ pub fn topic(step: Step) -> &'static str {
 
 /// A `ServerChange` of `src/dashboard/web/replay/recording.js`.
 pub fn picture(id: ServerId, server: &Server, size: u32) -> String {
-    let log = server.state["log"].as_array().map_or(&[][..], Vec::as_slice);
+    let State { log, commit_index: commit, voted_for, .. } = &server.state;
     let (mut terms, mut last) = (Vec::new(), 0);
     for run in log.chunk_by(PartialEq::eq) {
-        let (term, first) = (run[0].as_u64().unwrap_or_default(), last + 1);
+        let (term, first) = (run[0], last + 1);
         last += run.len() as u64;
         terms.push(json!({ "term": term, "first": first, "last": last }));
     }
-    let durable =
-        log.iter().enumerate().take_while(|(at, it)| server.durable_log[at] == **it).count();
-    let commit = server.state["commit_index"].as_u64().unwrap_or_default().min(last);
+    let durable = server.durable.shared(log);
     let state = json!({
         "id": id, "role": server.role.name(), "term": server.term, "leader": null,
-        "voted_for": server.state["voted_for"].as_u64(), "voters": Vec::from_iter(1..=size),
+        "voted_for": voted_for, "voters": Vec::from_iter(1..=size),
         "learner": null, "timer": null, "snapshot": null, "receiving": null, "first_index": 1,
         "last_index": last, "durable_index": durable, "commit_index": commit,
         "applied_index": commit, "terms": terms, "entries": [], "followers": [],

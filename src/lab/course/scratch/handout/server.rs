@@ -65,6 +65,11 @@ impl Server {
 
     /// TODO: for `persistence`, do what had to wait for the first `count` records.
     fn on_durable(&mut self, count: usize) {}
+
+    /// TODO: with this, the report can name your first mistake. `log` has each entry's term.
+    fn state(&self) -> Value {
+        json!({"log": [], "commit_index": 0, "voted_for": null})
+    }
 }
 
 fn main() -> std::io::Result<()> {
@@ -91,6 +96,7 @@ fn main() -> std::io::Result<()> {
         answer["seq"] = field("seq");
         answer["role"] = json!(server.role);
         answer["term"] = json!(server.term);
+        answer["state"] = server.state();
         println!("{answer}");
     }
     Ok(())

@@ -1,0 +1,109 @@
+//! Finds the first step of a failing run that breaks a rule of Figure 2 or 3.
+//!
+//! The damage that fails a stage often comes long after that step, and on another server.
+
+use std::collections::BTreeMap;
+
+use super::cluster::Server;
+use super::protocol::Role;
+use super::state::State;
+use crate::raft::types::ServerId;
+
+#[derive(Default)]
+pub struct Rules {
+    /// The longest prefix that any server has committed.
+    pub committed: Vec<u64>,
+    /// The latest log of each term's leader.
+    leaders: BTreeMap<u64, Vec<u64>>,
+    /// The last entry with which a candidate has campaigned in a term.
+    candidates: BTreeMap<(u64, ServerId), (u64, usize)>,
+}
+
+type Servers = BTreeMap<ServerId, Server>;
+
+impl Rules {
+    /// What the server `id` has done wrong since its state was `old`.
+    pub fn check(&mut self, id: ServerId, old: &State, servers: &Servers) -> Option<String> {
+        let server @ Server { role, state: new, .. } = &servers[&id];
+        let mistake = match role {
+            _ if server.has_just_started => check_restart(old, new),
+            Role::Leader => self.check_leader(id, old, servers),
+            _ => self.check_vote(old, new).or_else(|| self.check_follower(old, new)),
+        };
+        if *role == Role::Leader {
+            self.leaders.insert(new.term, new.log.clone());
+        } else if new.new_vote(old) == Some(id) && !server.has_just_started {
+            self.candidates.insert((new.term, id), new.last_entry());
+        }
+        if new.commit_index > self.committed.len() {
+            self.committed = new.log[..new.commit_index].to_vec();
+        }
+        mistake.map(|it| format!("{id} {it}"))
+    }
+
+    fn check_vote(&self, old: &State, new: &State) -> Option<String> {
+        let term = new.term;
+        if term < old.term {
+            return Some(format!("goes back from term {} to term {term} (§5.1)", old.term));
+        } else if let Some(first) = old.new_vote(new).filter(|_| term == old.term) {
+            return Some(format!("withdraws its vote for {first} in term {term} (§5.2)"));
+        }
+        let candidate = new.new_vote(old)?;
+        (*self.candidates.get(&(term, candidate))? < old.last_entry().min(new.last_entry()))
+            .then(|| format!("votes for {candidate}, whose log is less up-to-date (§5.4.1)"))
+    }
+
+    fn check_follower(&self, old: &State, new: &State) -> Option<String> {
+        let leader = self.leaders.get(&new.term).map_or(&self.committed, |it| it);
+        let (kept, matching) = (new.shared(&old.log), new.shared(leader));
+        let committed = new.shared(&self.committed);
+        Some(if kept < old.shared(leader) {
+            format!("drops entry {}, which does not conflict with its leader (§5.3)", kept + 1)
+        } else if kept.max(matching).max(committed) < new.log.len() {
+            let leader = format!("a leader of term {}", new.term);
+            format!(
+                "accepts entries, but its entry {} does not match {leader} (§5.3)",
+                matching + 1
+            )
+        } else if new.commit_index > committed {
+            format!("commits its entry {}, which no leader has committed (§5.3)", committed + 1)
+        } else {
+            return None;
+        })
+    }
+
+    fn check_leader(&self, id: ServerId, old: &State, servers: &Servers) -> Option<String> {
+        let new @ &State { term, commit_index: index, .. } = &servers[&id].state;
+        let (size, commits) = (servers.len(), index > new.shared(&self.committed));
+        let disks = || servers.values().map(|it| &it.durable);
+        // A server in a later term no longer shows its vote.
+        let may_have_voted =
+            |it: &&State| it.term > term || it.term == term && it.voted_for == Some(id);
+        let votes = disks().filter(may_have_voted).count();
+        let copies = disks().filter(|it| it.shared(&new.log) >= index).count();
+        let is_newest = self.leaders.keys().all(|&it| it < term);
+        Some(if new.voted_for.is_some() && votes <= size / 2 && size > 1 {
+            format!("leads term {term} with the durable votes of {votes} of {size} servers (§5.2)")
+        } else if is_newest && !new.log.starts_with(&self.committed) {
+            "is elected without all committed entries (Leader Completeness)".into()
+        } else if !new.log.starts_with(&old.log) {
+            "drops entries while it leads (Leader Append-Only)".into()
+        } else if commits && copies <= size / 2 {
+            format!("commits entry {index}, which is durable on {copies} of {size} servers (§5.3)")
+        } else if commits && copies < size && new.log[index - 1] != term {
+            format!("commits entry {index} of an earlier term by counting its replicas (§5.4.2)")
+        } else {
+            return None;
+        })
+    }
+}
+
+fn check_restart(durable: &State, new: &State) -> Option<String> {
+    let lost = match durable.new_vote(new) {
+        _ if new.term < durable.term => format!("its term {}", durable.term),
+        Some(candidate) if new.term == durable.term => format!("its vote for {candidate}"),
+        _ if new.log.starts_with(&durable.log) => return None,
+        _ => format!("its entry {}", new.shared(&durable.log) + 1),
+    };
+    Some(format!("restarts without {lost}, which is persistent state (Figure 2)"))
+}
