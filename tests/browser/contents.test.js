@@ -35,7 +35,8 @@ const cells = (selector) => page.$$eval(`[data-log="1"] .log-cell${selector}`, (
   all.map((cell) => {
     const { content, display, width } = getComputedStyle(cell, '::after');
     const isDrawn = display !== 'none' && parseFloat(width) > 30;
-    return { text: isDrawn && content, opacity: Number(getComputedStyle(cell).opacity) };
+    const isPale = getComputedStyle(cell).getPropertyValue('--pale') !== '';
+    return { text: isDrawn && content, isPale };
   }));
 
 test('internal entries stand back, and commands do not', async () => {
@@ -43,9 +44,9 @@ test('internal entries stand back, and commands do not', async () => {
   await write('SET a 1');
   await hasRow('a', '1', '1', '1');
   await page.locator('[data-log="1"] [data-text="SET a 1"]').waitFor();
-  assert.deepEqual(await cells('[data-text="SET a 1"]'), [{ text: '"SET a 1"', opacity: 1 }]);
+  assert.deepEqual(await cells('[data-text="SET a 1"]'), [{ text: '"SET a 1"', isPale: false }]);
   const internal = await cells(':is([data-text="no-op"], [data-text="internal"])');
-  assert.ok(internal.length > 0 && internal.every((it) => it.opacity < 0.5));
+  assert.ok(internal.length > 0 && internal.every((it) => it.isPale));
 });
 
 test('a long log still shows its commands, and the table states its limit', async () => {
