@@ -1,13 +1,14 @@
 // The card beside the diagram. In a lesson it holds the caption. In a replay it describes the run,
-// and explains the violation once the replay has reached it.
+// and explains the violation once the replay has reached it. In a grader's replay it also names
+// the first mistake, and says what the current step does.
 
 import { html, setAttributes, setText } from '../shared/dom.js';
 import { commandButton, setIdle } from './controls.js';
 import { countWhile } from './outline.js';
 
 /** @import {Actions} from './controls.js' */
-/** @import {Outline} from './outline.js' */
-/** @import {Recording, Violation} from './recording.js' */
+/** @import {Mistake, Outline} from './outline.js' */
+/** @import {RecordedMessage, Recording, Violation} from './recording.js' */
 
 /** @typedef {{element: HTMLElement, render(step: number): void}} Commentary */
 
@@ -91,13 +92,16 @@ function answer(text) {
  * @param {Actions} actions
  * @returns {Commentary}
  */
-export function createReport(recording, { stops }, actions) {
+export function createReport(recording, { stops, isGraded, mistake }, actions) {
   const { violation } = recording;
   const heading = html('h2');
-  const overview = describeRun(recording);
-  const explanation = violation && explainViolation(recording, violation);
+  const current = isGraded ? createStepReport(recording, mistake) : null;
+  const overview = current?.element ?? describeRun(recording);
+  const last = isGraded && violation ? describeLastStep(recording, violation, mistake) : [];
+  const explanation = violation && explainViolation(recording, violation, last);
   const previous = commandButton(actions, 'previous', 'Previous event');
   const next = commandButton(actions, 'next', 'Next event');
+  const back = commandButton(actions, 'mistake', 'Jump to the mistake', { class: 'danger' });
   const jump = commandButton(actions, 'violation', 'Jump to the violation', { class: 'danger' });
   const element = html(
     'section',
@@ -105,20 +109,99 @@ export function createReport(recording, { stops }, actions) {
     html('header', { 'aria-live': 'polite' }, heading),
     overview,
     explanation,
-    html('footer', {}, previous, next, violation && jump),
+    html('footer', {}, previous, next, mistake && back, violation && jump),
   );
   return {
     element,
     render(step) {
       const isViolated = violation !== null && step >= violation.step;
-      setText(heading, isViolated ? `Violated: ${violation.property}` : 'This run');
-      setAttributes(element, { 'data-violated': isViolated });
+      const isMistake = step === mistake?.step;
+      const title = isMistake ? `The first mistake: step ${step}` : 'This run';
+      setText(heading, isViolated ? `Violated: ${violation.property}` : title);
+      setAttributes(element, { 'data-violated': isViolated, 'data-mistake': isMistake });
+      current?.render(step);
+      setIdle(back, isMistake);
       overview.hidden = isViolated;
       if (explanation) explanation.hidden = !isViolated;
       setIdle(previous, !(stops[0] < step));
       setIdle(next, !(stops[stops.length - 1] > step));
     },
   };
+}
+
+/**
+ * The body of a grader's report before the violation.
+ * @param {Recording} recording
+ * @param {Mistake | null} mistake
+ * @returns {Commentary}
+ */
+function createStepReport(recording, mistake) {
+  const { violation, summary } = recording;
+  const element = html('div', { class: 'commentary-body', 'data-part': 'step', tabindex: 0 });
+  const outcome = `Later, step ${violation?.step} violates ${violation?.property}.`;
+  let [shown, isOpen] = [-1, false];
+  return {
+    element,
+    render(step) {
+      if (step === shown) return;
+      shown = step;
+      isOpen = element.querySelector('details')?.open ?? isOpen;
+      const intro = step === mistake?.step
+        ? [html('p', { class: 'mistake' }, mistake.text), html('p', { class: 'muted' }, outcome)]
+        : [html('p', { class: 'muted' }, mistake ? nameMistake(mistake) : summary)];
+      element.replaceChildren(...intro, ...describeStep(recording, step, isOpen));
+    },
+  };
+}
+
+/**
+ * @param {Mistake} mistake
+ * @returns {string}
+ */
+function nameMistake({ step, text }) {
+  return `The first mistake is in step ${step}: ${text}`;
+}
+
+/**
+ * @param {Recording} recording
+ * @param {Violation} violation
+ * @param {Mistake | null} mistake
+ * @returns {HTMLElement[]}
+ */
+function describeLastStep(recording, { step, detail }, mistake) {
+  // The grader of the core's exercises has the mistake in the detail, without its period.
+  const isNew = mistake && !detail.includes(mistake.text.slice(0, -1));
+  const intro = isNew ? [html('p', { class: 'mistake' }, nameMistake(mistake))] : [];
+  return [...intro, ...describeStep(recording, step, false)];
+}
+
+/**
+ * What a step does, and the messages that it receives and sends.
+ * @param {Recording} recording
+ * @param {number} step
+ * @param {boolean} isOpen Whether the messages are unfolded.
+ * @returns {HTMLElement[]}
+ */
+function describeStep({ steps, messages }, step, isOpen) {
+  const sentence = steps[step].events?.[0]?.text ?? 'Nothing has happened yet.';
+  const effects = html('p', {}, html('strong', {}, `Step ${step}: `), sentence);
+  const received = messages.filter((it) => it.ended_step === step && !it.is_lost);
+  const sent = messages.filter((it) => it.sent_step === step);
+  // A message that the network duplicates is recorded once for each arrival.
+  const lines = [...new Set([...received, ...sent].map(messageLine))];
+  if (lines.length === 0) return [effects];
+  const summary = html('summary', {}, `Messages of this step (${lines.length})`);
+  const contents = lines.map((line) => html('pre', {}, line));
+  return [effects, html('details', { class: 'step-messages', open: isOpen }, summary, ...contents)];
+}
+
+/**
+ * @param {RecordedMessage} message
+ * @returns {string}
+ */
+function messageLine({ from, to, kind, term, text, sent_step }) {
+  const name = term === null ? kind : `${kind} of term ${term}`;
+  return `n${from} → n${to}: ${name}, sent in step ${sent_step}\n${text}`;
 }
 
 /**
@@ -138,14 +221,16 @@ function describeRun({ summary, omitted, command }) {
 /**
  * @param {Recording} recording
  * @param {Violation} violation
+ * @param {HTMLElement[]} lastStep Shown below the detail.
  * @returns {HTMLElement}
  */
-function explainViolation({ faults, command }, { detail, rule, source, diff }) {
+function explainViolation({ faults, command }, { detail, rule, source, diff }, lastStep) {
   const list = html('ul', {}, ...faults.map((fault) => html('li', {}, fault)));
   return html(
     'div',
     { class: 'commentary-body', 'data-part': 'violation', tabindex: 0 },
     html('p', { class: 'violation-detail' }, detail),
+    ...lastStep,
     html(
       'dl',
       {},

@@ -8,7 +8,7 @@ import { formatTime } from './outline.js';
 
 /**
  * @typedef {'first' | 'back' | 'play' | 'forward' | 'last' | 'previous' | 'next' | 'violation' |
- *   'toggleHeartbeats' | 'zoomIn' | 'zoomOut'} Command
+ *   'mistake' | 'toggleHeartbeats' | 'zoomIn' | 'zoomOut'} Command
  */
 
 /**
@@ -44,6 +44,7 @@ const SHORTCUTS = new Map([
   ['pageup', 'previous'],
   ['n', 'next'],
   ['pagedown', 'next'],
+  ['m', 'mistake'],
   ['v', 'violation'],
   ['h', 'toggleHeartbeats'],
   ['+', 'zoomIn'],
@@ -154,10 +155,11 @@ function createSpeed(actions) {
  * @param {Outline} outline
  * @returns {HTMLElement}
  */
-function createMarks({ steps, violation }, { events }) {
+function createMarks({ steps, violation }, { events, electionsWon, mistake }) {
   const kinds = {
     fault: events.filter((event) => event.topic === 'fault'),
-    election: events.filter((event) => event.tag === 'C2'),
+    election: electionsWon,
+    mistake: mistake ? [mistake] : [],
     violation: violation ? [violation] : [],
   };
   const marks = html('div', { class: 'scrubber-marks', 'aria-hidden': 'true' });
@@ -181,7 +183,7 @@ function createMarks({ steps, violation }, { events }) {
  * @param {Outline} outline
  * @returns {HTMLElement}
  */
-function createHints({ violation }, { captions }) {
+function createHints({ violation }, { captions, mistake }) {
   /** @type {(text: string, ...keys: string[]) => HTMLElement} */
   const hint = (text, ...keys) => html('span', {}, ...keys.map((it) => html('kbd', {}, it)), text);
   /** @type {(text: string, kind: string) => HTMLElement} */
@@ -194,11 +196,13 @@ function createHints({ violation }, { captions }) {
     hint('play', 'Space'),
     hint(captions.length > 0 ? 'previous, next' : 'previous, next event', 'P', 'N'),
     hint('first, last', 'Home', 'End'),
+    mistake && hint('mistake', 'M'),
     violation && hint('violation', 'V'),
     hint('heartbeats', 'H'),
     hint('zoom', '−', '+'),
     mark('leader elected', 'election'),
     mark('fault', 'fault'),
+    mistake && mark('first mistake', 'mistake'),
     violation && mark('violation', 'violation'),
   );
 }

@@ -46,6 +46,7 @@ export function draw(recording, outline, flights, view) {
   const front = [
     ...[...outline.roles].flatMap(([id, all]) => inView(all).map((it) => drawRole(id, it, view))),
     ...drawEvents(outline.events.slice(from, to), view),
+    ...drawMistake(recording, outline, view),
     ...drawViolation(recording, view),
   ];
   return { back, front };
@@ -182,6 +183,28 @@ function drawEvents(events, view) {
       ? svg('path', { ...look, d: `M${x - r} ${y}l${r} ${-r}l${r} ${r}l${-r} ${r}z` }, title)
       : svg('circle', { ...look, cx: x, cy: y, r: r * 0.55 }, title);
   });
+}
+
+/**
+ * The label moves left of the violation's label if necessary, and is omitted if it does not fit.
+ * @param {Recording} recording
+ * @param {Outline} outline
+ * @param {View} view
+ * @returns {SVGElement[]}
+ */
+function drawMistake({ violation }, { mistake }, view) {
+  if (!violation || !mistake || mistake.step < view.first || mistake.step > view.last) return [];
+  const [x, label] = [view.x(mistake.step), 'first mistake'];
+  const end = Math.min(x, view.x(violation.step) - 4.4 * view.rem) - 0.4 * view.rem;
+  const fits = end - label.length * CHARACTER * view.rem >= view.x(view.first);
+  return [
+    svg(
+      'g',
+      { class: 'st-mistake' },
+      svg('line', { x1: x, x2: x, y1: view.top, y2: view.bottom }),
+      fits && svg('text', { x: end, y: 0.75 * view.rem }, label),
+    ),
+  ];
 }
 
 /**

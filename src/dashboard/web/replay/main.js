@@ -26,10 +26,14 @@ function showPage(recording) {
   }
 
   let timer = 0;
+  /** @type {number | undefined} */
+  let opening;
   const player = createPlayer(main, recording, {
     onStep(step) {
       clearTimeout(timer);
-      if (step === 0 && !location.hash) return;
+      opening ??= step;
+      // Without a step in the address, a reload after the next grading opens at the new mistake.
+      if (step === opening && !location.hash) return;
       timer = setTimeout(() => history.replaceState(null, '', `#step=${step}`), ADDRESS_DELAY_MS);
     },
   });

@@ -20,7 +20,16 @@ import { forEachState, placeOf } from './history.js';
  */
 
 /**
+ * The first step that breaks a rule. The violation that it causes may come much later.
+ * @typedef {{step: number, text: string}} Mistake
+ */
+
+/**
  * @typedef {object} Outline
+ * @property {boolean} isGraded A grader has recorded the run. Its events have no tags.
+ * @property {Mistake | null} mistake
+ * @property {number} opening The step that is shown first.
+ * @property {{step: number}[]} electionsWon In order.
  * @property {StepEvent[]} events In order.
  * @property {number[]} captions The steps that have a caption.
  * @property {number[]} stops Where Next and Previous go: the captions, or else the notable events.
@@ -31,6 +40,8 @@ import { forEachState, placeOf } from './history.js';
 const NOTABLE_TOPICS = ['fault', 'violation', 'membership'];
 /** An election begins, an election is won, entries are deleted, a snapshot is installed. */
 const NOTABLE_TAGS = ['C1', 'C2', 'AE3', 'IS6', 'IS7'];
+/** How the event of a mistake starts in `src/lab/course/engine/recording.rs`. */
+const MISTAKE = 'The first mistake: ';
 
 /**
  * @param {Recording} recording
@@ -46,10 +57,40 @@ export function outlineOf(recording) {
     })),
   );
   const captions = recording.steps.flatMap((step, position) => (step.caption ? [position] : []));
-  const notable = events.filter(isNotable).map((event) => event.step);
-  if (recording.violation) notable.push(recording.violation.step);
+  const { violation, has_clock } = recording;
+  // The full simulator has a clock, a mutant has a diff, and a lesson has captions.
+  const isGraded = Boolean(violation) && !has_clock && !violation?.diff && captions.length === 0;
+  const mistake = isGraded ? findMistake(events) : null;
+  const opening = isGraded ? (mistake ?? violation)?.step ?? 0 : 0;
+  const spans = spansOf(recording);
+  const electionsWon = isGraded
+    ? roleChanges(spans.roles, 'leader')
+    : events.filter((event) => event.tag === 'C2');
+  const elections = isGraded ? [...roleChanges(spans.roles, 'candidate'), ...electionsWon] : [];
+  const notable = [...events.filter(isNotable), ...elections].map((it) => it.step);
+  if (violation) notable.push(violation.step);
   const stops = captions.length > 0 ? captions : [...new Set(notable)].sort((a, b) => a - b);
-  return { events, captions, stops, ...spansOf(recording) };
+  return { isGraded, mistake, opening, electionsWon, events, captions, stops, ...spans };
+}
+
+/**
+ * @param {StepEvent[]} events
+ * @returns {Mistake | null}
+ */
+function findMistake(events) {
+  const event = events.find((it) => it.topic === 'violation' && it.text.startsWith(MISTAKE));
+  return event ? { step: event.step, text: event.text.slice(MISTAKE.length) } : null;
+}
+
+/**
+ * The steps in which a server takes a role, or takes it again in a new term.
+ * @param {Outline['roles']} roles
+ * @param {string} role
+ * @returns {{step: number}[]} In order.
+ */
+function roleChanges(roles, role) {
+  const spans = [...roles.values()].flat().filter((span) => span.kind === role);
+  return spans.map((span) => ({ step: span.start })).sort((a, b) => a.step - b.step);
 }
 
 /**

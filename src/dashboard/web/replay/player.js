@@ -41,6 +41,7 @@ const FRAME_MS_MAX = 250;
 export function createPlayer(container, recording, options = {}) {
   const outline = outlineOf(recording);
   const playback = new Playback(recording.steps.length - 1);
+  playback.seek(outline.opening);
   const settings = { speed: 1, showsHeartbeats: true };
   const animation = createAnimation((elapsedMs) => {
     playback.advance(elapsedMs, paceAt(outline, playback.step) * settings.speed);
@@ -102,13 +103,14 @@ function paceAt({ captions }, step) {
  * @param {Outline} outline
  * @returns {Omit<Actions, 'setSpeed' | 'toggleHeartbeats' | 'zoomIn' | 'zoomOut'>}
  */
-function navigation(playback, { violation }, { stops, captions }) {
+function navigation(playback, { violation }, { stops, captions, mistake }) {
   return {
     seek: (step) => playback.seek(step),
     first: () => playback.seek(0),
     last: () => playback.seek(playback.last),
     back: () => playback.nudge(-1),
     forward: () => playback.nudge(1),
+    mistake: () => mistake && playback.seek(mistake.step),
     violation: () => violation && playback.seek(violation.step),
     previous: () => playback.seek(stops.findLast((it) => it < playback.step) ?? playback.step),
     next() {
@@ -149,6 +151,7 @@ function createParts(container, recording, outline, actions, { onStep, links = [
   const element = html('div', { class: 'player' }, stage, middle, controls.element);
   // Internal entries stand back only where clients' commands are the subject.
   setAttributes(element, { 'data-all-internal': !hasCommands(recording) });
+  setAttributes(element, { 'data-graded': outline.isGraded });
   container.append(element);
   // An event's key starts with its step.
   const onEvent = (/** @type {string} */ key) => actions.seek(parseInt(key, 10));
