@@ -19,8 +19,6 @@ pub struct Shared {
     /// The most requests that a client has in flight. A closed loop always has that many.
     pub pipeline: usize,
     pub is_open_loop: bool,
-    /// For reads from any socket.
-    pub buffer: Vec<u8>,
 }
 
 pub enum State {
@@ -96,27 +94,17 @@ impl Client {
     ///
     /// `until_eof`: the server has closed the connection and no further event will report it, so
     /// keep reading after a short read.
-    pub fn receive(&mut self, until_eof: bool, shared: &mut Shared) -> Result<(), Closed> {
-        let mut buffer = std::mem::take(&mut shared.buffer);
-        let result = self.receive_into(&mut buffer, until_eof, shared);
-        shared.buffer = buffer;
-        result?;
-        self.send()?;
-        if self.draining && self.in_flight.is_empty() { Err(Closed::Drained) } else { Ok(()) }
-    }
-
-    fn receive_into(
+    pub fn receive(
         &mut self,
         buffer: &mut [u8],
         until_eof: bool,
         shared: &mut Shared,
     ) -> Result<(), Closed> {
-        loop {
-            let State::Connected(stream) = &mut self.state else { return Ok(()) };
+        while let State::Connected(stream) = &mut self.state {
             let count = match stream.read(buffer) {
                 Ok(0) => return Err(Closed::Failed("the server closed the connection".to_owned())),
                 Ok(count) => count,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => return Err(error.into()),
             };
@@ -133,9 +121,11 @@ impl Client {
                 self.partial_reply = bytes;
             }
             if !may_have_more && !until_eof {
-                return Ok(());
+                break;
             }
         }
+        self.send()?;
+        if self.draining && self.in_flight.is_empty() { Err(Closed::Drained) } else { Ok(()) }
     }
 
     /// Consumes all complete replies and returns their total length.
@@ -226,11 +216,7 @@ impl Client {
         for request in self.in_flight.drain(..) {
             stats.record(&request, Outcome::Lost, now);
         }
-        self.output.clear();
-        self.sent_bytes = 0;
-        self.partial_reply.clear();
-        (self.draining, self.has_sent) = (false, false);
-        self.state = State::Backoff(until);
+        *self = Client { server: self.server, failures: self.failures, ..Client::new(until) };
     }
 }
 

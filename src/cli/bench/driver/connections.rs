@@ -41,7 +41,7 @@ impl Driver<'_> {
         let sent = if event.is_writable() { client.send() } else { Ok(()) };
         let received = sent.and_then(|()| {
             if event.is_readable() || event.is_read_closed() || event.is_error() {
-                client.receive(event.is_read_closed(), &mut self.shared)
+                client.receive(&mut self.buffer, event.is_read_closed(), &mut self.shared)
             } else {
                 Ok(())
             }

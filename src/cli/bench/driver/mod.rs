@@ -69,6 +69,8 @@ pub struct Driver<'a> {
     stop: &'a AtomicBool,
     clients: Vec<Client>,
     shared: Shared,
+    /// For reads from any socket.
+    buffer: Vec<u8>,
     poll: Poll,
     /// Present in an open loop, once the clients are connected.
     schedule: Option<Schedule>,
@@ -109,7 +111,6 @@ impl<'a> Driver<'a> {
             protocol,
             pipeline: options.pipeline,
             is_open_loop: options.rate.is_some(),
-            buffer: vec![0; READ_BYTES_MAX],
         };
         Ok(Driver {
             measuring: options.warmup.is_zero(),
@@ -120,6 +121,7 @@ impl<'a> Driver<'a> {
             stop,
             clients: (0..clients).map(|_| Client::new(now)).collect(),
             shared,
+            buffer: vec![0; READ_BYTES_MAX],
             poll: Poll::new()?,
             leadership: targets.leadership(),
             start: now,
