@@ -18,16 +18,6 @@ use crate::cli::client::resp::Received;
 use crate::cli::exit::{FAILED, Failure};
 use crate::cli::output;
 
-/// What an admission asks for.
-#[derive(Clone, Copy)]
-enum Newcomer {
-    /// A voter or, in the place of a read replica, its successor.
-    Member {
-        replaces: Option<u32>,
-    },
-    ReadReplica,
-}
-
 /// Returns what to report.
 pub fn add(
     context: &mut Context,
@@ -64,9 +54,8 @@ pub fn add(
         }
         new = None;
     }
-    let newcomer =
-        if is_read_replica { Newcomer::ReadReplica } else { Newcomer::Member { replaces: None } };
-    let id = admit(&mut context.cluster, view, place, newcomer, new.as_ref())?;
+    let options: &[&str] = if is_read_replica { &["LEARNER"] } else { &[] };
+    let id = admit(&mut context.cluster, view, place, options, new.as_ref())?;
     arrival::wait(context, id)
 }
 
@@ -134,8 +123,9 @@ pub fn replace(
         }
         view = context.cluster.view()?;
     };
-    let newcomer = Newcomer::Member { replaces: is_lost.then_some(former) };
-    let id = admit(&mut context.cluster, view, place, newcomer, new.as_ref())?;
+    // The successor of a read replica is a read replica, even without `LEARNER`.
+    let options: &[&str] = if is_lost { &["REPLACES", &former.to_string()] } else { &[] };
+    let id = admit(&mut context.cluster, view, place, options, new.as_ref())?;
     arrival::wait(context, id)
 }
 
@@ -164,7 +154,7 @@ fn admit(
     cluster: &mut Cluster,
     view: View,
     place: u32,
-    newcomer: Newcomer,
+    options: &[&str],
     new: Option<&Addresses>,
 ) -> Result<u32, Failure> {
     if let Some(Err(why)) = new.map(|new| addresses::check_unused(&view.report, place, new)) {
@@ -173,12 +163,8 @@ fn admit(
     if let Some(warning) = new.and_then(|new| reachability::loopback_warning(&view.report, new)) {
         output::warn(&warning);
     }
-    let start = match newcomer {
-        Newcomer::Member { replaces: None } => format!("ADMIT {place}"),
-        Newcomer::Member { replaces: Some(id) } => format!("ADMIT {place} REPLACES {id}"),
-        Newcomer::ReadReplica => format!("ADMIT {place} LEARNER"),
-    };
-    let mut words: Vec<&str> = start.split(' ').collect();
+    let place = place.to_string();
+    let mut words = [&["ADMIT", place.as_str()], options].concat();
     words.extend(new.into_iter().flat_map(addresses::to_words));
     match cluster.complete(view, &words)? {
         Received::Integer(id) if let Ok(id) = u32::try_from(id) => Ok(id),
