@@ -195,10 +195,7 @@ pub fn run(arguments: &MemberArguments) -> Result<i32, Failure> {
         MemberCommand::Promote { id } => promote::run(&mut context, *id)?,
         MemberCommand::Replace { id, addresses } => admit::replace(&mut context, *id, addresses)?,
         MemberCommand::Update { id, addresses } => update::run(&mut context, *id, addresses)?,
-        MemberCommand::Remove { id } => {
-            let is_listed = context.block(id.place()).is_some();
-            remove::run(&mut context.cluster, *id, is_listed, context.wait != Wait::No)?
-        }
+        MemberCommand::Remove { id } => remove::run(&mut context, *id)?,
     };
     output::confirm(&done);
     Ok(OK)

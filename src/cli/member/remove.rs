@@ -4,18 +4,15 @@ use crate::protocol::introspect::{MemberReport, MemberState};
 
 use super::cluster::{Answer, Cluster};
 use super::name::Name;
-use super::transfer;
-use super::view::{View, names};
+use super::view::{Liveness, View, names};
+use super::{Context, Wait, transfer};
 use crate::cli::exit::Failure;
 use crate::cli::output;
 
-/// Returns what to report. `is_listed` says whether the file has this place.
-pub fn run(
-    cluster: &mut Cluster,
-    name: Name,
-    is_listed: bool,
-    waits: bool,
-) -> Result<String, Failure> {
+/// Returns what to report.
+pub fn run(context: &mut Context, name: Name) -> Result<String, Failure> {
+    let is_listed = context.block(name.place()).is_some();
+    let cluster = &mut context.cluster;
     let mut view = cluster.view()?;
     let id = match (name.find(&view.report), name.successor(&view.report)) {
         (Ok(member), _) => member.id,
@@ -51,7 +48,7 @@ pub fn run(
                 format!("removing n{id}")
             }
             Some(_) => match request_removal(cluster, &view, id)? {
-                None if !waits => return Ok(format!("n{id} is being removed")),
+                None if context.wait == Wait::No => return Ok(format!("n{id} is being removed")),
                 None => format!("removing n{id}"),
                 Some(why) => why,
             },
@@ -101,7 +98,7 @@ fn is_safe(view: &View, member: &MemberReport) -> Result<bool, String> {
         Some(false) => Err(format!(
             "without n{id} there would be no majority: it takes {needed} of the {others} other \
              voters, and these do not respond: {}. Start, replace or remove them first",
-            view.names_of_down(id)
+            names(view.voters(Liveness::Down, id))
         )),
         are_up => Ok(are_up.is_some()),
     }

@@ -56,11 +56,6 @@ impl View {
             [Liveness::Up, Liveness::Unknown].map(|it| self.voters(it, except).count());
         (up >= needed || up + unknown < needed).then_some(up >= needed)
     }
-
-    /// For example `n2 n3`.
-    pub fn names_of_down(&self, except: u32) -> String {
-        names(self.voters(Liveness::Down, except))
-    }
 }
 
 /// For example `n1 n1002`.
