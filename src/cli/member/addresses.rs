@@ -33,17 +33,14 @@ impl AddressArguments {
 
     /// The given addresses, completed from `known`.
     pub fn or(&self, known: Option<Addresses>) -> Result<Addresses, Failure> {
-        let (client, peer, http) = match known {
-            Some(Addresses { client, peer, http }) => (Some(client), Some(peer), http),
-            None => (None, None, None),
-        };
-        let (Some(client), Some(peer)) =
-            (self.client.clone().or(client), self.peer.clone().or(peer))
-        else {
+        let client = self.client.clone().or(known.as_ref().map(|it| it.client.clone()));
+        let peer = self.peer.clone().or(known.as_ref().map(|it| it.peer.clone()));
+        let http = self.http.clone().or(known.and_then(|it| it.http));
+        let (Some(client), Some(peer)) = (client, peer) else {
             let text = "give --client and --peer, or the id of a [[server]] in cluster.toml";
             return Err(Failure::usage(text));
         };
-        let addresses = Addresses { client, peer, http: self.http.clone().or(http) };
+        let addresses = Addresses { client, peer, http };
         addresses.check().map_err(Failure::usage)?;
         let all: Vec<&str> = addresses.iter().collect();
         match (1..all.len()).find(|at| all[..*at].contains(&all[*at])) {
