@@ -64,11 +64,17 @@ impl Caveats {
 /// Splits the keys so that the requests for one batch fit into a socket's buffers.
 pub fn batches(mut keys: &[Key]) -> impl Iterator<Item = &[Key]> {
     std::iter::from_fn(move || {
-        let mut bytes = 0;
-        let fitting = keys.iter().take(BATCH_KEYS).take_while(|key| {
-            bytes += key.len();
-            bytes <= BATCH_KEY_BYTES
-        });
-        keys.split_off(..fitting.count().max(1))
+        let sizes = keys.iter().take(BATCH_KEYS).map(Vec::len);
+        keys.split_off(..run_length(sizes, BATCH_KEY_BYTES))
     })
+}
+
+/// How many of the first items fit into `bytes_max`. It is at least 1, for a larger item.
+pub fn run_length(sizes: impl Iterator<Item = usize>, bytes_max: usize) -> usize {
+    let mut bytes = 0;
+    let fitting = sizes.take_while(|size| {
+        bytes += size;
+        bytes <= bytes_max
+    });
+    fitting.count().max(1)
 }

@@ -8,6 +8,7 @@ use crate::protocol::commands::hash_slot;
 use super::commands::{self, Command, PART_BYTES};
 use super::link::{Interruption, Link, Pipeline, code};
 use crate::cli::migrate::contents::{Contents, Key};
+use crate::cli::migrate::source::run_length;
 
 /// A large collection is built under a name with this prefix, and then renamed.
 const TEMPORARY_PREFIX: &str = "raft-server:import:";
@@ -150,14 +151,7 @@ impl Writer {
 
 /// Splits the items into runs of at most `PART_BYTES`. A larger item is alone.
 fn parts<T>(mut items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
-    std::iter::from_fn(move || {
-        let mut bytes = 0;
-        let fitting = items.iter().take_while(|item| {
-            bytes += size(item);
-            bytes <= PART_BYTES
-        });
-        items.split_off(..fitting.count().max(1))
-    })
+    std::iter::from_fn(move || items.split_off(..run_length(items.iter().map(&size), PART_BYTES)))
 }
 
 fn at_once(link: &mut Link, plans: &[Plan<'_>]) -> Result<Option<String>, Interruption> {
