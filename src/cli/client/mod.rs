@@ -38,6 +38,7 @@ pub(crate) use error_kind::ErrorKind;
 pub use rejection::Rejection;
 pub(crate) use rejection::Remote;
 pub use stream::Stream;
+pub(crate) use stream::is_closed;
 
 /// How long a server may take to answer AUTH. Its hash is slow on purpose, and it delays a host
 /// that has sent wrong passwords.

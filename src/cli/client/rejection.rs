@@ -36,6 +36,10 @@ impl Remote {
         }
     }
 
+    pub(crate) fn client_certificate_advice(self) -> String {
+        format!("see {} and {}", self.option("cert"), self.option("key"))
+    }
+
     /// What to do about a server's certificate that was refused.
     fn certificate_advice(self, error: &CertificateError) -> String {
         use CertificateError::{BadSignature, NotValidForNameContext, UnknownIssuer};
@@ -124,7 +128,7 @@ impl Rejection {
             InvalidCertificate(error) => remote.certificate_advice(error),
             // This is how OpenSSL refuses a client without a certificate in TLS 1.2.
             AlertReceived(HandshakeFailure) if remote != Remote::Cluster => {
-                format!("; if it requires a certificate, {}", client_certificate_advice(remote))
+                format!("; if it requires a certificate, {}", remote.client_certificate_advice())
             }
             _ => String::new(),
         };
@@ -135,7 +139,7 @@ impl Rejection {
     pub(super) fn of_tls(why: &str, advice: &str, remote: Remote) -> Rejection {
         let mut text = format!("failed the TLS handshake: {why}{advice}");
         if why.starts_with("the other side") && why.contains("certificate") {
-            text += &format!("; {}", client_certificate_advice(remote));
+            text += &format!("; {}", remote.client_certificate_advice());
         }
         Rejection::Denied(text)
     }
@@ -153,10 +157,6 @@ fn needs_tls(remote: Remote) -> Rejection {
         Remote::Source | Remote::Target => "use rediss:// instead of redis://",
     };
     Rejection::Denied(format!("accepts only TLS: {advice}"))
-}
-
-fn client_certificate_advice(remote: Remote) -> String {
-    format!("see {} and {}", remote.option("cert"), remote.option("key"))
 }
 
 /// The error for a reply that no raft-server sends.

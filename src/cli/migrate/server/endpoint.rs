@@ -232,15 +232,11 @@ impl Endpoint {
     /// Redis gives no reason when it closes a connection that does not speak its kind of TLS.
     fn explain(&self, interruption: Interruption) -> Failure {
         let Interruption::Closed(text) = &interruption else { return interruption.into() };
-        let option = |name| self.connector.remote.option(name);
+        let remote = self.connector.remote;
         let advice = match self.address {
             Address::Tcp(_) => "if that port uses TLS, use rediss://".to_owned(),
             Address::Tls(_) => {
-                format!(
-                    "if it requires a certificate, see {} and {}",
-                    option("cert"),
-                    option("key")
-                )
+                format!("if it requires a certificate, {}", remote.client_certificate_advice())
             }
             Address::Unix(_) => return interruption.into(),
         };

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::cli::client::ErrorKind;
 use crate::cli::client::resp::{self, Received};
-use crate::cli::client::{Connector, Rejection};
+use crate::cli::client::{Connector, Rejection, is_closed};
 
 use crate::cli::client::blocking::{self, Connection};
 use crate::cli::exit::{DENIED, FAILED, Failure};
@@ -205,9 +205,7 @@ impl Link {
             io::ErrorKind::WouldBlock => {
                 Interruption::Unavailable(format!("{address} does not answer"))
             }
-            io::ErrorKind::UnexpectedEof
-            | io::ErrorKind::ConnectionReset
-            | io::ErrorKind::BrokenPipe => {
+            _ if is_closed(error) => {
                 Interruption::Closed(format!("{address} has closed the connection"))
             }
             _ => Interruption::Unavailable(format!("{address} has failed: {error}")),
