@@ -187,15 +187,9 @@ mod enabled {
 
     /// Fails if a mutant is active: a real server with one could lose its clients' data.
     pub fn refuse_to_serve() -> Result<(), Failure> {
-        match crate::lab::switched_off() {
-            None => Ok(()),
-            Some(rule) => {
-                let name = rule.lesson().name;
-                Err(Failure::usage(format!(
-                    "mutant {name} is active: mutants run only in the simulator"
-                )))
-            }
-        }
+        let Some(rule) = crate::lab::switched_off() else { return Ok(()) };
+        let name = rule.lesson().name;
+        Err(Failure::usage(format!("mutant {name} is active: mutants run only in the simulator")))
     }
 
     fn list() -> Result<i32, Failure> {

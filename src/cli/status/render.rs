@@ -147,10 +147,8 @@ fn names<'a>(ids: impl IntoIterator<Item = &'a u32>) -> String {
 /// For example `n2 stream match 120 12 ms ago`.
 fn peer_text(peer: &PeerReport) -> String {
     let matched = peer.match_index.map_or(String::new(), |index| format!(" match {index}"));
-    let contact = match peer.last_contact_ms {
-        Some(age) => format!(" {age} ms ago"),
-        None => String::new(), // a follower receives messages only from its leader
-    };
+    // A follower receives messages only from its leader.
+    let contact = peer.last_contact_ms.map_or(String::new(), |age| format!(" {age} ms ago"));
     let vote = if peer.votes { "" } else { " (no vote)" };
     format!("n{} {}{matched}{contact}{vote}", peer.id, peer.state)
 }

@@ -91,20 +91,16 @@ impl Source for ServerSource {
     }
 
     fn has_gained(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
-        match self.link.try_select(database)? {
+        if self.link.try_select(database)?.is_some() {
             // The scan has found this database missing or empty.
-            Some(_) => Ok(vec![false; keys.len()]),
-            None => {
-                let mut pipeline = Pipeline::default();
-                keys.iter().for_each(|key| pipeline.push(&[b"TYPE", key]));
-                let replies = self.link.exchange(&pipeline)?;
-                let is_absent =
-                    |it: &Received| matches!(it, Received::Text(name) if name == "none");
-                // The scan has listed even the keys that the user may not read.
-                let is_denied =
-                    |it: &Received| it.error().is_some_and(|it| it.starts_with("NOPERM"));
-                Ok(replies.iter().map(|reply| !is_absent(reply) && !is_denied(reply)).collect())
-            }
+            return Ok(vec![false; keys.len()]);
         }
+        let mut pipeline = Pipeline::default();
+        keys.iter().for_each(|key| pipeline.push(&[b"TYPE", key]));
+        let replies = self.link.exchange(&pipeline)?;
+        let is_absent = |it: &Received| matches!(it, Received::Text(name) if name == "none");
+        // The scan has listed even the keys that the user may not read.
+        let is_denied = |it: &Received| it.error().is_some_and(|it| it.starts_with("NOPERM"));
+        Ok(replies.iter().map(|reply| !is_absent(reply) && !is_denied(reply)).collect())
     }
 }
