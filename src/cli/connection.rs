@@ -189,7 +189,8 @@ impl ConnectionArguments {
             return Err(Failure::usage(text));
         }
         let Some(file) = file else { return Ok(None) };
-        let sections = of_all_servers(file, |id| file.auth_of(id))?;
+        let sections = file.servers.iter().map(|server| file.auth_of(server.id));
+        let sections = sections.collect::<Result<Vec<_>, _>>()?;
         let paths = sections.into_iter().filter_map(|auth| auth.password_file);
         let path = paths.min_by_key(|path| !path.exists());
         path.map(|path| login_from_file(user, &path)).transpose()
@@ -219,15 +220,9 @@ fn local_tls(file: &ClusterConfig) -> Result<Option<Tls>, Failure> {
     if file.tls.is_none() {
         return Ok(None);
     }
-    let sections = of_all_servers(file, |id| file.tls_of(id))?;
+    let sections = file.servers.iter().map(|server| file.tls_of(server.id));
+    let sections = sections.collect::<Result<Vec<_>, _>>()?;
     Ok(sections.into_iter().min_by_key(|tls| (!tls.ca_file.exists(), !tls.key_file.exists())))
-}
-
-fn of_all_servers<T, E>(
-    file: &ClusterConfig,
-    section: impl Fn(u32) -> Result<T, E>,
-) -> Result<Vec<T>, E> {
-    file.servers.iter().map(|server| section(server.id)).collect()
 }
 
 /// The file with the public CAs.

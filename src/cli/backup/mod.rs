@@ -75,7 +75,18 @@ pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
     let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     let (index, term) = (header.id.last.index.0, header.id.last.term.0);
     let Header { cluster_id: cluster, keys, .. } = header;
-    print(&Report { file: to, address, cluster, index, term, keys, bytes, ms }, *json)
+    let line = if *json {
+        let report = Report { file: to, address, cluster, index, term, keys, bytes, ms };
+        serde_json::to_string(&report).expect("a report serializes to JSON")
+    } else {
+        let file = if is_standard_stream(to) { Path::new("standard output") } else { to };
+        format!(
+            "{} holds cluster {cluster} up to index {index}, term {term}: keys={keys} \
+             bytes={bytes} ms={ms} from {address}, verified",
+            file.display()
+        )
+    };
+    destination::report(to, &[line])
 }
 
 /// Downloads a verified backup to a temporary file.
@@ -120,19 +131,4 @@ fn download_from_any(target: &Target, spool: &Spool) -> Result<(String, Header),
     let code = if refused { REFUSED } else { failures.first().map_or(FAILED, |it| it.0) };
     let texts: Vec<String> = failures.into_iter().map(|(_, text)| text).collect();
     Err(Failure::new(code, format!("backup failed: {}", texts.join("; "))))
-}
-
-fn print(report: &Report<'_>, json: bool) -> Result<i32, Failure> {
-    let line = if json {
-        serde_json::to_string(report).expect("a report serializes to JSON")
-    } else {
-        let Report { file, address, cluster, index, term, keys, bytes, ms } = report;
-        let file = if is_standard_stream(file) { Path::new("standard output") } else { file };
-        format!(
-            "{} holds cluster {cluster} up to index {index}, term {term}: keys={keys} \
-             bytes={bytes} ms={ms} from {address}, verified",
-            file.display()
-        )
-    };
-    destination::report(report.file, &[line])
 }

@@ -70,9 +70,10 @@ impl Drop for Watchdog {
 pub fn run() -> i32 {
     // `pkill raft-server` signals this process too, and it must outlive its parent.
     let _ignored = Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2]);
-    let (sender, orders) = channel();
+    let (sender, orders) = channel::<(Groups, Duration)>();
     thread::spawn(move || {
-        io::stdin().lines().map_while(|line| parse(&line.ok()?)).try_for_each(|it| sender.send(it))
+        let parse = |line: io::Result<String>| serde_json::from_str(&line.ok()?).ok();
+        io::stdin().lines().map_while(parse).try_for_each(|it| sender.send(it))
     });
     let Ok((mut groups, mut deadline)) = orders.recv() else { return OK };
     loop {
@@ -89,8 +90,4 @@ pub fn run() -> i32 {
     }
     groups.signal_all(Signal::KILL);
     OK
-}
-
-fn parse(line: &str) -> Option<(Groups, Duration)> {
-    serde_json::from_str(line).ok()
 }
