@@ -129,20 +129,17 @@ pub fn serve_exit_code(error: &ServeError) -> i32 {
         ServeError::Snapshot(error) => state_file_exit_code(error),
         ServeError::Diverged(_) => DAMAGED,
         ServeError::Bind(BindError::InUse(_)) => ADDRESS_IN_USE,
-        ServeError::System { source, .. } if is_configuration(source) => CONFIG,
-        ServeError::System { source, .. } if is_majority_lost(source) => DIRECTORY,
+        // An unusable certificate or password file.
+        ServeError::System { source, .. } if wraps::<TlsError>(source) => CONFIG,
+        ServeError::System { source, .. } if wraps::<ConfigError>(source) => CONFIG,
+        ServeError::System { source, .. } if wraps::<MajorityLost>(source) => DIRECTORY,
         ServeError::System { source, .. } if is_rolled_back(source) => DAMAGED,
         ServeError::Bind(_) | ServeError::System { .. } => FAILED,
     }
 }
 
-/// An unusable certificate or password file.
-fn is_configuration(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|error| error.is::<TlsError>() || error.is::<ConfigError>())
-}
-
-fn is_majority_lost(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|error| error.is::<MajorityLost>())
+fn wraps<E: std::error::Error + 'static>(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|error| error.is::<E>())
 }
 
 fn directory_exit_code(error: &DirectoryError) -> i32 {
