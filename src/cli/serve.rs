@@ -129,8 +129,7 @@ fn check_config(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Fai
             "the files and directories in the settings were not checked: add --id or --bootstrap",
         );
     }
-    output::print_lines(&lines)?;
-    Ok(OK)
+    super::print(&lines)
 }
 
 /// The settings for `--join`. An empty server needs no block in the file, because the leader tells

@@ -7,14 +7,14 @@ use crate::config::naming;
 use crate::kv::restore_index;
 use crate::node::ServeError;
 use crate::raft::types::{EntryId, Index, SnapshotId};
-use crate::storage::directory::{self, ExpectedIdentity, Origin, SNAPSHOTS};
+use crate::storage::directory::{self, ExpectedIdentity, Origin};
 use crate::storage::disk::RealDisk;
-use crate::storage::snapshot::{self, Header};
+use crate::storage::snapshot::Header;
 use crate::storage::state_file;
 
 use super::source::{Kind, Source};
 use crate::cli::exit::{Failure, failure};
-use crate::cli::output;
+use crate::cli::{files, output};
 
 /// Creates the directory at `path`. Returns the index after which its log continues.
 pub fn create(
@@ -87,8 +87,7 @@ fn first_index(backup: &Header, path: &Path, expected: &ExpectedIdentity) -> Res
 
 /// A second attempt must write the same snapshot as the first, or it finds the directory occupied.
 fn index_of_interrupted_restore(backup: &Header, path: &Path, cluster: &str) -> Option<u64> {
-    let disk = RealDisk::open(&path.join(SNAPSHOTS)).ok()?;
-    let SnapshotId { last, stamp } = snapshot::discover(&disk, cluster).ok()?.newest?.id();
+    let SnapshotId { last, stamp } = files::newest_snapshot(path, cluster).ok()?.newest?.id();
     let is_same = (last.term, stamp) == (backup.id.last.term, backup.id.stamp);
     (is_same && last.index > backup.id.last.index).then_some(last.index.0)
 }
