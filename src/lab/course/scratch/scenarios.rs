@@ -14,7 +14,7 @@ use crate::raft::types::ServerId;
 
 pub const ALL: [ServerId; 5] = [ServerId(1), ServerId(2), ServerId(3), ServerId(4), ServerId(5)];
 /// Enough for a candidate to catch up with the terms of its voters.
-const CAMPAIGNS_MAX: u32 = 6;
+const TIMEOUTS_MAX: u32 = 6;
 /// Servers may exchange messages for as long as a write is pending.
 const DELIVERIES_MAX: u32 = 200;
 
@@ -23,6 +23,7 @@ pub fn choose(stage: Stage, seed: u64) -> Option<fn(&mut Cluster) -> Check> {
         (Stage::Election | Stage::Replication | Stage::Persistence, 6) => Some(contested_election),
         (Stage::Replication | Stage::Persistence, 8) => Some(reelection),
         (Stage::Replication, 10) => Some(figure_8),
+        (Stage::Persistence, 10) | (Stage::Snapshots, 6 | 10) => Some(deposed_leader),
         _ => None,
     }
 }
@@ -30,25 +31,30 @@ pub fn choose(stage: Stage, seed: u64) -> Option<fn(&mut Cluster) -> Check> {
 /// `a` wins a term in which `b` campaigns too. After a crash or a heartbeat, `b` asks again.
 fn contested_election(cluster: &mut Cluster) -> Check {
     let [a, b, c, d, e] = ALL;
-    let has_uneven_logs = cluster.rng(a).percent(50);
-    if has_uneven_logs {
-        // `d` and `e` will refuse the first entry of `a`, which would make them refuse `b`.
+    let has_crashes = cluster.stage == Stage::Persistence;
+    if !has_crashes {
+        // `d` and `e` fall behind. If they accepted a no-op from `a`, they would refuse `b` anyway.
+        cluster.elect(&[c, a, b, d, e])?;
+        cluster.replicate(&[c, a, b], 1)?;
+    } else if cluster.rng(a).percent(50) {
+        // They learn the term from `c`, which cannot win, so their votes need separate writes.
         cluster.elect(&ALL)?;
         cluster.replicate(&[a, b, d, e], 1)?;
-        cluster.replicate(&[a, b], 1)?;
-        // They learn the term from `c`, which cannot win, so their votes need separate writes.
         cluster.time_out(&[c, a, b, d, e])?;
         cluster.time_out(&[c, d, e])?;
     }
     let term = cluster.servers[&b].term;
-    cluster.campaign(&[b, d, e], |it| it.term > term)?;
+    cluster.time_out_until(&[b, d, e], |it| it.term > term)?;
     cluster.deliver(&[b], |_| false)?;
     cluster.elect(&[a, d, e])?;
-    if cluster.stage == Stage::Persistence {
+    if has_crashes {
         cluster.at_each(&[a, d, e], Action::Restart)?;
     } else {
         cluster.time_out(&[a])?;
         cluster.repeat_messages(a, &[d, e])?;
+    }
+    if cluster.rng(b).percent(40) {
+        cluster.forget_leader(&[d, e])?;
     }
     cluster.repeat_messages(b, &ALL)?;
     cluster.deliver(&[b, a, c, d, e], |_| false)
@@ -77,31 +83,49 @@ fn figure_8(cluster: &mut Cluster) -> Check {
     cluster.elect(&[e, c, d])?;
     cluster.replicate(&[e], 1)?;
     cluster.elect(&[a, c, b])?;
-    cluster.campaign(&[a, b, c], |it| it.applied > 0)?;
+    cluster.time_out_until(&[a, b, c], |it| it.applied > 0)?;
     cluster.elect(&[e, c, d])?;
     cluster.replicate(&[e, c, d], 1)
+}
+
+/// `c` misses an election, helps to commit, and crashes. Only `c` can then stop the old leader `a`.
+fn deposed_leader(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    let sets = if cluster.stage == Stage::Snapshots { 12 } else { 1 };
+    cluster.elect(&ALL)?;
+    cluster.replicate(&[a], sets)?;
+    cluster.elect(&[b, d, e])?;
+    cluster.replicate(&[b, c, d], sets)?;
+    cluster.next((c, Action::Restart))?;
+    cluster.repeat_messages(a, &[c])?;
+    cluster.elect(&[a, c, e])?;
+    cluster.replicate(&[a, c, e], 1)
 }
 
 impl Cluster<'_, '_> {
     /// Ends as soon as the candidate has won, before its first entries arrive anywhere.
     fn elect(&mut self, group: &[ServerId]) -> Check {
         let term = self.servers[&group[0]].term;
-        self.campaign(group, |it| it.role == Role::Leader && it.term > term)
+        self.time_out_until(group, |it| it.role == Role::Leader && it.term > term)
     }
 
-    /// Lets the first server time out until it reaches the goal.
-    fn campaign(&mut self, group: &[ServerId], goal: impl Fn(&Server) -> bool) -> Check {
-        for attempt in 0..CAMPAIGNS_MAX {
+    /// The first server campaigns, or sends heartbeats, until it reaches the goal.
+    fn time_out_until(&mut self, group: &[ServerId], goal: impl Fn(&Server) -> bool) -> Check {
+        for attempt in 0..TIMEOUTS_MAX {
             if goal(&self.servers[&group[0]]) {
                 break;
             } else if attempt == 2 && self.servers[&group[0]].role != Role::Leader {
-                // Voters may ignore candidates until they miss their leader themselves (§6).
-                group[1..].iter().try_for_each(|&voter| self.time_out(&[voter]))?;
+                self.forget_leader(&group[1..])?;
             }
             self.next((group[0], Action::Timeout))?;
             self.deliver(group, &goal)?;
         }
         Ok(())
+    }
+
+    /// Voters may ignore candidates until they miss their leader themselves (§6).
+    fn forget_leader(&mut self, voters: &[ServerId]) -> Check {
+        voters.iter().try_for_each(|&voter| self.time_out(&[voter]))
     }
 
     /// Some designs send entries only with heartbeats. Others step down after a few heartbeats
@@ -121,9 +145,12 @@ impl Cluster<'_, '_> {
 
     /// Messages go before writes, so that a crash afterwards loses as much as possible.
     fn deliver(&mut self, group: &[ServerId], goal: impl Fn(&Server) -> bool) -> Check {
+        // Some designs collect their writes or messages until the next tick.
+        let mut ticks = group.iter().map(|&id| (id, Action::Tick));
         for _ in 0..DELIVERIES_MAX {
             if !goal(&self.servers[&group[0]])
-                && let Some(step) = self.next_packet(group).or_else(|| self.next_sync(group))
+                && let Some(step) =
+                    self.next_packet(group).or(self.next_sync(group)).or_else(|| ticks.next())
             {
                 self.next(step)?;
             }
@@ -132,9 +159,10 @@ impl Cluster<'_, '_> {
     }
 
     /// Loses what is in flight, and delivers all that `sender` has ever sent to these servers.
+    /// The newest message comes first, because the reply to an older one may end a campaign.
     fn repeat_messages(&mut self, sender: ServerId, receivers: &[ServerId]) -> Check {
         self.delivered = self.network.len();
         let sent = self.network.iter().filter(|it| it.from == sender && receivers.contains(&it.to));
-        Vec::from_iter(sent.map(Packet::receive)).into_iter().try_for_each(|it| self.next(it))
+        Vec::from_iter(sent.rev().map(Packet::receive)).into_iter().try_for_each(|it| self.next(it))
     }
 }
