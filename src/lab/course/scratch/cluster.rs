@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::Value;
 
-use super::clients;
+use super::clients::{key, next_write};
 use super::program::{Echo, Exchange, Process, Program};
 use super::properties::{Check, History, VALID_ANSWER, Violation};
 use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
@@ -47,7 +47,7 @@ pub struct Server {
     pub state: State,
     /// `state` without the changes that wait for a write.
     pub durable: State,
-    /// The writes that it has applied since it started.
+    /// The sets and appends that its keys contain.
     pub applied: usize,
     pub disk: Vec<Value>,
     /// The records that have been replaced since it started. A `durable` event still counts them.
@@ -58,9 +58,9 @@ pub struct Server {
     /// The packets that it has first received as a candidate. Its votes are among them.
     pub ballots: Vec<usize>,
     pub has_just_started: bool,
-    /// The writes that it has been sent in its term.
+    /// The sets and appends that it has been sent in its term.
     pub proposals: usize,
-    /// The writes that it has been the first to apply in its term.
+    /// The sets and appends that it has been the first to apply in its term.
     pub commits: usize,
 }
 
@@ -175,7 +175,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
             let state = replay::picture(id, &self.servers[&id], self.servers.len() as u32);
             let sent =
                 self.network[sent_from..].iter().map(|it| it.with(replay::label(&it.message)));
-            let (topic, sent) = (replay::topic(step), sent.collect());
+            let (topic, sent) = (replay::topic(step, self.servers[&id].role), sent.collect());
             self.trace.scenes.push(Scene { server: id, topic, sentence, state, received, sent });
         }
         result
@@ -219,10 +219,10 @@ impl<'a, 'b> Cluster<'a, 'b> {
             Action::Propose => {
                 server.proposals += 1;
                 let rng = Rng(!self.seed.rotate_left(32) ^ id);
-                let request = clients::next_write(&mut self.history, self.stage, id, rng);
+                let request = next_write(&mut self.history, self.stage, id, rng);
                 self.history.send(request)
             }
-            Action::Read(_) => self.history.send(Request::Get { id, key: clients::key(id) }),
+            Action::Read(_) => self.history.send(Request::Get { id, key: key(id) }),
             Action::Snapshot | Action::Install | Action::Remove(_) | Action::Add(_) => return None,
         })
     }
@@ -235,9 +235,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
         processes.insert(id, process);
         self.trace.answer_bytes += exchange.answer.len();
         self.trace.exchanges.push(exchange);
-        if self.trace.answer_bytes > SCRATCH_RUN_BYTES_MAX
-            || self.network.len() > SCRATCH_RUN_MESSAGES_MAX
-        {
+        let (bytes, messages) = (self.trace.answer_bytes, self.network.len());
+        if bytes > SCRATCH_RUN_BYTES_MAX || messages > SCRATCH_RUN_MESSAGES_MAX {
             let detail = "the answers of one run exceed 32 MiB or 100,000 messages";
             return Err(Violation::new(VALID_ANSWER, detail.into()));
         }
@@ -259,7 +258,10 @@ impl<'a, 'b> Cluster<'a, 'b> {
         if let Some(records) = answer.write.filter(|it| !it.is_empty()) {
             let replaces = answer.replace == Some(true);
             server.writes.push_back(Write { records, replaces, state: server.state.clone() });
-        } else if server.writes.is_empty() {
+        }
+        // A program may delay a write until it next sends. Without crashes, it needs no disk.
+        let is_written = server.has_just_started || answer.send.iter().any(|it| !it.is_empty());
+        if is_written && server.writes.is_empty() || self.stage < Stage::Persistence {
             server.durable = server.state.clone();
         }
         for (position, Outgoing { to, message }) in (0..).zip(answer.send.unwrap_or_default()) {

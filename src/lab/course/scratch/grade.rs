@@ -36,7 +36,7 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
     let pool = |echo| Pool { program: grading.program, echo, processes: Default::default() };
     let (mut verdicts, mut score, mut quiet) = (Vec::new(), 0, pool(Echo::Nothing));
     for &stage in &grading.stages {
-        let name = format!("{stage:?}").to_lowercase();
+        let name = stage.name();
         let mut outcome = run_seed(&mut quiet, stage, grading.seed.unwrap_or(1));
         let seed_count = grading.seed_count.unwrap_or(SCRATCH_SEEDS);
         let mut costs = vec![outcome.trace.cost];
@@ -47,10 +47,8 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
         let (seed, has_passed) = (outcome.seed, outcome.result.is_ok());
         // Later stages mostly fail for the same reason as the first.
         let is_first_failure = !has_passed && score == verdicts.len();
-        let failure = outcome
-            .result
-            .as_ref()
-            .err()
+        let violation = outcome.result.as_ref().err();
+        let failure = violation
             .map(|it| json!({ "seed": seed, "property": it.property, "detail": it.detail }));
         let mut verdict = json!({ "name": name, "passed": has_passed, "failure": failure });
         let mut cost = String::new();
@@ -76,7 +74,7 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
             outcome.record(&mut pool(Echo::StderrAndLines));
         }
         if is_first_failure {
-            explain(grading, &name, outcome, output)?;
+            explain(grading, outcome, output)?;
         }
     }
     let (count, has_passed) = (verdicts.len(), score == verdicts.len());
@@ -97,12 +95,7 @@ fn cost_per_write(runs: &[Cost]) -> Option<(usize, usize)> {
     (writes > 0).then(|| (total(|it| it.messages) / writes, total(|it| it.bytes) / writes))
 }
 
-fn explain(
-    grading: &Grading,
-    stage: &str,
-    mut outcome: Outcome,
-    output: &mut dyn Write,
-) -> io::Result<()> {
+fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> io::Result<()> {
     let Err(Violation { property, mut detail }) = outcome.result.clone() else { return Ok(()) };
     if outcome.is_stuck() {
         let faulty = outcome.trace.recovery.scenes;
@@ -112,7 +105,7 @@ fn explain(
     }
     writeln!(output, "\n  {}\n", detail.replace('\n', "\n  "))?;
     let (seed, size, scenes) = (outcome.seed, outcome.size, &outcome.trace.scenes);
-    let mistake = outcome.trace.mistake.as_ref();
+    let (stage, mistake) = (outcome.stage.name(), outcome.trace.mistake.as_ref());
     print_steps(&outcome.trace, output)?;
     if !scenes.is_empty() {
         let blank = |id| replay::picture(ServerId(id), &Server::default(), size);
@@ -137,7 +130,9 @@ fn explain(
 fn print_steps(Trace { scenes, mistake, .. }: &Trace, output: &mut dyn Write) -> io::Result<()> {
     let packets = Vec::from_iter(scenes.iter().flat_map(|it| &it.sent));
     let guilty = mistake.as_ref().map_or(scenes.len(), |it| it.1);
-    for (number, scene) in (1..).zip(scenes).skip(guilty.saturating_sub(GRADER_STEPS_SHOWN_MAX)) {
+    let leads_to = |end, number| (number..number + GRADER_STEPS_SHOWN_MAX).contains(&end);
+    let is_shown = |number| leads_to(guilty, number) || leads_to(scenes.len(), number);
+    for (number, scene) in (1..).zip(scenes).filter(|it| is_shown(it.0)) {
         writeln!(output, "{number:>6}  {}", scene.sentence)?;
         if let Some(position) = scene.received {
             writeln!(output, "            {}", packets[position].message.text)?;

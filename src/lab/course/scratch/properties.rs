@@ -91,7 +91,7 @@ impl History {
             _ if count < applied => format!("it has already applied {applied}"),
             _ => return Ok(()),
         };
-        let detail = format!("{server} restores a snapshot of {count} writes, but {problem}");
+        let detail = format!("{server} restores a snapshot of {count} requests, but {problem}");
         Err(Violation::new(STATE_MACHINE_SAFETY, detail))
     }
 
@@ -119,7 +119,7 @@ impl History {
         *count += 1;
         if id != expected {
             let detail = format!(
-                "{server} applies request {id} as its write number {count}, but {first} has applied \
+                "{server} applies request {id} at position {count}, but {first} has applied \
                  request {expected} at that position"
             );
             return Err(Violation::new(STATE_MACHINE_SAFETY, detail));

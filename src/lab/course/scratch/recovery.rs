@@ -51,8 +51,9 @@ impl Cluster<'_, '_> {
             Stage::Snapshots if ids.len() < self.servers.len() => WRITES_TO_FILL_A_DISK,
             Stage::Retries | Stage::Snapshots => 3,
         };
+        let write = if self.stage < Stage::Retries { "set" } else { "set or an append" };
         let gets = vec!["get"; usize::from(self.stage >= Stage::Reads)];
-        let operations = [&gets[..], &vec!["write"; writes], &gets].concat();
+        let operations = [&gets[..], &vec![write; writes], &gets].concat();
         let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
         self.delivered = self.network.len();
         let mut missing = "they agree on no leader".to_owned();
@@ -78,7 +79,7 @@ impl Cluster<'_, '_> {
                 }
                 format!("the leader {leader} does not serve a {operation}")
             } else if let Some(id) = ids.iter().find(is_behind) {
-                format!("{id} does not apply all writes")
+                format!("{id} does not apply all requests")
             } else if let Some(id) = ids.iter().find(|&&id| self.needs_compaction(id)) {
                 format!("{id} keeps over {SCRATCH_COMPACTED_BYTES_MAX} bytes on its disk")
             } else {
@@ -121,7 +122,9 @@ impl Cluster<'_, '_> {
 
     /// Takes the oldest packet in flight among these servers. Other packets before it are lost.
     pub fn next_packet(&mut self, ids: &[ServerId]) -> Option<(ServerId, Action)> {
-        let mut in_flight = self.network[self.delivered..].iter().inspect(|_| self.delivered += 1);
-        in_flight.find(|it| ids.contains(&it.from) && ids.contains(&it.to)).map(Packet::receive)
+        let mut in_flight = self.network[self.delivered..].iter();
+        let packet = in_flight.find(|it| ids.contains(&it.from) && ids.contains(&it.to));
+        self.delivered = self.network.len() - in_flight.len();
+        packet.map(Packet::receive)
     }
 }

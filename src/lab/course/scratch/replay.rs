@@ -3,12 +3,13 @@
 //! Messages and states have the shape that the student has chosen, so every field may be missing.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use super::cluster::Server;
 use super::properties::shorten;
-use super::protocol::{Answer, Event, Request};
+use super::protocol::{Answer, Event, Outgoing, Request, Role};
 use super::state::State;
 use crate::config::limits::SCRATCH_KINDS_MAX;
 use crate::lab::course::engine::recording::Label;
@@ -56,9 +57,12 @@ pub fn effects(server: &Server, old: &State, answer: &Answer) -> Vec<String> {
     effects.extend(change("commits", old.commit_index, new.commit_index));
     effects.extend(change("compacts", old.snapshot_index, new.snapshot_index));
     effects.extend(answer.write.iter().flatten().take(1).map(|_| "begins a write".into()));
-    let sent = answer.send.iter().flatten();
-    effects.extend(sent.map(|it| format!("sends {} to {}", kind(&it.message), it.to)));
-    effects.extend(answer.restore.map(|count| format!("restores a snapshot of {count} writes")));
+    let mut receivers = BTreeMap::<_, Vec<_>>::new();
+    for Outgoing { to, message } in answer.send.iter().flatten() {
+        receivers.entry(kind(message)).or_default().push(to.to_string());
+    }
+    effects.extend(receivers.iter().map(|(kind, to)| format!("sends {kind} to {}", to.join(" "))));
+    effects.extend(answer.restore.map(|count| format!("restores a snapshot of {count} requests")));
     effects.extend(answer.apply.iter().flatten().map(|id| format!("applies request {id}")));
     effects.extend(answer.reply.iter().flatten().map(|it| match it.error {
         Some(_) => format!("refuses request {}", it.id),
@@ -106,11 +110,12 @@ pub fn sentence(step: Step, event: &Event, count: u32, effects: Vec<String>) -> 
     }
 }
 
-pub fn topic(step: Step) -> &'static str {
+pub fn topic(step: Step, role: Role) -> &'static str {
     match step.action {
         Action::Restart if step.number > 0 => "fault",
         Action::Propose | Action::Read(_) => "client",
         Action::Receive(_, kind, _) if kind.to_lowercase().contains("vote") => "election",
+        _ if role == Role::Candidate => "election",
         _ => "replication",
     }
 }

@@ -13,8 +13,8 @@ use crate::raft::types::ServerId;
 pub struct Rules {
     /// The longest prefix that any server has committed.
     pub committed: Vec<u64>,
-    /// The latest log of each term's leader.
-    leaders: BTreeMap<u64, Vec<u64>>,
+    /// The latest state of each term's leader.
+    leaders: BTreeMap<u64, State>,
     /// The last entry with which a candidate has campaigned in a term.
     candidates: BTreeMap<(u64, ServerId), (u64, usize)>,
 }
@@ -25,15 +25,16 @@ impl Rules {
     /// What the server `id` has done wrong since its state was `old`.
     pub fn check(&mut self, id: ServerId, old: &State, servers: &Servers) -> Option<String> {
         let server @ Server { role, state: new, .. } = &servers[&id];
+        if new.new_vote(old) == Some(id) {
+            self.candidates.insert((new.term, id), new.last_entry());
+        }
         let mistake = match role {
             _ if server.has_just_started => check_restart(old, new),
             Role::Leader => self.check_leader(id, old, servers),
             _ => self.check_vote(old, new).or_else(|| self.check_follower(old, new)),
         };
         if *role == Role::Leader {
-            self.leaders.insert(new.term, new.log.clone());
-        } else if new.new_vote(old) == Some(id) && !server.has_just_started {
-            self.candidates.insert((new.term, id), new.last_entry());
+            self.leaders.insert(new.term, new.clone());
         }
         if new.commit_index > self.committed.len() {
             self.committed = new.log[..new.commit_index].to_vec();
@@ -45,7 +46,10 @@ impl Rules {
         let term = new.term;
         if term < old.term {
             return Some(format!("goes back from term {} to term {term} (§5.1)", old.term));
-        } else if let Some(first) = old.new_vote(new).filter(|_| term == old.term) {
+        } else if self.leaders.get(&term).is_some_and(|it| it.voted_for == new.voted_for) {
+            // Some designs record their leader as their vote, which elects nobody.
+            return None;
+        } else if let Some(first) = new.lost_vote(old) {
             return Some(format!("withdraws its vote for {first} in term {term} (§5.2)"));
         }
         let candidate = new.new_vote(old)?;
@@ -54,17 +58,14 @@ impl Rules {
     }
 
     fn check_follower(&self, old: &State, new: &State) -> Option<String> {
-        let leader = self.leaders.get(&new.term).map_or(&self.committed, |it| it);
+        let leader = self.leaders.get(&new.term).map_or(&self.committed, |it| &it.log);
         let (kept, matching) = (new.shared(&old.log), new.shared(leader));
         let committed = new.shared(&self.committed);
         Some(if kept < old.shared(leader) {
             format!("drops entry {}, which does not conflict with its leader (§5.3)", kept + 1)
         } else if kept.max(matching).max(committed) < new.log.len() {
-            let leader = format!("a leader of term {}", new.term);
-            format!(
-                "accepts entries, but its entry {} does not match {leader} (§5.3)",
-                matching + 1
-            )
+            let (index, term) = (matching + 1, new.term);
+            format!("appends, but its entry {index} does not match a leader of term {term} (§5.3)")
         } else if new.commit_index > committed {
             format!("commits its entry {}, which no leader has committed (§5.3)", committed + 1)
         } else {
@@ -99,9 +100,9 @@ impl Rules {
 }
 
 fn check_restart(durable: &State, new: &State) -> Option<String> {
-    let lost = match durable.new_vote(new) {
+    let lost = match new.lost_vote(durable) {
         _ if new.term < durable.term => format!("its term {}", durable.term),
-        Some(candidate) if new.term == durable.term => format!("its vote for {candidate}"),
+        Some(candidate) => format!("its vote for {candidate}"),
         _ if new.log.starts_with(&durable.log) => return None,
         _ => format!("its entry {}", new.shared(&durable.log) + 1),
     };

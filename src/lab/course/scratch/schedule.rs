@@ -24,6 +24,10 @@ pub enum Stage {
 }
 
 impl Stage {
+    pub(super) fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
     pub(super) fn scheduler(self, seed: u64) -> Scheduler {
         let seed = seed ^ (self as u64) << 32;
         let (mut mix, mut rng) = (Scheduler::new(seed), Rng(!seed));

@@ -11,7 +11,7 @@ use crate::lab::course::engine::{Step, shrink};
 const REPEAT_INTERVAL: u64 = 200;
 
 pub struct Outcome {
-    stage: Stage,
+    pub stage: Stage,
     pub seed: u64,
     pub size: u32,
     pub trace: Trace,

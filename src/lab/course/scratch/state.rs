@@ -46,4 +46,9 @@ impl State {
     pub fn new_vote(&self, old: &State) -> Option<ServerId> {
         self.voted_for.filter(|_| (self.term, self.voted_for) != (old.term, old.voted_for))
     }
+
+    /// The vote that `old` had cast in the same term, if this state no longer has it.
+    pub fn lost_vote(&self, old: &State) -> Option<ServerId> {
+        old.voted_for.filter(|_| self.term == old.term && self.voted_for != old.voted_for)
+    }
 }
