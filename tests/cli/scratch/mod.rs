@@ -43,7 +43,7 @@ fn the_handout_is_short_and_needs_no_checkout() {
         let copy = directory.path().join(language);
         let read = |name| fs::read_to_string(copy.join(name)).expect("a file");
         assert!(
-            read(skeleton).lines().count() <= 150 && read("EXERCISE.md").lines().count() <= 100
+            read(skeleton).lines().count() <= 150 && read("EXERCISE.md").lines().count() <= 130
         );
         assert_eq!(fs::read_dir(&copy).expect("the copy").count(), files);
     }

@@ -37,7 +37,7 @@ class Server:
         """TODO: for `persistence`, do what had to wait for the first `count` records."""
 
     def state(self) -> Json:
-        """Optional, for the replay page. `log` lists the term of each entry."""
+        """TODO: with this, the report can name your first mistake. `log` has each entry's term."""
         return {"log": [], "commit_index": 0, "voted_for": None}
 
     def send(self, to: int, message: Json) -> None:
@@ -48,6 +48,15 @@ class Server:
 
     def report_applied(self, request_id: int) -> None:
         self.actions.setdefault("apply", []).append(request_id)
+
+    def replace_disk(self, record: Any) -> None:
+        """For `snapshots`. Only the records of this answer remain on the disk."""
+        self.write(record)
+        self.actions["replace"] = True
+
+    def report_restored(self, count: int) -> None:
+        """For `snapshots`. The keys are now the result of the first `count` sets and appends."""
+        self.actions["restore"] = count
 
     def reply(self, request_id: int, value: str | None = None) -> None:
         self.actions.setdefault("reply", []).append({"id": request_id, "value": value})
