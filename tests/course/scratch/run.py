@@ -17,7 +17,16 @@ import time
 import unittest
 from pathlib import Path
 
-from variants import MISTAKES, STYLE_MISTAKES, STYLES, source
+from variants import (
+    CAUSES,
+    HARMLESS,
+    MAP_ORDER,
+    MISTAKES,
+    NO_SNAPSHOTS,
+    STYLE_MISTAKES,
+    STYLES,
+    source,
+)
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).resolve().parents[3] / "target"))
 BINARY = Path(os.environ.get("RAFT_CLUSTER_BINARY", TARGET / "debug/raft-server")).resolve()
@@ -68,12 +77,30 @@ class Exercise(unittest.TestCase):
         self.write(edits)
         return json.loads(self.lab(code, "grade", ".", *RUN, "--json", *options).stdout)
 
-    def check_mistake(self, style, name):
+    def mistake(self, style, name):
         stage, *edits = (MISTAKES | STYLE_MISTAKES[style])[name]
+        return stage, STYLES[style] + edits + ([] if stage == "snapshots" else [NO_SNAPSHOTS])
+
+    def check_cause(self, name):
+        stage, edits = self.mistake("solution", name)
+        with self.subTest(mistake=name):
+            self.write(edits)
+            report = self.lab(1, "grade", ".", *RUN, "--stage", stage).stdout
+            change, rule = CAUSES[name]
+            marked = rf"(\d+)  .*{change}.*\n(?: {{12}}.*\n)? +\^+  The first mistake: .*{rule}"
+            self.assertRegex(report, marked)
+            step = int(re.search(marked, report)[1])
+            self.assertRegex(report, rf"cause +step {step}: .*{rule}")
+            self.assertRegex(self.recording(report)["steps"][step]["events"][-1]["text"], rule)
+
+    def recording(self, report):
+        page = (self.directory / re.search(r"page +(.*)", report)[1]).read_text()
+        return json.loads(re.search(r'id="recording">(.*?)</script>', page)[1])
+
+    def check_mistake(self, style, name):
+        stage, edits = self.mistake(style, name)
         with self.subTest(style=style, mistake=name):
-            failure = self.scores(1, STYLES[style] + edits, "--stage", stage)["stages"][0][
-                "failure"
-            ]
+            failure = self.scores(1, edits, "--stage", stage)["stages"][0]["failure"]
             print(f"{style}, {name}: seed {failure['seed']}, {failure['property']}")
             # An edit that merely broke the program would prove nothing.
             self.assertNotIn("The program", failure["property"], failure["detail"])
@@ -91,6 +118,28 @@ class Quick(Exercise):
         self.check_mistake("solution", "figure-8")
         self.check_mistake("solution", "vote-before-fsync")
 
+    def test_faults_follow_a_recovery(self):
+        self.check_mistake("solution", "idle-without-a-log")
+
+    def test_scenarios_reach_a_reelection_and_a_contested_election(self):
+        self.check_mistake("pre-vote", "count-old-acks")
+        self.check_mistake("solution", "heartbeat-clears-vote")
+
+    def test_the_report_marks_the_wrong_vote(self):
+        self.check_cause("no-election-restriction")
+
+    def test_retries_and_snapshots_catch_a_second_execution(self):
+        self.check_mistake("solution", "detect-retries-on-arrival")
+        self.check_mistake("solution", "snapshot-without-sessions")
+
+    def test_the_order_of_a_broadcast_and_a_wrong_state_change_no_score(self):
+        scores = self.scores(0, [], "--all", "--seeds", "4")
+        self.assertEqual(scores["score"], 6)
+        cost = scores["stages"][5]["per_write"]
+        self.assertTrue(2 <= cost["messages"] < 100 and 1000 < cost["bytes"] < 50_000, cost)
+        wrong_state = [("if has_picture:", "if True:"), ("server.state()", '{"log": [9, "a"]}')]
+        self.assertEqual(self.scores(0, MAP_ORDER + wrong_state, "--all", "--seeds", "4"), scores)
+
     def test_each_stage_has_its_own_verdict(self):
         scores = self.scores(1, MISTAKES["follower-reads"][1:], "--seeds", "20")
         self.assertEqual([it["passed"] for it in scores["stages"]], [True, True, True, False])
@@ -105,8 +154,7 @@ class Quick(Exercise):
         again = self.lab(1, *options, "--seed", re.search(r"--seed (\d+)", report)[1])
         self.assertEqual(again.stdout, report)
         self.assertIn('n1 > {"seq":1,', again.stderr)
-        page = (self.directory / re.search(r"page +(.*)", report)[1]).read_text()
-        recording = json.loads(re.search(r'id="recording">(.*?)</script>', page)[1])
+        recording = self.recording(report)
         self.assertEqual(recording["violation"]["property"], "Election Safety")
         self.assertLess(len(recording["steps"]), 30)
 
@@ -119,11 +167,15 @@ class Quick(Exercise):
             finally:
                 process.kill()
 
-    def test_a_real_cluster_survives_crashes_and_a_torn_write(self):
+    def test_a_real_cluster_survives_snapshots_crashes_and_a_torn_write(self):
         self.write([])
         ports = free_ports()
         with self.cluster(ports):
             leader = ask(ports, b"SET color light blue", "OK")
+            for _ in range(20):
+                leader = ask(ports, b"SET large " + b"x" * 1000, "OK")
+            disk = self.directory / f"data/server-{ports.index(leader) + 1}-of-3.jsonl"
+            self.assertLess(disk.stat().st_size, 10_000)
             for line in [b"", b"GET", b"\xff", b"SET x " + b"y" * 2000, b"PEER 9 {}\nHELP"]:
                 ask([leader], line, "ERROR")
             ask([leader], b"CRASH", "OK")
@@ -144,20 +196,30 @@ class Soak(Exercise):
         for style, edits in STYLES.items():
             with self.subTest(style=style):
                 start = sum(os.times()[2:4])
-                self.assertEqual(self.scores(0, edits)["score"], 4)
+                self.assertEqual(self.scores(0, edits, "--all")["score"], 6)
                 seconds = sum(os.times()[2:4]) - start
                 print(f"{style}: {seconds:.0f} s of processor time")
-                self.assertLess(seconds, 60)
+                self.assertLess(seconds, 120)
 
     def test_a_solution_that_was_written_from_the_handout_alone_passes(self):
         solution = Path(__file__).with_name("independent.py")
         (self.directory / "server.py").write_text(solution.read_text())
         self.assertEqual(json.loads(self.lab(0, "grade", ".", *RUN, "--json").stdout)["score"], 4)
 
+    def test_a_jvm_starts_on_a_host_with_much_memory(self):
+        self.write([])
+        run = f"java -XX:MaxRAM=512g -version && {RUN[1]}"
+        self.lab(0, "grade", ".", "--run", run, "--stage", "election", "--seeds", "1")
+
+    def test_each_rule_marks_its_step(self):
+        for name in CAUSES:
+            self.check_cause(name)
+
     def test_every_mistake_is_caught(self):
         for style, mistakes in STYLE_MISTAKES.items():
             for name in MISTAKES | mistakes:
-                self.check_mistake(style, name)
+                if (style, name) not in HARMLESS:
+                    self.check_mistake(style, name)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""A solution of the exercise `scratch`: Figure 2, with the no-op and the reads of section 8."""
+"""A solution of the exercise `scratch`: Figure 2, with sections 7 and 8."""
 
 import json
 import sys
@@ -9,6 +9,26 @@ Json = dict[str, Any]
 ELECTION_TICKS = 10
 HEARTBEAT_TICKS = 3
 BATCH_ENTRIES = 2
+COMPACT_BYTES = 5000
+
+
+class Log:
+    """Like a list of all entries. The entry at `start` is the last that the snapshot covers."""
+
+    def __init__(self, start: int, entries: list[Json]) -> None:
+        self.start, self.entries = start, entries
+
+    def __len__(self) -> int:
+        return self.start + len(self.entries)
+
+    def __getitem__(self, index: int) -> Json:
+        return self.entries[index - self.start]
+
+    def since(self, index: int) -> list[Json]:
+        return self.entries[index - self.start :]
+
+    def replace(self, index: int, entries: list[Json]) -> None:
+        self.entries[index - self.start :] = entries
 
 
 class Server:
@@ -19,10 +39,14 @@ class Server:
         self.role = "follower"
         self.term = 0
         self.voted_for: int | None = None
-        self.log: list[Json] = [{"term": 0, "request": None}]
+        self.log = Log(0, [{"term": 0}])
+        self.snapshot: Json = {}
         self.commit_index = 0
         self.last_applied = 0
         self.keys: dict[str, str] = {}
+        self.sessions: Json = {}  # Each client's latest serial number, and the reply to it.
+        self.changes = 0  # The sets and appends that have taken effect.
+        self.disk_bytes = 0
         self.votes: set[int] = set()
         self.next_index: dict[int, int] = {}
         self.match_index: dict[int, int] = {}
@@ -41,15 +65,46 @@ class Server:
         for record in disk:
             self.term = record["term"]
             self.voted_for = record["vote"]
-            self.log[record["index"] :] = record["entries"]
+            if "snapshot" in record:
+                self.restore(record["snapshot"])
+            self.log.replace(record["index"], record["entries"])
+        self.disk_bytes = len(json.dumps(disk))
         self.written = self.durable = len(disk)
         self.reset_timer()
 
-    def persist(self, changed_index: int | None = None) -> None:
+    def persist(self, changed_index: int | None = None, **more: Any) -> None:
         index = changed_index or len(self.log)
-        entries = self.log[index:]
-        self.write({"term": self.term, "vote": self.voted_for, "index": index, "entries": entries})
+        record = {"term": self.term, "vote": self.voted_for, "index": index, **more}
+        record["entries"] = self.log.since(index)
+        self.write(record)
         self.written += 1
+        self.disk_bytes += len(json.dumps(record))
+
+    def persist_snapshot(self) -> None:
+        # The new record makes those of the same answer unnecessary too.
+        self.written -= len(self.actions.pop("write", []))
+        self.held = [(min(count, self.written + 1), *rest) for count, *rest in self.held]
+        self.actions["replace"], self.disk_bytes = True, 0
+        self.persist(self.log.start + 1, snapshot=self.snapshot)
+
+    def compact(self) -> None:
+        index = self.last_applied
+        if self.disk_bytes > COMPACT_BYTES and index > self.log.start:
+            self.snapshot = {
+                "last": [self.log[index]["term"], index],
+                "keys": dict(self.keys),
+                "sessions": dict(self.sessions),
+                "changes": self.changes,
+            }
+            self.log = Log(index, self.log.since(index))
+            self.persist_snapshot()
+
+    def restore(self, snapshot: Json) -> None:
+        term, index = snapshot["last"]
+        self.snapshot, self.log = snapshot, Log(index, [{"term": term}])
+        self.keys, self.sessions = dict(snapshot["keys"]), dict(snapshot["sessions"])
+        self.commit_index = self.last_applied = index
+        self.changes = self.actions["restore"] = snapshot["changes"]
 
     def post(self, to: int, kind: str, **fields: Any) -> None:
         """Sends a message, possibly to this server, once all earlier writes are durable."""
@@ -75,7 +130,7 @@ class Server:
         self.ticks_left = ELECTION_TICKS + self.random % ELECTION_TICKS
 
     def last(self) -> list[int]:
-        return [self.log[-1]["term"], len(self.log) - 1]
+        return [self.log.entries[-1]["term"], len(self.log) - 1]
 
     def on_tick(self) -> None:
         self.ticks_left -= 1
@@ -109,7 +164,9 @@ class Server:
                     self.become_leader()
             case "AppendEntries" if is_current:
                 self.on_append_entries(sender, message)
-            case "AppendEntries":
+            case "InstallSnapshot" if is_current:
+                self.on_install_snapshot(sender, message)
+            case "AppendEntries" | "InstallSnapshot":
                 self.post(sender, "StaleTerm")
             case "AppendEntriesReply" if is_current and self.role == "leader":
                 self.on_append_reply(sender, message)
@@ -133,7 +190,7 @@ class Server:
 
     def append(self, request: Json | None) -> None:
         index = len(self.log)
-        self.log.append({"term": self.term, "request": request})
+        self.log.entries.append({"term": self.term, "request": request})
         self.broadcast()
         self.persist(index)
         self.post(self.me, "AppendEntriesReply", success=True, index=index, round=0)
@@ -147,25 +204,41 @@ class Server:
 
     def replicate(self, peer: int) -> None:
         index = self.next_index[peer]
+        if index <= self.log.start:
+            self.post(peer, "InstallSnapshot", snapshot=self.snapshot, round=self.round)
+            return
         self.post(
             peer,
             "AppendEntries",
             prev=[self.log[index - 1]["term"], index - 1],
-            entries=self.log[index : index + BATCH_ENTRIES],
+            entries=self.log.since(index)[:BATCH_ENTRIES],
             commit=self.commit_index,
             round=self.round,
         )
+
+    def has(self, term: int, index: int) -> bool:
+        """What the snapshot covers is committed, so it matches every leader."""
+        return index <= self.log.start or index < len(self.log) and self.log[index]["term"] == term
+
+    def on_install_snapshot(self, sender: int, message: Json) -> None:
+        self.role = "follower"
+        self.reset_timer()
+        term, index = message["snapshot"]["last"]
+        if not self.has(term, index):
+            self.restore(message["snapshot"])
+            self.persist_snapshot()
+        self.post(sender, "AppendEntriesReply", success=True, index=index, round=message["round"])
 
     def on_append_entries(self, sender: int, message: Json) -> None:
         self.role = "follower"
         self.reset_timer()
         prev_term, index = message["prev"]
-        success = index < len(self.log) and self.log[index]["term"] == prev_term
+        success = self.has(prev_term, index)
         if success:
             for entry in message["entries"]:
                 index += 1
-                if index == len(self.log) or self.log[index]["term"] != entry["term"]:
-                    self.log[index:] = [entry]
+                if not self.has(entry["term"], index):
+                    self.log.replace(index, [entry])
                     self.persist(index)
             self.commit(min(message["commit"], index))
         else:
@@ -183,7 +256,7 @@ class Server:
         else:
             self.next_index[sender] = min(old_next, message["index"])
         index = sorted(self.match_index.values())[-self.majority]
-        if self.log[index]["term"] == self.term:
+        if index > self.commit_index and self.log[index]["term"] == self.term:
             self.commit(index)
         if sender != self.me and old_next != self.next_index[sender] < len(self.log):
             self.replicate(sender)
@@ -196,11 +269,25 @@ class Server:
             request = self.log[self.last_applied]["request"]
             client = self.clients.pop(self.last_applied, None)
             if request:
-                if request["op"] == "set":
-                    self.keys[request["key"]] = request["value"]
-                self.report_applied(request["id"])
+                value = self.execute(request)
                 if client == request["id"]:
-                    self.reply(client, self.keys.get(request["key"]))
+                    self.reply(client, value)
+
+    def execute(self, request: Json) -> str | None:
+        key, value = request["key"], request.get("value")
+        if request["op"] == "get":
+            return self.keys.get(key)
+        if request["op"] == "append":
+            client = str(request["client"])
+            serial, first_reply = self.sessions.get(client, (0, None))
+            if request["serial"] <= serial:
+                return first_reply
+            value = self.keys.get(key, "") + value
+            self.sessions[client] = (request["serial"], value)
+        self.keys[key] = value
+        self.changes += 1
+        self.report_applied(request["id"])
+        return value
 
     def on_request(self, request: Json) -> None:
         if self.role != "leader":
@@ -222,8 +309,12 @@ class Server:
             self.reply(request["id"], self.keys.get(request["key"]))
 
     def state(self) -> Json:
-        terms = [entry["term"] for entry in self.log[1:]]
-        return {"log": terms, "commit_index": self.commit_index, "voted_for": self.voted_for}
+        return {
+            "snapshot_index": self.log.start,
+            "log": [entry["term"] for entry in self.log.entries[1:]],
+            "commit_index": self.commit_index,
+            "voted_for": self.voted_for,
+        }
 
     def send(self, to: int, message: Json) -> None:
         self.actions.setdefault("send", []).append({"to": to, "message": message})
@@ -260,6 +351,7 @@ def main() -> None:
                 server.on_request(event["request"])
             case "durable":
                 server.on_durable(event["count"])
+        server.compact()
         answer = {"seq": event["seq"], "role": server.role, "term": server.term, **server.actions}
         if has_picture:
             answer["state"] = server.state()

@@ -7,9 +7,57 @@ from pathlib import Path
 
 NO_NOOP = ("self.append(None)", "self.broadcast()")
 LOG_READS = ('elif request["op"] == "get":', "elif False:")
-WHOLE_STATE = ("index = changed_index or len(self.log)", "index = 1")
+WHOLE_STATE = ("index = changed_index or len(self.log)", "index = self.log.start + 1")
 WHOLE_SUFFIX = ("BATCH_ENTRIES = 2", "BATCH_ENTRIES = 1000")
 HOLD = "if self.durable < self.written:"
+NO_SNAPSHOTS = ("server.compact()", "pass")
+# Sections 9.6 and 4.2.3 of the dissertation. A follower with a leader ignores all candidates.
+PRE_VOTE = [
+    ("self.ticks_left = 0", "self.ticks_left, self.silence, self.polls = 0, 99, set()"),
+    ("self.ticks_left -= 1", "self.ticks_left -= 1; self.silence += 1"),
+    (
+        '        self.role, self.term, self.voted_for = "candidate"',
+        """\
+        self.polls = set()
+        self.reset_timer()
+        for server in [*self.peers, self.me]:
+            self.post(server, "PreVote", last=self.last())
+
+    def campaign(self):
+        self.polls = set()
+        self.role, self.term, self.voted_for = "candidate\"""",
+    ),
+    (
+        '        if message["term"] > self.term:',
+        """\
+        is_led = self.role == "leader" or self.silence < ELECTION_TICKS
+        if message["type"] in ("PreVote", "RequestVote") and is_led:
+            return
+        if message["type"] == "PreVote":
+            return self.post(sender, "PreVoteReply", granted=self.last() <= message["last"])
+        if message["type"] == "PreVoteReply" and message["term"] <= self.term:
+            self.polls |= {sender} if message["granted"] and not is_led else set()
+            return len(self.polls) >= self.majority and self.campaign()
+        if "round" in message and message["term"] >= self.term:
+            self.silence, self.polls = 0, set()
+        if message["term"] > self.term:""",
+    ),
+]
+# A request promises nothing, so it may leave before the sender's write is durable.
+SEND_WHILE_SYNCING = (
+    '"term": self.term, **fields}',
+    '"term": self.term, **fields}\n'
+    '        if kind in ("RequestVote", "AppendEntries"):\n'
+    "            return self.send(to, message)",
+)
+WAIT_FOR_OWN_VOTE = ("if len(self.votes)", "if self.me in self.votes and len(self.votes)")
+MAP_ORDER = [
+    ("import sys", "import random\nimport sys"),
+    (
+        "server.random, server.actions",
+        "random.shuffle(server.peers); server.random, server.actions",
+    ),
+]
 
 STYLES = {
     "solution": [],
@@ -25,6 +73,7 @@ STYLES = {
             "self.persist(index)\n        self.broadcast()",
         ),
     ],
+    "pre-vote": [*PRE_VOTE, SEND_WHILE_SYNCING, WAIT_FOR_OWN_VOTE, *MAP_ORDER],
     # As slow as the specification allows: one entry, or one step back, per heartbeat.
     "slow": [
         ("ELECTION_TICKS = 10", "ELECTION_TICKS = 25"),
@@ -36,6 +85,7 @@ STYLES = {
 }
 
 UP_TO_DATE = 'message["last"] >= self.last()'
+CLEAR_VOTE = ("prev_term, index =", "self.voted_for = None; prev_term, index =")
 
 # The stage that must fail, and the edits.
 MISTAKES = {
@@ -49,16 +99,42 @@ MISTAKES = {
     "heartbeat-keeps-timer": ("election", ("self.reset_timer()\n        prev_term", "prev_term")),
     "no-election-restriction": ("replication", (UP_TO_DATE, "True")),
     "longest-log-wins": ("replication", (UP_TO_DATE, 'message["last"][1] >= self.last()[1]')),
-    "figure-8": ("replication", ('if self.log[index]["term"] == self.term:', "if True:")),
-    "no-consistency-check": ("replication", (' and self.log[index]["term"] == prev_term', "")),
+    "figure-8": ("replication", (' and self.log[index]["term"] == self.term', "")),
+    "no-consistency-check": (
+        "replication",
+        ("self.has(prev_term, index)", "index < len(self.log)"),
+    ),
     "always-truncate": (
         "replication",
-        ("self.commit(min(", "del self.log[index + 1 :]; self.commit(min("),
+        ("self.commit(min(", "self.log.replace(index + 1, []); self.commit(min("),
     ),
     "obey-old-leader": ("replication", ('Entries" if is_current', 'Entries" if True')),
     "match-whole-log": (
         "replication",
         ('max(self.match_index[sender], message["index"])', "len(self.log) - 1"),
+    ),
+    "count-old-acks": (
+        "replication",
+        (
+            'EntriesReply" if is_current and',
+            'EntriesReply" if message["index"] < len(self.log) and',
+        ),
+    ),
+    "keep-match-index": (
+        "replication",
+        (
+            "match_index = dict.fromkeys(servers, 0)",
+            "match_index = dict.fromkeys(servers, 0) | self.match_index",
+        ),
+        ("index > self.commit_index", "len(self.log) > index > self.commit_index"),
+        ("self.match_index[sender] + 1", 'message["index"] + 1'),
+    ),
+    "heartbeat-clears-vote": ("replication", CLEAR_VOTE),
+    "vote-not-written": ("persistence", ("= sender\n            self.persist()", "= sender")),
+    "idle-without-a-log": (
+        "persistence",
+        ('record["entries"] = self.log.since(index)', 'record["entries"] = []'),
+        ('if self.role != "leader":', 'if self.role != "leader" or self.round < 40:'),
     ),
     "reply-by-index": ("replication", ('if client == request["id"]:', "if client:")),
     "vote-before-fsync": ("persistence", (HOLD, HOLD[:-1] + ' and kind != "RequestVoteReply":')),
@@ -81,6 +157,11 @@ MISTAKES = {
 
 # These need a part of the solution that the style figure-2 does not have.
 SOLUTION_MISTAKES = {
+    "lead-before-own-vote": (
+        "persistence",
+        SEND_WHILE_SYNCING,
+        ("self.votes = set()", "self.votes = {self.me}"),
+    ),
     "commit-beyond-match": (
         "replication",
         ('"commit"], index)', '"commit"], len(self.log) - 1)'),
@@ -91,15 +172,53 @@ SOLUTION_MISTAKES = {
     "read-with-old-round": ("reads", ("append((self.round,", "append((self.round - 1,")),
     "read-before-noop": ("reads", ('self.log[self.commit_index]["term"] != self.term', "False")),
     "read-waits-forever": ("reads", NO_NOOP),
+    "detect-retries-on-arrival": (
+        "retries",
+        ('request["serial"] <= serial', "False"),
+        (
+            'elif request["op"] == "get":',
+            'elif (last := self.sessions.get(str(request.get("client"))))'
+            ' and request["serial"] <= last[0]:\n'
+            '            self.reply(request["id"], last[1])\n'
+            '        elif request["op"] == "get":',
+        ),
+    ),
+    "detect-only-the-last-serial": ("retries", ("<= serial", "== serial")),
+    "one-session-for-all": ("retries", ('str(request["client"])', '"all"')),
+    "retry-gets-current-value": ("retries", ("return first_reply", "return self.keys[key]")),
+    "never-compact": ("snapshots", NO_SNAPSHOTS),
+    "never-send-a-snapshot": ("snapshots", ('peer, "InstallSnapshot"', 'peer, "Nothing"')),
+    "snapshot-without-sessions": ("snapshots", ("dict(self.sessions)", "{}")),
+    "install-an-old-snapshot": ("snapshots", ("not self.has(term, index)", "True")),
+    "write-term-only-with-vote": (
+        "persistence",
+        ('= record["term"]', '= record["term"] if record["vote"] else self.term'),
+    ),
+    "compact-drops-later-entries": ("snapshots", ("persist(self.log.start + 1,", "persist(None,")),
+    "install-only-in-memory": ("snapshots", ('"])\n            self.persist_snapshot()', '"])')),
 }
-
-
-# A no-op hides this mistake, because it puts the voter's log ahead of the other candidate's.
-CLEAR_VOTE = ("prev_term, index =", "self.voted_for = None; prev_term, index =")
 
 STYLE_MISTAKES = {
     "solution": SOLUTION_MISTAKES,
     "figure-2": {"heartbeat-clears-vote": ("election", CLEAR_VOTE)},
+    "pre-vote": {},
+}
+
+# With PreVote, a follower that times out too early does not disturb its leader.
+HARMLESS = {("pre-vote", "heartbeat-keeps-timer")}
+
+# What the step that the report marks has changed, and the rule that it has broken.
+CAUSES = {
+    "vote-twice": ("votes for", "withdraws its vote"),
+    "no-election-restriction": ("votes for", "less up-to-date"),
+    "vote-before-fsync": ("becomes leader", "durable votes"),
+    "forget-vote": ("restarts", "without its vote"),
+    "idle-without-a-log": ("drops entr", "restarts without its entry"),
+    "always-truncate": ("drops entr", "does not conflict"),
+    "no-consistency-check": ("appends entr", "does not match"),
+    "commit-beyond-match": ("commits entr", "no leader has committed"),
+    "count-old-acks": ("commits entr", "durable on 2 of 5"),
+    "figure-8": ("commits entr", "of an earlier term"),
 }
 
 
