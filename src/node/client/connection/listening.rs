@@ -28,7 +28,7 @@ impl Connection {
     pub fn pull_changes(&mut self) {
         // Taken out meanwhile, because a reservation borrows the whole connection.
         let Some(mut feed) = self.ext.feed.take() else { return };
-        let pulled = feed.pull(self.id, |bytes| self.may_grow(bytes));
+        let pulled = feed.pull(self.id, |bytes| self.may_copy_page(bytes));
         self.ext.feed = Some(feed);
         let decision = self.with_feed(|feed, view| feed.push(pulled?, view));
         self.close_if(decision.flatten());

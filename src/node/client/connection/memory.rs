@@ -307,6 +307,12 @@ impl Connection {
         self.fits(bytes) || self.reserve(bytes)
     }
 
+    /// Like `may_grow`, for a page of a feed. One change wakes all feeds at once, and each would
+    /// find memory plentiful before any has charged its copy. So a large page is always reserved.
+    pub(super) fn may_copy_page(&mut self, bytes: usize) -> bool {
+        bytes <= SLACK_BYTES && self.may_grow(bytes) || self.fits(bytes) || self.reserve(bytes)
+    }
+
     /// Parsing is what frees the input that was read ahead. If it had to wait for memory,
     /// connections that have used up the budget in that way would wait for each other.
     fn is_covered_by_read_ahead(&self, bytes: usize) -> bool {
