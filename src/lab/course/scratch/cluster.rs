@@ -280,8 +280,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
             self.history.check_leader(id, server.term)?;
         }
         if let Some(count) = answer.restore {
-            self.history.check_restore(id, server.applied, count)?;
-            server.applied = count;
+            server.applied = self.history.check_restore(id, server.applied, count)?;
         }
         let known = self.history.applied.len();
         for request in answer.apply.unwrap_or_default() {

@@ -67,8 +67,8 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
         output.flush()?;
         if is_first_failure && outcome.is_repeatable() {
             outcome.shrink(&mut quiet);
-            outcome =
-                Some(outcome.record(&mut quiet)).filter(|it| it.result.is_err()).unwrap_or(outcome);
+            let recorded = outcome.record(&mut quiet);
+            outcome = if recorded.result.is_err() { recorded } else { outcome };
         }
         if grading.seed.is_some() {
             outcome.record(&mut pool(Echo::StderrAndLines));

@@ -84,12 +84,12 @@ impl History {
         *serial == self.appends[client].len()
     }
 
-    /// A server that had `applied` writes loads a snapshot of `count` writes.
-    pub fn check_restore(&self, server: ServerId, applied: usize, count: usize) -> Check {
+    /// A server that had `applied` writes loads a snapshot of `count` writes. Returns the count.
+    pub fn check_restore(&self, server: ServerId, applied: usize, count: usize) -> Check<usize> {
         let problem = match self.applied.len() {
             all if count > all => format!("only {all} have been applied anywhere"),
             _ if count < applied => format!("it has already applied {applied}"),
-            _ => return Ok(()),
+            _ => return Ok(count),
         };
         let detail = format!("{server} restores a snapshot of {count} requests, but {problem}");
         Err(Violation::new(STATE_MACHINE_SAFETY, detail))

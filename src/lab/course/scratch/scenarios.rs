@@ -131,9 +131,8 @@ impl Cluster<'_, '_> {
     /// Some designs send entries only with heartbeats. Others step down after a few heartbeats
     /// that reach no majority.
     fn replicate(&mut self, group: &[ServerId], sets: usize) -> Check {
-        if self.stage >= Stage::Replication {
-            self.at_each(&vec![group[0]; sets], Action::Propose)?;
-        }
+        let sets = if self.stage == Stage::Election { 0 } else { sets };
+        self.at_each(&vec![group[0]; sets], Action::Propose)?;
         self.deliver(group, |_| false)?;
         (0..self.rng(group[0]).pick(&[1, 2, 5])).try_for_each(|_| self.time_out(group))
     }

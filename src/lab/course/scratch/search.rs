@@ -19,17 +19,16 @@ pub struct Outcome {
 }
 
 pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
-    let run = |pool: &mut Pool| simulate(pool, stage, seed);
     let is_fresh = pool.processes.is_empty();
-    let mut outcome = run(pool);
+    let mut outcome = simulate(pool, stage, seed);
     // Used processes reveal state that survives a start, and new ones what differs by process.
     if is_fresh && outcome.is_repeatable() {
-        outcome.result = check_same(&outcome, &run(pool));
+        outcome.result = check_same(&outcome, &simulate(pool, stage, seed));
     }
     let is_due = is_fresh || outcome.result.is_err() || seed % REPEAT_INTERVAL == 5;
     if is_due && outcome.is_repeatable() {
         pool.processes.clear();
-        outcome.result = check_same(&outcome, &run(pool));
+        outcome.result = check_same(&outcome, &simulate(pool, stage, seed));
     }
     outcome
 }
