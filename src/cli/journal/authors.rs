@@ -26,18 +26,15 @@ impl Authors {
     pub fn in_backups(paths: impl Iterator<Item = impl AsRef<Path>>) -> Authors {
         let read =
             |path: &Path| state_file::read_users(Spool::open(path).ok()?.reader().ok()?).ok();
-        let authors = Authors::default();
-        paths.filter_map(|it| read(it.as_ref())).for_each(|users| authors.add_users(&users));
-        authors
+        Authors::of(&Vec::from_iter(paths.filter_map(|it| read(it.as_ref()))))
     }
 
     /// From the newest snapshot of a data directory, if it can be read.
     pub fn in_snapshot(directory: &Path, cluster: &str) -> Authors {
-        let newest = files::newest_snapshot(directory, cluster).ok().and_then(|it| it.newest);
-        let users = newest.and_then(|file| state_file::read_users(file.read().ok()?).ok());
-        let authors = Authors::default();
-        users.iter().for_each(|users| authors.add_users(users));
-        authors
+        let newest = || files::newest_snapshot(directory, cluster).ok()?.newest;
+        let read = || state_file::read_users(newest()?.read().ok()?).ok();
+        // A running server may replace the snapshot while it is being read.
+        Authors::of(read().or_else(read).as_slice())
     }
 
     /// From that snapshot and the whole journal, without entries that a later leader has replaced.
@@ -50,9 +47,9 @@ impl Authors {
         Ok(authors)
     }
 
-    fn add_users(&self, users: &Users) {
-        let names = users.iter().map(|(name, user)| (user.revision(), name.clone()));
-        self.0.borrow_mut().extend(names);
+    fn of(snapshots: &[Users]) -> Authors {
+        let users = snapshots.iter().flat_map(Users::iter);
+        Authors(RefCell::new(users.map(|(name, user)| (user.revision(), name.clone())).collect()))
     }
 
     /// If the change has not given its user a new revision, no write refers to its index.
