@@ -10,6 +10,7 @@ use thiserror::Error;
 
 use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterState, Control};
+use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::kv::snapshot::{self, Restore, RestoreError};
 use crate::kv::users::Users;
@@ -73,19 +74,15 @@ pub(crate) fn replace_if_skipped(skipped: &BTreeSet<EntryId>, entry: &mut Entry)
     false
 }
 
-/// Applies a committed entry outside a server, where nobody needs its reply or its events.
-pub(crate) fn replay(state: &mut StateMachine, entry: &Entry) {
+/// Applies a committed entry outside a server, where nobody needs its events.
+pub(crate) fn replay(state: &mut StateMachine, entry: &Entry) -> Option<Reply> {
     let (index, timestamp_ms, events) = (entry.id.index.0, entry.stamp.0, &mut Vec::new());
-    if let Payload::Command(command) = &entry.payload {
-        state.apply_body(
-            index,
-            timestamp_ms,
-            encoding::decode_committed(index, &command.0),
-            events,
-        );
-    } else {
+    let Payload::Command(command) = &entry.payload else {
         state.apply_leader_entry(index, timestamp_ms, None, events);
-    }
+        return None;
+    };
+    let body = encoding::decode_committed(index, &command.0);
+    state.apply_body(index, timestamp_ms, body, events)?.reply
 }
 
 /// Writes a state to a new snapshot file. On success the file is durable under its final name and

@@ -22,7 +22,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, Command, Proposal, encoding};
 use crate::kv::users::{DEFAULT_USER, Rule, UserChange, Users, UsersError};
-use crate::raft::types::Payload;
+use crate::raft::types::{Entry, Index, Payload};
 use crate::server::Server;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 use crate::sim::workload::{Claim, Rights};
@@ -53,6 +53,14 @@ impl UsersChecker {
     pub(crate) fn on_outcome(&mut self, index: u64, outcome: &Reply) {
         let is_refused = *outcome == UsersError::Revoked.into();
         self.is_refused.entry(index).or_insert(is_refused);
+    }
+
+    /// A restart applies the entries up to `last`, and may be the first to apply some of them.
+    pub(crate) fn on_restart(&mut self, mut state: StateMachine, entries: &[Entry], last: Index) {
+        for entry in entries.iter().take_while(|it| it.id.index <= last) {
+            let Some(outcome) = state_file::replay(&mut state, entry) else { continue };
+            self.on_outcome(entry.id.index.0, &outcome);
+        }
     }
 
     pub(crate) fn on_state(&mut self, host: HostId, state: &StateMachine) {

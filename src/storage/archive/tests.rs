@@ -80,7 +80,7 @@ fn a_file_of_another_cluster_or_history_does_not_fill_a_gap() {
 fn back_up(directory: &Path, name: &str, log: &[Entry], index: usize) -> PathBuf {
     let (temporary, mut state) =
         (tempfile::tempdir().expect("a directory"), StateMachine::default());
-    log[..index].iter().for_each(|entry| state_file::replay(&mut state, entry));
+    log[..index].iter().for_each(|entry| drop(state_file::replay(&mut state, entry)));
     let id = log[..index].iter().fold(Position::default(), Position::then).id;
     let disk = RealDisk::open(temporary.path()).expect("it exists");
     let file = state_file::save_restored(disk, "c", vec![ServerId(1)], id, &state);
