@@ -275,6 +275,8 @@ impl MemoryPlan {
             Pool::Changes if self.has_fixed_history => 0,
             // It gives memory back only when a client reads, so it may borrow little.
             Pool::Tracking => self.bytes(Pool::Clients) / 8 * 5,
+            // Held pops also count in the store, which one stalled worker must not fill.
+            Pool::Pops => (self.bytes(Pool::Store) / 2).min(TABLE[pool as usize].4),
             Pool::Log => 4 * LOG_CATCH_UP_BYTES_MAX,
             _ => TABLE[pool as usize].4,
         };

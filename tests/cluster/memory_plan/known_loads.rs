@@ -99,7 +99,8 @@ fn unread_pops_stop_before_they_fill_the_server() {
         (last_pop.1.elapsed() > Duration::from_secs(1)).then_some(())
     });
     assert!(last_pop.0 < JOBS, "nothing was popped");
-    servers.call(1, "SET other 1");
+    let reply = servers.answered(1, servers.connect(1).call(&request("SET other 1")));
+    assert!(matches!(reply.outcome(), Outcome::Done), "another client's write gets {reply:?}");
     drop(worker);
     // The worker's host has received the first few replies.
     servers.wait_for("the jobs return", || (jobs() > JOBS / 6 * 5).then_some(()));
