@@ -199,6 +199,8 @@ impl Protocol {
     }
 
     fn encode_change(self, change: &Change, out: &mut Vec<u8>) {
+        // With the framing, or else the line ending after a large value would double the buffer.
+        out.reserve(change.key.len() + change.value.as_ref().map_or(0, |it| it.len()) + 128);
         if let Protocol::Line(_) = self {
             line::encode_change(change, out);
             return self.end_line(out);
