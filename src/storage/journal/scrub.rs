@@ -70,11 +70,8 @@ pub(crate) fn verify<R: DiskReader>(
             return Err(Flaw { segment: segment - 1, offset_bytes, source });
         }
         if offset_bytes == 0 || is_newest && offset_bytes < limit_bytes {
-            return Err(Flaw {
-                segment,
-                offset_bytes,
-                source: invalid("a batch is invalid or missing"),
-            });
+            let source = invalid("a batch is invalid or missing");
+            return Err(Flaw { segment, offset_bytes, source });
         }
         (chain, previous_end) = (scan.chain, Some(offset_bytes));
     }
@@ -104,6 +101,8 @@ impl Scan {
         let limit_bytes = limit_bytes.min(file.length_bytes()?);
         let (mut window, mut wanted_bytes) = (Vec::new(), HEADER_BYTES);
         while self.end_bytes + wanted_bytes as u64 <= limit_bytes {
+            // Growing by doubling would take up to four times the size of a large batch.
+            window.reserve_exact(wanted_bytes + THROTTLE_CHUNK_BYTES as usize - window.len());
             while window.len() < wanted_bytes {
                 let (filled, from) = (window.len(), self.end_bytes + window.len() as u64);
                 window.resize(filled + THROTTLE_CHUNK_BYTES.min(limit_bytes - from) as usize, 0);

@@ -248,12 +248,16 @@ fn writers_of_the_longest_value_take_turns_with_the_snapshots() {
     let set = || request_with("SET long", [vec![b'v'; 15 * MIB]]);
     send(servers, 1, [set()]);
     send(servers, 20, (0..20 * MIB / FILLER_BYTES).map(set_filler));
-    thread::scope(|scope| {
-        for mut client in (0..4).map(|_| servers.connect(1)) {
-            // A refusal before the request has arrived in full closes the connection.
-            scope.spawn(move || drop(client.pipeline(vec![set(); 2].into_iter(), 1)));
-        }
-    });
+    // The first scrub begins after five seconds, and reads these values too.
+    let start = Instant::now();
+    while start.elapsed() < Duration::from_secs(8) {
+        thread::scope(|scope| {
+            for mut client in (0..4).map(|_| servers.connect(1)) {
+                // A refusal before the request has arrived in full closes the connection.
+                scope.spawn(move || drop(client.pipeline(vec![set(); 2].into_iter(), 1)));
+            }
+        });
+    }
     servers.assert_survive_a_restart();
     assert_eq!(servers.call(1, "STRLEN long").number(), 15 * MIB);
 }

@@ -21,6 +21,7 @@ use rustix::io::Errno;
 use crate::config::limits::{
     SCRUB_BYTES_PER_SECOND, SCRUB_REST_FACTOR, SCRUB_REST_SECONDS_MAX, SCRUB_REST_SECONDS_MIN,
 };
+use crate::config::memory::Pool;
 use crate::node::context::Node;
 use crate::node::services::problems::Problem;
 use crate::protocol::introspect::DAMAGE_KINDS;
@@ -188,8 +189,13 @@ impl<F: Fn() -> bool> DiskReader for ThrottledFile<'_, F> {
     }
 
     fn read_at(&self, offset_bytes: u64, bytes: &mut [u8]) -> io::Result<()> {
+        let gauge = &self.node.memory.gauge;
         if !(self.is_in_use)() {
             return Err(io::Error::other("the file is obsolete"));
+        } else if gauge.snapshots.is_running() && gauge.is_short_for(Pool::Entry) {
+            // The scrub holds a whole batch or frame. It leaves that memory to the snapshot, which
+            // will replace most of these files anyway.
+            return Err(Errno::NOMEM.into());
         }
         let length = bytes.len() as u64;
         thread::sleep(Duration::from_micros(length * 1_000_000 / SCRUB_BYTES_PER_SECOND));
