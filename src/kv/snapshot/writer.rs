@@ -26,14 +26,16 @@ pub fn write<E>(
     machine: &StateMachine,
     item: &mut impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut buffer = Vec::with_capacity(2 * SNAPSHOT_ITEM_BYTES);
+    let mut buffer = Vec::with_capacity(SNAPSHOT_ITEM_BYTES);
     let mut put = |record: &Record<'_>| {
-        let before = buffer.len();
-        postcard::to_io(record, &mut buffer).expect("writing to a vector cannot fail");
-        if buffer.len() > SNAPSHOT_ITEM_BYTES && before > 0 {
-            item(&buffer[..before])?;
-            buffer.drain(..before);
+        let bytes = postcard::experimental::serialized_size(record).expect("counting cannot fail");
+        if buffer.len() + bytes > SNAPSHOT_ITEM_BYTES && !buffer.is_empty() {
+            item(&buffer)?;
+            buffer.clear();
         }
+        // The fields after a long value would otherwise double the buffer.
+        buffer.reserve_exact(bytes);
+        postcard::to_io(record, &mut buffer).expect("writing to a vector cannot fail");
         Ok(())
     };
     cluster_records(machine).try_for_each(|record| put(&record))?;

@@ -59,9 +59,8 @@ impl<D: Disk> Writer<D> {
         self.block.extend(self.items.to_le_bytes());
         format::finish(self.crc, Kind::End, &mut self.block);
         self.temporary.append(&self.block)?;
-        let (file, ()) =
-            self.temporary.publish(self.header.id, &self.header.cluster_id, no_validation)?;
-        Ok(file)
+        let Header { id, cluster_id, .. } = self.header;
+        self.temporary.publish(id, &cluster_id, no_validation).map(|(file, ())| file)
     }
 
     /// Removes the unfinished file.
