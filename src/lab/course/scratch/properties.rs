@@ -50,7 +50,7 @@ pub fn padding() -> String {
 
 /// A program's text as one line that cannot control a terminal, and without padding.
 pub fn shorten(text: &str, bytes_max: usize) -> String {
-    let text = if text.contains('.') { &text.replace(&padding(), "…") } else { text };
+    let text = text.replace(&padding(), "…");
     let start = text[..text.floor_char_boundary(bytes_max)].replace(char::is_control, " ");
     start + if text.len() > bytes_max { "…" } else { "" }
 }

@@ -54,8 +54,7 @@ impl Cluster<'_, '_> {
         let write = if self.stage < Stage::Retries { "set" } else { "set or an append" };
         let gets = vec!["get"; usize::from(self.stage >= Stage::Reads)];
         let operations = [&gets[..], &vec![write; writes], &gets].concat();
-        let checks_heartbeats = self.seed % 32 <= 1 && !self.trace.recovery.is_last;
-        let stable_ticks = if checks_heartbeats { STABLE_TICKS } else { 0 };
+        let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
         self.delivered = self.network.len();
         let mut missing = "they agree on no leader".to_owned();
         let (mut reign, mut since, mut done, mut pending) = (None, 0, 0, None);
