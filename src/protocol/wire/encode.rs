@@ -199,7 +199,7 @@ impl Protocol {
     }
 
     fn encode_change(self, change: &Change, out: &mut Vec<u8>) {
-        // With the framing, or else the line ending after a large value would double the buffer.
+        // 128 bytes cover the framing, which would otherwise double the buffer of a large value.
         out.reserve(change.key.len() + change.value.as_ref().map_or(0, |it| it.len()) + 128);
         if let Protocol::Line(_) = self {
             line::encode_change(change, out);
