@@ -29,7 +29,7 @@ errors! {
     /// The request was authorized under a revision that no user has any more.
     Revoked => "-TRYAGAIN the user's rights changed while the request was in flight; nothing was \
                 executed",
-    /// The cluster version is below 3.
+    /// The cluster version is below 6.
     NeedsVersion => "-ERR users need cluster version 6: upgrade every server; STATUS shows which \
                      are left",
     /// ACL DELUSER names `default`.
