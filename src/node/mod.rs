@@ -21,6 +21,7 @@
 //! | `commands/` | STATUS, CONFIG and the other commands that are not about keys |
 //! | `peers/`, `links/` | the other servers and the peer port; the connection to each |
 //! | `eviction_order.rs` | which waiting connection a full port closes |
+//! | `prefix_map.rs` | finds the prefixes of a key, for feeds and client-side caching |
 //! | `snapshots/` | the open snapshot files |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `logging/` | the log for operators |
@@ -53,6 +54,7 @@ pub(crate) mod logging;
 mod notifier;
 mod own_requests;
 pub(crate) mod peers;
+mod prefix_map;
 mod probe;
 mod run;
 pub(crate) mod services;

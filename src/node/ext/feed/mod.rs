@@ -12,7 +12,6 @@ pub mod commands;
 pub(crate) mod connection;
 mod encoder;
 mod initial;
-pub(crate) mod prefix_map;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::config::limits::TRACKED_KEY_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::InvalidRequest;
-use crate::node::ext::feed::prefix_map::{PrefixMap, for_each_match};
+use crate::node::prefix_map::{PrefixMap, for_each_match};
 use crate::node::services::memory::shares::PoolLimit;
 use crate::server::gateway::ClientId;
 

@@ -22,11 +22,11 @@ use thiserror::Error;
 
 use self::queue::{EventQueue, Queued};
 use self::versions::StringVersions;
-use super::prefix_map::{PrefixMap, for_each_match};
 use crate::config::limits::DATABASES;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::store::{Effect, Event};
+use crate::node::prefix_map::{PrefixMap, for_each_match};
 use crate::node::services::memory::shares::PoolLimit;
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
