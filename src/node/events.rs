@@ -131,14 +131,13 @@ pub fn batch_applied(
 ) -> Vec<ClientId> {
     let (executed, offset) = (applied.executed, machine.cluster().index_offset());
     let restored_at = executed.restored_at.map(|index| index + offset);
-    // The state is hashed after every change to the users.
-    let is_unusual = restored_at.is_some() || executed.hash.is_some();
+    let may_have_new_users = restored_at.is_some() || executed.users_changed_at.is_some();
 
     node.blocking.update_if_any(|waiters| {
         waiters.observe_locks(&executed.lock_results);
         waiters.observe(machine, &events, restored_at.is_some());
     });
-    if is_unusual || node.auth.has_recovered_users() {
+    if may_have_new_users || node.auth.has_recovered_users() {
         auth::users::publish(node, machine);
     }
     if executed.applied.is_none() {
@@ -146,10 +145,10 @@ pub fn batch_applied(
     }
     node.stats.batch_applied(machine, restored_at.is_some());
     node.scripts.observe_store(machine);
-    if is_unusual || !applied.is_simple {
+    if !applied.is_simple {
         node.scripts.follow(machine);
-        node.redelivery.start_settler_if_needed(machine);
     }
+    node.redelivery.start_settler_if_needed(machine);
     // After the users, so that nobody gets a message or a change that follows a revocation.
     node.pubsub.batch_applied(machine, &mut events, restored_at);
     feed::batch_applied(&node.feed.buffer, applied, events, offset)

@@ -215,6 +215,9 @@ pub(super) fn apply(
     if is_control {
         executed.cluster = Some(machine.cluster().clone());
     }
+    if is_user_change {
+        executed.users_changed_at = Some(Index(index));
+    }
     // ext::divergence: periods are in log time, so all servers hash their state at the same
     // indexes. The hash after a change to the users also tells the peers that it is in force here.
     if machine.clock_ms() / STATE_HASH_EVERY_MS > period || is_user_change {

@@ -23,6 +23,8 @@ pub(crate) struct Executed {
     pub(crate) cluster: Option<ClusterState>,
     /// The latest state hash to compare with peers, if these tasks produced one.
     pub(crate) hash: Option<StateHash>,
+    /// The last of these entries that may have changed the users.
+    pub(crate) users_changed_at: Option<Index>,
     /// When lease time must next advance, in log time. It is reported together with `applied`.
     pub(crate) next_lease_tick_ms: Option<u64>,
     /// For the clients that wait in LOCK.

@@ -142,9 +142,8 @@ impl<O: Observer> Observer for TrackingObserver<'_, '_, O> {
             return self.invalidator.invalidate_all();
         }
         let Some(flushes_before) = self.flushes_before else { return };
-        // The state is hashed after every change to the users. A revocation must be in force
-        // before the names of the next entry's keys are sent.
-        if executed.hash.is_some_and(|it| it.index.0 == machine.applied_index()) {
+        // A revocation must be in force before the names of the next entry's keys are sent.
+        if executed.users_changed_at == Some(Index(machine.applied_index())) {
             users::publish(self.invalidator.node, machine);
         }
         if machine.flushes() == flushes_before {
