@@ -144,7 +144,7 @@ pub fn batch_applied(
         return Vec::new();
     }
     node.stats.batch_applied(machine, restored_at.is_some());
-    node.scripts.observe_store(machine);
+    node.settings.store_limit.observe_store(machine);
     if !applied.is_simple {
         node.scripts.follow(machine);
     }
@@ -195,7 +195,7 @@ pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
     node.stats.tick(now);
     pubsub::tick(node, !node.tracking.is_idle());
     redelivery::tick(node);
-    node.server.read(|server| node.scripts.follow_limits(server.gateway()));
+    node.server.read(|server| node.settings.store_limit.follow_limits(server.gateway()));
     Due { feeds: feed::tick(node), has_waits: node.blocking.tick(node.health()) }
 }
 

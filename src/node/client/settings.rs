@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
+use crate::node::services::memory::store_limit::SharedStoreLimit;
 use crate::server::executed::StoreStats;
 
 /// The settings last until the server restarts.
@@ -27,13 +28,17 @@ pub struct RuntimeSettings {
     max_memory_bytes: AtomicU64,
     /// The memory of the store after the last batch of entries.
     pub store_bytes: AtomicU64,
+    pub store_limit: SharedStoreLimit,
     /// The state is no older than it was before the server started.
     pub allows_stale_reads: AtomicBool,
 }
 
 impl RuntimeSettings {
     pub fn new(recovered: &StateMachine) -> Arc<RuntimeSettings> {
+        let store_limit = SharedStoreLimit::default();
+        store_limit.observe_store(recovered);
         Arc::new(RuntimeSettings {
+            store_limit,
             version: recovered.cluster().version().0.into(),
             index_offset: recovered.cluster().index_offset().into(),
             store_bytes: StoreStats::of(recovered).memory_bytes().into(),

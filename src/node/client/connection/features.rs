@@ -156,7 +156,7 @@ impl Connection {
             true => Some(StoreLimit { bytes_max: 0, reserve_bytes: 0 }),
             // The log cannot carry a limit yet.
             false if self.settings.version() < since::STORE_RESERVE => None,
-            false => self.ext.scripts.store_limit(),
+            false => self.settings.store_limit.get(),
         }
     }
 

@@ -143,7 +143,7 @@ impl Connection {
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
-        let prepare = |call| self.ext.scripts.prepare(call, self.settings.is_at_max_memory());
+        let prepare = |call| self.ext.scripts.prepare(call, &self.settings);
         proposal.script_calls().for_each(prepare);
         self.confirm_rights(turn);
         if let Proposal::Transaction { watches, .. } = &proposal {

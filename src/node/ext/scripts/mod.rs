@@ -2,53 +2,40 @@
 //! out.
 //!
 //! Only the applier may access the state machine. After each batch it copies here what connections
-//! need: which scripts are stored, and how full the store is.
+//! need: which scripts are stored.
 
 pub(crate) mod cache;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 use std::time::Instant;
 
 use log::Level;
 use parking_lot::RwLock;
 
-use crate::config::memory::{Pool, store_reserve_bytes};
+use crate::config::memory::Pool;
 use crate::kv;
-use crate::kv::request::{ScriptCall, ScriptSource, StoreLimit};
+use crate::kv::request::{ScriptCall, ScriptSource};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
+use crate::node::client::RuntimeSettings;
 use crate::node::context::Setup;
 use crate::node::logging::sampler::LogSampler;
 use crate::node::services::memory::shares::PoolLimit;
-use crate::server::gateway::Gateway;
-
-/// What the writes that take jobs from a queue may add to the store while a disk is full.
-const FULL_DISK_RESERVE_BYTES: u64 = 1024 * 1024;
 
 pub fn start(setup: &Setup) -> Arc<AppliedScripts> {
     let table = RwLock::new(setup.machine.scripts().clone());
-    let scripts = AppliedScripts {
-        table,
-        compiled_limit: setup.limit(Pool::CompiledScripts),
-        ..AppliedScripts::default()
-    };
-    scripts.observe_store(setup.machine);
-    Arc::new(scripts)
+    let compiled_limit = setup.limit(Pool::CompiledScripts);
+    Arc::new(AppliedScripts { table, compiled_limit, ..AppliedScripts::default() })
 }
 
-/// The scripts and the size of the store, as of the last batch of entries.
+/// The scripts as of the last batch of entries.
 #[derive(Default)]
 pub struct AppliedScripts {
     table: RwLock<ScriptTable>,
     compiled_limit: PoolLimit,
     pub cache: Arc<cache::Scripts>,
-    /// The nominal size of the store minus its memory, to convert a limit on one to the other.
-    nominal_excess_bytes: AtomicI64,
-    /// The limit on the memory of the store, or 0 before the first tick.
-    store_bytes_max: AtomicU64,
-    is_disk_full: AtomicBool,
     /// The memory of the compiled scripts.
     pub compiled_bytes: AtomicU64,
     messages: LogSampler,
@@ -104,18 +91,6 @@ impl AppliedScripts {
         kv::limit_script_cache(self.compiled_limit.bytes_max(bytes));
     }
 
-    /// Call after each batch of entries.
-    pub fn observe_store(&self, machine: &StateMachine) {
-        let excess_bytes = machine.nominal_bytes().wrapping_sub(machine.memory_bytes());
-        self.nominal_excess_bytes.store(excess_bytes.cast_signed(), Relaxed);
-    }
-
-    /// Call at each tick.
-    pub fn follow_limits(&self, gateway: &Gateway) {
-        self.store_bytes_max.store(gateway.options().store_bytes_max, Relaxed);
-        self.is_disk_full.store(gateway.full_server().is_some(), Relaxed);
-    }
-
     /// How many scripts have been stopped at a limit.
     pub(crate) fn stopped(&self, reason: StopReason) -> u64 {
         self.stop_counts[reason as usize].load(Relaxed)
@@ -128,30 +103,17 @@ impl AppliedScripts {
     }
 
     /// Leaves out a text that is stored, and fills in the limits on the store.
-    pub fn prepare(&self, call: &mut ScriptCall, is_at_max_memory: bool) {
+    pub fn prepare(&self, call: &mut ScriptCall, settings: &RuntimeSettings) {
         if matches!(call.source, ScriptSource::Text(_)) && self.table.read().contains(&call.digest)
         {
             call.source = ScriptSource::Omitted;
         }
         let limits = &mut call.limits;
-        limits.is_at_max_memory = is_at_max_memory;
-        (limits.store_bytes_max, limits.reserve_bytes) = match self.store_limit() {
-            _ if self.is_disk_full.load(Relaxed) => (0, 0),
+        limits.is_at_max_memory = settings.is_at_max_memory();
+        (limits.store_bytes_max, limits.reserve_bytes) = match settings.store_limit.get() {
+            _ if settings.store_limit.is_disk_full() => (0, 0),
             Some(limit) => (limit.bytes_max, limit.reserve_bytes),
             None => return,
         };
-    }
-
-    /// The limit on the store in nominal bytes, unless there is none or it is not known yet.
-    pub fn store_limit(&self) -> Option<StoreLimit> {
-        if self.is_disk_full.load(Relaxed) {
-            return Some(StoreLimit { bytes_max: 0, reserve_bytes: FULL_DISK_RESERVE_BYTES });
-        }
-        let bytes =
-            Some(self.store_bytes_max.load(Relaxed)).filter(|it| (1..u64::MAX).contains(it))?;
-        Some(StoreLimit {
-            bytes_max: bytes.saturating_add_signed(self.nominal_excess_bytes.load(Relaxed)),
-            reserve_bytes: store_reserve_bytes(bytes),
-        })
     }
 }

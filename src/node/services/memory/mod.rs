@@ -9,6 +9,7 @@
 //! | [`gauge`] | how much of it is free |
 //! | [`shares`] | how the pools borrow what is free |
 //! | [`pressure`] | when the applier must wait |
+//! | [`store_limit`] | the limit on the store that some writes carry in their entries |
 //! | [`budget`] | the one budget of all connections, and each connection's account |
 //! | [`enforcer`] | the thread that grants reservations and evicts stalled clients |
 //! | [`slow_reads`] | the threads that run slow reads |
@@ -29,6 +30,7 @@ mod problems;
 pub mod reclaimer;
 pub(crate) mod shares;
 pub(crate) mod slow_reads;
+pub(crate) mod store_limit;
 
 use std::sync::Arc;
 use std::time::Duration;
