@@ -173,7 +173,8 @@ impl Session {
     /// The next request, or `None` until more bytes are pushed. `observe` sees the request's words
     /// before they are parsed.
     pub(crate) fn next_request(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
-        debug_assert!(!self.is_ordinary || self.has_ordinary_state(), "the flag is out of date");
+        #[cfg(any(test, full_tests))]
+        assert!(!self.is_ordinary || self.has_ordinary_state(), "the flag is out of date");
         if self.held.is_some() {
             return self.resume_held_request();
         }
