@@ -5,6 +5,7 @@
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -44,7 +45,12 @@ pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
     let spawn = |name: &str, body: fn(&Arc<Node>, &Arc<Client>, &Wakeups), wakeups: Wakeups| {
         let (node, client) = (Arc::clone(node), Arc::clone(client));
         let thread = thread::Builder::new().name(format!("{name}-{}", client.id.0));
-        thread.stack_size(STACK_BYTES).spawn(move || body(&node, &client, &wakeups)).map(drop)
+        let counted_body = move || {
+            node.memory.gauge.client_threads.fetch_add(1, Relaxed);
+            body(&node, &client, &wakeups);
+            node.memory.gauge.client_threads.fetch_sub(1, Relaxed);
+        };
+        thread.stack_size(STACK_BYTES).spawn(counted_body).map(drop)
     };
     spawn("client-write", client_writer::run, writer_wakeups)?;
     spawn("client", run, reader_wakeups)

@@ -9,6 +9,10 @@ use super::available;
 use crate::config::memory::{MemoryPlan, Pool};
 use crate::kv::bytes::parse_integer;
 
+/// What the kernel holds for a thread: its kernel stack, its task and its page tables. A cgroup
+/// counts this memory, but the resident size of the process does not.
+const THREAD_KERNEL_BYTES: u64 = 26 * 1024;
+
 pub struct Gauge {
     pub plan: MemoryPlan,
     /// What the process may use: its memory, or as much more as its settings ask for and the system
@@ -26,6 +30,8 @@ pub struct Gauge {
     wanted_bytes: AtomicU64,
     /// What the reclaimer has yet to free.
     pub garbage_bytes: AtomicU64,
+    /// The threads that each serve one connection.
+    pub client_threads: AtomicU64,
 }
 
 /// Work whose memory cannot be counted. It is charged with what the process has grown by since.
@@ -56,12 +62,17 @@ impl Gauge {
             reserved_bytes: AtomicU64::new(0),
             wanted_bytes: AtomicU64::new(0),
             garbage_bytes: AtomicU64::new(0),
+            client_threads: AtomicU64::new(0),
         }
     }
 
-    /// See [`resident_bytes`].
+    /// The [`resident_bytes`], and what the kernel holds for the connections' threads.
     pub fn used_bytes(&self) -> u64 {
-        resident_bytes(self.statm.as_ref())
+        resident_bytes(self.statm.as_ref()) + self.client_thread_bytes()
+    }
+
+    pub fn client_thread_bytes(&self) -> u64 {
+        self.client_threads.load(Relaxed) * THREAD_KERNEL_BYTES
     }
 
     /// What the process may still allocate. Its own share is left as a margin.

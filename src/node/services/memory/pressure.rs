@@ -26,7 +26,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const UNREAD_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// What an idle connection takes, including the kernel's record of its socket.
-pub const CONNECTION_BYTES: u64 = 8 * 1024;
+const CONNECTION_BYTES: u64 = 8 * 1024;
+
+/// What all connections would take if they were idle.
+pub fn connection_bytes(node: &Node) -> u64 {
+    node.clients.count() as u64 * CONNECTION_BYTES + node.memory.gauge.client_thread_bytes()
+}
 
 /// Whether another connection would leave too little memory for an entry. A shortage that passes
 /// by itself is no reason, unless nearly nothing is left.
@@ -36,7 +41,10 @@ pub fn refuses_connection(node: &Node) -> bool {
         || gauge.snapshots.is_running()
         || gauge.entry.is_running()
         || may_have_excess(node);
-    let kept_bytes = if is_passing { 0 } else { gauge.plan.bytes(Pool::Entry) };
+    // Few entries need their whole share, so the kernel's memory for the threads may come out of
+    // it.
+    let entry_bytes = gauge.plan.bytes(Pool::Entry).saturating_sub(gauge.client_thread_bytes());
+    let kept_bytes = if is_passing { 0 } else { entry_bytes };
     let refuses =
         bytes > gauge.plan.bytes(Pool::Connections) && gauge.free_or_reserved_bytes() <= kept_bytes;
     if refuses {
