@@ -145,7 +145,7 @@ pub fn batch_applied(
     }
     node.stats.batch_applied(machine, restored_at.is_some());
     node.settings.store_limit.observe_store(machine);
-    if !applied.is_simple {
+    if !applied.is_simple || node.scripts.has_dropped_scripts(machine) {
         node.scripts.follow(machine);
     }
     node.redelivery.start_settler_if_needed(machine);

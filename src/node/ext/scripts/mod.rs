@@ -26,14 +26,17 @@ use crate::node::services::memory::shares::PoolLimit;
 
 pub fn start(setup: &Setup) -> Arc<AppliedScripts> {
     let table = RwLock::new(setup.machine.scripts().clone());
+    let table_bytes = setup.machine.scripts().memory_bytes().into();
     let compiled_limit = setup.limit(Pool::CompiledScripts);
-    Arc::new(AppliedScripts { table, compiled_limit, ..AppliedScripts::default() })
+    Arc::new(AppliedScripts { table, table_bytes, compiled_limit, ..AppliedScripts::default() })
 }
 
 /// The scripts as of the last batch of entries.
 #[derive(Default)]
 pub struct AppliedScripts {
     table: RwLock<ScriptTable>,
+    /// The memory of `table`, which can be read without its lock.
+    table_bytes: AtomicU64,
     compiled_limit: PoolLimit,
     pub cache: Arc<cache::Scripts>,
     /// The memory of the compiled scripts.
@@ -44,12 +47,18 @@ pub struct AppliedScripts {
 }
 
 impl AppliedScripts {
+    /// Any entry can drop scripts that were removed earlier, and the copy must not keep them alive.
+    pub fn has_dropped_scripts(&self, machine: &StateMachine) -> bool {
+        machine.scripts().memory_bytes() < self.table_bytes.load(Relaxed)
+    }
+
     /// Call after a batch that may have changed the scripts. It also logs what `redis.log` wrote,
     /// and which scripts were stopped.
     pub fn follow(&self, machine: &mut StateMachine) {
         if self.table.read().state_hash() != machine.scripts().state_hash() {
             *self.table.write() = machine.scripts().clone();
         }
+        self.table_bytes.store(machine.scripts().memory_bytes(), Relaxed);
         let script_log = machine.take_script_log();
         for (total, count) in self.stop_counts.iter().zip(script_log.stop_counts) {
             if count > 0 {
