@@ -76,7 +76,7 @@ pub struct MeasureArguments {
 /// Every mutant must be detected within this many seeds.
 const SEEDS_MAX: u64 = 20_000;
 
-/// The run length for which the seeds in `tests/lab_seeds.txt` were found.
+/// The run length for which the seeds in `tests/data/lab_seeds.txt` were found.
 const STEPS: u64 = 15_000;
 
 fn describe(output: &mut impl Write, rule: Rule) -> io::Result<()> {

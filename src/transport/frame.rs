@@ -244,7 +244,7 @@ mod tests {
     /// The other golden bytes are checked in `tests/storage/golden`, which cannot see [`Notice`].
     #[test]
     fn notices_keep_their_bytes() {
-        let golden = include_str!("../../tests/golden/messages.txt");
+        let golden = include_str!("../../tests/data/golden/messages.txt");
         let prefix = golden.lines().find_map(|line| line.strip_prefix("notice-frame "));
         let pins = golden.lines().filter(|line| line.starts_with("Notice::"));
         for (number, pin) in pins.enumerate() {

@@ -266,7 +266,7 @@ fn status_of_an_unreachable_server_fails() {
 }
 
 /// A data directory with a snapshot up to entry 20 and the log after it.
-const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats/3");
+const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/formats/3");
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).expect("file or process access");

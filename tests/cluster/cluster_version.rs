@@ -57,10 +57,10 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats").join(name)
 }
 
-/// A stopped server with a copy of the fixture. `tests/formats/README` lists what filled it.
+/// A stopped server with a copy of the fixture. `tests/data/formats/README` lists what filled it.
 fn with_fixture(name: &str) -> Cluster {
     let cluster = Cluster::prepare(1);
     let config = fs::read_to_string(cluster.config()).expect("read cluster.toml");

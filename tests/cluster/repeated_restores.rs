@@ -143,7 +143,8 @@ fn versions_rise_from_each_restore_on_new_disks_to_the_next() {
 /// The third server never starts, so the usual upgrade would not reach version 7.
 #[test]
 fn a_backup_of_cluster_version_6_gets_new_versions_at_each_restore() {
-    let snapshots = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cluster-6/snapshots");
+    let snapshots =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/cluster-6/snapshots");
     let cluster = Cluster::prepare_open(3);
     let file = cluster.path().join("backup");
     fs::copy(snapshots.join("00000000000000000261-0000000000000001.snap"), &file).expect("a copy");

@@ -1,7 +1,7 @@
 //! Runs every mutant on a pinned seed, and checks that it violates a property that its record
 //! names. Without the mutant, the same seed must pass.
 //!
-//! The seeds are in `tests/lab_seeds.txt`. If a change to the simulator invalidates them, find new
+//! The seeds are in `tests/data/lab_seeds.txt`. If a change to the simulator invalidates them, find new
 //! ones with `UPDATE_LAB=1 cargo test --profile lab --features lab --test lab`.
 
 mod replays;
@@ -22,7 +22,7 @@ const SEEDS_MAX: u64 = 20_000;
 const STEPS: u64 = 15_000;
 
 fn file() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/lab_seeds.txt")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/data/lab_seeds.txt")
 }
 
 fn options(first_seed: u64, seeds: u64) -> Options {
@@ -83,7 +83,8 @@ fn update() {
 }
 
 fn pinned() -> BTreeMap<String, u64> {
-    let text = std::fs::read_to_string(file()).expect("tests/lab_seeds.txt is in the repository");
+    let text =
+        std::fs::read_to_string(file()).expect("tests/data/lab_seeds.txt is in the repository");
     let pin = |line: &str| {
         let (name, seed) = line.split_once(' ').expect("a name and a seed");
         (name.to_owned(), seed.parse().expect("a seed is a number"))

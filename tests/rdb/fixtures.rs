@@ -1,4 +1,4 @@
-//! The files of `tests/formats/rdb`, which `tests/redis/rdb_files.py` has made.
+//! The files of `tests/data/formats/rdb`, which `tests/redis/rdb_files.py` has made.
 
 use std::fs;
 
@@ -14,7 +14,7 @@ pub struct Fixture {
 
 impl Fixture {
     pub fn named(name: &'static str) -> Fixture {
-        let path = format!("{}/tests/formats/rdb/{name}", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/tests/data/formats/rdb/{name}", env!("CARGO_MANIFEST_DIR"));
         let text = fs::read_to_string(format!("{path}.txt")).expect(name);
         let lines = text.lines().map(|line| {
             let (line, hex) = line.split_once('\t').unwrap_or((line, ""));

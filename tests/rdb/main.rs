@@ -1,4 +1,4 @@
-//! The RDB codec against the files and payloads of real servers, in `tests/formats/rdb`.
+//! The RDB codec against the files and payloads of real servers, in `tests/data/formats/rdb`.
 //!
 //! The module is private and uses no other, so this binary and `rdb_fuzz` compile their own copies.
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the files of tests/formats/rdb with a real server, or checks that a server loads ours.
+"""Makes the files of tests/data/formats/rdb with a real server, or checks that a server loads ours.
 
     rdb_files.py make NAME [SERVER OPTION]...   writes NAME.rdb and NAME.txt
     rdb_files.py load NAME FILE                 checks that FILE holds what NAME.txt describes
@@ -20,7 +20,7 @@ from pathlib import Path
 
 import servers
 
-DIRECTORY = servers.ROOT / "tests/formats/rdb"
+DIRECTORY = servers.ROOT / "tests/data/formats/rdb"
 
 # Low thresholds give every encoding with few elements. The old names work in every version.
 SETTINGS = ["--hash-max-ziplist-entries", "40", "--zset-max-ziplist-entries", "40"]

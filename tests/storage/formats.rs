@@ -1,5 +1,5 @@
-//! Data directories written by earlier versions, one per journal format, in `tests/formats/`. The
-//! current version must recover everything in them.
+//! Data directories written by earlier versions, one per journal format, in `tests/data/formats/`.
+//! The current version must recover everything in them.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -82,7 +82,7 @@ fn take_snapshot(snapshots: &Snapshots<RealDisk>, index: u64, term: u64) -> Snap
     writer.finish().expect("no disk error")
 }
 
-/// Writes a fixture in the current format: `RAFT_TEST_FORMAT=tests/formats/3 cargo test --test
+/// Writes a fixture in the current format: `RAFT_TEST_FORMAT=tests/data/formats/3 cargo test --test
 /// storage -- --ignored`. Remove the empty `LOCK` and `tmp/` afterwards.
 #[test]
 #[ignore = "generates a fixture; run it once for each new format"]
@@ -139,7 +139,7 @@ fn copy(from: &Path, to: &Path) {
 fn copy_fixture(format: u32) -> (tempfile::TempDir, PathBuf) {
     let parent = tempfile::tempdir().expect("a temporary directory");
     let path = parent.path().join("data");
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats");
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats");
     copy(&stored.join(format.to_string()), &path);
     fs::create_dir(path.join("tmp")).expect("directory access");
     fs::set_permissions(path.join("tmp"), fs::Permissions::from_mode(0o700))

@@ -6,7 +6,7 @@
 //!
 //! Postcard writes a variant as its position, and variants are added only at the end. So a release
 //! knows a prefix of the variants of each enum. The fields of each variant are fixed by
-//! `tests/golden`.
+//! `tests/data/golden`.
 
 use byteview::ByteView;
 use serde::Serialize;

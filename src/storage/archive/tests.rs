@@ -210,7 +210,7 @@ fn the_file_of_format_1_is_read_and_written_unchanged_and_any_damage_is_noticed(
     }
     let header = Header::new("formats", None, Position::default(), &entries);
     assert_eq!((header.last.unix_ms(), header.last.version()), (1_773_480_416_750, 9004));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/archive-1.log");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/archive-1.log");
     let bytes = fs::read(path).expect("the fixture");
     assert_eq!(file::encode(&header, &entries), bytes);
     assert_eq!(file::decode(&bytes).expect("an intact file"), (header, entries));

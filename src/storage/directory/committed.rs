@@ -156,7 +156,7 @@ mod tests {
         open().record(entry(5));
         assert_eq!(open().read(), Some(entry(777_777)));
         let text = fs::read_to_string(open().path).expect("a readable file");
-        let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats/committed-1.json");
+        let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/formats/committed-1.json");
         assert_eq!(text, fs::read_to_string(fixture).expect("the fixture"));
         fs::write(open().path, text.replacen("777777", "777779", 1)).expect("a writable file");
         assert_eq!(open().read(), None);

@@ -107,7 +107,7 @@ mod tests {
     /// `tests/storage/golden` cannot see these types.
     #[test]
     fn requests_keep_their_bytes() {
-        let golden = include_str!("../../../tests/golden/messages.txt");
+        let golden = include_str!("../../../tests/data/golden/messages.txt");
         let prefix = golden.lines().find_map(|line| line.strip_prefix("fault-request "));
         let prefix = prefix.expect("a line for the request");
         for pin in golden.lines().filter(|line| line.starts_with("ClusterFault::")) {

@@ -54,12 +54,14 @@ fn with_addresses(mut text: String, address: impl Fn(usize) -> [String; 2]) -> S
 #[test]
 #[ignore = "needs promtool"]
 fn every_alert_fires_when_it_should_and_only_then() {
-    let (rules, tests) = (read("src/cli/generate/alerts.yml"), read("tests/alerts/rules.yml"));
+    let (rules, tests) = (read("src/cli/generate/alerts.yml"), read("tests/data/alerts/rules.yml"));
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(tests.contains(&format!("alertname=\"{alert}\"")), "{alert} has no test");
     }
     let mut promtool = Command::new("promtool");
-    assert_succeeds(promtool.args(["test", "rules", "tests/alerts/rules.yml"]).current_dir(ROOT));
+    assert_succeeds(
+        promtool.args(["test", "rules", "tests/data/alerts/rules.yml"]).current_dir(ROOT),
+    );
 }
 
 /// With the manual's configuration and user.

@@ -1,4 +1,4 @@
-//! The bytes that servers store and exchange, pinned in `tests/golden/`.
+//! The bytes that servers store and exchange, pinned in `tests/data/golden/`.
 //!
 //! A cluster is upgraded one server at a time, and an old log is replayed by every later build. So
 //! a line in those files never changes once it is released, and no variable rewrites them. To add
@@ -18,7 +18,7 @@ fn root() -> &'static Path {
 }
 
 fn path(file: &str) -> PathBuf {
-    root().join("tests/golden").join(file)
+    root().join("tests/data/golden").join(file)
 }
 
 /// The lines of a golden file, without comments and blank lines.
@@ -72,6 +72,10 @@ impl Differences {
     }
 
     fn assert_none(self) {
-        assert!(self.0.is_empty(), "this build differs from tests/golden:\n{}", self.0.join("\n"));
+        assert!(
+            self.0.is_empty(),
+            "this build differs from tests/data/golden:\n{}",
+            self.0.join("\n")
+        );
     }
 }

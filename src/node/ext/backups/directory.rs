@@ -308,7 +308,8 @@ mod tests {
         let directory = with_log(path.path(), 2, &[(5, 5), (900, 15)]);
         directory.mark_founding(500).expect("a writable directory");
         let mark = fs::read_to_string(path.path().join("c-1-19700101T000820Z.founded"));
-        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/mark-2.founded");
+        let fixture =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/mark-2.founded");
         assert_eq!(mark.expect("a mark"), fs::read_to_string(fixture).expect("the fixture"));
         with_log(path.path(), 6, &[at(35), at(45), at(55)]);
         assert_eq!(prune(&directory, 55), [[5, 15, 45, 55], [1, 11, 41, 51]]);

@@ -57,7 +57,8 @@ mod tests {
     #[test]
     fn the_record_of_format_1_is_read_and_concerns_only_its_own_directory() {
         let [data, other] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
-        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/backups-1.json");
+        let fixture =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/backups-1.json");
         fs::copy(fixture, data.path().join(LAST_BACKUPS)).expect("the fixture");
         let other = BackupDirectory::new(other.path(), "formats", 1);
         let empty = other.read(Scope::Backups, 0).expect("readable");

@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn every_variant_keeps_its_pinned_bytes() {
         let golden =
-            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/messages.txt"));
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/golden/messages.txt"));
         let pins: Vec<_> = golden.lines().filter(|it| it.starts_with("GatewayMessage::")).collect();
         assert!(pins.len() >= 8, "{pins:?}");
         for pin in pins {

@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn inquiries_keep_their_bytes() {
         fn check<T: Serialize + DeserializeOwned>(name: &str) {
-            let lines = include_str!("../../../../../tests/golden/messages.txt").lines();
+            let lines = include_str!("../../../../../tests/data/golden/messages.txt").lines();
             let pins: Vec<_> =
                 lines.filter(|it| it.split([':', ' ']).next() == Some(name)).collect();
             assert!(!pins.is_empty(), "no line for {name}");

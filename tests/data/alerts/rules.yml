@@ -1,6 +1,6 @@
 # For `promtool test rules`. In each test the alert fires for the server "bad" and for no other.
 rule_files:
-  - ../../src/cli/generate/alerts.yml
+  - ../../../src/cli/generate/alerts.yml
 evaluation_interval: 1m
 tests:
   - name: RaftServerDown
