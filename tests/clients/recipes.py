@@ -1,4 +1,7 @@
-"""Runs the recipes of the page "Coordination" on a healthy cluster. See also tests/failures."""
+"""Runs the recipes of the page "Coordination" on a healthy cluster.
+
+tests/external/failures runs them under failures.
+"""
 
 import sqlite3
 import time

@@ -1,5 +1,5 @@
 //! `raft-server import` and `export`. A second cluster stands in for Redis, and
-//! `tests/redis/importing.py` repeats the round trips with a real one.
+//! `tests/external/redis/importing.py` repeats the round trips with a real one.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

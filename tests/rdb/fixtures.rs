@@ -1,4 +1,4 @@
-//! The files of `tests/data/formats/rdb`, which `tests/redis/rdb_files.py` has made.
+//! The files of `tests/data/formats/rdb`, which `tests/external/redis/rdb_files.py` has made.
 
 use std::fs;
 

@@ -22,7 +22,7 @@ use kv::rdb::{
 
 const MEMORY_BYTES_MAX: usize = 1 << 20;
 
-/// A string as `tests/redis/rdb_files.py` shows it.
+/// A string as `tests/external/redis/rdb_files.py` shows it.
 fn show(word: &[u8]) -> String {
     match (1..=20).contains(&word.len()) && word.iter().all(u8::is_ascii_graphic) {
         true => String::from_utf8_lossy(word).into(),
@@ -191,7 +191,7 @@ fn check_loading(name: &'static str) {
     // No form of it suits every server.
     records.retain(|record| !record.value.suits_only_older_servers());
     fs::write(&path, written(&records)).expect("a file");
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/redis/rdb_files.py");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/redis/rdb_files.py");
     let status = Command::new("python3").args(["-B", script, "load", name]).arg(path).status();
     assert!(status.expect("python3").success());
 }

@@ -1,4 +1,4 @@
-//! The recipes of the page "Coordination". `tests/failures` runs the programs.
+//! The recipes of the page "Coordination". `tests/external/failures` runs the programs.
 
 use std::collections::BTreeMap;
 
@@ -63,6 +63,6 @@ fn the_page_shows_the_programs_that_are_tested() {
     ];
     assert_eq!(blocks(PAGE, "python"), python);
     assert!(python.iter().all(|program| program.lines().count() <= 25));
-    let rust = include_str!("../../failures/programs/rust/recipe.rs");
+    let rust = include_str!("../../external/failures/programs/rust/recipe.rs");
     assert_eq!(blocks(PAGE, "rust,ignore"), [rust]);
 }

@@ -1,4 +1,4 @@
-//! SENTINEL, CLUSTER and ROLE on real servers. `tests/failures` tries real clients.
+//! SENTINEL, CLUSTER and ROLE on real servers. `tests/external/failures` tries real clients.
 
 use std::time::{Duration, Instant};
 

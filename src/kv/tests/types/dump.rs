@@ -1,5 +1,5 @@
-//! DUMP and RESTORE. `tests/rdb` tests the format itself, and `tests/redis/dump.py` compares the
-//! commands with Redis.
+//! DUMP and RESTORE. `tests/rdb` tests the format itself, and `tests/external/redis/dump.py`
+//! compares the commands with Redis.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,5 @@
-//! HyperLogLogs. `tests/redis/differential.py` compares many more counts and strings with Redis.
+//! HyperLogLogs. `tests/external/redis/differential.py` compares many more counts and strings with
+//! Redis.
 
 use std::ops::Range;
 

@@ -6,7 +6,7 @@ It has its own network namespace, so the manual's ports are free and packets can
 own PID namespace, so no process outlives it.
 
 Needs Linux with root or user namespaces, iproute2, nftables, haproxy, and what tests/clients/run
-and tests/applications/run.py need. RAFT_CLUSTER_BINARY names the server; without it, one is built.
+and tests/external/applications/run.py need. RAFT_CLUSTER_BINARY names the server; without it, one is built.
 The logs of the last run are in target/failures/logs.
 """
 
@@ -42,7 +42,7 @@ def install(is_whole):
     manifest = PROGRAMS / "rust/Cargo.toml"
     for command in [
         [ROOT / "tests/clients/run", "--install"],
-        [sys.executable, "-B", ROOT / "tests/applications/run.py", "--install"],
+        [sys.executable, "-B", ROOT / "tests/external/applications/run.py", "--install"],
         ["cargo", "build", "-q", "--locked", "--manifest-path", manifest, "--target-dir", RUST],
         *([[HERE / "install_languages"]] if is_whole else []),
     ]:

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
+ROOT = HERE.parents[2]
 PROGRAMS = HERE / "programs"
 RECIPES = ROOT / "src/docs/recipes"
 

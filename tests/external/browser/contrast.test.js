@@ -35,7 +35,7 @@ test('every kind of entry is readable in both themes', async (t) => {
   t.after(close);
   await page.setContent('<div class="board"><section class="card"></section></div>');
   for (const name of ['base', 'picture-logs', 'picture']) {
-    const file = new URL(`../../src/dashboard/web/styles/${name}.css`, import.meta.url);
+    const file = new URL(`../../../src/dashboard/web/styles/${name}.css`, import.meta.url);
     await page.addStyleTag({ path: fileURLToPath(file) });
   }
   for (const colorScheme of ['light', 'dark']) {

@@ -11,9 +11,9 @@ import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
 
 const BINARY = process.env.RAFT_CLUSTER_BINARY;
-if (!BINARY) throw new Error('set RAFT_CLUSTER_BINARY, or use tests/browser/run');
+if (!BINARY) throw new Error('set RAFT_CLUSTER_BINARY, or use tests/external/browser/run');
 
-const WEB = fileURLToPath(new URL('../../src/dashboard/web', import.meta.url));
+const WEB = fileURLToPath(new URL('../../../src/dashboard/web', import.meta.url));
 const TIMEOUT_MS = 30_000;
 const PORT_IN_USE = 6;
 const LOCAL = ['localhost', '127.0.0.1', '::1'];

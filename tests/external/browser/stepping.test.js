@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
-import { scrollTo } from '../../src/dashboard/web/replay/diagram.js';
-import { createFrames } from '../../src/dashboard/web/replay/frames.js';
-import { createHistory, forEachState } from '../../src/dashboard/web/replay/history.js';
-import { indexFlights } from '../../src/dashboard/web/replay/messages.js';
-import { describeCuts, outlineOf } from '../../src/dashboard/web/replay/outline.js';
-import { Playback } from '../../src/dashboard/web/replay/playback.js';
+import { scrollTo } from '../../../src/dashboard/web/replay/diagram.js';
+import { createFrames } from '../../../src/dashboard/web/replay/frames.js';
+import { createHistory, forEachState } from '../../../src/dashboard/web/replay/history.js';
+import { indexFlights } from '../../../src/dashboard/web/replay/messages.js';
+import { describeCuts, outlineOf } from '../../../src/dashboard/web/replay/outline.js';
+import { Playback } from '../../../src/dashboard/web/replay/playback.js';
 
 function lesson(name) {
-  const file = new URL(`../../src/dashboard/web/lessons/${name}.json`, import.meta.url);
+  const file = new URL(`../../../src/dashboard/web/lessons/${name}.json`, import.meta.url);
   return JSON.parse(fs.readFileSync(file, 'utf8'));
 }
 

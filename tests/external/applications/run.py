@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs real libraries, unchanged, against a cluster of three. Each file in workloads/ uses one.
 
-tests/failures has the manual's settings and every kind of failure, but few jobs. With --kills, a
+tests/external/failures has the manual's settings and every kind of failure, but few jobs. With --kills, a
 backlog makes sure that jobs are in transit when a server dies.
 
 The libraries are installed below target/applications, once. Needs python3 with venv, Node.js 20

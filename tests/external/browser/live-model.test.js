@@ -1,10 +1,10 @@
 // The live page's logic, without a browser: from reports to frames, events and the verdict.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ClusterModel } from '../../src/dashboard/web/live/model/cluster.js';
-import { FLIGHTS_MAX } from '../../src/dashboard/web/live/model/flights.js';
-import { EVENTS_MAX } from '../../src/dashboard/web/live/model/timeline.js';
-import { judge } from '../../src/dashboard/web/live/model/verdict.js';
+import { ClusterModel } from '../../../src/dashboard/web/live/model/cluster.js';
+import { FLIGHTS_MAX } from '../../../src/dashboard/web/live/model/flights.js';
+import { EVENTS_MAX } from '../../../src/dashboard/web/live/model/timeline.js';
+import { judge } from '../../../src/dashboard/web/live/model/verdict.js';
 
 const START = 1_000_000;
 const FAULTS = { cut_off: [], drop_percent: 0, delay_ms: 0, disk_ms: 0, slow_factor: 1 };

@@ -15,7 +15,7 @@ from pathlib import Path
 VERSION = "8.8.0"
 RATTLER = "py-rattler==0.28.0"
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 
 INSTALL_WITH_RATTLER = """

@@ -4,13 +4,13 @@ import { fileURLToPath } from 'node:url';
 import { after, before, describe, test } from 'node:test';
 import {
   layOutRing, markerPoint, OUTER_RADIUS,
-} from '../../src/dashboard/web/picture/cluster/ring.js';
-import * as traffic from '../../src/dashboard/web/picture/cluster/traffic.js';
-import { rowsOf } from '../../src/dashboard/web/picture/keys.js';
-import { cellAt, chooseWindow, columnOf } from '../../src/dashboard/web/picture/logs/window.js';
-import { currentLeader, detailOf, statusOf } from '../../src/dashboard/web/picture/roles.js';
-import { LINES_MAX, linesOf } from '../../src/dashboard/web/picture/timeline/lines.js';
-import { formatBytes, formatDuration } from '../../src/dashboard/web/shared/format.js';
+} from '../../../src/dashboard/web/picture/cluster/ring.js';
+import * as traffic from '../../../src/dashboard/web/picture/cluster/traffic.js';
+import { rowsOf } from '../../../src/dashboard/web/picture/keys.js';
+import { cellAt, chooseWindow, columnOf } from '../../../src/dashboard/web/picture/logs/window.js';
+import { currentLeader, detailOf, statusOf } from '../../../src/dashboard/web/picture/roles.js';
+import { LINES_MAX, linesOf } from '../../../src/dashboard/web/picture/timeline/lines.js';
+import { formatBytes, formatDuration } from '../../../src/dashboard/web/shared/format.js';
 import { overlappingLabels } from './labels.js';
 import { openPage } from './support.js';
 
@@ -197,7 +197,7 @@ describe('the board in a browser', () => {
     ({ page, errors, close } = await openPage('about:blank'));
     await page.route('**/*', (route) => {
       const { pathname } = new URL(route.request().url());
-      const path = fileURLToPath(new URL(`../../src/dashboard/web${pathname}`, import.meta.url));
+      const path = fileURLToPath(new URL(`../../../src/dashboard/web${pathname}`, import.meta.url));
       return route.fulfill(pathname === '/' ? { contentType: 'text/html', body: PAGE } : { path });
     });
     await page.goto('http://localhost/');

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
-import { urlOfServer } from '../../src/dashboard/web/live/net/addresses.js';
-import { Connection } from '../../src/dashboard/web/live/net/connection.js';
-import { ApiError } from '../../src/dashboard/web/live/net/http.js';
+import { urlOfServer } from '../../../src/dashboard/web/live/net/addresses.js';
+import { Connection } from '../../../src/dashboard/web/live/net/connection.js';
+import { ApiError } from '../../../src/dashboard/web/live/net/http.js';
 
 const PROBLEMS = { dead: 'the connection was refused', split: 'the request has timed out' };
 

@@ -1,7 +1,7 @@
 // How the picture folds runs of time entries. These tests need no browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cellAt, chooseWindow, columnOf } from '../../src/dashboard/web/picture/logs/window.js';
+import { cellAt, chooseWindow, columnOf } from '../../../src/dashboard/web/picture/logs/window.js';
 
 /** A follower whose log is committed up to `last`. */
 function server(id, last, fields, condition = 'up') {

@@ -15,7 +15,7 @@ let directory, source, recording, mistakeStep, browser, page;
 
 before(async () => {
   directory = await temporaryDirectory();
-  const cwd = new URL('../course/scratch', import.meta.url);
+  const cwd = new URL('../../course/scratch', import.meta.url);
   const solution = execFileSync('python3', ['-B', '-c', PRINT_SOLUTION], { cwd });
   await fs.writeFile(path.join(directory, 'server.py'), solution);
   const options = ['--stage', 'replication', '--run', 'exec python3 -S server.py'];
