@@ -8,7 +8,7 @@
 //! The servers' files are in `/dev/shm` if it has space; set `TMPDIR` to test on a disk.
 //! Numbers such as S59 are rows of `tests/scenarios.md`.
 
-mod backup;
+mod backups;
 mod bench;
 mod cluster_version;
 mod compaction;
@@ -24,7 +24,6 @@ mod failover;
 #[cfg(target_os = "linux")]
 mod fatal_entry;
 mod fault_injection;
-mod feed_initial;
 mod feeds;
 mod full_disk;
 mod identity;
@@ -35,10 +34,7 @@ mod long_distance;
 mod long_journal;
 mod many_clients;
 mod membership;
-#[cfg(target_os = "linux")]
 mod memory;
-#[cfg(target_os = "linux")]
-mod memory_plan;
 mod migration;
 mod operations;
 #[cfg(target_os = "linux")]
@@ -49,15 +45,12 @@ mod partitions;
 mod pipelines;
 mod read_ahead;
 mod readiness;
-mod repeated_restores;
-mod restore_crashes;
 #[cfg(target_os = "linux")]
 mod runbooks;
 mod security;
 mod shutdown;
 mod slow_writes;
 mod startup;
-mod store_limit;
 mod support;
 #[cfg(target_os = "linux")]
 mod threads;

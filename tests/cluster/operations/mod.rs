@@ -1,4 +1,4 @@
-//! Operating a cluster: monitoring, membership, bootstrap, backups, and how clients find a server.
+//! Operating a cluster: monitoring, membership, bootstrap, and how clients find a server.
 
 mod addresses;
 mod advice;
@@ -13,14 +13,10 @@ pub mod member;
 mod metrics;
 #[cfg(target_os = "linux")]
 mod namespaces;
-mod point_in_time;
 pub mod problems;
 mod quiet;
 mod read_replicas;
-mod restore;
-mod scheduled_backups;
 mod sentinel;
 mod sentinel_port;
 mod smallest_voter;
 mod stale_reads;
-mod undo;

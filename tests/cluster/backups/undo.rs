@@ -7,7 +7,7 @@ use std::thread;
 
 use rustix::process::Signal;
 
-use super::member::{run, says};
+use crate::operations::member::{run, says};
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 
 fn start() -> (Cluster, Connection) {

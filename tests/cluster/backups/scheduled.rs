@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
-use super::member::says;
+use crate::operations::member::says;
 use crate::support::{Cluster, LEADER_TIMEOUT, text, wait_for};
 
 fn directory(cluster: &Cluster) -> PathBuf {

@@ -1,8 +1,6 @@
 //! `raft-server backup` and `restore`: from a running cluster into a new one, and what they must
 //! refuse (S34, S45, S72).
 
-mod streams;
-
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;

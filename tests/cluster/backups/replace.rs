@@ -5,7 +5,7 @@ use std::path::Path;
 
 use raft_server::storage::directory::read_identity;
 
-use super::member::{addresses, run, says, serve_with, start};
+use crate::operations::member::{addresses, run, says, serve_with, start};
 use crate::support::{Cluster, LEADER_TIMEOUT, free_ports, wait_for};
 
 fn cluster_of(directory: &Path) -> String {

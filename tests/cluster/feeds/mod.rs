@@ -1,5 +1,7 @@
 //! FEED over time: progress, resuming elsewhere, servers in trouble, and many watchers.
 
+mod initial;
+
 use rustix::process::Signal;
 
 use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};

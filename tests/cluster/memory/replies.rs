@@ -1,12 +1,6 @@
 //! Clients that do not read their replies cannot exhaust a server's memory. These tests read
 //! `/proc`.
 
-mod budget;
-mod entries;
-mod store;
-#[cfg(target_os = "linux")]
-mod tools;
-
 use std::time::{Duration, Instant};
 
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};

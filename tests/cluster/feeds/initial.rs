@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use crate::feeds::{cluster_with_faults, fault, push, watch};
+use super::{cluster_with_faults, fault, push, watch};
 use crate::support::{Cluster, Connection, Driver, Protocol};
 
 /// Returns the pushes before READY without their indexes, and the index of READY.
