@@ -18,9 +18,11 @@ mod types;
 mod users;
 
 use byteview::ByteView;
+use proptest::strategy::Strategy;
 
 use self::prelude::*;
 use super::StateMachine;
+use super::cluster::{ClusterVersion, Control};
 use super::machine::Applied;
 use crate::config::limits::V1_REPLY_BYTES_MAX;
 
@@ -37,8 +39,29 @@ pub(super) mod prelude {
     pub(crate) use crate::kv::store::{Change, Effect, Event};
 }
 
+/// New clusters run at the latest version, and old logs must still replay. So a test runs at the
+/// first version that has its feature, and then at the latest.
+fn versions_since(first: ClusterVersion) -> impl Iterator<Item = ClusterVersion> {
+    [first, ClusterVersion::LATEST].into_iter().inspect(|it| println!("at cluster version {it}"))
+}
+
+fn versions() -> impl Iterator<Item = ClusterVersion> {
+    versions_since(ClusterVersion::V1)
+}
+
+fn any_version() -> impl Strategy<Value = ClusterVersion> {
+    proptest::sample::select(&[ClusterVersion::V1, ClusterVersion::LATEST][..])
+}
+
+/// No entry raises the version, so a test sees the same indexes at every version.
+fn machine_at(version: ClusterVersion) -> StateMachine {
+    let mut machine = StateMachine::default();
+    machine.cluster.apply(0, &Control::RaiseVersion(version), std::iter::empty());
+    machine
+}
+
 /// Drives a state machine, with writes 1 ms apart.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 struct Server {
     machine: StateMachine,
     now_ms: u64,
@@ -46,11 +69,14 @@ struct Server {
 }
 
 impl Server {
-    fn at_version_6() -> Server {
-        use super::cluster::{ClusterVersion, Control};
-        let mut server = Server::default();
-        let raise = Control::RaiseVersion(ClusterVersion::V6);
-        server.machine.apply_next_control(0, &raise);
+    fn at(version: ClusterVersion) -> Server {
+        Server { machine: machine_at(version), now_ms: 0, changes: Vec::new() }
+    }
+
+    /// The first entry raises the version.
+    fn raised_to(version: ClusterVersion) -> Server {
+        let mut server = Server::at(ClusterVersion::V1);
+        server.machine.apply_next_control(0, &Control::RaiseVersion(version));
         server
     }
 

@@ -46,13 +46,14 @@ impl Watcher {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(1000))]
 
     #[test]
     fn the_last_change_of_each_key_has_its_version(
+        version in any_version(),
         steps in proptest::collection::vec((proptest::option::of(entries()), 0..12_u64), 0..40),
     ) {
-        let (mut server, mut watcher) = (Server::default(), Watcher::default());
+        let (mut server, mut watcher) = (Server::at(version), Watcher::default());
         for (write, step_ms) in steps {
             server.now_ms += step_ms;
             match write {
@@ -71,12 +72,13 @@ proptest! {
 /// Otherwise a watcher would see a lock pass to its next holder, but not that it had expired.
 #[test]
 fn an_expiry_is_reported_although_the_key_is_set_again_before_its_removal() {
-    let mut server = Server::default();
-    server.write(set_for("lock", "ann", 5));
-    let mut changes = Vec::new();
-    let mut entry = server.machine.advance_to(2, 10, 0, &mut changes);
-    server.machine.execute(&mut entry, 0, set("lock", "bob").into());
-    let values: Vec<_> =
-        changes.into_iter().filter_map(Event::into_change).map(|change| change.value).collect();
-    assert_eq!(values, [None, Some(bytes("bob"))]);
+    for mut server in versions().map(Server::at) {
+        server.write(set_for("lock", "ann", 5));
+        let mut changes = Vec::new();
+        let mut entry = server.machine.advance_to(2, 10, 0, &mut changes);
+        server.machine.execute(&mut entry, 0, set("lock", "bob").into());
+        let values: Vec<_> =
+            changes.into_iter().filter_map(Event::into_change).map(|change| change.value).collect();
+        assert_eq!(values, [None, Some(bytes("bob"))]);
+    }
 }

@@ -39,11 +39,14 @@ fn any_write() -> impl Strategy<Value = Statement> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(512))]
+
     #[test]
     fn a_coalesced_batch_is_equivalent_to_its_writes(
+        version in any_version(),
         writes in proptest::collection::vec(any_write(), 0..80)
     ) {
-        let (mut alone, mut together) = (Server::default(), Server::default());
+        let (mut alone, mut together) = (Server::at(version), Server::at(version));
         let singles = writes.iter().cloned().map(Proposal::Single);
         let expected: Vec<Reply> = singles.map(|it| alone.write(it)).collect();
         let batches = batches(&writes).into_iter();
@@ -67,26 +70,29 @@ fn consecutive_sets_and_gets_are_coalesced() {
     let counts = batches(&sets).into_iter().map(|(_, count)| count);
     assert_eq!(counts.collect::<Vec<_>>(), [COALESCED_KEYS_MAX, 40 - COALESCED_KEYS_MAX]);
 
-    let mut server = Server::default();
-    server.write(set("a", "1"));
-    let mut query = Statement::from(get("a"));
-    let merged = ["none", "a"].map(|key| query.coalesce(&mut get(key).into()));
-    assert_eq!(merged, [true, true]);
-    assert!(!query.coalesce(&mut Query::Count.into()));
-    assert_eq!(server.query(query), Reply::List(vec![value("1"), Reply::Nothing, value("1")]));
+    for mut server in versions().map(Server::at) {
+        server.write(set("a", "1"));
+        let mut query = Statement::from(get("a"));
+        let merged = ["none", "a"].map(|key| query.coalesce(&mut get(key).into()));
+        assert_eq!(merged, [true, true]);
+        assert!(!query.coalesce(&mut Query::Count.into()));
+        assert_eq!(server.query(query), Reply::List(vec![value("1"), Reply::Nothing, value("1")]));
+    }
 }
 
 /// Three values exceed the reply limit: MGET is refused, but three separate GETs are not.
 #[test]
 fn the_reply_limit_applies_to_each_coalesced_get() {
-    let mut server = Server::default();
-    server.write(set("a", "0123456789"));
-    let mut query = Statement::from(get("a"));
-    assert!(query.coalesce(&mut get("a").into()) && query.coalesce(&mut get("a").into()));
-    let mut run =
-        |query: &Statement, bytes_max| server.machine.read_as_is(query, 0, bytes_max).into_reply();
-    assert_eq!(run(&query, 10), Reply::List(vec![value("0123456789"); 3]));
-    assert_eq!(run(&query, 9), Reply::List(vec![Reply::reply_too_big(9); 3]));
-    let many = Query::GetMany { keys: vec![bytes("a"); 3] };
-    assert_eq!(run(&many.into(), 10), Reply::reply_too_big(10));
+    for mut server in versions().map(Server::at) {
+        server.write(set("a", "0123456789"));
+        let mut query = Statement::from(get("a"));
+        assert!(query.coalesce(&mut get("a").into()) && query.coalesce(&mut get("a").into()));
+        let mut run = |query: &Statement, bytes_max| {
+            server.machine.read_as_is(query, 0, bytes_max).into_reply()
+        };
+        assert_eq!(run(&query, 10), Reply::List(vec![value("0123456789"); 3]));
+        assert_eq!(run(&query, 9), Reply::List(vec![Reply::reply_too_big(9); 3]));
+        let many = Query::GetMany { keys: vec![bytes("a"); 3] };
+        assert_eq!(run(&many.into(), 10), Reply::reply_too_big(10));
+    }
 }

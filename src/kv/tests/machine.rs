@@ -19,17 +19,19 @@ fn apply(machine: &mut StateMachine, index: u64, bytes: &ByteView) -> Applied {
 /// S71: the second copy of a request has no effect and produces no outcome.
 #[test]
 fn a_command_that_is_in_the_log_twice_is_executed_once() {
-    let mut machine = StateMachine::default();
-    let bytes = tagged(request(1), increment("n"));
-    let first = apply(&mut machine, 1, &bytes);
-    assert_eq!(first, Applied { request: request(1), reply: Some(Reply::Integer(1)) });
-    let second = apply(&mut machine, 2, &bytes);
-    assert_eq!(second, Applied { request: request(1), reply: None });
-    let other = RequestId { server: 2, ..request(1) };
-    machine.apply_noop(3, 0, &mut Vec::new());
-    let third = apply(&mut machine, 4, &tagged(other, increment("n")));
-    assert_eq!(third.reply, Some(Reply::Integer(2)));
-    assert_eq!(machine.applied_index(), 4);
+    for version in versions() {
+        let mut machine = machine_at(version);
+        let bytes = tagged(request(1), increment("n"));
+        let first = apply(&mut machine, 1, &bytes);
+        assert_eq!(first, Applied { request: request(1), reply: Some(Reply::Integer(1)) });
+        let second = apply(&mut machine, 2, &bytes);
+        assert_eq!(second, Applied { request: request(1), reply: None });
+        let other = RequestId { server: 2, ..request(1) };
+        machine.apply_noop(3, 0, &mut Vec::new());
+        let third = apply(&mut machine, 4, &tagged(other, increment("n")));
+        assert_eq!(third.reply, Some(Reply::Integer(2)));
+        assert_eq!(machine.applied_index(), 4);
+    }
 }
 
 /// Skipping or repeating an entry would make servers diverge permanently. Crashing is safer.
@@ -84,26 +86,28 @@ fn different_states_have_different_hashes() {
 /// always copies, because it keeps values longer than the log does.
 #[test]
 fn only_a_change_with_a_large_value_shares_the_entrys_memory() {
-    let (key, long, short) = ("k".repeat(30), "v".repeat(1000), "v".repeat(30));
-    let set = |value: &str, condition, expiry| {
-        let (key, value, answer) = (bytes(&key), bytes(value), SetReply::Done);
-        Proposal::from(Command::Set { key, value, condition, expiry, answer })
-    };
-    let past = Expiry::Set(Deadline::At(0));
-    let writes = [
-        (set(&long, Condition::Always, Expiry::Never), true),
-        (set(&short, Condition::IfEqual(bytes(&long)), Expiry::Never), false),
-        (set(&long, Condition::Always, past), false),
-    ];
-    let mut machine = StateMachine::default();
-    for (write, shares) in writes {
-        let index = machine.applied_index() + 1;
-        let (entry, mut changes) = (tagged(request(index), write), Vec::new());
-        machine.apply_encoded(index, 1, &entry, &mut changes);
-        assert_eq!(changes.len(), 1, "entry {index}");
-        assert_eq!(entry.ref_count() > 1, shares, "entry {index}");
-        changes.clear();
-        assert_eq!(entry.ref_count(), 1, "the store shares it");
+    for version in versions() {
+        let (key, long, short) = ("k".repeat(30), "v".repeat(1000), "v".repeat(30));
+        let set = |value: &str, condition, expiry| {
+            let (key, value, answer) = (bytes(&key), bytes(value), SetReply::Done);
+            Proposal::from(Command::Set { key, value, condition, expiry, answer })
+        };
+        let past = Expiry::Set(Deadline::At(0));
+        let writes = [
+            (set(&long, Condition::Always, Expiry::Never), true),
+            (set(&short, Condition::IfEqual(bytes(&long)), Expiry::Never), false),
+            (set(&long, Condition::Always, past), false),
+        ];
+        let mut machine = machine_at(version);
+        for (write, shares) in writes {
+            let index = machine.applied_index() + 1;
+            let (entry, mut changes) = (tagged(request(index), write), Vec::new());
+            machine.apply_encoded(index, 1, &entry, &mut changes);
+            assert_eq!(changes.len(), 1, "entry {index}");
+            assert_eq!(entry.ref_count() > 1, shares, "entry {index}");
+            changes.clear();
+            assert_eq!(entry.ref_count(), 1, "the store shares it");
+        }
     }
 }
 

@@ -59,10 +59,11 @@ fn expected(model: &ReferenceModel, query: &Query, index: u64) -> Reply {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if cfg!(full_tests) { 2000 } else { 200 }))]
+    #![proptest_config(ProptestConfig::with_cases(if cfg!(full_tests) { 4000 } else { 400 }))]
 
     #[test]
     fn the_state_machine_agrees_with_the_model(
+        version in any_version(),
         steps in proptest::collection::vec((
             proptest::option::weighted(0.9, write_of(keys(), values())),
             prop_oneof![Just(0_u64), 0..12_u64],
@@ -70,7 +71,7 @@ proptest! {
         ), 0..40),
         removed_max in 0..3_usize,
     ) {
-        let (mut machine, mut model) = (StateMachine::default(), ReferenceModel::default());
+        let (mut machine, mut model) = (machine_at(version), ReferenceModel::default());
         let mut mirror: std::collections::BTreeMap<Bytes, Bytes> = Default::default();
         let mut timestamp_ms = 0;
         for (index, (write, step_ms, query)) in (1_u64..).zip(steps) {

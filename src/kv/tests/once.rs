@@ -16,54 +16,56 @@ fn once(client: &str, sequence: u64, command: Command) -> Proposal {
 /// S71: a retry gets the reply of the first attempt, through whichever server it arrives.
 #[test]
 fn a_retry_gets_the_cached_reply_and_is_not_executed() {
-    let mut server = Server::default();
-    for _ in 0..3 {
-        assert_eq!(server.write(once("ana", 1, increment("n"))), Reply::Integer(1));
+    for mut server in versions().map(Server::at) {
+        for _ in 0..3 {
+            assert_eq!(server.write(once("ana", 1, increment("n"))), Reply::Integer(1));
+        }
+        assert_eq!(server.write(once("ana", 2, increment("n"))), Reply::Integer(2));
+        assert_eq!(server.write(once("ana", 1, increment("n"))), Reply::Integer(1), "no restart");
+        assert_eq!(server.write(once("bob", 1, increment("n"))), Reply::Integer(3));
+        // An error caused by the value is cached like any other reply.
+        server.write(set("n", "x"));
+        assert_eq!(server.write(once("ana", 3, increment("n"))), Reply::not_integer());
+        server.write(set("n", "7"));
+        assert_eq!(server.write(once("ana", 3, increment("n"))), Reply::not_integer());
+        assert_eq!(server.query(get("n")), value("7"));
     }
-    assert_eq!(server.write(once("ana", 2, increment("n"))), Reply::Integer(2));
-    assert_eq!(server.write(once("ana", 1, increment("n"))), Reply::Integer(1), "no restart");
-    assert_eq!(server.write(once("bob", 1, increment("n"))), Reply::Integer(3));
-    // An error caused by the value is cached like any other reply.
-    server.write(set("n", "x"));
-    assert_eq!(server.write(once("ana", 3, increment("n"))), Reply::not_integer());
-    server.write(set("n", "7"));
-    assert_eq!(server.write(once("ana", 3, increment("n"))), Reply::not_integer());
-    assert_eq!(server.query(get("n")), value("7"));
 }
 
 /// A command that may already have executed, or that arrives too early, is not executed.
 #[test]
 fn gaps_unknown_clients_and_evicted_replies_are_refused() {
-    let mut server = Server::default();
-    assert_eq!(
-        server.write(once("ana", 2, increment("n"))),
-        Reply::from(Unknown::OnceUnknownClient)
-    );
-    assert_eq!(
-        server.write(once("ana", 0, increment("n"))),
-        Reply::from(Unknown::OnceUnknownClient)
-    );
-    server.write(once("ana", 1, increment("n")));
-    assert_eq!(
-        server.write(once("ana", 3, increment("n"))),
-        Reply::from(InvalidRequest::OnceGap { expected: 2 })
-    );
-    let many = ONCE_REPLIES_MAX as u64 + 1;
-    for sequence in 2..=many {
-        server.write(once("ana", sequence, increment("n")));
+    for mut server in versions().map(Server::at) {
+        assert_eq!(
+            server.write(once("ana", 2, increment("n"))),
+            Reply::from(Unknown::OnceUnknownClient)
+        );
+        assert_eq!(
+            server.write(once("ana", 0, increment("n"))),
+            Reply::from(Unknown::OnceUnknownClient)
+        );
+        server.write(once("ana", 1, increment("n")));
+        assert_eq!(
+            server.write(once("ana", 3, increment("n"))),
+            Reply::from(InvalidRequest::OnceGap { expected: 2 })
+        );
+        let many = ONCE_REPLIES_MAX as u64 + 1;
+        for sequence in 2..=many {
+            server.write(once("ana", sequence, increment("n")));
+        }
+        let forgotten = Reply::from(Unknown::OnceForgotten { last: many });
+        assert_eq!(server.write(once("ana", 1, increment("n"))), forgotten);
+        assert_eq!(server.machine.state_hash(), server.machine.recomputed_hash());
+        assert_eq!(server.write(once("ana", 2, increment("n"))), Reply::Integer(2));
+        assert_eq!(server.write(once("ana", 0, increment("n"))), forgotten);
+        assert_eq!(server.query(get("n")), Reply::Value(bytes(&many.to_string())));
     }
-    let forgotten = Reply::from(Unknown::OnceForgotten { last: many });
-    assert_eq!(server.write(once("ana", 1, increment("n"))), forgotten);
-    assert_eq!(server.machine.state_hash(), server.machine.recomputed_hash());
-    assert_eq!(server.write(once("ana", 2, increment("n"))), Reply::Integer(2));
-    assert_eq!(server.write(once("ana", 0, increment("n"))), forgotten);
-    assert_eq!(server.query(get("n")), Reply::Value(bytes(&many.to_string())));
 }
 
 /// The idle time counts from the client's last command, even if that was a retry.
 #[test]
 fn an_idle_client_is_evicted_after_a_day() {
-    let mut server = Server::default();
+    let mut server = Server::at(ClusterVersion::V1);
     server.write(once("ana", 1, increment("n"))); // at 1
     server.now_ms = 99;
     server.write(once("ana", 1, increment("n"))); // at 100

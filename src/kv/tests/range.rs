@@ -58,21 +58,23 @@ fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Reply) -> (Vec<Reply>,
 #[test]
 fn a_reply_without_a_cursor_is_complete_or_an_error() {
     type Run = fn(&mut Server, Query) -> Reply;
-    for (run, bytes_max) in
-        [(Server::query as Run, V1_REPLY_BYTES_MAX), (in_transaction, ENTRY_REPLY_BYTES_MAX)]
-    {
-        let count = |server: &mut Server, limit| pairs(run(server, range(bytes(""), limit)));
-        let mut large = fill(Server::at_version_6(), 100, bytes_max / 80);
-        assert_eq!(count(&mut large, RangeLimit::First(50)), Ok(50));
-        let too_big = Err(Reply::reply_too_big(bytes_max));
-        assert_eq!(count(&mut large, RangeLimit::First(90)), too_big);
-        assert_eq!(count(&mut large, RangeLimit::All), too_big);
+    for version in versions_since(ClusterVersion::V6) {
+        for (run, bytes_max) in
+            [(Server::query as Run, V1_REPLY_BYTES_MAX), (in_transaction, ENTRY_REPLY_BYTES_MAX)]
+        {
+            let count = |server: &mut Server, limit| pairs(run(server, range(bytes(""), limit)));
+            let mut large = fill(Server::raised_to(version), 100, bytes_max / 80);
+            assert_eq!(count(&mut large, RangeLimit::First(50)), Ok(50));
+            let too_big = Err(Reply::reply_too_big(bytes_max));
+            assert_eq!(count(&mut large, RangeLimit::First(90)), too_big);
+            assert_eq!(count(&mut large, RangeLimit::All), too_big);
 
-        let keys_max = UNPAGED_RANGE_PAIRS_MAX;
-        let mut many = fill(Server::at_version_6(), keys_max, 1);
-        assert_eq!(count(&mut many, RangeLimit::All), Ok(keys_max));
-        many.write(set("z", ""));
-        assert_eq!(count(&mut many, RangeLimit::All), Err(Reply::too_many_keys(keys_max)));
+            let keys_max = UNPAGED_RANGE_PAIRS_MAX;
+            let mut many = fill(Server::raised_to(version), keys_max, 1);
+            assert_eq!(count(&mut many, RangeLimit::All), Ok(keys_max));
+            many.write(set("z", ""));
+            assert_eq!(count(&mut many, RangeLimit::All), Err(Reply::too_many_keys(keys_max)));
+        }
     }
 }
 
@@ -87,7 +89,9 @@ fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
         (2, RANGE_BYTES_MAX, 50, 2),
     ] {
         let expected = ((0..keys).map(name).map(Reply::Value).collect(), pages);
-        for server in [Server::default(), Server::at_version_6()] {
+        for server in
+            [ClusterVersion::V1, ClusterVersion::V6, ClusterVersion::LATEST].map(Server::at)
+        {
             let mut server = fill(server, keys, value_bytes);
             assert_eq!(follow(pairs_max, |query| server.query(query)), expected);
             assert_eq!(follow(pairs_max, |query| in_transaction(&mut server, query)), expected);
@@ -107,14 +111,16 @@ fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
         server
     };
     let all = || range(bytes(""), RangeLimit::All);
-    let mut server = with_expired_keys(Server::at_version_6());
-    assert_eq!(pairs(server.query(all())), Ok(1));
-    assert_eq!(pairs(in_transaction(&mut server, all())), Ok(1));
-    assert_eq!(follow(10, |query| server.query(query)), (vec![value("z")], 4));
-    assert_eq!(follow(10, |query| in_transaction(&mut server, query)), (vec![value("z")], 1));
+    for version in versions_since(ClusterVersion::V6) {
+        let mut server = with_expired_keys(Server::raised_to(version));
+        assert_eq!(pairs(server.query(all())), Ok(1));
+        assert_eq!(pairs(in_transaction(&mut server, all())), Ok(1));
+        assert_eq!(follow(10, |query| server.query(query)), (vec![value("z")], 4));
+        assert_eq!(follow(10, |query| in_transaction(&mut server, query)), (vec![value("z")], 1));
+    }
 
     // At version 1, a transaction may not visit that many keys.
-    let mut server = with_expired_keys(Server::default());
+    let mut server = with_expired_keys(Server::at(ClusterVersion::V1));
     for query in [all(), range(bytes(""), RangeLimit::Page(10))] {
         let too_many = Reply::too_many_keys(TRANSACTION_WORK_MAX);
         assert_eq!(in_transaction(&mut server, query), too_many);
@@ -126,7 +132,7 @@ fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
 #[test]
 fn at_version_1_a_cut_range_is_an_error_but_uses_up_the_reply_as_before() {
     for limit in [RangeLimit::All, RangeLimit::Page(1)] {
-        let mut server = fill(Server::default(), 30, 100_000);
+        let mut server = fill(Server::at(ClusterVersion::V1), 30, 100_000);
         let mut operations = vec![Statement::from(range(bytes(""), limit)); 4];
         operations
             .extend([0, 1].map(|it| Statement::from(Command::GetAndDelete { key: name(it) })));
@@ -136,7 +142,7 @@ fn at_version_1_a_cut_range_is_an_error_but_uses_up_the_reply_as_before() {
         assert_eq!(is_error, limit == RangeLimit::All);
         assert_eq!(server.query(Query::Count), Reply::Integer(29));
     }
-    let mut server = fill(Server::default(), RANGE_PAIRS_MAX + 1, 1);
+    let mut server = fill(Server::at(ClusterVersion::V1), RANGE_PAIRS_MAX + 1, 1);
     let outcome = in_transaction(&mut server, range(bytes(""), RangeLimit::All));
     assert_eq!(outcome, Reply::too_many_keys(RANGE_PAIRS_MAX));
 }

@@ -32,8 +32,8 @@ pub(super) fn round_trip(machine: &StateMachine) -> StateMachine {
 }
 
 /// A state that produces every kind of record.
-fn populated() -> Server {
-    let mut server = Server::default();
+fn populated(version: ClusterVersion) -> Server {
+    let mut server = Server::at(version);
     for number in 0..20 {
         server.write(set_for(&format!("key {number}"), "1", 5 + 7 * number));
     }
@@ -60,87 +60,99 @@ fn populated() -> Server {
 /// Without the reset, as with `old` here, the first write of a new server would be ignored.
 #[test]
 fn a_restored_cluster_accepts_writes_from_first_incarnations() {
-    let old = round_trip(&populated().machine);
-    let mut new = old.clone();
-    new.reset_for_new_cluster();
-    for (mut machine, is_executed) in [(old.clone(), false), (new.clone(), true)] {
-        let mut bytes = encoding::encode(&set("first", "write").into(), 0);
-        encoding::tag(&mut bytes, RequestId { server: 2, incarnation: 1, serial: 1 }, 1);
-        let index = machine.applied_index() + 1;
-        let applied = machine.apply_encoded(index, machine.clock_ms(), &bytes, &mut Vec::new());
-        assert_eq!(applied.reply.is_some(), is_executed);
+    for version in versions() {
+        let old = round_trip(&populated(version).machine);
+        let mut new = old.clone();
+        new.reset_for_new_cluster();
+        for (mut machine, is_executed) in [(old.clone(), false), (new.clone(), true)] {
+            let mut bytes = encoding::encode(&set("first", "write").into(), 0);
+            encoding::tag(&mut bytes, RequestId { server: 2, incarnation: 1, serial: 1 }, 1);
+            let index = machine.applied_index() + 1;
+            let applied = machine.apply_encoded(index, machine.clock_ms(), &bytes, &mut Vec::new());
+            assert_eq!(applied.reply.is_some(), is_executed);
+        }
+        // Everything else is preserved, in particular the ONCE table.
+        assert_eq!(new, round_trip(&new));
+        assert_eq!((new.store(), new.clock_ms()), (old.store(), old.clock_ms()));
+        let mut again = new.clone();
+        let once = Proposal::once(bytes("ana"), 3, increment("number"));
+        let mut encoded = encoding::encode(&once, 0);
+        encoding::tag(&mut encoded, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+        let index = again.applied_index() + 1;
+        let repeated = again.apply_encoded(index, again.clock_ms(), &encoded, &mut Vec::new());
+        assert_eq!(repeated.reply, Some(Reply::Integer(44)), "the reply is cached");
+        let number = Query::Get { key: bytes("number") };
+        let read = |it: &mut StateMachine| it.read_as_is(&number.clone().into(), 0, usize::MAX);
+        assert_eq!(read(&mut again), read(&mut new));
     }
-    // Everything else is preserved, in particular the ONCE table.
-    assert_eq!(new, round_trip(&new));
-    assert_eq!((new.store(), new.clock_ms()), (old.store(), old.clock_ms()));
-    let mut again = new.clone();
-    let once = Proposal::once(bytes("ana"), 3, increment("number"));
-    let mut encoded = encoding::encode(&once, 0);
-    encoding::tag(&mut encoded, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
-    let index = again.applied_index() + 1;
-    let repeated = again.apply_encoded(index, again.clock_ms(), &encoded, &mut Vec::new());
-    assert_eq!(repeated.reply, Some(Reply::Integer(44)), "the reply is cached");
-    let number = Query::Get { key: bytes("number") };
-    let read = |it: &mut StateMachine| it.read_as_is(&number.clone().into(), 0, usize::MAX);
-    assert_eq!(read(&mut again), read(&mut new));
 }
 
 /// A snapshot's keys can be listed, in order, without building the state.
 #[test]
 fn the_pairs_of_a_snapshot_are_those_of_its_state() {
-    let mut machine = populated().machine;
-    let mut shown = Vec::new();
-    for (number, item) in (1..).zip(items(&machine)) {
-        let mut each = |pair: Pair<'_>| {
-            shown.push((pair.key.to_vec(), pair.value.to_vec(), pair.version, pair.deadline_ms));
-            Ok::<(), RestoreError>(())
-        };
-        pairs(number, &item, &mut each).expect("the items are valid");
-    }
-    let clock_ms = machine.clock_ms();
-    let is_alive = |deadline: &Option<u64>| deadline.is_none_or(|at| at > clock_ms);
-    let alive = shown.iter().filter(|(.., deadline)| is_alive(deadline)).count();
-    assert_eq!(alive, machine.store().len(), "expired keys are listed but not counted");
-    assert!(shown.is_sorted_by_key(|(key, ..)| key.clone()));
-    for (key, value, version, deadline_ms) in shown {
-        assert!(version <= machine.applied_index());
-        let query = Query::GetVersioned { key: Bytes::from(&key) };
-        if is_alive(&deadline_ms) {
-            let version = i64::try_from(version).expect("a log index");
-            let pair = vec![Reply::Value(value.into()), Reply::Integer(version)];
-            assert_eq!(
-                machine.read_as_is(&query.into(), 0, usize::MAX).into_reply(),
-                Reply::List(pair)
-            );
+    for version in versions() {
+        let mut machine = populated(version).machine;
+        let mut shown = Vec::new();
+        for (number, item) in (1..).zip(items(&machine)) {
+            let mut each = |pair: Pair<'_>| {
+                shown.push((
+                    pair.key.to_vec(),
+                    pair.value.to_vec(),
+                    pair.version,
+                    pair.deadline_ms,
+                ));
+                Ok::<(), RestoreError>(())
+            };
+            pairs(number, &item, &mut each).expect("the items are valid");
         }
+        let clock_ms = machine.clock_ms();
+        let is_alive = |deadline: &Option<u64>| deadline.is_none_or(|at| at > clock_ms);
+        let alive = shown.iter().filter(|(.., deadline)| is_alive(deadline)).count();
+        assert_eq!(alive, machine.store().len(), "expired keys are listed but not counted");
+        assert!(shown.is_sorted_by_key(|(key, ..)| key.clone()));
+        for (key, value, version, deadline_ms) in shown {
+            assert!(version <= machine.applied_index());
+            let query = Query::GetVersioned { key: Bytes::from(&key) };
+            if is_alive(&deadline_ms) {
+                let version = i64::try_from(version).expect("a log index");
+                let pair = vec![Reply::Value(value.into()), Reply::Integer(version)];
+                assert_eq!(
+                    machine.read_as_is(&query.into(), 0, usize::MAX).into_reply(),
+                    Reply::List(pair)
+                );
+            }
+        }
+        let error = pairs(7, &[0xFF], &mut |_| Ok::<(), RestoreError>(())).expect_err("no record");
+        assert!(matches!(error, RestoreError::Damaged { item: 7, .. }), "{error}");
     }
-    let error = pairs(7, &[0xFF], &mut |_| Ok::<(), RestoreError>(())).expect_err("no record");
-    assert!(matches!(error, RestoreError::Damaged { item: 7, .. }), "{error}");
 }
 
 /// S72: a snapshot preserves the requests seen, so a retry after it changes nothing.
 #[test]
 fn a_retry_after_a_snapshot_is_executed_once() {
-    let mut server = Server::default();
-    let once = Proposal::once(bytes("ana"), 1, increment("n"));
-    assert_eq!(server.write(once.clone()), Reply::Integer(1));
-    let mut duplicate = encoding::encode(&increment("n").into(), 0);
-    encoding::tag(&mut duplicate, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+    for mut server in versions().map(Server::at) {
+        let once = Proposal::once(bytes("ana"), 1, increment("n"));
+        assert_eq!(server.write(once.clone()), Reply::Integer(1));
+        let mut duplicate = encoding::encode(&increment("n").into(), 0);
+        encoding::tag(&mut duplicate, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
 
-    server.machine = round_trip(&server.machine);
-    assert_eq!(server.apply(2, 2, &duplicate).reply, None);
-    assert_eq!(server.write(once), Reply::Integer(1));
-    assert_eq!(server.query(get("n")), value("1"));
+        server.machine = round_trip(&server.machine);
+        assert_eq!(server.apply(2, 2, &duplicate).reply, None);
+        assert_eq!(server.write(once), Reply::Integer(1));
+        assert_eq!(server.query(get("n")), value("1"));
+    }
 }
 
 #[test]
 fn the_whole_state_round_trips() {
-    let machine = populated().machine;
-    let restored = round_trip(&machine);
-    restored.store().check();
-    assert_eq!(restored, machine);
-    assert_eq!(restored.state_hash(), machine.recomputed_hash());
-    assert_eq!(round_trip(&StateMachine::default()), StateMachine::default());
+    for version in versions() {
+        let machine = populated(version).machine;
+        let restored = round_trip(&machine);
+        restored.store().check();
+        assert_eq!(restored, machine);
+        assert_eq!(restored.state_hash(), machine.recomputed_hash());
+        assert_eq!(round_trip(&machine_at(version)), machine_at(version));
+    }
 }
 
 /// Only some of one entry's tombstones may survive, either because there are too many or because
@@ -149,7 +161,7 @@ fn the_whole_state_round_trips() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn partly_pruned_tombstones_round_trip() {
-    let mut server = Server::default();
+    let mut server = Server::at(ClusterVersion::V1);
     let fill = |server: &mut Server, keys: usize| {
         for numbers in (0..keys).collect::<Vec<_>>().chunks(1000) {
             let pairs = numbers.iter().map(|number| (bytes(&number.to_string()), bytes("")));
@@ -161,7 +173,7 @@ fn partly_pruned_tombstones_round_trip() {
     assert_eq!(server.machine.store().tombstones().horizon(), server.machine.applied_index());
     assert_eq!(round_trip(&server.machine), server.machine);
 
-    let mut server = Server::default();
+    let mut server = Server::at(ClusterVersion::V1);
     fill(&mut server, TOMBSTONES_PRUNED_PER_ENTRY_MAX + 2);
     server.write(Command::Flush);
     let flushed = server.machine.applied_index();
@@ -177,46 +189,49 @@ fn partly_pruned_tombstones_round_trip() {
 /// large enough for trees with many nodes.
 #[test]
 fn items_are_small_unless_a_value_is_large() {
-    let mut server = Server::default();
-    for number in 0..5000_i64 {
-        let key = (number * 7919 % 5000).to_string();
-        if number % 3 == 0 {
-            server.write(set_for(&key, &key, 10_000 + number % 100));
-        } else {
-            server.write(set(&key, &"long ".repeat(number as usize % 20)));
+    for mut server in versions().map(Server::at) {
+        for number in 0..5000_i64 {
+            let key = (number * 7919 % 5000).to_string();
+            if number % 3 == 0 {
+                server.write(set_for(&key, &key, 10_000 + number % 100));
+            } else {
+                server.write(set(&key, &"long ".repeat(number as usize % 20)));
+            }
         }
-    }
-    let large = "x".repeat(3 * SNAPSHOT_ITEM_BYTES);
-    server.write(set("2500 is followed by this", &large));
-    server.tick(10_050);
+        let large = "x".repeat(3 * SNAPSHOT_ITEM_BYTES);
+        server.write(set("2500 is followed by this", &large));
+        server.tick(10_050);
 
-    let items = items(&server.machine);
-    let restored = restore(&items).expect("a written snapshot restores");
-    restored.store().check();
-    assert_eq!(restored, server.machine);
-    assert!(items.iter().all(|item| !item.is_empty()));
-    let larger: Vec<_> = items.iter().filter(|item| item.len() > SNAPSHOT_ITEM_BYTES).collect();
-    assert_eq!(larger.len(), 1);
-    assert!(larger[0].len() < large.len() + 64);
-    assert!(items.len() < 12, "small records share an item");
+        let items = items(&server.machine);
+        let restored = restore(&items).expect("a written snapshot restores");
+        restored.store().check();
+        assert_eq!(restored, server.machine);
+        assert!(items.iter().all(|item| !item.is_empty()));
+        let larger: Vec<_> = items.iter().filter(|item| item.len() > SNAPSHOT_ITEM_BYTES).collect();
+        assert_eq!(larger.len(), 1);
+        assert!(larger[0].len() < large.len() + 64);
+        assert!(items.len() < 12, "small records share an item");
+    }
 }
 
 /// A snapshot cut short by a full disk, for example, must not restore.
 #[test]
 fn a_truncated_or_duplicated_snapshot_is_rejected() {
-    let whole = items(&populated().machine).concat();
-    for length in 0..whole.len() {
-        assert!(restore(&[&whole[..length]]).is_err(), "cut at {length}");
-        // Item boundaries do not matter, as long as they do not split a record.
-        let halves = restore(&[&whole[..length], &whole[length..]]);
-        assert!(
-            halves.is_err_and(|error| matches!(error, RestoreError::Damaged { .. }))
-                || restore(&[&whole[..length], &whole[length..]]) == restore(&[&whole])
-        );
+    for version in versions() {
+        let whole = items(&populated(version).machine).concat();
+        for length in 0..whole.len() {
+            assert!(restore(&[&whole[..length]]).is_err(), "cut at {length}");
+            // Item boundaries do not matter, as long as they do not split a record.
+            let halves = restore(&[&whole[..length], &whole[length..]]);
+            assert!(
+                halves.is_err_and(|error| matches!(error, RestoreError::Damaged { .. }))
+                    || restore(&[&whole[..length], &whole[length..]]) == restore(&[&whole])
+            );
+        }
+        assert_eq!(restore::<&[u8]>(&[]), Err(RestoreError::Incomplete { item: 0 }));
+        let what = "a record is out of order";
+        assert_eq!(restore(&[&whole, &whole]), Err(RestoreError::Damaged { item: 2, what }));
     }
-    assert_eq!(restore::<&[u8]>(&[]), Err(RestoreError::Incomplete { item: 0 }));
-    let what = "a record is out of order";
-    assert_eq!(restore(&[&whole, &whole]), Err(RestoreError::Damaged { item: 2, what }));
 }
 
 /// A snapshot from a later version must be reported as such, whatever bytes follow.
@@ -232,7 +247,7 @@ fn an_unknown_encoding_version_is_reported() {
 /// version.
 #[test]
 fn the_snapshot_encoding_is_stable() {
-    let mut server = Server::default();
+    let mut server = Server::at(ClusterVersion::V1);
     server.write(set_for("color", "blue", 1000));
     server.write(delete("gone"));
     server.write(Proposal::once(bytes("ana"), 1, increment("n")));
@@ -341,11 +356,12 @@ fn crafted_records_are_refused() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if cfg!(full_tests) { 500 } else { 100 }))]
+    #![proptest_config(ProptestConfig::with_cases(if cfg!(full_tests) { 1000 } else { 200 }))]
 
     /// Wherever the snapshot is taken, a server restored from it stays equal to the others.
     #[test]
     fn a_restored_state_behaves_like_the_original(
+        version in any_version(),
         steps in proptest::collection::vec(
             (
                 proptest::option::weighted(0.9, write_of(
@@ -359,7 +375,7 @@ proptest! {
         ),
         taken_after in 0..40_usize,
     ) {
-        let (mut machine, mut restored, mut timestamp_ms) = (StateMachine::default(), None, 0);
+        let (mut machine, mut restored, mut timestamp_ms) = (machine_at(version), None, 0);
         for (position, (write, step_ms, numbers)) in steps.into_iter().enumerate() {
             if position == taken_after {
                 let copy = round_trip(&machine);
@@ -401,54 +417,59 @@ proptest! {
 /// consistent state that can execute further commands.
 #[test]
 fn a_mutated_snapshot_is_rejected_or_consistent() {
-    let server = populated();
-    let whole = items(&server.machine).concat();
-    const SEED: u64 = 1;
-    let mut rng = fastrand::Rng::with_seed(SEED);
-    let mut random = |below: usize| rng.usize(..below);
-    let mut accepted = 0;
-    let rounds = if cfg!(full_tests) { 100_000 } else { 2_000 };
-    for round in 0..rounds {
-        let mut mutated = whole.clone();
-        for _ in 0..=random(3) {
-            let at = random(mutated.len());
-            match random(6) {
-                0 => mutated[at] = random(256) as u8,
-                1 => mutated[at] ^= 1 << random(8),
-                2 => mutated[at] = mutated[at].wrapping_add(1),
-                3 => mutated.insert(at, [0, 1, 0x7f, 0x80, 0xff][random(5)]),
-                4 => {
-                    mutated.remove(at);
-                }
-                _ => {
-                    let length = random(40).min(mutated.len() - at);
-                    let piece = mutated[at..at + length].to_vec();
-                    let to = random(mutated.len());
-                    mutated.splice(to..to, piece);
+    for version in versions() {
+        let server = populated(version);
+        let whole = items(&server.machine).concat();
+        const SEED: u64 = 1;
+        let mut rng = fastrand::Rng::with_seed(SEED);
+        let mut random = |below: usize| rng.usize(..below);
+        let mut accepted = 0;
+        let rounds = if cfg!(full_tests) { 100_000 } else { 2_000 };
+        for round in 0..rounds {
+            let mut mutated = whole.clone();
+            for _ in 0..=random(3) {
+                let at = random(mutated.len());
+                match random(6) {
+                    0 => mutated[at] = random(256) as u8,
+                    1 => mutated[at] ^= 1 << random(8),
+                    2 => mutated[at] = mutated[at].wrapping_add(1),
+                    3 => mutated.insert(at, [0, 1, 0x7f, 0x80, 0xff][random(5)]),
+                    4 => {
+                        mutated.remove(at);
+                    }
+                    _ => {
+                        let length = random(40).min(mutated.len() - at);
+                        let piece = mutated[at..at + length].to_vec();
+                        let to = random(mutated.len());
+                        mutated.splice(to..to, piece);
+                    }
                 }
             }
+            if let Ok(machine) = restore(&[&mutated]) {
+                assert_eq!(
+                    machine, server.machine,
+                    "the hash missed a change: seed {SEED}, round {round}"
+                );
+            }
+            let Ok(machine) = restore_crafted(&mutated) else { continue };
+            accepted += 1;
+            machine.store().check();
+            assert_eq!(machine.state_hash(), machine.recomputed_hash());
+            let (now_ms, changes) = (machine.clock_ms().saturating_add(50), Vec::new());
+            let mut server = Server { machine, now_ms, changes };
+            server.tick(now_ms);
+            for command in [increment("number"), delete("key 15"), Command::Flush] {
+                let index = server.machine.applied_index() + 1;
+                let mut encoded = encoding::encode(&command.into(), 0);
+                let request = RequestId { server: 9, incarnation: 1, serial: index };
+                encoding::tag(&mut encoded, request, 1);
+                server.apply(index, server.now_ms, &encoded);
+            }
+            server.machine.store().check();
         }
-        if let Ok(machine) = restore(&[&mutated]) {
-            assert_eq!(
-                machine, server.machine,
-                "the hash missed a change: seed {SEED}, round {round}"
-            );
-        }
-        let Ok(machine) = restore_crafted(&mutated) else { continue };
-        accepted += 1;
-        machine.store().check();
-        assert_eq!(machine.state_hash(), machine.recomputed_hash());
-        let (now_ms, changes) = (machine.clock_ms().saturating_add(50), Vec::new());
-        let mut server = Server { machine, now_ms, changes };
-        server.tick(now_ms);
-        for command in [increment("number"), delete("key 15"), Command::Flush] {
-            let index = server.machine.applied_index() + 1;
-            let mut encoded = encoding::encode(&command.into(), 0);
-            let request = RequestId { server: 9, incarnation: 1, serial: index };
-            encoding::tag(&mut encoded, request, 1);
-            server.apply(index, server.now_ms, &encoded);
-        }
-        server.machine.store().check();
+        assert!(
+            accepted > rounds / 100,
+            "seed {SEED}: only {accepted} mutations passed validation"
+        );
     }
-    assert!(accepted > rounds / 100, "seed {SEED}: only {accepted} mutations passed validation");
 }

@@ -24,7 +24,7 @@ impl Server {
 }
 
 fn with_offset(offset_ms: i64) -> Server {
-    let mut server = Server::at_version_6();
+    let mut server = Server::raised_to(ClusterVersion::V6);
     server.set_offset(offset_ms);
     server
 }
@@ -109,11 +109,13 @@ fn transactions_and_once_use_the_time_of_day() {
 /// Replaying an old entry must give the old result.
 #[test]
 fn deadlines_from_before_the_first_offset_stay_in_log_time() {
-    let mut server = Server::at_version_6();
-    assert_eq!(server.query(Query::Time), Reply::from(InvalidRequest::NoTimeOfDay));
-    server.write(set_until("k", 1001));
-    server.set_offset(9000);
-    server.set_offset(9500);
-    assert_eq!(server.deadline("k"), [1000, 1001], "EXPIRETIME returns what the writer gave");
-    assert_eq!(round_trip(&server.machine), server.machine);
+    for version in versions_since(ClusterVersion::V6) {
+        let mut server = Server::raised_to(version);
+        assert_eq!(server.query(Query::Time), Reply::from(InvalidRequest::NoTimeOfDay));
+        server.write(set_until("k", 1001));
+        server.set_offset(9000);
+        server.set_offset(9500);
+        assert_eq!(server.deadline("k"), [1000, 1001], "EXPIRETIME returns what the writer gave");
+        assert_eq!(round_trip(&server.machine), server.machine);
+    }
 }

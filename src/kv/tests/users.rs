@@ -97,22 +97,24 @@ impl Server {
 
 #[test]
 fn no_kind_of_request_is_executed_under_a_revoked_revision() {
-    let mut server = Server::at_version_6();
-    server.change(set_user("ana", "on nopass ~* +@all"));
-    let old = server.revision("ana");
-    assert_eq!(server.write_as(old, set("k", "1")), Reply::Ok);
-    server.change(set_user("ana", "-set"));
+    for version in versions_since(ClusterVersion::V6) {
+        let mut server = Server::raised_to(version);
+        server.change(set_user("ana", "on nopass ~* +@all"));
+        let old = server.revision("ana");
+        assert_eq!(server.write_as(old, set("k", "1")), Reply::Ok);
+        server.change(set_user("ana", "-set"));
 
-    let operations = vec![Statement::from(delete("k"))];
-    let once = Proposal::once(bytes("client"), 1, increment("k"));
-    let transaction = Proposal::transaction(Vec::new(), operations);
-    for write in [set("k", "2").into(), once.clone(), transaction] {
-        assert_eq!(server.write_as(old, write), UsersError::Revoked.into());
+        let operations = vec![Statement::from(delete("k"))];
+        let once = Proposal::once(bytes("client"), 1, increment("k"));
+        let transaction = Proposal::transaction(Vec::new(), operations);
+        for write in [set("k", "2").into(), once.clone(), transaction] {
+            assert_eq!(server.write_as(old, write), UsersError::Revoked.into());
+        }
+        assert_eq!(server.change_as(old, &set_user("ana", "+set")), UsersError::Revoked.into());
+        assert_eq!(server.query(get("k")), value("1"));
+        let new = server.revision("ana");
+        assert_eq!(server.write_as(new, once), Reply::Integer(2), "its sequence number is unused");
     }
-    assert_eq!(server.change_as(old, &set_user("ana", "+set")), UsersError::Revoked.into());
-    assert_eq!(server.query(get("k")), value("1"));
-    let new = server.revision("ana");
-    assert_eq!(server.write_as(new, once), Reply::Integer(2), "its sequence number is unused");
 }
 
 #[test]
@@ -120,7 +122,7 @@ fn a_write_with_a_hold_or_a_store_limit_is_not_executed_under_a_revoked_revision
     let hold = Some(PopHold { number: 1, confirmed: Vec::new() });
     let limit = Some(StoreLimit { bytes_max: 1 << 30, reserve_bytes: 1 << 20 });
     for annotations in [Annotations { hold, limit: None }, Annotations { hold: None, limit }] {
-        let mut server = Server::default();
+        let mut server = Server::at(ClusterVersion::V1);
         server.machine.apply_next_control(0, &Control::RaiseVersion(ClusterVersion::LATEST));
         server.change(set_user("ana", "on nopass ~* +@all"));
         let old = server.revision("ana");
@@ -134,42 +136,48 @@ fn a_write_with_a_hold_or_a_store_limit_is_not_executed_under_a_revoked_revision
 
 #[test]
 fn a_recreated_user_does_not_inherit_the_requests_of_the_deleted_one() {
-    let mut server = Server::at_version_6();
-    server.change(set_user("ana", "on ~* +@all"));
-    let (id, revision) = (server.user("ana").id(), server.revision("ana"));
-    assert_eq!(server.change(delete_users(&["ana", "nobody", "ana"])), Reply::Integer(1));
-    server.change(set_user("ana", "on ~* +@all"));
-    assert_ne!(server.user("ana").id(), id);
-    assert_eq!(server.write_as(revision, set("k", "1")), UsersError::Revoked.into());
+    for version in versions_since(ClusterVersion::V6) {
+        let mut server = Server::raised_to(version);
+        server.change(set_user("ana", "on ~* +@all"));
+        let (id, revision) = (server.user("ana").id(), server.revision("ana"));
+        assert_eq!(server.change(delete_users(&["ana", "nobody", "ana"])), Reply::Integer(1));
+        server.change(set_user("ana", "on ~* +@all"));
+        assert_ne!(server.user("ana").id(), id);
+        assert_eq!(server.write_as(revision, set("k", "1")), UsersError::Revoked.into());
+    }
 }
 
 #[test]
 fn turning_authentication_on_revokes_the_requests_of_anonymous_clients() {
-    for rule in [">secret", "off", "resetpass"] {
-        let mut server = Server::at_version_6();
-        server.change(set_user("default", rule));
-        assert!(server.machine.users().requires_authentication());
-        assert_eq!(server.write(set("k", "1")), UsersError::Revoked.into(), "{rule}");
+    for version in versions_since(ClusterVersion::V6) {
+        for rule in [">secret", "off", "resetpass"] {
+            let mut server = Server::raised_to(version);
+            server.change(set_user("default", rule));
+            assert!(server.machine.users().requires_authentication());
+            assert_eq!(server.write(set("k", "1")), UsersError::Revoked.into(), "{rule}");
+        }
     }
 }
 
 #[test]
 fn the_first_password_is_set_once_and_a_reset_always() {
-    let mut server = Server::at_version_6();
-    assert_eq!(server.change(UserChange::FirstPassword(password("one"))), Reply::Ok);
-    assert_eq!(server.change(UserChange::FirstPassword(password("two"))), Reply::Nothing);
-    assert_eq!(server.user("default").passwords(), [password("one")]);
+    for version in versions_since(ClusterVersion::V6) {
+        let mut server = Server::raised_to(version);
+        assert_eq!(server.change(UserChange::FirstPassword(password("one"))), Reply::Ok);
+        assert_eq!(server.change(UserChange::FirstPassword(password("two"))), Reply::Nothing);
+        assert_eq!(server.user("default").passwords(), [password("one")]);
 
-    server.change(set_user("default", "nopass -@all"));
-    server.machine = round_trip(&server.machine);
-    let again = UserChange::FirstPassword(password("one"));
-    assert_eq!(server.change_as(0, &again), Reply::Nothing, "it was removed on purpose");
+        server.change(set_user("default", "nopass -@all"));
+        server.machine = round_trip(&server.machine);
+        let again = UserChange::FirstPassword(password("one"));
+        assert_eq!(server.change_as(0, &again), Reply::Nothing, "it was removed on purpose");
 
-    let reset = UserChange::ResetDefault(password("new"));
-    assert_eq!(server.change_as(0, &reset), Reply::Ok, "it needs no current revision");
-    let user = server.user("default");
-    assert_eq!(user.passwords(), [password("new")]);
-    assert!(user.is_enabled() && user.has_all_keys() && user.starts_with_all_commands());
+        let reset = UserChange::ResetDefault(password("new"));
+        assert_eq!(server.change_as(0, &reset), Reply::Ok, "it needs no current revision");
+        let user = server.user("default");
+        assert_eq!(user.passwords(), [password("new")]);
+        assert!(user.is_enabled() && user.has_all_keys() && user.starts_with_all_commands());
+    }
 }
 
 #[test]
@@ -177,40 +185,44 @@ fn the_first_password_ends_revision_0_after_a_grace_period_or_at_a_revocation() 
     const START_MS: u64 = 50_000;
     let write = || encoding::encode(&set("k", "1").into(), 0);
     let first = || encoding::encode_user_change(&UserChange::FirstPassword(password("one")), 0);
-    for is_restricted in [false, true] {
-        let mut server = Server::at_version_6();
-        let recovered = server.machine.users_after([(2, START_MS, &tagged(first(), 2)[..])]);
-        server.apply_new_at(START_MS, first());
-        assert_eq!(*server.machine.users(), recovered);
-        server.machine = round_trip(&server.machine);
-        let mut end_ms = START_MS + FIRST_PASSWORD_GRACE_MS;
-        assert_eq!(server.apply_new_at(end_ms - 1, write()), Reply::Ok);
-        assert_eq!(server.change_as(0, &set_user("ana", "on")), UsersError::Revoked.into());
-        if is_restricted {
-            server.change(set_user("default", "-set"));
-            end_ms -= 1;
+    for version in versions_since(ClusterVersion::V6) {
+        for is_restricted in [false, true] {
+            let mut server = Server::raised_to(version);
+            let recovered = server.machine.users_after([(2, START_MS, &tagged(first(), 2)[..])]);
+            server.apply_new_at(START_MS, first());
+            assert_eq!(*server.machine.users(), recovered);
+            server.machine = round_trip(&server.machine);
+            let mut end_ms = START_MS + FIRST_PASSWORD_GRACE_MS;
+            assert_eq!(server.apply_new_at(end_ms - 1, write()), Reply::Ok);
+            assert_eq!(server.change_as(0, &set_user("ana", "on")), UsersError::Revoked.into());
+            if is_restricted {
+                server.change(set_user("default", "-set"));
+                end_ms -= 1;
+            }
+            assert_eq!(server.apply_new_at(end_ms, write()), UsersError::Revoked.into());
         }
-        assert_eq!(server.apply_new_at(end_ms, write()), UsersError::Revoked.into());
     }
 }
 
 #[test]
 fn a_reset_that_is_submitted_again_does_not_bring_its_password_back() {
     let reset = |salt| UserChange::ResetDefault(PasswordHash::new(1, [salt as u8; 16], [0; 32]));
-    let mut server = Server::at_version_6();
-    for salt in 0..=RESETS_REMEMBERED {
-        assert_eq!(server.change(reset(salt)), Reply::Ok);
+    for version in versions_since(ClusterVersion::V6) {
+        let mut server = Server::raised_to(version);
+        for salt in 0..=RESETS_REMEMBERED {
+            assert_eq!(server.change(reset(salt)), Reply::Ok);
+        }
+        server.change(set_user("default", "resetpass >final"));
+        server.machine = round_trip(&server.machine);
+        assert_eq!(server.change(reset(1)), Reply::Nothing);
+        assert_eq!(server.user("default").passwords(), [password("final")]);
+        assert_eq!(server.change(reset(0)), Reply::Ok, "only the last ones are kept");
     }
-    server.change(set_user("default", "resetpass >final"));
-    server.machine = round_trip(&server.machine);
-    assert_eq!(server.change(reset(1)), Reply::Nothing);
-    assert_eq!(server.user("default").passwords(), [password("final")]);
-    assert_eq!(server.change(reset(0)), Reply::Ok, "only the last ones are kept");
 }
 
 #[test]
 fn a_change_below_version_6_is_not_executed() {
-    let mut server = Server::default();
+    let mut server = Server::at(ClusterVersion::V1);
     assert_eq!(server.change(set_user("ana", "on")), UsersError::NeedsVersion.into());
     assert_eq!(*server.machine.users(), Users::default());
 }
@@ -245,7 +257,7 @@ fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
 }
 
 fn with_users() -> Server {
-    let mut server = Server::at_version_6();
+    let mut server = Server::raised_to(ClusterVersion::V6);
     server.change(set_user("ana", "on >one >two ~a:* %R~b:* &news +@read -keys +config|get"));
     server.change(set_user("default", ">secret"));
     server.change(set_user("ana", "-get"));
@@ -272,18 +284,20 @@ fn users_are_in_the_state_hash_the_snapshot_and_a_restored_cluster() {
 
 #[test]
 fn users_are_counted_across_the_items_of_a_snapshot() {
-    let count = |server: &Server| {
-        let mut count = UserCount::default();
-        items(&server.machine).iter().all(|item| count.item(item));
-        count.finish()
-    };
-    let mut server = Server::at_version_6();
-    assert_eq!(count(&server), None);
-    for number in 0..100 {
-        server.change(set_user(&format!("user{number}"), &format!("~{}", "k".repeat(1000))));
+    for version in versions_since(ClusterVersion::V6) {
+        let count = |server: &Server| {
+            let mut count = UserCount::default();
+            items(&server.machine).iter().all(|item| count.item(item));
+            count.finish()
+        };
+        let mut server = Server::raised_to(version);
+        assert_eq!(count(&server), None);
+        for number in 0..100 {
+            server.change(set_user(&format!("user{number}"), &format!("~{}", "k".repeat(1000))));
+        }
+        assert!(items(&server.machine).len() > 2);
+        assert_eq!(count(&server), Some(101));
     }
-    assert!(items(&server.machine).len() > 2);
-    assert_eq!(count(&server), Some(101));
 }
 
 #[test]

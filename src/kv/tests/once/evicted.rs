@@ -40,50 +40,57 @@ fn restart_from_snapshot(server: &mut Server) {
 
 #[test]
 fn an_evicted_client_repeats_nothing_and_can_continue() {
-    for evict in [evict_by_time, evict_by_clients, evict_by_bytes] {
-        let mut server = Server::at_version_6();
-        (1..=3).for_each(|sequence| drop(count(&mut server, "ana", sequence)));
-        evict(&mut server);
-        restart_from_snapshot(&mut server);
-        for sequence in 1..=3 {
+    for version in versions_since(ClusterVersion::V6) {
+        for evict in [evict_by_time, evict_by_clients, evict_by_bytes] {
+            let mut server = Server::raised_to(version);
+            (1..=3).for_each(|sequence| drop(count(&mut server, "ana", sequence)));
+            evict(&mut server);
+            restart_from_snapshot(&mut server);
+            for sequence in 1..=3 {
+                assert_eq!(
+                    count(&mut server, "ana", sequence),
+                    Reply::from(Unknown::OnceForgotten { last: 3 })
+                );
+            }
             assert_eq!(
-                count(&mut server, "ana", sequence),
-                Reply::from(Unknown::OnceForgotten { last: 3 })
+                count(&mut server, "ana", 5),
+                Reply::from(InvalidRequest::OnceGap { expected: 4 })
             );
-        }
-        assert_eq!(
-            count(&mut server, "ana", 5),
-            Reply::from(InvalidRequest::OnceGap { expected: 4 })
-        );
-        assert_eq!(count(&mut server, "bob", 2), Reply::from(Unknown::OnceUnknownClient));
-        assert_eq!(count(&mut server, "bob", 1), Reply::Integer(1));
-        for _ in 0..2 {
-            assert_eq!(count(&mut server, "ana", 4), Reply::Integer(4));
+            assert_eq!(count(&mut server, "bob", 2), Reply::from(Unknown::OnceUnknownClient));
+            assert_eq!(count(&mut server, "bob", 1), Reply::Integer(1));
+            for _ in 0..2 {
+                assert_eq!(count(&mut server, "ana", 4), Reply::Integer(4));
+                assert_eq!(
+                    count(&mut server, "ana", 1),
+                    Reply::from(Unknown::OnceForgotten { last: 4 })
+                );
+            }
+            evict_by_time(&mut server);
             assert_eq!(
-                count(&mut server, "ana", 1),
+                count(&mut server, "ana", 4),
                 Reply::from(Unknown::OnceForgotten { last: 4 })
             );
         }
-        evict_by_time(&mut server);
-        assert_eq!(count(&mut server, "ana", 4), Reply::from(Unknown::OnceForgotten { last: 4 }));
     }
 }
 
 #[test]
 fn evicted_clients_are_part_of_the_state_hash() {
-    let hashes = ["ana", "bob"].map(|client| {
-        let mut server = Server::at_version_6();
-        server.write(Proposal::once(bytes(client), 1, delete("absent")));
-        evict_by_time(&mut server);
-        server.machine.state_hash()
-    });
-    assert_ne!(hashes[0], hashes[1]);
+    for version in versions_since(ClusterVersion::V6) {
+        let hashes = ["ana", "bob"].map(|client| {
+            let mut server = Server::raised_to(version);
+            server.write(Proposal::once(bytes(client), 1, delete("absent")));
+            evict_by_time(&mut server);
+            server.machine.state_hash()
+        });
+        assert_ne!(hashes[0], hashes[1]);
+    }
 }
 
 /// Servers that support only version 1 keep nothing, and all servers must agree.
 #[test]
 fn at_version_1_an_evicted_client_looks_new() {
-    let mut server = Server::default();
+    let mut server = Server::at(ClusterVersion::V1);
     count(&mut server, "ana", 1);
     evict_by_time(&mut server);
     assert_eq!(count(&mut server, "ana", 1), Reply::Integer(2));

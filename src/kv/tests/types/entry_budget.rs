@@ -24,7 +24,7 @@ pub(super) fn repeated(count: usize, pattern: &str) -> String {
 
 impl Client {
     fn filled(version: ClusterVersion) -> Client {
-        let mut client = Client { server: Server::default(), ..Client::new() };
+        let mut client = Client { server: Server::at(ClusterVersion::V1), ..Client::new() };
         client.control(&Control::RaiseVersion(version));
         let fill = [("ZADD z", " # m#"), ("SADD s", " m#"), ("RPUSH l", " # x"), ("MSET", " k# v")];
         for (command, each) in fill {

@@ -240,7 +240,7 @@ fn a_script_that_is_undone_leaves_leases_and_locks_as_they_were() {
 #[test]
 fn a_script_at_version_7_gets_the_errors_of_that_version() {
     let mut leader = Leader { client: Client::new(), elected_at_ms: 0 };
-    leader.client.server = Server::default();
+    leader.client.server = Server::at(ClusterVersion::V1);
     leader.client.server.machine.apply_next_control(0, &Control::RaiseVersion(ClusterVersion::V7));
     assert_eq!(leader.eval("return redis.pcall('SET','k','v','LEASE','x')"), "-ERR syntax error");
     assert!(leader.eval("return redis.pcall('LEASE','LIST')").contains("Unknown Redis command"));

@@ -43,7 +43,7 @@ mod syntax;
 mod transactions;
 
 use super::Server;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::{Budget, Random};
 use crate::kv::tests::prelude::*;
 
@@ -59,9 +59,7 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new() -> Client {
-        let mut server = Server::default();
-        let raise = Control::RaiseVersion(ClusterVersion::LATEST);
-        server.machine.apply_next_control(0, &raise);
+        let server = Server::raised_to(ClusterVersion::LATEST);
         Client { server, database: Database::FIRST, value_bytes_max: 1 << 20, events: Vec::new() }
     }
 

@@ -4,6 +4,7 @@
 use super::syntax::parsed;
 use super::{Client, render};
 use crate::config::limits::EXPIRED_PER_ENTRY_MAX;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Notifications;
 use crate::kv::tests::Server;
 use crate::kv::tests::prelude::*;
@@ -149,7 +150,7 @@ fn the_setting_is_replicated_state_from_version_6() {
     on.server.machine = round_trip(&on.server.machine);
     on.check_events("SET k v => set:k");
 
-    let mut old = Client { server: Server::default(), ..off };
+    let mut old = Client { server: Server::at(ClusterVersion::V1), ..off };
     assert!(render(&old.propose(setting("EA").proposal())).contains("version 6"));
     old.check_events("SET k v =>");
 }

@@ -52,7 +52,7 @@ fn patched_strings_give_the_replies_of_copied_ones_and_survive_a_snapshot() {
     for seed in 0..20 {
         let mut random = fastrand::Rng::with_seed(seed);
         let (mut new, mut old) =
-            (Client::new(), Client { server: Server::default(), ..Client::new() });
+            (Client::new(), Client { server: Server::at(ClusterVersion::V1), ..Client::new() });
         old.control(&Control::RaiseVersion(ClusterVersion::V6));
         let mut patched = 0;
         for _ in 0..20 {

@@ -79,7 +79,7 @@ fn moved_values_count_only_while_they_are_stored() {
 
     // A released log keeps its results.
     let budget = EntryBudget { time_ms: 1000, memory_bytes: 16 << 20 };
-    let mut old = Client { server: Default::default(), ..Client::new() };
+    let mut old = Client { server: super::Server::at(ClusterVersion::V1), ..Client::new() };
     old.control(&Control::RaiseVersion(ClusterVersion::V7));
     assert_eq!(self::run(&mut old.with_budget(budget), &[&moving("i")]), "[_]");
 }

@@ -276,7 +276,7 @@ fn a_snapshot_holds_the_scripts_and_any_cached_result() {
 
 #[test]
 fn a_full_store_refuses_producers_and_lets_consumers_use_a_reserve_at_version_6() {
-    let mut client = Client { server: Server::default(), ..Client::new() };
+    let mut client = Client { server: Server::at(ClusterVersion::V1), ..Client::new() };
     let raise = Control::RaiseVersion(crate::kv::cluster::ClusterVersion::V6);
     client.server.machine.apply_next_control(0, &raise);
     client.check("RPUSH jobs a b c d\nSET lock 1");
@@ -307,7 +307,7 @@ fn a_full_store_refuses_producers_and_lets_consumers_use_a_reserve_at_version_6(
 
 #[test]
 fn below_version_6_a_script_changes_nothing() {
-    let mut client = Client { server: Server::default(), ..Client::new() };
+    let mut client = Client { server: Server::at(ClusterVersion::V1), ..Client::new() };
     assert_eq!(client.call(lines("SET k v")), "-ERR this command needs cluster version 6");
     assert_eq!(client.server.machine.scripts().state_hash(), None);
 }

@@ -3,6 +3,7 @@
 use super::{Client, render, unescape};
 use crate::config::limits::{ENTRY_REPLY_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use crate::kv::budget::EntryBudget;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::Budget;
 use crate::kv::tests::prelude::*;
 use crate::kv::tests::{Server, bytes};
@@ -89,7 +90,7 @@ fn a_watch_sees_the_writes_to_its_key_in_its_database_only() {
 
 #[test]
 fn a_proposal_below_version_6_is_refused() {
-    let mut client = Client { server: Server::default(), ..Client::new() };
+    let mut client = Client { server: Server::at(ClusterVersion::V1), ..Client::new() };
     let refusal = Reply::error("ERR this command needs cluster version 6");
     assert_eq!(client.each("SADD k a; 1 SET k v"), [refusal.clone(), refusal.clone()]);
     assert_eq!(client.exec("SET k v; SADD s a"), refusal);

@@ -35,19 +35,21 @@ fn equivalent_rules_give_the_same_user() {
 
 #[test]
 fn a_change_that_fails_changes_nothing() {
-    let mut server = Server::at_version_6();
-    server.change(set_user("ana", ">a allkeys &*"));
-    let before = server.machine.users().clone();
-    for (change, error) in [
-        (set_user("ana", "on <b"), UsersError::NoSuchPassword),
-        (set_user("new", "on <b"), UsersError::NoSuchPassword),
-        (set_user("ana", "on ~k"), UsersError::PatternAfterAllKeys),
-        (set_user("ana", "on &c"), UsersError::PatternAfterAllChannels),
-        (set_user("two words", "on"), UsersError::InvalidName),
-        (delete_users(&["ana", "default"]), UsersError::DefaultIsPermanent),
-    ] {
-        assert_eq!(server.change(change), error.into());
-        assert_eq!(*server.machine.users(), before);
+    for version in versions_since(ClusterVersion::V6) {
+        let mut server = Server::raised_to(version);
+        server.change(set_user("ana", ">a allkeys &*"));
+        let before = server.machine.users().clone();
+        for (change, error) in [
+            (set_user("ana", "on <b"), UsersError::NoSuchPassword),
+            (set_user("new", "on <b"), UsersError::NoSuchPassword),
+            (set_user("ana", "on ~k"), UsersError::PatternAfterAllKeys),
+            (set_user("ana", "on &c"), UsersError::PatternAfterAllChannels),
+            (set_user("two words", "on"), UsersError::InvalidName),
+            (delete_users(&["ana", "default"]), UsersError::DefaultIsPermanent),
+        ] {
+            assert_eq!(server.change(change), error.into());
+            assert_eq!(*server.machine.users(), before);
+        }
     }
 }
 
