@@ -42,13 +42,6 @@ fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
 }
 
-/// The only voter commits a new user, and first applies that entry while it restarts.
-#[test]
-fn the_checkers_see_entries_that_only_a_restart_applies() {
-    let first_seed = bootstrap_seed(393);
-    expect_no_failure(&Options { seeds: 1, first_seed, steps: 10_000, ..Options::default() });
-}
-
 /// The clocks drift as far as leases allow.
 #[test]
 fn nothing_breaks_with_lease_reads() {

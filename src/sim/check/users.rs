@@ -33,6 +33,8 @@ use crate::storage::state_file;
 pub(crate) struct UsersChecker {
     /// Whether the command at each index was refused as revoked. Duplicates are left out.
     is_refused: BTreeMap<u64, bool>,
+    /// The changes of the users that no server had applied before a restart did.
+    pub(crate) changes_first_replayed: u64,
     /// The distinct users that servers had at each applied index.
     seen: BTreeMap<u64, Vec<(HostId, Users)>>,
     /// The answered reads: who has read which key, between which commit indexes.
@@ -59,6 +61,10 @@ impl UsersChecker {
     pub(crate) fn on_restart(&mut self, mut state: StateMachine, entries: &[Entry], last: Index) {
         for entry in entries.iter().take_while(|it| it.id.index <= last) {
             let Some(outcome) = state_file::replay(&mut state, entry) else { continue };
+            let is_change =
+                matches!(&entry.payload, Payload::Command(it) if encoding::is_user_change(&it.0));
+            let is_first = !self.is_refused.contains_key(&entry.id.index.0);
+            self.changes_first_replayed += u64::from(is_change && is_first);
             self.on_outcome(entry.id.index.0, &outcome);
         }
     }

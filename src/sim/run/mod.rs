@@ -158,7 +158,7 @@ fn simulate(
 }
 
 /// The phases of a run: faults, recovery, expiry, the check of the clients' history, and a dialog.
-fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
+pub(super) fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
     while world.stats().steps < options.steps {
         let step = world.stats().steps;
         assert!(options.break_at.is_none_or(|at| step < at), "an assertion broken on purpose");

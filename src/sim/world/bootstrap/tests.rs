@@ -2,7 +2,8 @@ use super::*;
 use crate::config::naming;
 use crate::sim::base::{Feature, Trace, hosts_in};
 use crate::sim::nemesis::Kinds;
-use crate::sim::plan::bootstrap_seed;
+use crate::sim::plan::{Scenario, bootstrap_seed};
+use crate::sim::run::{Options, run_to_end};
 
 /// The checks prove nothing unless the runs reach these situations.
 #[test]
@@ -50,4 +51,12 @@ fn damaged_servers_rejoin_only_if_the_others_are_a_majority() {
         assert_eq!((damaged(&world), world.is_complete()), expected, "seed {seed}");
         assert_eq!(world.check_history(), Ok(()), "seed {seed}");
     }
+}
+
+/// The only voter commits a new user, and first applies that entry while it restarts.
+#[test]
+fn the_checkers_see_entries_that_only_a_restart_applies() {
+    let mut world = World::of(Scenario::draw(bootstrap_seed(393), None, Kinds::ALL), Trace::off());
+    assert_eq!(run_to_end(&mut world, &Options { steps: 10_000, ..Options::default() }), Ok(()));
+    assert!(world.users.changes_first_replayed > 0, "this seed no longer reaches the case");
 }
