@@ -1,10 +1,13 @@
 //! Runs the program and captures its output.
 
-use std::net::{Ipv4Addr, SocketAddr};
+#[path = "../cluster/support/ports.rs"]
+#[expect(dead_code, reason = "these tests need only blocks of ports")]
+mod ports;
+
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use socket2::{Domain, Socket, Type};
+use ports::is_free;
 
 pub const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster.toml");
 
@@ -40,12 +43,4 @@ pub fn free_base_port() -> u16 {
     let mut bases = (0..BLOCKS).map(next).map(|base| u16::try_from(base).expect("a port"));
     let offsets = [1, 2, 3, 101, 102, 103, 201, 202, 203, 301, 302, 303];
     bases.find(|base| offsets.iter().all(|offset| is_free(base + offset))).expect("free ports")
-}
-
-/// Binds without listening. A process that another test is starting holds a copy of every socket
-/// until its `exec`, and a copy of a listener would keep the server from binding the port.
-fn is_free(port: u16) -> bool {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
-    socket.set_reuse_address(true).expect("a socket option");
-    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into()).is_ok()
 }

@@ -14,8 +14,9 @@ use tempfile::TempDir;
 use super::access::Access;
 use super::client::Client;
 use super::connection::{Connection, Protocol};
+use super::ports::free_ports;
 use super::security::Security;
-use super::system::{cluster_directory, free_ports, output_within, raise_descriptor_limit, text};
+use super::system::{cluster_directory, output_within, raise_descriptor_limit, text};
 use super::turns::wait_for_turn;
 use super::{LEADER_TIMEOUT, fast_paths, secure, server_binary, wait_for};
 

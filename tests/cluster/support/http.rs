@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::connection::UNCHECKED_PASSWORD;
-use super::system::free_ports;
+use super::ports::free_ports;
 use super::{Access, Cluster, HASH_TIMEOUT, REPLY_TIMEOUT, Stream, wait_for};
 
 /// A complete response.

@@ -9,6 +9,7 @@ mod driver;
 mod http;
 mod load;
 mod metrics;
+mod ports;
 mod security;
 mod stream;
 mod system;
@@ -30,11 +31,12 @@ pub use driver::{
 pub use http::{HttpResponse, http_exchange, http_get};
 pub use load::{Load, StopOnDrop};
 pub use metrics::Metrics;
+pub use ports::free_ports;
 pub use security::PASSWORD;
 pub use stream::Stream;
 #[cfg(target_os = "linux")]
 pub use system::build_library;
-pub use system::{copy_dir, free_ports, output_within, text};
+pub use system::{copy_dir, output_within, text};
 
 /// The binary under test.
 pub const BINARY: &str = env!("CARGO_BIN_EXE_raft-server");

@@ -1,43 +1,12 @@
-//! Operating system helpers: ports, descriptors, child processes and files.
+//! Operating system helpers: descriptors, child processes and files.
 
-use std::net::{Ipv4Addr, SocketAddr};
-use std::ops::Range;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
-
-/// Below the ephemeral range. An outgoing connection could take an ephemeral port before its server
-/// listens, or while the server is down.
-const PORTS: Range<u32> = 10_000..32_000;
-
-/// Returns free loopback ports that no other test of this process gets.
-pub fn free_ports(count: usize) -> Vec<u16> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let first = std::process::id().wrapping_mul(1009); // keeps concurrent test processes apart
-    let port = || {
-        let offset = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS.len() as u32;
-        u16::try_from(PORTS.start + offset).expect("a port number")
-    };
-    let all = std::iter::repeat_with(port).take(PORTS.len());
-    let free = all.filter(|port| is_free(*port));
-    let ports: Vec<u16> = free.take(count).collect();
-    assert_eq!(ports.len(), count, "no free loopback ports in {PORTS:?}");
-    ports
-}
-
-/// Binds without listening. A process that another test is starting holds a copy of every socket
-/// until its `exec`, and a copy of a listener would keep the server from binding the port.
-fn is_free(port: u16) -> bool {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
-    socket.set_reuse_address(true).expect("a socket option");
-    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into()).is_ok()
-}
 
 /// A directory for one cluster: in `TMPDIR` if that is set, and otherwise in memory if possible.
 ///
