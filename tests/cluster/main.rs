@@ -4,7 +4,7 @@
 //! must pass in both modes. Tests that need root or a long time are `#[ignore]`d; `.ci/soak` runs
 //! them. A test whose name ends in `_when_polled` repeats another with the polling client driver.
 //! `RAFT_TEST_SECURE=true` gives every cluster TLS on both ports and a password.
-//! `RAFT_TEST_BINARY` names another build for the servers to run.
+//! `RAFT_CLUSTER_BINARY` names another build for the servers to run.
 //! The servers' files are in `/dev/shm` if it has space; set `TMPDIR` to test on a disk.
 //! Numbers such as S59 are rows of `tests/scenarios.md`.
 

@@ -52,9 +52,9 @@ pub const SMALL_REQUESTS: &str = "key_bytes = 1024\nvalue_bytes = 4096\nline_byt
 /// The longest that a few password hashes may take while other tests keep the processors busy.
 const HASH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a cluster's servers run: [`BINARY`], unless `RAFT_TEST_BINARY` names another build.
+/// What a cluster's servers run: [`BINARY`], unless `RAFT_CLUSTER_BINARY` names another build.
 fn server_binary() -> OsString {
-    env::var_os("RAFT_TEST_BINARY").unwrap_or_else(|| BINARY.into())
+    env::var_os("RAFT_CLUSTER_BINARY").unwrap_or_else(|| BINARY.into())
 }
 
 /// Whether `RAFT_TEST_WIDE=1` asks for more repetitions of each fault.
