@@ -40,12 +40,6 @@ fn wait_for_info(client: &mut Connection, line: &str) {
     });
 }
 
-fn info_number(client: &mut Connection, name: &str) -> usize {
-    let info = client.request("INFO");
-    let (_, number) = info.iter().find_map(|it| it.split_once(name)).expect("INFO has the field");
-    number.parse().expect("a number")
-}
-
 /// Sends `count` rounds of a large write, a read and a transaction, and only then reads.
 fn send_then_read(cluster: &Cluster, key: &str, count: usize) {
     let mut client = open(cluster, Protocol::Resp);
@@ -124,8 +118,8 @@ fn a_closed_client_loses_no_job_however_much_it_has_queued() {
                 drop(client);
                 // The close follows the requests, which may still be in transit.
                 wait_for("the server reads to the end or to its limit", REPLY_TIMEOUT, || {
-                    let has_read = info_number(other, "blocked_clients:") == 0
-                        || info_number(other, "client_memory_used:") >= 6 * MIB;
+                    let has_read = other.info("blocked_clients") == 0
+                        || other.info("client_memory_used") >= 6 * MIB;
                     has_read.then_some(())
                 });
                 assert_job_stays(other);

@@ -8,7 +8,7 @@ mod manual;
 
 use std::time::Duration;
 
-use crate::support::{Cluster, Connection, wait_for};
+use crate::support::{Cluster, Connection, info_number, wait_for};
 
 /// Far longer than any event takes.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,9 +37,7 @@ fn hold(cluster: &Cluster, id: usize) -> (i64, i64) {
 
 /// A client in LOCK counts as blocked once its place is committed.
 fn blocked_clients(cluster: &Cluster, id: usize) -> usize {
-    let info = cluster.client(id).retry("INFO clients");
-    let count = info.lines().find_map(|line| line.strip_prefix("+blocked_clients:"));
-    count.and_then(|it| it.parse().ok()).unwrap_or_else(|| panic!("no count in {info}"))
+    info_number(&cluster.client(id).retry("INFO clients"), "blocked_clients")
 }
 
 fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {

@@ -54,9 +54,7 @@ impl Server {
     }
 
     fn info(&mut self, name: &str) -> usize {
-        let info = self.client.call("INFO");
-        let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        value.and_then(|it| it.parse().ok()).unwrap_or_else(|| panic!("no {name} in {info}"))
+        self.client.info(name)
     }
 
     fn wait_until(&mut self, name: &str, condition: impl Fn(usize) -> bool) {

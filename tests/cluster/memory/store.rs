@@ -25,12 +25,6 @@ fn for_all_keys(client: &mut Connection, command: &str, value: &str, keys: usize
     }
 }
 
-fn info(client: &mut Connection, name: &str) -> usize {
-    let (lines, label) = (client.request("INFO memory"), format!("+{name}:"));
-    let figure = lines.iter().find_map(|line| line.strip_prefix(&label)?.parse().ok());
-    figure.unwrap_or_else(|| panic!("no {name} in {lines:?}"))
-}
-
 #[test]
 #[ignore = "writes two million keys"]
 fn a_million_keys_take_little_memory() {
@@ -48,10 +42,10 @@ fn a_million_keys_take_little_memory() {
 
         for_all_keys(client, "SET", &"v".repeat(value_bytes), KEYS);
         wait_until_below("the keys take little memory", KEYS * key_bytes_max);
-        let dataset_bytes = info(client, "used_memory_dataset");
+        let dataset_bytes = client.info("used_memory_dataset");
         assert!(dataset_bytes <= growth() * 6 / 5, "{dataset_bytes} bytes are reported");
         wait_until_below("little is not reported", dataset_bytes * 6 / 5 + 4 * TAIL_BYTES);
-        let used_bytes = info(client, "used_memory");
+        let used_bytes = client.info("used_memory");
         assert!(used_bytes.abs_diff(cluster.resident_bytes(1)) <= used_bytes / 5);
     }
 }

@@ -59,14 +59,6 @@ fn read_to_clean_end(connection: &mut Connection) -> String {
     text
 }
 
-/// A number from INFO.
-fn info(operator: &mut Connection, name: &str) -> usize {
-    let (lines, prefix) = (operator.request("INFO").join("\n"), format!("{name}:"));
-    let (_, rest) = lines.split_once(&prefix).unwrap_or_else(|| panic!("no {name} in {lines}"));
-    let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
-    digits.parse().expect("a number")
-}
-
 /// Waits for a log line that has all these words.
 fn expect_log(cluster: &Cluster, words: &[&str]) {
     wait_for(&format!("a log line with {words:?}"), REPLY_TIMEOUT, || {

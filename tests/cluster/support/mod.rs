@@ -7,6 +7,7 @@ mod cluster;
 mod connection;
 mod driver;
 mod http;
+mod info;
 mod load;
 mod metrics;
 mod ports;
@@ -29,6 +30,7 @@ pub use driver::{
     Driver, open_idle_connections, reader_threads, thread_names, wait_until_all_are_polled,
 };
 pub use http::{HttpResponse, http_exchange, http_get};
+pub use info::{info_field, info_number};
 pub use load::{Load, StopOnDrop};
 pub use metrics::Metrics;
 pub use ports::free_ports;

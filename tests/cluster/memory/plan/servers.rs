@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::MIB;
 use super::cap::Cap;
 use super::client::{Client, Outcome, Reply, Request, request};
-use crate::support::{Cluster, free_ports, wait_for};
+use crate::support::{Cluster, free_ports, info_number, wait_for};
 
 /// Enough to replay a log of slow entries, or to install the largest snapshot, on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
@@ -178,9 +178,7 @@ impl Servers {
 
     /// A number in `INFO`.
     pub fn info(&self, id: usize, name: &str) -> usize {
-        let (info, label) = (self.call(id, "INFO").text(), format!("{name}:"));
-        let number = info.lines().find_map(|line| line.strip_prefix(&label)?.parse().ok());
-        number.unwrap_or_else(|| panic!("no {name} in {info}"))
+        info_number(&self.call(id, "INFO").text(), name)
     }
 }
 

@@ -8,12 +8,11 @@ mod slow_log;
 mod statistics;
 mod tools;
 
-use crate::support::Connection;
+use crate::support::{Connection, info_field};
 
 /// The value of a field of INFO.
 fn info(connection: &mut Connection, name: &str) -> Option<String> {
-    let prefix = format!("+{name}:");
-    connection.request("INFO all").iter().find_map(|it| Some(it.strip_prefix(&prefix)?.to_owned()))
+    info_field(&connection.request("INFO all").join("\n"), name).map(str::to_owned)
 }
 
 #[track_caller]

@@ -7,7 +7,7 @@ use std::net::Shutdown;
 use rustix::process::Signal;
 use socket2::SockRef;
 
-use super::{expect_log, info, open, prepare, read_to_clean_end, seal, start, take_output};
+use super::{expect_log, open, prepare, read_to_clean_end, seal, start, take_output};
 use crate::support::{
     Cluster, Connection, Driver, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, open_idle_connections,
     reader_threads, wait_for, wait_until_all_are_polled,
@@ -110,7 +110,7 @@ fn check_half_close(cluster: &Cluster) {
 
 fn check_feed_after_half_close(cluster: &Cluster) {
     let mut writer = open(cluster);
-    let before = info(&mut writer, "connected_clients");
+    let before = writer.info("connected_clients");
     let mut watcher = open(cluster);
     // As behind a proxy that does not know urgent data. An urgent byte would corrupt a record.
     SockRef::from(watcher.socket()).set_out_of_band_inline(true).expect("an open socket");
@@ -126,7 +126,7 @@ fn check_feed_after_half_close(cluster: &Cluster) {
     drop((watcher, quiet));
     wait_for("both watchers are freed", REPLY_TIMEOUT, || {
         assert_eq!(writer.call("SET f 1"), "+OK");
-        (info(&mut writer, "connected_clients") <= before).then_some(())
+        (writer.info("connected_clients") <= before).then_some(())
     });
 }
 
@@ -161,7 +161,7 @@ fn input_inside_tls_survives_the_move_to_the_polling_thread() {
     send_raw(&client, &bytes[..RECORD_BYTES]);
     let mut operator = open(&cluster);
     wait_for("the start of the record is read", REPLY_TIMEOUT, || {
-        (info(&mut operator, "client_memory_used") > 0).then_some(())
+        (operator.info("client_memory_used") > 0).then_some(())
     });
     drop(operator);
     let _idle = open_idle_connections(&cluster, 1);
@@ -197,7 +197,7 @@ fn a_tls_client_that_stalls_is_disconnected() {
         assert!(reply.starts_with(b"-ERR the request did not arrive within 300 ms"));
         drop(trickles);
         wait_for("both are disconnected", REPLY_TIMEOUT, || {
-            (info(&mut operator, "connected_clients") == idle.len() + 1).then_some(())
+            (operator.info("connected_clients") == idle.len() + 1).then_some(())
         });
     }
     expect_log(&cluster, &["does not read its replies"]);
@@ -217,14 +217,14 @@ fn tls_buffers_count_against_the_memory_budget_until_they_are_empty() {
     };
     let mut clients: Vec<_> = (0..CLIENTS).map(begin_record).collect();
     wait_for("the unfinished records are charged", REPLY_TIMEOUT, || {
-        (info(&mut operator, "client_memory_used") >= CLIENTS * RECORD_BYTES / 2).then_some(())
+        (operator.info("client_memory_used") >= CLIENTS * RECORD_BYTES / 2).then_some(())
     });
     for (client, end) in &mut clients {
         send_raw(client, end);
         assert_eq!(client.line().len(), 16_001);
     }
     wait_for("idle connections are charged nothing", REPLY_TIMEOUT, || {
-        (info(&mut operator, "client_memory_used") == 0).then_some(())
+        (operator.info("client_memory_used") == 0).then_some(())
     });
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 
-use super::{connect, expect_log, info, open, prepare, start, take_output};
+use super::{connect, expect_log, open, prepare, start, take_output};
 use crate::support::{
     Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, Stream, wait_for, wide,
 };
@@ -140,7 +140,7 @@ fn on_a_full_server_new_tls_clients_replace_those_that_have_not_authenticated() 
     let mut anonymous: Vec<_> = (0..30).map(|_| cluster.connect_unauthenticated(1)).collect();
     assert_eq!(open(&cluster).call("PING"), "+PONG");
     wait_for("the evicted are closed", REPLY_TIMEOUT, || {
-        (info(&mut admin, "connected_clients") <= 8).then_some(())
+        (admin.info("connected_clients") <= 8).then_some(())
     });
     expect_closed(anonymous[0].socket(), "the oldest");
     assert!(anonymous[29].call("PING").starts_with("-NOAUTH"));
@@ -168,7 +168,7 @@ fn a_burst_of_healthy_clients_all_get_in() {
         let spawn = |group: Vec<_>| scope.spawn(|| Vec::from_iter(group.into_iter().map(serve)));
         let threads: Vec<_> = groups.into_iter().map(spawn).collect();
         let _open: Vec<_> = threads.into_iter().map(|it| it.join().expect("no panic")).collect();
-        assert!(info(&mut open(&cluster), "connected_clients") > 2000);
+        assert!(open(&cluster).info("connected_clients") > 2000);
     });
 }
 
