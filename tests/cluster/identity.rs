@@ -10,7 +10,6 @@ use crate::support::{
 /// A cluster whose `cluster.toml` names only some of its servers at a time.
 struct Site {
     cluster: Cluster,
-    whole_file: String,
 }
 
 impl std::ops::Deref for Site {
@@ -25,7 +24,7 @@ impl Site {
     /// Starts `founders` out of `count` servers, and takes a lock.
     fn start(count: usize, founders: &[usize]) -> Site {
         let site = Site::prepare(count);
-        site.list(founders);
+        site.list_servers(founders.iter().copied());
         founders.iter().for_each(|id| site.init_and_serve(*id));
         site.wait_until_settled();
         assert_eq!(site.client(site.leader()).retry("SET lock first"), "+OK");
@@ -33,17 +32,7 @@ impl Site {
     }
 
     fn prepare(count: usize) -> Site {
-        let cluster = Cluster::prepare(count);
-        let whole_file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-        Site { cluster, whole_file }
-    }
-
-    fn list(&self, ids: &[usize]) {
-        let parts: Vec<&str> = self.whole_file.split("[[server]]").collect();
-        let kept: Vec<&str> = [0].iter().chain(ids).map(|id| parts[*id]).collect();
-        let new = self.path().join("cluster.toml.new");
-        fs::write(&new, kept.join("[[server]]")).expect("a writable directory");
-        fs::rename(new, self.config()).expect("a writable directory");
+        Site { cluster: Cluster::prepare(count) }
     }
 
     fn init_and_serve(&self, id: usize) {
@@ -116,7 +105,7 @@ impl Site {
 #[test]
 fn servers_that_forget_to_join_form_no_second_cluster_even_after_a_restart() {
     let site = Site::start(3, &[1]);
-    site.list(&[1, 2, 3]);
+    site.list_servers([1, 2, 3]);
     [2, 3].into_iter().for_each(|id| site.init_and_serve(id));
     [2, 3].into_iter().for_each(|id| site.assert_forms_no_cluster(id));
     assert_eq!(site.client(1).retry("GET lock"), "+first");
@@ -137,10 +126,10 @@ fn servers_that_forget_to_join_form_no_second_cluster_even_after_a_restart() {
 fn new_servers_that_have_elected_a_leader_yield_to_an_old_one_that_dials_them() {
     let site = Site::start(4, &[1]);
     site.kill(1);
-    site.list(&[2, 3, 4]);
+    site.list_servers([2, 3, 4]);
     [2, 3].into_iter().for_each(|id| site.init_and_serve(id));
     site.leader();
-    site.list(&[1, 2, 3, 4]);
+    site.list_servers([1, 2, 3, 4]);
     site.serve(1);
     [2, 3].into_iter().for_each(|id| site.assert_forms_no_cluster(id));
     wait_for("the second leader steps down", LEADER_TIMEOUT, || {
@@ -165,7 +154,7 @@ fn a_reinitialized_majority_does_not_outvote_the_server_that_has_the_data() {
 fn a_stale_server_does_not_stop_a_cluster_that_has_data() {
     let site = Site::start(3, &[1]);
     site.kill(1);
-    site.list(&[1, 2, 3]);
+    site.list_servers([1, 2, 3]);
     [2, 3].into_iter().for_each(|id| site.init_and_serve(id));
     assert_eq!(site.client(2).retry("INCR n"), ":1");
     assert_eq!(site.client(3).retry("GET n"), "+1");
@@ -190,10 +179,10 @@ fn restored_servers_form_no_second_cluster_beside_one_from_the_same_backup() {
         assert!(output.expect("start the binary").status.success());
         site.serve(id);
     };
-    site.list(&[1]);
+    site.list_servers([1]);
     restore_and_serve(1);
     assert_eq!(site.client(1).retry("SET lock restored"), "+OK");
-    site.list(&[1, 2, 3]);
+    site.list_servers([1, 2, 3]);
     [2, 3].into_iter().for_each(restore_and_serve);
     [2, 3].into_iter().for_each(|id| site.assert_forms_no_cluster(id));
     assert_eq!(site.client(1).retry("GET lock"), "+restored");
@@ -206,7 +195,7 @@ fn recreate_beside_a_stale_server(count: usize) -> Site {
     let site = Site::start(count, &all);
     assert_eq!(site.client(count).retry("GET lock"), "+first");
     (1..count).for_each(|id| site.wipe(id));
-    site.list(&[1, 2]);
+    site.list_servers([1, 2]);
     site.init_and_serve(1);
     site.assert_forms_no_cluster(1);
     site.kill(count);
@@ -241,19 +230,19 @@ fn only_the_operator_resumes_new_servers_beside_a_cluster_that_may_have_a_majori
 #[test]
 fn a_retired_id_is_refused_by_a_server_that_has_never_met_it() {
     let site = Site::start(3, &[1]);
-    site.list(&[1, 2]);
+    site.list_servers([1, 2]);
     site.join(2);
     site.change("ADD", 2, 2);
     site.change("REMOVE", 1, 1);
     site.wipe(1);
-    site.list(&[2, 3]);
+    site.list_servers([2, 3]);
     site.join(3);
     site.change("ADD", 3, 2);
     site.change("REMOVE", 2, 1);
     site.wipe(2);
     site.reply(3, "RAFT SNAPSHOT");
     wait_for("a snapshot", LEADER_TIMEOUT, || site.status(3).filter(|it| it.snapshot > 0));
-    site.list(&[1, 3]);
+    site.list_servers([1, 3]);
     site.restart(3);
     site.leader();
 
@@ -290,7 +279,7 @@ fn a_server_that_was_down_learns_of_its_removal_even_if_no_file_names_it() {
     site.kill(3);
     let own_file = site.path().join("old.toml");
     fs::copy(site.config(), &own_file).expect("a writable directory");
-    site.list(&[1, 2]);
+    site.list_servers([1, 2]);
     [1, 2].into_iter().for_each(|id| site.restart(id));
     site.leader();
     let (own_file, data) = (own_file.display(), site.data(3));

@@ -228,13 +228,10 @@ fn an_absent_voter_brings_the_snapshot_forward_and_catches_up() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_new_member_joins_a_restarted_leader() {
     let cluster = Cluster::prepare(4);
-    let config = || fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    let mut three = config();
-    let fourth = three.split_off(three.rfind("[[server]]").expect("four servers"));
-    fs::write(cluster.config(), three).expect("a writable directory");
+    cluster.list_servers(1..=3);
     kill_with_long_journal(&cluster, &[1, 2, 3]);
     start(&cluster, &[1, 2, 3]);
-    fs::write(cluster.config(), config() + &fourth).expect("a writable directory");
+    cluster.list_servers(1..=4);
     start_fourth(&cluster);
     change(&cluster, "RAFT ADD 4", 4, &[1, 2, 3, 4]);
     assert_data(&cluster, 4);

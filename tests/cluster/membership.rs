@@ -1,21 +1,17 @@
 //! Servers join and leave a running cluster (§6; S78, S79, S84).
 
-use std::fs;
-
 use crate::support::{Cluster, LEADER_TIMEOUT, Load, text, wait_for, wide};
 
 /// A running cluster of three, whose `cluster.toml` now names a fourth server.
 fn three_of_four() -> Cluster {
     let cluster = Cluster::prepare(4);
-    let four = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    let fourth = four.rfind("[[server]]").expect("four servers");
-    fs::write(cluster.config(), &four[..fourth]).expect("a writable directory");
+    cluster.list_servers(1..=3);
     for id in 1..=3 {
         cluster.init(id);
         cluster.serve(id);
     }
     cluster.wait_until_settled();
-    fs::write(cluster.config(), four).expect("a writable directory");
+    cluster.list_servers(1..=4);
     cluster
 }
 
@@ -92,9 +88,7 @@ fn history_is_linearizable_across_membership_changes() {
 fn a_voter_without_an_address_does_not_stop_the_others() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.init(id));
-    let three = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    let third = three.rfind("[[server]]").expect("three servers");
-    fs::write(cluster.config(), &three[..third]).expect("a writable directory");
+    cluster.list_servers(1..=2);
     cluster.serve(1);
     cluster.serve(2);
     assert_eq!(cluster.client(cluster.leader()).retry("SET color blue"), "+OK");

@@ -70,19 +70,13 @@ fn a_survivor_restores_itself_and_the_others_join_it_empty() {
     assert_eq!(cluster.client(2).retry("GET k"), "+v");
 }
 
-/// Writes cluster.toml with the blocks of the first `count` servers in `file`.
-fn list(cluster: &Cluster, file: &str, count: usize) {
-    let blocks: Vec<&str> = file.split("[[server]]").take(count + 1).collect();
-    fs::write(cluster.config(), blocks.join("[[server]]")).expect("a writable directory");
-}
-
 #[test]
 fn a_file_that_has_not_followed_the_members_is_noticed_before_anything_is_moved() {
     let cluster = &Cluster::prepare(2);
     let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     let restore = |backup, id| format!("restore {backup} --replace --id {id} --data data-{id}");
     let addresses = format!("--client {} --peer {}", cluster.address(2), cluster.peer_address(2));
-    list(cluster, &file, 1);
+    cluster.list_servers(1..=1);
     cluster.init(1);
     cluster.serve(1);
     run(cluster, "status --wait-ready 30", 0);
@@ -98,11 +92,11 @@ fn a_file_that_has_not_followed_the_members_is_noticed_before_anything_is_moved(
     cluster.kill(1);
 
     // The file lists the removed server, without which there would be no majority.
-    list(cluster, &file, 2);
+    cluster.list_servers(1..=2);
     says(cluster, &restore("shrunk", 1), 3, "server 2 was no voter");
     assert!([1, 2].iter().all(|id| !cluster.data(*id).join(".replaced-1").exists()));
     says(cluster, &format!("{} --new-members", restore("shrunk", 1)), 0, "was no voter");
-    list(cluster, &file, 1);
+    cluster.list_servers(1..=1);
     says(cluster, &restore("grown", 1), 0, "member add 2");
 }
 

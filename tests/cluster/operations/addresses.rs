@@ -15,9 +15,7 @@ fn three_of(count: usize) -> Cluster {
     let cluster = Cluster::prepare(count);
     cluster.enable_tls("");
     cluster.set("raft", "heartbeat_ms = 20\nelection_ms = [150, 250]");
-    let all = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    let three: Vec<&str> = all.split("[[server]]").take(4).collect();
-    fs::write(cluster.config(), three.join("[[server]]")).expect("a writable directory");
+    let all = cluster.list_servers(1..=3);
     fs::write(cluster.path().join("all.toml"), all).expect("a writable directory");
     for id in 1..=3 {
         cluster.init(id);

@@ -69,14 +69,6 @@ fn write_and_check(cluster: &Cluster, places: usize, keys: &mut Vec<String>) {
     }
 }
 
-/// Leaves only the first `places` blocks in cluster.toml. Returns its former text.
-fn shorten_file(cluster: &Cluster, places: usize) -> String {
-    let text = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    let (short, _) = text.split_once(&format!("[[server]]\nid = {}", places + 1)).expect("a block");
-    fs::write(cluster.config(), short).expect("a writable directory");
-    text
-}
-
 /// Starts a server whose file is `text`, while the others keep theirs.
 fn start_with_file(cluster: &Cluster, place: usize, text: &str, flag: &str) {
     let file = cluster.path().join(format!("cluster-{place}.toml"));

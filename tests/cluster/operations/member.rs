@@ -54,16 +54,11 @@ pub fn serve_with(cluster: &Cluster, id: usize, flag: &str) {
 /// Starts `running` servers. The file has `listed` ones, and the test has addresses for `count`.
 pub fn start(running: usize, listed: usize, count: usize) -> Cluster {
     let cluster = Cluster::prepare(count);
-    let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    let list = |count: usize| {
-        let blocks: Vec<&str> = file.split("[[server]]").take(count + 1).collect();
-        fs::write(cluster.config(), blocks.join("[[server]]")).expect("a writable directory");
-    };
-    list(running);
+    cluster.list_servers(1..=running);
     (1..=running).for_each(|id| cluster.init(id));
     (1..=running).for_each(|id| cluster.serve(id));
     cluster.wait_until_settled();
-    list(listed);
+    cluster.list_servers(1..=listed);
     cluster
 }
 

@@ -1,6 +1,6 @@
 //! A cluster of real server processes, which a test can kill, pause, restart and inspect.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
@@ -59,6 +59,8 @@ pub struct Cluster {
     dir: TempDir,
     pub id: String,
     servers: Mutex<Vec<Server>>,
+    /// Each `[[server]]` block as it last stood in cluster.toml.
+    blocks: Mutex<BTreeMap<usize, String>>,
     pub(super) security: Security,
 }
 
@@ -149,8 +151,8 @@ impl Cluster {
             servers.push(Server { child, is_paused, client_address, peer_address, log, namespace });
         }
         fs::write(dir.path().join("cluster.toml"), text).expect("a writable directory");
-        let security = Security::default();
-        let cluster = Cluster { dir, id, servers: Mutex::new(servers), security };
+        let (security, blocks) = (Security::default(), Mutex::default());
+        let cluster = Cluster { dir, id, servers: Mutex::new(servers), blocks, security };
         if secure() {
             cluster.enable_tls("");
             cluster.enable_password("");
@@ -176,6 +178,24 @@ impl Cluster {
         let text = fs::read_to_string(self.config()).expect("read cluster.toml");
         fs::write(self.config(), format!("[{section}]\n{settings}\n\n{text}"))
             .expect("a writable directory");
+    }
+
+    /// Makes cluster.toml list exactly these servers, and returns the text that it had before.
+    pub fn list_servers(&self, ids: impl IntoIterator<Item = usize>) -> String {
+        let before = fs::read_to_string(self.config()).expect("read cluster.toml");
+        let mut blocks = self.blocks.lock().expect("no thread has panicked");
+        let mut parts = before.split("[[server]]");
+        let mut text = parts.next().expect("the other sections").to_owned();
+        for block in parts {
+            let id = block.lines().find_map(|line| line.strip_prefix("id = ")?.parse().ok());
+            blocks.insert(id.expect("a server id"), format!("[[server]]{block}"));
+        }
+        text.extend(ids.into_iter().map(|id| blocks[&id].as_str()));
+        // A server that is starting must not read half a file.
+        let temporary = self.path().join("cluster.toml.new");
+        fs::write(&temporary, text).expect("a writable directory");
+        fs::rename(temporary, self.config()).expect("a writable directory");
+        before
     }
 
     pub fn config(&self) -> PathBuf {

@@ -39,12 +39,9 @@ impl MixedCluster {
         let often = "segment_bytes = 65536\nsnapshot_entries = 200\nlog_tail_bytes = 16384";
         cluster.set("storage", often);
         let mixed = MixedCluster { cluster, counter: Counter::default(), old_binary };
-        let config = mixed.cluster.config();
-        let all = fs::read_to_string(&config).expect("read cluster.toml");
-        let joiner = all.rfind("[[server]]").expect("a server");
-        fs::write(&config, &all[..joiner]).expect("a writable directory");
+        mixed.cluster.list_servers(MEMBERS);
         MEMBERS.into_iter().for_each(|id| mixed.init_old(id, &[]));
-        fs::write(&config, all).expect("a writable directory");
+        mixed.cluster.list_servers(1..=JOINER);
         MEMBERS.into_iter().for_each(|id| mixed.serve(id, Build::Old));
         mixed.cluster.leader();
         mixed

@@ -2,9 +2,7 @@
 
 use std::fs;
 
-use super::{
-    command, server_id, shorten_file, start_with_file, wait_for_voters, wipe, write_and_check,
-};
+use super::{command, server_id, start_with_file, wait_for_voters, wipe, write_and_check};
 use crate::operations::member::run;
 use crate::support::Cluster;
 
@@ -12,7 +10,7 @@ use crate::support::Cluster;
 #[ignore = "waits for the former server to be silent"]
 fn a_joiner_waits_for_the_operator_and_then_listens_where_the_cluster_expects_it() {
     let (cluster, mut keys) = (Cluster::prepare(4), Vec::new());
-    shorten_file(&cluster, 3);
+    cluster.list_servers(1..=3);
     for place in 1..=3 {
         cluster.init(place);
         cluster.serve(place);

@@ -1,8 +1,7 @@
 //! Empty servers never found a second cluster beside a server that has data.
 
 use super::{
-    TIMEOUT, bootstrap, server_id, shorten_file, start_with_file, wait_for_voters, wipe,
-    write_and_check,
+    TIMEOUT, bootstrap, server_id, start_with_file, wait_for_voters, wipe, write_and_check,
 };
 use crate::support::{Cluster, output_within, text};
 
@@ -45,7 +44,7 @@ fn lose_majority(cluster: &Cluster) {
 #[ignore = "waits before founding, and for the verdict"]
 fn a_member_outside_the_file_keeps_all_the_wiped_servers_from_founding() {
     let cluster = Cluster::prepare(4);
-    let longer = shorten_file(&cluster, 3);
+    let longer = cluster.list_servers(1..=3);
     (1..=3).for_each(|place| bootstrap(&cluster, place));
     start_with_file(&cluster, 4, &longer, "--bootstrap");
     wait_for_voters(&cluster, &[1, 2, 3, 4]);

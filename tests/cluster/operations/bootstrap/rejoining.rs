@@ -1,8 +1,8 @@
 //! An empty server of a running cluster joins under a new id.
 
 use super::{
-    TIMEOUT, assert_no_warning, bootstrap, server_id, shorten_file, start_with_file,
-    wait_for_voters, wipe, write_and_check,
+    TIMEOUT, assert_no_warning, bootstrap, server_id, start_with_file, wait_for_voters, wipe,
+    write_and_check,
 };
 use crate::support::{Cluster, wait_for};
 
@@ -45,7 +45,7 @@ fn a_frozen_server_does_not_hold_up_a_replacement() {
 #[ignore = "waits for the reminder in the log"]
 fn a_duplicate_of_a_running_server_displaces_nobody() {
     let cluster = Cluster::prepare(4);
-    shorten_file(&cluster, 3);
+    cluster.list_servers(1..=3);
     (1..=3).for_each(|place| bootstrap(&cluster, place));
     wait_for_voters(&cluster, &[1, 2, 3]);
     // A server does not ask its own place, so a duplicate of the leader would never get this far.
@@ -66,7 +66,7 @@ fn a_duplicate_of_a_running_server_displaces_nobody() {
 #[ignore = "waits before founding"]
 fn a_longer_file_on_the_new_hosts_grows_a_cluster_from_one_server_to_three() {
     let (cluster, mut keys) = (Cluster::prepare(3), Vec::new());
-    let longer = shorten_file(&cluster, 1);
+    let longer = cluster.list_servers(1..=1);
     bootstrap(&cluster, 1);
     write_and_check(&cluster, 1, &mut keys);
     [2, 3].into_iter().for_each(|place| start_with_file(&cluster, place, &longer, "--bootstrap"));
