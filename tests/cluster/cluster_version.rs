@@ -4,15 +4,16 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use raft_server::storage::directory::read_identity;
 
-use crate::support::{BINARY, Cluster, Connection, REPLY_TIMEOUT, authorize, text, wait_for};
+use crate::support::{
+    Cluster, Connection, REPLY_TIMEOUT, finish, says, succeed, text, tool, wait_for,
+};
 
 fn last_status_line(cluster: &Cluster, id: usize) -> String {
-    let output = authorize(Command::new(BINARY).args(["status", &cluster.address(id)])).output();
-    let output = String::from_utf8(output.expect("start the binary").stdout).expect("text");
+    let output = finish(&mut tool(&["status", &cluster.address(id)]));
+    let output = String::from_utf8(output.stdout).expect("text");
     output.lines().last().unwrap_or_default().to_owned()
 }
 
@@ -141,10 +142,7 @@ fn a_directory_of_cluster_version_6_is_served_and_restored_with_its_users() {
 #[test]
 fn dumps_show_the_users_without_their_hashes() {
     let cluster = with_fixture("cluster-6-users");
-    let run = |arguments: &[&str]| {
-        let output = Command::new(BINARY).args(arguments).arg(cluster.data(1)).output();
-        String::from_utf8(output.expect("start the binary").stdout).expect("text")
-    };
+    let run = |arguments: &[&str]| succeed(tool(arguments).arg(cluster.data(1)));
     let journal = run(&["log", "dump"]);
     for end in [
         " ACL SETUSER ana on >(hidden) ~ana:* %R~shared &news +@read +set -keys",
@@ -163,10 +161,7 @@ fn dumps_show_the_users_without_their_hashes() {
 #[test]
 fn a_directory_of_cluster_version_6_is_dumped_and_served_with_its_roster() {
     let cluster = with_fixture("cluster-6-roster");
-    let run = |arguments: &[&str]| {
-        let output = Command::new(BINARY).args(arguments).arg(cluster.data(1)).output();
-        String::from_utf8(output.expect("start the binary").stdout).expect("text")
-    };
+    let run = |arguments: &[&str]| succeed(tool(arguments).arg(cluster.data(1)));
     let snapshot = run(&["snapshot", "dump"]);
     let admitted = " roster n2 admitted client=127.0.0.1:12793 peer=127.0.0.1:12794 pinned\n";
     assert!(snapshot.contains(admitted), "{snapshot}");
@@ -217,10 +212,7 @@ fn a_directory_of_cluster_version_6_is_served_with_every_type_and_database() {
 #[test]
 fn an_entry_of_cluster_version_6_can_be_skipped() {
     let cluster = with_fixture("cluster-6-types");
-    let mut skip = Command::new(BINARY);
-    let output = skip.arg("skip-entry").arg(cluster.data(1)).args(["20@T1", "--force"]).output();
-    let output = output.expect("start the binary");
-    assert!(output.status.success() && text(&output).contains("DEL gone"), "{}", text(&output));
+    says(&cluster, "skip-entry data-1 20@T1 --force", 0, "DEL gone");
     cluster.serve(1);
     assert_eq!(cluster.client(cluster.leader()).retry("GET gone"), "+soon");
 }
@@ -263,9 +255,7 @@ fn a_directory_of_cluster_version_7_is_replayed_with_its_budget_and_without_its_
 #[test]
 fn a_directory_of_cluster_version_8_is_dumped_and_served_with_its_limits() {
     let cluster = with_fixture("cluster-8");
-    let dump = Command::new(BINARY).args(["log", "dump"]).arg(cluster.data(1)).output();
-    let journal = text(&dump.expect("start the binary"));
-    assert!(journal.contains(", and a store of 5000000 bytes"), "{journal}");
+    says(&cluster, "log dump data-1", 0, ", and a store of 5000000 bytes");
     cluster.serve(1);
     let mut client = Connection::open(&cluster.address(cluster.leader()));
     assert_eq!(client.request("MGET before after"), ["*2", "+snapshot", "+log"]);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::support::{BINARY, Cluster, authorize, build_library, output_within, text, wait_for};
+use crate::support::{Cluster, build_library, output_within, text, tool, wait_for};
 
 const DISK_ERROR: Option<i32> = Some(7);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -102,8 +102,8 @@ fn every_failed_sync_ends_init_backup_and_restore() {
     sync.fail_each(|nth| cluster.command("init", 1, &cluster.path().join(format!("init{nth}"))));
     let backup = cluster.path().join("backup.snap");
     sync.fail_each(|_| {
-        let mut command = Command::new(BINARY);
-        authorize(command.args(["backup", "--force", &cluster.address(1), "--to"]).arg(&backup));
+        let mut command = tool(&["backup", "--force", &cluster.address(1)]);
+        command.arg("--to").arg(&backup);
         command
     });
     cluster.kill(1);

@@ -1,10 +1,9 @@
 //! The way past an entry that kills every server. These tests need Linux, where `ulimit -d` limits
 //! all the memory that a process allocates.
 
-use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{BINARY, Cluster, Connection, text, wait_for};
+use crate::support::{Cluster, Connection, finish, text, tool, wait_for};
 
 const CAP: &str = "ulimit -c 0 -d 160000";
 
@@ -16,8 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs `raft-server` on a server's data directory, and returns its exit code and its output.
 fn run(cluster: &Cluster, verb: &[&str], id: usize, arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(BINARY).args(verb).arg(cluster.data(id)).args(arguments).output();
-    let output = output.expect("start the binary");
+    let output = finish(tool(verb).arg(cluster.data(id)).args(arguments));
     (output.status.code(), text(&output))
 }
 

@@ -1,10 +1,10 @@
 //! Who belongs to a cluster: new servers beside an existing one, reused ids, and removed servers.
 
 use std::fs;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use crate::support::{
-    Answer, BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, output_within, text, wait_for,
+    Answer, Cluster, Connection, LEADER_TIMEOUT, output_within, succeed, text, tool, wait_for,
 };
 
 /// A cluster whose `cluster.toml` names only some of its servers at a time.
@@ -82,9 +82,7 @@ impl Site {
     }
 
     fn run_status(&self, id: usize, options: &[&str]) -> Output {
-        let mut command = Command::new(BINARY);
-        authorize(command.args(["status", "--json", &self.address(id)])).args(options);
-        output_within(command, LEADER_TIMEOUT)
+        output_within(tool(&["status", "--json", &self.address(id)]).args(options), LEADER_TIMEOUT)
     }
 
     fn assert_knows_of_removal(&self, id: usize) {
@@ -170,9 +168,7 @@ fn a_stale_server_does_not_stop_a_cluster_that_has_data() {
 fn restored_servers_form_no_second_cluster_beside_one_from_the_same_backup() {
     let old = Site::start(1, &[1]);
     let file = old.path().join("backup");
-    let mut backup = Command::new(BINARY);
-    authorize(backup.args(["backup", &old.address(1), "--to"]).arg(&file));
-    assert!(output_within(backup, LEADER_TIMEOUT).status.success());
+    succeed(tool(&["backup", &old.address(1)]).arg("--to").arg(&file));
     let site = Site::prepare(3);
     let restore_and_serve = |id| {
         let output = site.command("restore", id, &site.data(id)).arg(&file).output();

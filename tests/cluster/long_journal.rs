@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::membership::{change, start_fourth};
-use crate::support::{BINARY, Cluster, Connection, copy_dir, text, wait_for, write_private};
+use crate::support::{Cluster, Connection, copy_dir, text, tool, wait_for, write_private};
 
 /// A server of 128 MiB, whose unscaled threshold for a snapshot is about 190 values.
 const CAP: &str = "ulimit -d 196608";
@@ -115,7 +115,7 @@ fn succeed(command: &mut Command) -> String {
 }
 
 fn run(verb: &[&str], directory: &Path, arguments: &[&str]) -> String {
-    succeed(Command::new(BINARY).args(verb).arg(directory).args(arguments))
+    succeed(tool(verb).arg(directory).args(arguments))
 }
 
 /// The term and the index of `SET mistake yes`.

@@ -4,9 +4,10 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::operations::member::{run, says, serve_with, start};
+use crate::operations::member::{serve_with, start};
 use crate::support::{
-    BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, output_within, text, wait_for,
+    BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, output_within, run, says, text,
+    wait_for,
 };
 
 /// Runs `status`, asserts its exit code, and returns what it printed.

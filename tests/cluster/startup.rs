@@ -4,10 +4,10 @@ mod volumes;
 
 use std::fs;
 use std::net::TcpListener;
-use std::process::Command;
 
 use crate::support::{
-    BINARY, Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, copy_dir, text, wait_for,
+    Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, copy_dir, finish, text, tool,
+    wait_for,
 };
 
 /// During a slow recovery a request is refused, so that its client can try another server. A client
@@ -27,8 +27,7 @@ fn a_recovering_server_replies_loading() {
         message.starts_with("-LOADING this server is starting, reading the journal, "),
         "{message}"
     );
-    let status = Command::new(BINARY).args(["status", &cluster.address(1)]).output();
-    let status = text(&status.expect("start the binary"));
+    let status = text(&finish(&mut tool(&["status", &cluster.address(1)])));
     assert!(status.contains("LOADING"), "{status}");
     drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
     // The rest of the recovery syncs files, which a busy disk can make slow as well.

@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{self, Command, Output};
+use std::process::{self, Output};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use std::{env, fs, thread};
@@ -14,17 +14,14 @@ use std::{env, fs, thread};
 use raft_server::storage::snapshot::format::{FRAME_HEAD_BYTES, Kind, finish};
 
 use crate::support::{
-    Answer, BINARY, Client, Cluster, Driver, StopOnDrop, authorize, free_ports, output_within,
-    text, wait_for,
+    Answer, Client, Cluster, Driver, StopOnDrop, free_ports, output_within, text, tool, wait_for,
 };
 
 /// Longer than a backup of a small cluster takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn raft_server(arguments: &[&str]) -> Output {
-    let mut command = Command::new(BINARY);
-    authorize(command.args(arguments));
-    output_within(command, TIMEOUT)
+    output_within(tool(arguments), TIMEOUT)
 }
 
 fn path_text(path: &Path) -> &str {

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::operations::member::{run, says};
-use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, run, says, wait_for};
 
 fn start(count: usize, directory: &str) -> Cluster {
     let cluster = Cluster::prepare(count);

@@ -2,10 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::support::{BINARY, Cluster, Connection, authorize, text};
+use crate::support::{Cluster, Connection, succeed, text, tool};
 
 fn backup(cluster: &Cluster) -> PathBuf {
     backup_as(cluster, "backup")
@@ -14,10 +13,7 @@ fn backup(cluster: &Cluster) -> PathBuf {
 fn backup_as(cluster: &Cluster, name: &str) -> PathBuf {
     cluster.client(1).retry("SET color blue");
     let file = cluster.path().join(name);
-    let mut command = Command::new(BINARY);
-    let output =
-        authorize(command.args(["backup", &cluster.address(1), "--to"]).arg(&file)).output();
-    assert!(output.expect("start the binary").status.success());
+    succeed(tool(&["backup", &cluster.address(1)]).arg("--to").arg(&file));
     file
 }
 

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use raft_server::storage::directory::read_identity;
 
-use crate::operations::member::{addresses, run, says, serve_with, start};
-use crate::support::{Cluster, LEADER_TIMEOUT, free_ports, wait_for};
+use crate::operations::member::{addresses, serve_with, start};
+use crate::support::{Cluster, LEADER_TIMEOUT, free_ports, run, says, wait_for};
 
 fn cluster_of(directory: &Path) -> String {
     read_identity(directory).expect("a data directory").cluster_id
@@ -73,7 +73,6 @@ fn a_survivor_restores_itself_and_the_others_join_it_empty() {
 #[test]
 fn a_file_that_has_not_followed_the_members_is_noticed_before_anything_is_moved() {
     let cluster = &Cluster::prepare(2);
-    let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     let restore = |backup, id| format!("restore {backup} --replace --id {id} --data data-{id}");
     let addresses = format!("--client {} --peer {}", cluster.address(2), cluster.peer_address(2));
     cluster.list_servers(1..=1);

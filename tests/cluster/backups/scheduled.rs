@@ -4,8 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
-use crate::operations::member::says;
-use crate::support::{Cluster, LEADER_TIMEOUT, text, wait_for};
+use crate::support::{Cluster, LEADER_TIMEOUT, says, text, wait_for};
 
 fn directory(cluster: &Cluster) -> PathBuf {
     cluster.path().join("backups")

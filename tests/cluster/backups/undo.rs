@@ -7,8 +7,7 @@ use std::thread;
 
 use rustix::process::Signal;
 
-use crate::operations::member::{run, says};
-use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, run, says, wait_for};
 
 fn start() -> (Cluster, Connection) {
     let cluster = Cluster::prepare_open(1);

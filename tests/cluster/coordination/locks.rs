@@ -1,10 +1,9 @@
 //! The queue of a lock, its tokens, and how other features see it.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use super::{HOUR_MS, TIMEOUT, blocked_clients, connect, grant, hold, number, wait_until};
-use crate::support::{BINARY, Cluster, Connection, output_within, text};
+use super::{HOUR_MS, blocked_clients, connect, grant, hold, number, wait_until};
+use crate::support::{Cluster, Connection, run};
 
 /// Returns once the lease has a place in the queue of `job`.
 fn enqueue(cluster: &Cluster, id: usize, lease: i64) -> Connection {
@@ -12,14 +11,6 @@ fn enqueue(cluster: &Cluster, id: usize, lease: i64) -> Connection {
     waiter.send(&format!("LOCK job {lease} LEASE {lease} WAIT 0\n"));
     wait_until("the waiter has a place", || blocked_clients(cluster, id) > before);
     waiter
-}
-
-fn run_tool(cluster: &Cluster, line: &str) -> String {
-    let mut command = Command::new(BINARY);
-    command.args(line.split(' ')).current_dir(cluster.path());
-    let output = output_within(command, TIMEOUT);
-    assert!(output.status.success(), "{line}: {}", text(&output));
-    text(&output)
 }
 
 #[test]
@@ -64,11 +55,11 @@ fn tokens_rise_across_a_restore() {
     let cluster = &Cluster::start(1);
     let (saved, token) = hold(cluster, 1);
     let mut waiter = enqueue(cluster, 1, grant(cluster, 1, HOUR_MS));
-    run_tool(cluster, "backup --to backup");
+    run(cluster, "backup --to backup", 0);
     assert_eq!(cluster.client(1).retry(&format!("UNLOCK job {token}")), ":1");
     let (lost_token, lost_lease) = (waiter.read_integer(), grant(cluster, 1, HOUR_MS));
     cluster.kill(1);
-    run_tool(cluster, "restore backup --replace --id 1 --data data-1");
+    run(cluster, "restore backup --replace --id 1 --data data-1", 0);
     cluster.serve(1);
 
     let mut client = cluster.client(1);
@@ -94,7 +85,7 @@ fn the_monitor_and_the_log_search_know_the_commands_that_clients_send() {
     }
     cluster.kill(1);
     for (name, key) in [("SET", "member"), ("LOCK", "job")] {
-        let found = run_tool(cluster, &format!("log dump data-1 --command {name}"));
+        let found = run(cluster, &format!("log dump data-1 --command {name}"), 0);
         assert!(found.contains(key), "{found}");
     }
 }

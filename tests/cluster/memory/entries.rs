@@ -1,9 +1,8 @@
 //! One request cannot kill small servers, whose memory the kernel limits with `ulimit -d`.
 
-use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{BINARY, Cluster, Connection, authorize, text, wait_for};
+use crate::support::{Cluster, Connection, finish, text, tool, wait_for};
 
 /// Far more than an unoptimized server needs for one entry.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -28,8 +27,7 @@ fn the_budget_follows_the_smallest_server_and_is_part_of_a_snapshot() {
     // An entry gets a quarter of what is left after 64 MiB for stacks.
     (1..).zip([512, 512, 320]).for_each(|(id, mib)| serve_with_mib(&cluster, id, mib));
     wait_for_budget(&cluster, 1, 64);
-    let status = authorize(Command::new(BINARY).args(["status", &cluster.address(1)])).output();
-    let status = text(&status.expect("start the binary"));
+    let status = text(&finish(&mut tool(&["status", &cluster.address(1)])));
     assert!(status.contains("700 ms and 64 MiB; the memory is limited by n3\n"), "{status}");
     let mut client = Connection::open(&cluster.address(1));
     assert!(client.request("INFO raft").concat().contains("raft_entry_memory_bytes:67108864"));

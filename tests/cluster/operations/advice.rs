@@ -3,8 +3,8 @@
 use std::fs;
 use std::process::Command;
 
-use super::member::{addresses, members, run, says, serve_with, start};
-use crate::support::{BINARY, Cluster, LEADER_TIMEOUT, wait_for};
+use super::member::{addresses, members, serve_with, start};
+use crate::support::{BINARY, Cluster, LEADER_TIMEOUT, run, says, wait_for};
 
 /// The first command in backticks that contains `words`, without the program's name.
 #[track_caller]

@@ -1,8 +1,7 @@
 //! A server that cannot serve disconnects its Redis clients, and nobody else.
 
-use super::member::{run, says};
 use super::sentinel_port::{FIND_MASTER, add_sentinel, assert_closed_without_reply, connect};
-use crate::support::{Cluster, Connection, Driver, LEADER_TIMEOUT, Protocol, wait_for};
+use crate::support::{Cluster, Connection, Driver, LEADER_TIMEOUT, Protocol, run, says, wait_for};
 
 fn after_request(cluster: &Cluster, id: usize, request: &str) -> Connection {
     let mut connection = connect(cluster, &cluster.address(id));

@@ -2,36 +2,10 @@
 //! the directory of cluster.toml.
 
 use std::fs;
-use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{BINARY, Cluster, Connection, LEADER_TIMEOUT, output_within, text, wait_for};
-
-/// Runs a command line that must exit with `code`, and returns all of its output.
-#[track_caller]
-pub fn run(cluster: &Cluster, line: &str, code: i32) -> String {
-    let mut command = Command::new(BINARY);
-    command.args(line.split(' ')).current_dir(cluster.path());
-    let output = output_within(command, Duration::from_secs(90));
-    assert_eq!(output.status.code(), Some(code), "{line}: {}", text(&output));
-    text(&output)
-}
-
-#[track_caller]
-pub fn says(cluster: &Cluster, line: &str, code: i32, expected: &str) {
-    let output = run(cluster, line, code);
-    assert!(output.contains(expected), "{line}: no {expected:?} in {output}");
-}
-
-#[track_caller]
-pub fn json(cluster: &Cluster, line: &str, code: i32) -> Value {
-    let output = run(cluster, line, code);
-    let (_status, stdout) = output.split_once('\n').expect("a status line");
-    let mut values = serde_json::Deserializer::from_str(stdout).into_iter();
-    values.next().expect("some output").expect("JSON")
-}
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, json, run, says, wait_for};
 
 /// For example `1 voter, 1002 admitted`.
 pub fn members(cluster: &Cluster) -> String {

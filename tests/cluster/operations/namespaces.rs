@@ -17,7 +17,7 @@ use rustix::process::Signal;
 
 use crate::partitions::{Network, run_ip};
 use crate::support::{
-    Access, BINARY, Client, Cluster, PASSWORD, Protocol, http_get, output_within, text, wait_for,
+    Access, BINARY, Client, Cluster, PASSWORD, Protocol, http_get, succeed, wait_for,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -194,11 +194,7 @@ impl StatefulSet {
 }
 
 fn run<'a>(arguments: impl IntoIterator<Item = &'a str>) -> String {
-    let mut command = Command::new(BINARY);
-    command.args(arguments);
-    let output = output_within(command, TIMEOUT);
-    assert!(output.status.success(), "{}", text(&output));
-    String::from_utf8(output.stdout).expect("UTF-8")
+    succeed(Command::new(BINARY).args(arguments))
 }
 
 #[test]

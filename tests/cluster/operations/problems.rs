@@ -5,8 +5,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::member::{json, run, says};
-use crate::support::{Cluster, Connection, wait_for};
+use crate::support::{Cluster, Connection, json, run, says, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::member::{addresses, json, members, run, says, serve_with, start};
-use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
+use super::member::{addresses, members, serve_with, start};
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, json, run, says, wait_for};
 
 /// Adds a read replica that the file does not list.
 pub fn add_replica(cluster: &Cluster, place: usize) {

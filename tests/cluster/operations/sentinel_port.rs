@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 
-use super::member::{self, run, says};
+use super::member;
 use crate::support::{
-    Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, free_ports, wait_for,
+    Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, free_ports, run, says, wait_for,
 };
 
 pub const FIND_MASTER: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";

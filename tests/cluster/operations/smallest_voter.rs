@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use super::member::{json, run, says, start};
+use super::member::start;
 use super::problems::wait_for_problem;
 use super::read_replicas::add_replica;
-use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, json, run, says, wait_for};
 
 const MIB: usize = 1024 * 1024;
 

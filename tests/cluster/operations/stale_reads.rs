@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use super::member::{addresses, run, serve_with, start};
+use super::member::{addresses, serve_with, start};
 use super::read_replicas::add_replica;
 use super::sentinel_port::connect;
-use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
+use crate::support::{Cluster, LEADER_TIMEOUT, run, wait_for};
 
 fn read(cluster: &Cluster, id: usize) -> String {
     connect(cluster, &cluster.address(id)).call("GET price STALE")

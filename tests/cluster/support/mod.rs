@@ -14,6 +14,7 @@ mod ports;
 mod security;
 mod stream;
 mod system;
+mod tools;
 mod turns;
 mod workload;
 
@@ -39,6 +40,7 @@ pub use stream::Stream;
 #[cfg(target_os = "linux")]
 pub use system::build_library;
 pub use system::{copy_dir, output_within, text};
+pub use tools::{finish, json, run, says, succeed, tool};
 
 /// The binary under test.
 pub const BINARY: &str = env!("CARGO_BIN_EXE_raft-server");

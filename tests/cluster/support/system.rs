@@ -1,11 +1,13 @@
 //! Operating system helpers: descriptors, child processes and files.
 
+use std::borrow::BorrowMut;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
-use std::{env, fs};
+use std::sync::mpsc;
+use std::time::Duration;
+use std::{env, fs, thread};
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 use tempfile::TempDir;
 
 /// A directory for one cluster: in `TMPDIR` if that is set, and otherwise in memory if possible.
@@ -42,19 +44,17 @@ pub fn text(output: &Output) -> String {
 }
 
 /// Runs a command, and panics if it does not exit within `timeout`.
-pub fn output_within(mut command: Command, timeout: Duration) -> Output {
+pub fn output_within(mut command: impl BorrowMut<Command>, timeout: Duration) -> Output {
+    let command = command.borrow_mut();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("start the binary");
-    let deadline = Instant::now() + timeout;
-    while child.try_wait().expect("wait for the child").is_none() {
-        if Instant::now() > deadline {
-            let _ = child.kill();
-            let output = child.wait_with_output().expect("wait for the child");
-            panic!("{command:?} did not exit within {timeout:?}: {}", text(&output));
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    child.wait_with_output().expect("wait for the child")
+    let child = command.spawn().expect("start the binary");
+    let (pid, (sender, ended)) = (Pid::from_child(&child), mpsc::channel());
+    thread::spawn(move || sender.send(child.wait_with_output().expect("wait for the child")));
+    ended.recv_timeout(timeout).unwrap_or_else(|_| {
+        let _ = kill_process(pid, Signal::KILL);
+        let printed = ended.recv_timeout(timeout).map(|it| text(&it)).unwrap_or_default();
+        panic!("{command:?} did not exit within {timeout:?}: {printed}")
+    })
 }
 
 /// Compiles C source into a library for `LD_PRELOAD`, and returns its path.

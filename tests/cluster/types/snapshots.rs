@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::support::{
-    BINARY, Cluster, Connection, LEADER_TIMEOUT, StopOnDrop, authorize, retry_if_slow, text,
+    BINARY, Cluster, Connection, LEADER_TIMEOUT, StopOnDrop, authorize, retry_if_slow, succeed,
     wait_for,
 };
 
@@ -24,10 +24,7 @@ fn connect(cluster: &Cluster) -> Connection {
 
 /// The output of a subcommand that must succeed.
 fn run(arguments: &[&str], file: &Path) -> String {
-    let output = authorize(Command::new(BINARY).args(arguments).arg(file)).output();
-    let output = output.expect("start the binary");
-    assert!(output.status.success(), "{}", text(&output));
-    String::from_utf8(output.stdout).expect("text")
+    succeed(authorize(Command::new(BINARY).args(arguments).arg(file)))
 }
 
 #[test]

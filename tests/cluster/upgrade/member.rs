@@ -1,7 +1,7 @@
 //! The membership commands against servers of the released version.
 
 use super::mixed::MixedCluster;
-use crate::operations::member::{run, says};
+use crate::support::{run, says};
 
 #[test]
 #[ignore = "needs the released binary in RAFT_TEST_OLD_BINARY; .ci/soak upgrade builds it"]

@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::counter::Counter;
-use crate::support::{BINARY, Cluster, output_within, text, wait_for};
+use crate::support::{BINARY, Cluster, finish, output_within, succeed, text, tool, wait_for};
 
 /// Generous, because the released binary is barely optimized and the cluster is under load.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -89,10 +89,7 @@ impl MixedCluster {
     }
 
     pub fn wait_until_ready(&self) {
-        let mut command = Command::new(BINARY);
-        command.args(["status", "--wait-ready", "50"]).args(self.member_addresses());
-        let output = output_within(command, TIMEOUT);
-        assert!(output.status.success(), "{}", text(&output));
+        succeed(tool(&["status", "--wait-ready", "50"]).args(self.member_addresses()));
         self.wait_for_progress(&MEMBERS);
     }
 
@@ -156,10 +153,8 @@ impl MixedCluster {
 
     /// What `raft-server status --json` prints for a server; null if it does not answer.
     pub fn status(&self, id: usize) -> Value {
-        let mut command = Command::new(BINARY);
-        command.args(["status", &self.cluster.address(id), "--json"]);
-        let json: Value =
-            serde_json::from_slice(&output_within(command, TIMEOUT).stdout).unwrap_or_default();
+        let output = finish(&mut tool(&["status", &self.cluster.address(id), "--json"]));
+        let json: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         let json = json.get(0).unwrap_or(&json);
         if json["role"].is_string() { json.clone() } else { Value::Null }
     }
@@ -171,9 +166,7 @@ impl MixedCluster {
 
     /// What `raft-server status` prints for the members.
     pub fn status_table(&self) -> String {
-        let mut command = Command::new(BINARY);
-        command.arg("status").args(self.member_addresses());
-        text(&output_within(command, TIMEOUT))
+        text(&finish(tool(&["status"]).args(self.member_addresses())))
     }
 }
 

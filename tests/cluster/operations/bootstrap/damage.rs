@@ -6,9 +6,8 @@ use std::os::unix::fs::{FileExt, symlink};
 use std::path::{Path, PathBuf};
 
 use super::{TIMEOUT, bootstrap, server_id, wait_for_voters, write_and_check};
-use crate::operations::member::{run, says};
 use crate::operations::problems::{advised_command, wait_for_problem};
-use crate::support::{Cluster, copy_dir, text, wait_for};
+use crate::support::{Cluster, copy_dir, run, says, text, wait_for};
 
 const SEGMENT: &str = "journal/00000001.seg";
 

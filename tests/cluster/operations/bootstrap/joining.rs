@@ -3,8 +3,7 @@
 use std::fs;
 
 use super::{command, server_id, start_with_file, wait_for_voters, wipe, write_and_check};
-use crate::operations::member::run;
-use crate::support::Cluster;
+use crate::support::{Cluster, run};
 
 #[test]
 #[ignore = "waits for the former server to be silent"]

@@ -3,7 +3,9 @@
 use std::process::Command;
 
 use super::{TIMEOUT, assert_closed, auth, cluster_with_password};
-use crate::support::{BINARY, Cluster, Connection, PASSWORD, output_within, text, wait_for};
+use crate::support::{
+    BINARY, Cluster, Connection, PASSWORD, output_within, succeed, text, wait_for,
+};
 
 fn admin(cluster: &Cluster, id: usize) -> Connection {
     Connection::open(&cluster.address(id))
@@ -128,10 +130,7 @@ fn users_survive_a_snapshot_transfer_and_a_restore() {
     assert_eq!(retry(&cluster, behind, "GET a"), "+1");
 
     let file = cluster.path().join("backup");
-    let mut backup = Command::new(BINARY);
-    backup.args(["backup", &cluster.address(leader), "--to"]).arg(&file);
-    let output = output_within(backup, TIMEOUT);
-    assert!(output.status.success(), "{}", text(&output));
+    succeed(Command::new(BINARY).args(["backup", &cluster.address(leader), "--to"]).arg(&file));
     let restored = Cluster::prepare(1);
     restored.disable_password();
     let mut restore = restored.command("restore", 1, &restored.data(1));

@@ -1,12 +1,11 @@
 //! Whose certificates are accepted, and how they are replaced.
 
 use std::io;
-use std::process::Command;
 
 use super::{expect_log, open, start};
 use crate::support::{
-    Access, Authority, BINARY, Cluster, Connection, Protocol, REPLY_TIMEOUT, Subject, wait_for,
-    write_private,
+    Access, Authority, Cluster, Connection, Protocol, REPLY_TIMEOUT, Subject, succeed, tool,
+    wait_for, write_private,
 };
 
 /// Connects and sends a request. In TLS 1.3 only the reply shows that the client was accepted.
@@ -49,8 +48,7 @@ fn the_warning_before_expiry_names_the_command_that_renews() {
     let cluster = super::prepare("");
     let certs = ["certs", "--days", "5"];
     std::fs::remove_dir_all(cluster.path().join("tls")).expect("a directory");
-    let output = Command::new(BINARY).args(certs).current_dir(cluster.path()).output();
-    assert!(output.expect("start the binary").status.success());
+    succeed(tool(&certs).current_dir(cluster.path()));
     cluster.start_all();
     expect_log(&cluster, &["expires within days=5", "`raft-server certs --renew --id 1`"]);
 }
