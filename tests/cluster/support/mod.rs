@@ -11,6 +11,7 @@ mod info;
 mod load;
 mod metrics;
 mod ports;
+mod releases;
 mod security;
 mod stream;
 mod system;
@@ -35,6 +36,7 @@ pub use info::{info_field, info_number};
 pub use load::{Load, StopOnDrop};
 pub use metrics::Metrics;
 pub use ports::free_ports;
+pub use releases::{Release, releases};
 pub use security::PASSWORD;
 pub use stream::Stream;
 #[cfg(target_os = "linux")]

@@ -1,32 +1,27 @@
-//! Rolling upgrades from the releases with cluster versions 6 and 7.
+//! Rolling upgrades from every release after the first.
 
 use std::process::Command;
 use std::thread;
 
 use super::mixed::Build::{New, Old};
 use super::mixed::{MEMBERS, MixedCluster, TIMEOUT};
-use crate::support::{BINARY, Load, StopOnDrop, output_within, text};
+use crate::support::{BINARY, Load, Release, StopOnDrop, output_within, releases, succeed, text};
 
 /// Its result is stored, so the servers' states differ if they run it by different rules.
 const SCRIPT: &str =
     r#"EVAL "for i = 1, 1000 do redis.call('HINCRBY', KEYS[1], 'n', 1) end return 1" 1 hash"#;
 
-#[test]
-#[ignore = "needs the released binary in RAFT_TEST_VERSION_6_BINARY; .ci/soak upgrade builds it"]
-fn a_loaded_cluster_at_version_6_is_upgraded_server_by_server() {
-    upgrade_under_load_from(6);
-}
+const LATEST_VERSION: u64 = 8;
 
 #[test]
-#[ignore = "needs the released binary in RAFT_TEST_VERSION_7_BINARY; .ci/soak upgrade builds it"]
-fn a_loaded_cluster_at_version_7_is_upgraded_server_by_server() {
-    upgrade_under_load_from(7);
+#[ignore = "release: needs the released binaries"]
+fn a_loaded_cluster_of_each_release_is_upgraded_server_by_server() {
+    releases().into_iter().skip(1).for_each(upgrade_under_load_from);
 }
 
-fn upgrade_under_load_from(old: u64) {
-    let variable = format!("RAFT_TEST_VERSION_{old}_BINARY");
-    let old_binary = std::env::var_os(&variable).unwrap_or_else(|| panic!("{variable} is not set"));
-    let mixed = MixedCluster::start(old_binary.into());
+fn upgrade_under_load_from(Release { name, cluster_version: old, binary }: Release) {
+    println!("from release {name}");
+    let mixed = MixedCluster::start(binary);
     let (cluster, counter, addresses) = (&mixed.cluster, &mixed.counter, mixed.member_addresses());
     let wait_for_version = |version| {
         mixed.wait_until(&format!("cluster version {version}"), &MEMBERS, || {
@@ -50,9 +45,10 @@ fn upgrade_under_load_from(old: u64) {
             mixed.make_leader(2);
             wait_for_version(old);
             let table = mixed.status_table();
-            assert!(table.contains(&format!("cluster version {old}; 8 waits for n3 ")), "{table}");
+            let waits = format!("cluster version {old}; {LATEST_VERSION} waits for n3 ");
+            assert_eq!(table.contains(&waits), old < LATEST_VERSION, "{table}");
             mixed.restart(3, New);
-            wait_for_version(8);
+            wait_for_version(LATEST_VERSION);
             mixed.restart_from_snapshot(1, New, 3);
         });
     });
@@ -65,22 +61,25 @@ fn upgrade_under_load_from(old: u64) {
     assert!(counts.iter().all(|it| *it == counts[0] && it.ends_with("000")), "{counts:?}");
 
     mixed.stop(2);
+    if old == LATEST_VERSION {
+        mixed.serve(2, Old);
+        assert_eq!(cluster.client(2).retry("HGET hash n"), counts[0], "after going back");
+        return;
+    }
     let output = output_within(mixed.command("serve", 2, Old), TIMEOUT);
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
     assert!(text(&output).contains("has directory format 9"), "{}", text(&output));
 }
 
 #[test]
-#[ignore = "needs the released binary in RAFT_TEST_VERSION_7_BINARY; .ci/soak upgrade builds it"]
-fn the_previous_release_accepts_a_generated_configuration() {
-    let old_binary = std::env::var_os("RAFT_TEST_VERSION_7_BINARY").expect("the variable is set");
+#[ignore = "release: needs the released binaries"]
+fn releases_since_cluster_version_7_accept_a_generated_configuration() {
     let script = r#"for options in '' '--secure --hosts a,b,c --backups /mnt/backups'; do
             "$0" generate config $options | "$1" serve --check-config --config -
         done
         "$0" generate kubernetes --secure | sed -n '/cluster.toml: |$/,/^---/s/^    //p' |
             "$1" serve --check-config --config -"#;
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", script, BINARY]).arg(old_binary);
-    let output = output_within(shell, TIMEOUT);
-    assert!(output.status.success(), "{}", text(&output));
+    for release in releases().into_iter().filter(|it| it.cluster_version >= 7) {
+        succeed(Command::new("sh").args(["-ec", script, BINARY]).arg(release.binary));
+    }
 }

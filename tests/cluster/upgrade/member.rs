@@ -1,13 +1,12 @@
 //! The membership commands against servers of the released version.
 
 use super::mixed::MixedCluster;
-use crate::support::{run, says};
+use crate::support::{releases, run, says};
 
 #[test]
-#[ignore = "needs the released binary in RAFT_TEST_OLD_BINARY; .ci/soak upgrade builds it"]
+#[ignore = "release: needs the released binaries"]
 fn a_cluster_of_old_servers_can_be_listed_and_shrunk_but_not_grown() {
-    let old_binary = std::env::var_os("RAFT_TEST_OLD_BINARY");
-    let mixed = MixedCluster::start(old_binary.expect("RAFT_TEST_OLD_BINARY is set").into());
+    let mixed = MixedCluster::start(releases().remove(0).binary);
     let cluster = &mixed.cluster;
     run(cluster, "leader transfer 1", 0);
     let follower = format!("--server {}", cluster.address(2));

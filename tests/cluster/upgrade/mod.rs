@@ -1,6 +1,4 @@
-//! A rolling upgrade from the first release, under load.
-//!
-//! `RAFT_TEST_OLD_BINARY` names that binary. `.ci/soak upgrade` builds it and runs this test.
+//! Rolling upgrades under load. This file starts from the first release.
 
 mod counter;
 mod from_later_releases;
@@ -10,7 +8,7 @@ mod mixed;
 use std::sync::atomic::Ordering;
 use std::thread;
 
-use crate::support::{Answer, Load, StopOnDrop, output_within, text};
+use crate::support::{Answer, Load, StopOnDrop, output_within, releases, text};
 use counter::Counter;
 use mixed::Build::{New, Old};
 use mixed::{JOINER, MEMBERS, MixedCluster, TIMEOUT, files_in};
@@ -18,11 +16,9 @@ use mixed::{JOINER, MEMBERS, MixedCluster, TIMEOUT, files_in};
 const LEASE_S: i64 = 3600;
 
 #[test]
-#[ignore = "needs the released binary in RAFT_TEST_OLD_BINARY; .ci/soak upgrade builds it"]
+#[ignore = "release: needs the released binaries"]
 fn a_loaded_cluster_is_upgraded_server_by_server() {
-    let old_binary = std::env::var_os("RAFT_TEST_OLD_BINARY");
-    let old_binary = old_binary.expect("RAFT_TEST_OLD_BINARY names the released binary");
-    let mixed = MixedCluster::start(old_binary.into());
+    let mixed = MixedCluster::start(releases().remove(0).binary);
     let (cluster, counter) = (&mixed.cluster, &mixed.counter);
     let addresses = mixed.member_addresses();
     assert_eq!(cluster.client(1).retry(&format!("SET lease holder EX {LEASE_S}")), "+OK");
