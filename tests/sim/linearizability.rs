@@ -402,12 +402,23 @@ fn long_history(keys: u64, random: &mut Random) -> Vec<Operation> {
     history
 }
 
-/// Both accepting and rejecting 100,000 operations must be fast enough for use in tests.
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn long_histories_are_accepted_and_rejected() {
+    check_long_histories();
+}
+
+#[test]
+#[ignore = "speed: limits the time of the checker"]
 fn long_histories_are_checked_quickly() {
+    let times = check_long_histories();
+    assert!(times.iter().all(|it| *it < Duration::from_secs(20)), "{times:?}");
+}
+
+/// Returns how long it takes to accept each history of 100,000 operations.
+fn check_long_histories() -> [Duration; 2] {
     let mut random = Random::new(1);
-    for keys in [100, 20] {
+    [100, 20].map(|keys| {
         let mut history = long_history(keys, &mut random);
         let start = Instant::now();
         check(&history).expect_linearizable();
@@ -419,6 +430,6 @@ fn long_histories_are_checked_quickly() {
         let start = Instant::now();
         assert!(matches!(check(&history), Verdict::Violation(_)));
         println!("{keys} keys: accepted in {accepted:?}, rejected in {:?}", start.elapsed());
-        assert!(accepted < Duration::from_secs(20), "{keys} keys took {accepted:?}");
-    }
+        accepted
+    })
 }

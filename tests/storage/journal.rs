@@ -237,11 +237,19 @@ fn the_dump_verdict_predicts_recovery() {
     assert_eq!((file, offset_bytes), (Some(disk.path(&segment_name(3))), Some(0)));
 }
 
-/// A restart must be quick: a million entries of 256 bytes in under 3 s. That writes 300 MB, so
-/// without `RAFT_TEST_WIDE` the test uses a fiftieth.
 #[test]
+fn many_entries_are_read_from_a_real_disk() {
+    write_and_read_batches(20);
+}
+
+#[test]
+#[ignore = "speed: limits the time of a restart"]
 fn a_million_entries_are_read_in_seconds() {
-    let batches = if std::env::var_os("RAFT_TEST_WIDE").is_some() { 1000 } else { 20 };
+    assert!(write_and_read_batches(1000) < std::time::Duration::from_secs(3));
+}
+
+/// Each batch has 1,000 entries of 256 bytes. Returns the time of reading them.
+fn write_and_read_batches(batches: u64) -> std::time::Duration {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let disk = || raft_server::storage::disk::RealDisk::open(directory.path()).expect("it exists");
     recovery::create(&disk(), 1).expect("no fault is injected");
@@ -258,7 +266,8 @@ fn a_million_entries_are_read_in_seconds() {
     let (_, recovered) =
         recovery::open(disk(), Options::new(1, 2), SnapshotId::NONE).expect("the data is intact");
     println!("{} entries in {:?}", recovered.entries.len(), started.elapsed());
-    assert!(started.elapsed() < std::time::Duration::from_secs(3));
+    assert_eq!(recovered.entries.len() as u64, batches * 1000);
+    started.elapsed()
 }
 
 /// The error names both format versions.

@@ -563,11 +563,19 @@ proptest! {
     }
 }
 
-/// A restart must be quick: 300 MB are verified in under 3 s. Without `RAFT_TEST_WIDE` the test
-/// uses a fiftieth.
 #[test]
+fn many_items_are_verified_on_a_real_disk() {
+    write_and_verify_items(20_000);
+}
+
+#[test]
+#[ignore = "speed: limits the time of a restart"]
 fn a_large_snapshot_is_verified_in_seconds() {
-    let items = if std::env::var_os("RAFT_TEST_WIDE").is_some() { 1_000_000 } else { 20_000 };
+    assert!(write_and_verify_items(1_000_000) < std::time::Duration::from_secs(3));
+}
+
+/// Each item takes 300 bytes. Returns the time of verifying them.
+fn write_and_verify_items(items: usize) -> std::time::Duration {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let disk = || RealDisk::open(directory.path()).expect("it exists");
     let options = Options::new(CLUSTER.to_owned());
@@ -583,7 +591,7 @@ fn a_large_snapshot_is_verified_in_seconds() {
     let (_, found) = Snapshots::open(disk(), options).expect("the data is intact");
     println!("{} bytes verified in {:?}", file.length_bytes(), started.elapsed());
     assert_eq!(found.id(), id(7, 1));
-    assert!(started.elapsed() < std::time::Duration::from_secs(3));
+    started.elapsed()
 }
 
 /// On a real disk, a chunk stops at the end of the file, and one beyond it is empty.

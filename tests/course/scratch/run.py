@@ -1,6 +1,7 @@
 """Tests the exercise `scratch` with Python programs. Build first, or set RAFT_CLUSTER_BINARY.
 
-The argument `Quick` or `Soak` selects one class of tests. `Soak` takes several minutes.
+The argument `Quick`, `Soak` or `Speed` selects one class of tests. The last two take several
+minutes, and `Speed` needs a release build and an idle machine.
 """
 
 import contextlib
@@ -195,11 +196,7 @@ class Soak(Exercise):
     def test_every_style_passes(self):
         for style, edits in STYLES.items():
             with self.subTest(style=style):
-                start = sum(os.times()[2:4])
                 self.assertEqual(self.scores(0, edits, "--all")["score"], 6)
-                seconds = sum(os.times()[2:4]) - start
-                print(f"{style}: {seconds:.0f} s of processor time")
-                self.assertLess(seconds, 120)
 
     def test_a_solution_that_was_written_from_the_handout_alone_passes(self):
         solution = Path(__file__).with_name("independent.py")
@@ -220,6 +217,17 @@ class Soak(Exercise):
             for name in MISTAKES | mistakes:
                 if (style, name) not in HARMLESS:
                     self.check_mistake(style, name)
+
+
+class Speed(Exercise):
+    def test_every_style_is_graded_within_two_minutes(self):
+        for style, edits in STYLES.items():
+            with self.subTest(style=style):
+                start = sum(os.times()[2:4])
+                self.assertEqual(self.scores(0, edits, "--all")["score"], 6)
+                seconds = sum(os.times()[2:4]) - start
+                print(f"{style}: {seconds:.0f} s of processor time")
+                self.assertLess(seconds, 120)
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
 use std::env;
 use std::process::Command;
 
-use super::{Replica, START, eval, lines, transaction};
+use super::{Replica, START, TOO_LARGE, TOO_SLOW, eval, lines, transaction};
 use crate::kv::budget::EntryBudget;
 use crate::kv::request::{Action, Proposal, Query, Statement};
 
@@ -93,11 +93,21 @@ fn greedy_entries_are_stopped_within_their_memory() {
     if env::var(START).is_ok() {
         return be_replica();
     }
-    let path = module_path!().split_once("::").expect("a module of the crate").1;
+    check(TOO_LARGE);
+}
+
+#[test]
+#[ignore = "speed: limits the time of each entry"]
+fn greedy_entries_end_in_time() {
+    check(TOO_SLOW);
+}
+
+fn check(excess: &str) {
     let mut command = Command::new(env::current_exe().expect("this program"));
-    let output = command.args([path, "--nocapture"]).env(START, "log").output().expect("it runs");
+    command.args(["greedy_entries_are_stopped", "--include-ignored", "--nocapture"]);
+    let output = command.env(START, "log").output().expect("it runs");
     let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && lines(&output, "over budget: ").count() == 0, "{printed}");
+    assert!(output.status.success() && lines(&output, excess).count() == 0, "{printed}");
     let stopped = lines(&output, "result: stopped").count();
     assert_eq!(stopped, STATEMENTS.trim().lines().count() + RANGES.len(), "{printed}");
 }

@@ -24,6 +24,10 @@ use replica::{Outcome, Replica};
 /// Set in a replica, to how it gets its first state.
 const START: &str = "RAFT_TEST_REPLICA_START";
 
+/// How a replica reports an entry that has exceeded its budget.
+const TOO_LARGE: &str = "too large: ";
+const TOO_SLOW: &str = "too slow: ";
+
 /// The smallest budget that the settings allow, and one with the time to use up its memory.
 const BRIEF: EntryBudget = EntryBudget { time_ms: 10, memory_bytes: 16 << 20 };
 const LONGER: EntryBudget = EntryBudget { time_ms: 80, ..BRIEF };
@@ -129,11 +133,11 @@ fn lines<'a>(output: &'a Output, prefix: &'a str) -> impl Iterator<Item = &'a st
     text.lines().filter_map(move |line| line.strip_prefix(prefix))
 }
 
-/// Runs the replicas of one seed, and returns what is wrong.
-fn check(seed: u64) -> Vec<String> {
+/// Runs the replicas of one seed, and returns what is wrong, including each `excess`.
+fn check(seed: u64, excess: &str) -> Vec<String> {
     let replicas = ["log", "snapshot"].map(|start| {
         let mut command = Command::new(env::current_exe().expect("this program"));
-        command.args(["random_entries_stay_within", "--nocapture"]);
+        command.args(["random_entries_stay_within", "--include-ignored", "--nocapture"]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command.env(START, start).env("RAFT_TEST_SEED", seed.to_string());
         command.spawn().expect("a replica")
@@ -141,7 +145,7 @@ fn check(seed: u64) -> Vec<String> {
     let outputs = replicas.map(|replica| replica.wait_with_output().expect("its output"));
     let mut failures = Vec::new();
     for output in &outputs {
-        failures.extend(lines(output, "over budget: ").map(String::from));
+        failures.extend(lines(output, excess).map(String::from));
         if !output.status.success() {
             let entry = lines(output, "entry: ").last().unwrap_or("the setup");
             let message = String::from_utf8_lossy(&output.stderr);
@@ -165,11 +169,21 @@ fn check(seed: u64) -> Vec<String> {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn random_entries_stay_within_their_budget_and_replicas_agree() {
-    let first = number("RAFT_TEST_SEED").unwrap_or(1);
-    if let Ok(start) = env::var(START) {
-        return be_replica(first, start == "snapshot");
+    match env::var(START) {
+        Ok(start) => be_replica(number("RAFT_TEST_SEED").expect("a seed"), start == "snapshot"),
+        Err(_) => check_seeds(TOO_LARGE),
     }
+}
+
+#[test]
+#[ignore = "speed: limits the time of each entry"]
+fn random_entries_end_in_time() {
+    check_seeds(TOO_SLOW);
+}
+
+fn check_seeds(excess: &str) {
+    let first = number("RAFT_TEST_SEED").unwrap_or(1);
     let count = if number("RAFT_TEST_WIDE") == Some(1) { 100 } else { 1 };
-    let failures: Vec<String> = (first..first + count).flat_map(check).collect();
+    let failures: Vec<String> = (first..first + count).flat_map(|it| check(it, excess)).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

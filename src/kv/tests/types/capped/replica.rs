@@ -7,7 +7,7 @@ use peak_alloc::PeakAlloc;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::{commands, number};
+use super::{TOO_LARGE, TOO_SLOW, commands, number};
 use crate::kv::StateMachine;
 use crate::kv::budget::{EntryBudget, MemberBudget};
 use crate::kv::cluster::Control;
@@ -105,8 +105,11 @@ impl Replica {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&reply);
         println!("result: {kind}, reply {hash:x}, {} events, state {state_hash:x}", events.len());
         println!("used: {} of {} ms, {peak_bytes} bytes", time.as_millis(), budget.time_ms);
-        if time > time_max || peak_bytes > budget.memory_bytes {
-            println!("over budget: {time:?} and {peak_bytes} bytes with {budget:?}: {text}");
+        if peak_bytes > budget.memory_bytes {
+            println!("{TOO_LARGE}{peak_bytes} bytes with {budget:?}: {text}");
+        }
+        if time > time_max {
+            println!("{TOO_SLOW}{time:?} with {budget:?}: {text}");
         }
         outcome
     }
