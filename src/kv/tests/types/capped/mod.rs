@@ -12,8 +12,8 @@ mod greedy;
 mod programs;
 mod replica;
 
-use std::env;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
+use std::{env, thread};
 
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
@@ -138,11 +138,11 @@ fn check(seed: u64, excess: &str) -> Vec<String> {
     let replicas = ["log", "snapshot"].map(|start| {
         let mut command = Command::new(env::current_exe().expect("this program"));
         command.args(["random_entries_stay_within", "--include-ignored", "--nocapture"]);
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command.env(START, start).env("RAFT_TEST_SEED", seed.to_string());
-        command.spawn().expect("a replica")
+        // Each pipe needs a reader, or its replica would wait for the other to end.
+        thread::spawn(move || command.output().expect("a replica"))
     });
-    let outputs = replicas.map(|replica| replica.wait_with_output().expect("its output"));
+    let outputs = replicas.map(|replica| replica.join().expect("its output"));
     let mut failures = Vec::new();
     for output in &outputs {
         failures.extend(lines(output, excess).map(String::from));
