@@ -188,7 +188,7 @@ fn check_last_reply(driver: Driver) {
 
 /// S86: with the default limits, a request must arrive within 30 s of its first byte.
 #[test]
-#[ignore = "waits 30 s for the default timeout"]
+#[ignore = "slow: waits 30 s for the default timeout"]
 fn an_unfinished_request_times_out_by_default() {
     let cluster = Cluster::start(1);
     let mut connection = Connection::open(&cluster.address(1));

@@ -88,7 +88,7 @@ fn the_clients_of_several_polling_threads_get_their_replies_in_order() {
 }
 
 #[test]
-#[ignore = "depends on the scheduling of threads"]
+#[ignore = "slow: depends on the scheduling of threads"]
 fn a_publish_follows_an_unconfirmed_subscribe_on_another_polling_thread() {
     let (_cluster, mut clients) = with_four_pollers();
     let (writer, others) = clients.split_first_mut().expect("a client");
@@ -111,7 +111,7 @@ fn a_publish_follows_an_unconfirmed_subscribe_on_another_polling_thread() {
 
 /// The client's own thread probes the closed socket while another thread applies the push.
 #[test]
-#[ignore = "depends on the scheduling of threads"]
+#[ignore = "slow: depends on the scheduling of threads"]
 fn nothing_is_popped_for_a_line_client_that_has_just_disconnected() {
     let (cluster, mut clients) = with_four_pollers();
     let other = &mut clients[0];

@@ -255,7 +255,7 @@ impl Drop for SmallDisk {
 /// S35, on real file systems: the cluster tolerates a full follower, and a full leader transfers
 /// leadership. When all are full, writes are refused until there is space again.
 #[test]
-#[ignore = "needs root, to mount a tmpfs"]
+#[ignore = "root: mounts a tmpfs"]
 fn full_file_systems_stop_no_server() {
     let cluster = prepared(3, 0);
     let disks: Vec<SmallDisk> =
@@ -329,7 +329,7 @@ fn full_file_systems_stop_no_server() {
 
 /// The log of the overwrites is larger than the volume, and the store grows after it has filled it.
 #[test]
-#[ignore = "needs root, to mount a tmpfs"]
+#[ignore = "root: mounts a tmpfs"]
 fn the_log_archive_does_not_take_the_space_of_the_backups() {
     let cluster = Cluster::prepare(1);
     cluster.set("backup", "directory = 'backups'\ninterval_s = 2\nkeep = 1000");

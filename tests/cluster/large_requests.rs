@@ -66,7 +66,7 @@ fn a_large_write_that_exceeds_the_quota_is_refused_and_takes_no_space() {
 
 /// A pipeline of 64 MiB replies that is not read must not take a multiple of the budget.
 #[test]
-#[ignore = "slow; .ci/soak runs it"]
+#[ignore = "slow: moves hundreds of megabytes"]
 fn unread_replies_with_many_elements_are_bounded() {
     let cluster = Cluster::prepare(1);
     cluster.limit("client_memory_bytes = '16MiB'\nrequest_deadline_ms = 60000");
@@ -85,7 +85,7 @@ fn unread_replies_with_many_elements_are_bounded() {
 }
 
 #[test]
-#[ignore = "slow; .ci/soak runs it"]
+#[ignore = "slow: moves hundreds of megabytes"]
 fn all_default_limits_are_reached_and_survive_a_snapshot_and_a_restart() {
     let cluster = Cluster::start(3);
     let absent = cluster.follower();
@@ -136,7 +136,7 @@ fn reach_limits(mut client: Connection) {
 }
 
 #[test]
-#[ignore = "slow; .ci/soak runs it"]
+#[ignore = "slow: moves hundreds of megabytes"]
 fn many_clients_with_the_largest_requests_all_succeed() {
     let cluster = Cluster::start_with_stable_leader(3);
     let request = largest_request(0);
@@ -171,7 +171,7 @@ fn relay_slowly(listener: &TcpListener, target: &str) {
 }
 
 #[test]
-#[ignore = "slow; .ci/soak runs it"]
+#[ignore = "speed: limits the time of a read"]
 fn heartbeats_and_reads_pass_the_largest_entry_on_slow_links() {
     let cluster = Cluster::prepare(3);
     let mut text = fs::read_to_string(cluster.config()).expect("read cluster.toml");

@@ -1,8 +1,9 @@
 //! Tests against clusters of real server processes.
 //!
 //! `RAFT_TEST_FAST_PATHS=false` runs every server with `[tuning] fast_paths = false`, and the tests
-//! must pass in both modes. Tests that need root or a long time are `#[ignore]`d; `.ci/soak` runs
-//! them. A test whose name ends in `_when_polled` repeats another with the polling client driver.
+//! must pass in both modes. The reason of an ignored test starts with `slow`, `speed`, `root`,
+//! `tools` or `release`, and the scripts in `.ci` select it by that word.
+//! A test whose name ends in `_when_polled` repeats another with the polling client driver.
 //! `RAFT_TEST_SECURE=true` gives every cluster TLS on both ports and a password.
 //! `RAFT_CLUSTER_BINARY` names another build for the servers to run.
 //! The servers' files are in `/dev/shm` if it has space; set `TMPDIR` to test on a disk.

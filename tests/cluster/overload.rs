@@ -129,7 +129,7 @@ fn peak_log_kib(server: &mut Connection, during: Duration) -> usize {
 /// server's memory grows over time. The leader retains the log for a lagging follower, so it may
 /// grow by as much as that log was seen to grow, within a fixed bound.
 #[test]
-#[ignore = "slow, and needs the whole machine"]
+#[ignore = "slow: needs the whole machine"]
 fn memory_stays_bounded_under_overload() {
     let _exclusive = exclusive();
     let cluster = prepare("");
@@ -168,7 +168,7 @@ fn memory_stays_bounded_under_overload() {
 
 /// S90: clients that send one request at a time are served while another floods the server.
 #[test]
-#[ignore = "slow, and needs the whole machine"]
+#[ignore = "speed: limits the latency"]
 fn a_greedy_client_starves_nobody() {
     let _exclusive = exclusive();
     let cluster = start("");
@@ -194,7 +194,7 @@ fn a_greedy_client_starves_nobody() {
 
 /// S85: 4,000 idle clients take little memory and barely slow down the others.
 #[test]
-#[ignore = "slow, and needs the whole machine"]
+#[ignore = "slow: needs the whole machine"]
 fn thousands_of_idle_clients_are_cheap() {
     const IDLE: usize = 4000;
     let _exclusive = exclusive();

@@ -171,7 +171,7 @@ fn term(cluster: &Cluster) -> u64 {
 /// S6, S21, S27, S49–S51: under load, the leader is partitioned from all peers or from one, in both
 /// directions or in one.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn partitions_of_every_shape_leave_a_linearizable_history() {
     let network = Network::new(3, 0);
     let cluster = network.cluster();
@@ -214,7 +214,7 @@ fn serves_within(cluster: &Cluster, within: Duration) {
 /// S11, S13 (diss. §9.6): pre-vote keeps the follower's term unchanged while it is isolated for
 /// many election timeouts.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn a_rejoining_follower_does_not_depose_the_leader() {
     let network = Network::new(3, 1);
     let cluster = network.cluster();
@@ -241,7 +241,7 @@ fn a_rejoining_follower_does_not_depose_the_leader() {
 
 /// S14: the leader and one follower cannot reach each other, but both reach the third server.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn one_cut_link_causes_at_most_one_election() {
     let network = Network::new(3, 2);
     let cluster = network.cluster();
@@ -265,7 +265,7 @@ fn one_cut_link_causes_at_most_one_election() {
 /// Replicating a megabyte takes almost a second here, and the longest election timeout is half a
 /// second. Followers must treat the arriving bytes as a sign of a live leader.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn a_large_entry_on_a_slow_link_causes_no_election() {
     let network = Network::new(3, 3);
     network.slow_down("20mbit");
@@ -286,7 +286,7 @@ fn a_large_entry_on_a_slow_link_causes_no_election() {
 /// S58: a link goes up and down ten times a second. The third server keeps serving, terms stay low,
 /// and servers do not redial in a tight loop.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn a_link_that_flaps_costs_at_most_an_election() {
     let network = Network::new(3, 4);
     let cluster = network.cluster();
@@ -312,7 +312,7 @@ fn a_link_that_flaps_costs_at_most_an_election() {
 /// S51: a partition outlasts the peer connections, and name resolution fails permanently. The
 /// servers reconnect to the last known addresses.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn a_cluster_heals_without_its_name_server() {
     let network = Network::new(3, 5);
     network.name_servers();
@@ -336,7 +336,7 @@ fn a_cluster_heals_without_its_name_server() {
 /// A server that starts without name resolution learns the addresses of the peers that dial it, so
 /// the cluster still tolerates another failure.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn a_server_starts_without_its_name_server() {
     let network = Network::new(3, 6);
     network.name_servers();
@@ -356,7 +356,7 @@ fn a_server_starts_without_its_name_server() {
 
 /// Without a password, only a server's own host may change the cluster. A follower relays.
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn the_members_are_changed_on_the_host_of_any_member_and_listed_on_any_host() {
     let network = Network::new(3, 15);
     let cluster = network.cluster();

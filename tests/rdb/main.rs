@@ -197,13 +197,13 @@ fn check_loading(name: &'static str) {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "tools: needs redis-server"]
 fn redis_loads_a_file_of_version_9() {
     check_loading("redis-6.2");
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0 or later"]
+#[ignore = "tools: needs redis-server 7.0 or later"]
 fn redis_loads_a_file_of_version_10() {
     check_loading("redis-7.0");
 }

@@ -43,3 +43,18 @@ fn lines_and_files_stay_readable() {
     }
     assert_none(&violations);
 }
+
+/// CI selects ignored tests by these words, so a test with another reason would never run.
+#[test]
+fn every_ignored_cluster_test_says_what_it_needs() {
+    let words = ["slow: ", "speed: ", "root: ", "tools: ", "release: "];
+    let mut violations = Vec::new();
+    for (file, text) in files("tests/cluster", ".rs") {
+        for line in text.lines().filter(|line| line.trim_start().starts_with("#[ignore")) {
+            if !words.iter().any(|word| line.contains(&format!("\"{word}"))) {
+                violations.push(format!("{}: {line} needs one of {words:?}", file.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}

@@ -162,7 +162,7 @@ fn a_server_without_teaching_takes_no_fault_from_a_client_or_a_peer() {
 }
 
 #[test]
-#[ignore = "watches a cluster in slow motion for half a minute"]
+#[ignore = "slow: watches a cluster in slow motion for half a minute"]
 fn a_leader_stays_through_slow_motion_at_any_factor() {
     let cluster = teaching(Cluster::prepare(3));
     let (leader, follower) = (cluster.leader(), cluster.follower());

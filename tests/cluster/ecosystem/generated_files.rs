@@ -21,7 +21,7 @@ fn output_of(command: &mut Command) -> String {
 }
 
 #[test]
-#[ignore = "needs systemd-analyze"]
+#[ignore = "tools: needs systemd-analyze"]
 fn systemd_accepts_the_unit() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let unit = generate(directory.path(), "raft-server.service", &["systemd"]);
@@ -30,7 +30,7 @@ fn systemd_accepts_the_unit() {
 }
 
 #[test]
-#[ignore = "needs bash"]
+#[ignore = "tools: needs bash"]
 fn bash_completes_a_subcommand() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let script = generate(directory.path(), "completions", &["completions", "bash"]);
@@ -49,7 +49,7 @@ fn to_json(file: &Path) -> String {
 }
 
 #[test]
-#[ignore = "needs python3-yaml"]
+#[ignore = "tools: needs python3-yaml"]
 fn the_network_policy_opens_the_peer_port_only_to_the_servers() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (file, binary) = (directory.path().join("raft.yml"), env!("CARGO_BIN_EXE_raft-server"));
@@ -72,7 +72,7 @@ fn the_network_policy_opens_the_peer_port_only_to_the_servers() {
 }
 
 #[test]
-#[ignore = "needs python3-yaml"]
+#[ignore = "tools: needs python3-yaml"]
 fn the_kubernetes_objects_refer_to_each_other() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = generate(directory.path(), "raft.yml", &["kubernetes", "--name=db", "--secure"]);
@@ -106,7 +106,7 @@ fn run_script(directory: &Path, script: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs bash"]
+#[ignore = "tools: needs bash"]
 fn the_examples_install_the_completions_in_an_empty_home_directory() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let help = run_script(home.path(), "raft-server generate completions --help");
@@ -117,7 +117,7 @@ fn the_examples_install_the_completions_in_an_empty_home_directory() {
 }
 
 #[test]
-#[ignore = "needs bash and openssl"]
+#[ignore = "tools: needs bash and openssl"]
 fn the_comments_of_the_kubernetes_objects_create_a_secret_that_suits_the_pods() {
     // It returns the ConfigMap if its name is right, and mounts the Secret beside its file.
     const KUBECTL: &str = r#"kubectl() {

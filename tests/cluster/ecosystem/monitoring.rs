@@ -52,7 +52,7 @@ fn with_addresses(mut text: String, address: impl Fn(usize) -> [String; 2]) -> S
 }
 
 #[test]
-#[ignore = "needs promtool"]
+#[ignore = "tools: needs promtool"]
 fn every_alert_fires_when_it_should_and_only_then() {
     let (rules, tests) = (read("src/cli/generate/alerts.yml"), read("tests/data/alerts/rules.yml"));
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
@@ -66,7 +66,7 @@ fn every_alert_fires_when_it_should_and_only_then() {
 
 /// With the manual's configuration and user.
 #[test]
-#[ignore = "needs prometheus"]
+#[ignore = "tools: needs prometheus"]
 fn prometheus_scrapes_a_secure_cluster() {
     let cluster = Cluster::prepare(3);
     cluster.enable_http();
@@ -132,7 +132,7 @@ pub(super) fn start_haproxy(cluster: &Cluster) -> (Running, String) {
 }
 
 #[test]
-#[ignore = "needs haproxy"]
+#[ignore = "tools: needs haproxy"]
 fn haproxy_routes_around_a_killed_and_a_frozen_server() {
     let cluster = Cluster::prepare(3);
     cluster.enable_http();

@@ -44,7 +44,7 @@ fn await_reply(client: &mut Client, request: &str, expected: &str) {
 }
 
 #[test]
-#[ignore = "needs nutcracker and haproxy"]
+#[ignore = "tools: needs nutcracker and haproxy"]
 fn twemproxy_spreads_keys_survives_lost_servers_and_never_moves_a_key() {
     let shards = [(); 2].map(|()| {
         let cluster = Cluster::prepare_open(3);

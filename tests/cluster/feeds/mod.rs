@@ -289,7 +289,7 @@ fn check_half_close(driver: Driver) {
 
 #[cfg(target_os = "linux")]
 #[test]
-#[ignore = "needs more than 10,000 descriptors, and some seconds"]
+#[ignore = "speed: limits the time of a write; needs 10,000 descriptors"]
 fn ten_thousand_watchers_cost_no_threads_little_memory_and_nothing_per_write() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -26,7 +26,7 @@ fn for_all_keys(client: &mut Connection, command: &str, value: &str, keys: usize
 }
 
 #[test]
-#[ignore = "writes two million keys"]
+#[ignore = "slow: writes two million keys"]
 fn a_million_keys_take_little_memory() {
     for (value_bytes, key_bytes_max) in [(16, 130), (256, 420)] {
         let cluster = Cluster::prepare(1);

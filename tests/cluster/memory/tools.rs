@@ -72,7 +72,7 @@ fn the_tools_do_not_hold_all_values() {
 }
 
 #[test]
-#[ignore = "keeps a server busy for many seconds"]
+#[ignore = "slow: keeps a server busy for many seconds"]
 fn the_tools_do_not_hold_all_names() {
     check_all_tools(300_000, 1);
 }

@@ -161,7 +161,7 @@ fn a_directory_that_is_not_wholly_empty_is_refused_and_left_alone() {
 }
 
 #[test]
-#[ignore = "waits for the reminder in the log"]
+#[ignore = "slow: waits for the reminder in the log"]
 fn a_majority_of_empty_servers_waits_for_the_rest_and_says_for_whom() {
     let cluster = Cluster::prepare(3);
     bootstrap(&cluster, 2);
@@ -179,7 +179,7 @@ fn a_majority_of_empty_servers_waits_for_the_rest_and_says_for_whom() {
 }
 
 #[test]
-#[ignore = "each start waits before founding"]
+#[ignore = "slow: each start waits before founding"]
 fn a_founding_survives_kill_9_at_every_stage() {
     let cluster = Cluster::prepare(3);
     let has_logged = |words| (1..=3).any(|place| cluster.log_text(place).contains(words));
@@ -196,7 +196,7 @@ fn a_founding_survives_kill_9_at_every_stage() {
 
 /// A directory in the place of a temporary file makes place 2 fail as it begins to found.
 #[test]
-#[ignore = "each start waits before founding"]
+#[ignore = "slow: each start waits before founding"]
 fn a_server_that_failed_to_found_follows_the_record_of_the_others() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|place| bootstrap(&cluster, place));

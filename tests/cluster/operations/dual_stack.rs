@@ -52,7 +52,7 @@ fn ipv4_clients_keep_their_addresses_and_each_open_port_is_named_in_a_warning() 
 }
 
 #[test]
-#[ignore = "needs IPv6 on loopback"]
+#[ignore = "slow: needs IPv6 on loopback"]
 fn all_ports_accept_ipv6() {
     let (_cluster, ports) = serve_on_all_addresses("true");
     for port in ports {

@@ -115,7 +115,7 @@ fn neither_slow_clients_nor_a_held_mutex_delay_a_probe() {
 }
 
 #[test]
-#[ignore = "waits for timeouts of 5 s and 10 s"]
+#[ignore = "slow: waits for timeouts of 5 s and 10 s"]
 fn a_slow_request_times_out_and_a_wedged_server_is_not_live() {
     let cluster = open_server();
     cluster.serve(1);

@@ -115,7 +115,7 @@ fn readiness_and_metrics_follow_a_cluster_through_failures() {
 }
 
 #[test]
-#[ignore = "depends on timing"]
+#[ignore = "speed: limits the time of an election"]
 fn the_followers_of_a_frozen_leader_stay_ready() {
     retry_if_slow(|| {
         let cluster = Cluster::prepare(3);

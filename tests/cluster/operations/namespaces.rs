@@ -198,7 +198,7 @@ fn run<'a>(arguments: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "root: creates namespaces"]
 fn the_generated_stateful_set_founds_restarts_rejoins_and_stops_without_a_majority() {
     for is_secure in [false, true] {
         let mut set = StatefulSet::apply(Network::new(3, 7), is_secure);

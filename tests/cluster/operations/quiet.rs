@@ -75,7 +75,7 @@ fn starting_and_stopping_is_no_reason_for_a_warning_but_a_crash_is() {
 }
 
 #[test]
-#[ignore = "founding waits two seconds"]
+#[ignore = "slow: founding waits two seconds"]
 fn probing_a_server_that_waits_to_found_a_cluster_causes_no_warning() {
     let cluster = Cluster::prepare(2);
     for id in 1..=2 {
@@ -98,7 +98,7 @@ fn a_single_server_starts_and_stops_without_a_warning() {
 }
 
 #[test]
-#[ignore = "waits until an absence has lasted ten seconds"]
+#[ignore = "slow: waits until an absence has lasted ten seconds"]
 fn a_peer_that_stays_away_after_its_goodbye_is_warned_about() {
     let cluster = Cluster::prepare_open(3);
     let last = start_and_stop(&cluster);

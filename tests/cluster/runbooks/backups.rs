@@ -7,7 +7,7 @@ use super::{BACK_UP, PIPES, RECOVER, RESTORE, SCHEDULE, SEARCH, UNDO, UNDO_WITHO
 use crate::support::{text, wait_for};
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn a_backup_is_taken_and_restored() {
     let site = Site::deploy(4, 10);
     let mut runbook = Runbook::open(BACK_UP);
@@ -87,7 +87,7 @@ fn recover_beside_the_worker(site: &Site) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn a_flushall_is_undone_with_and_without_the_disks() {
     let site = Site::prepare(3, 15);
     site.configure(Runbook::open(SCHEDULE).settings());

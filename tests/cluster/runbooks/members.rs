@@ -10,7 +10,7 @@ use super::{
 use crate::support::{text, wait_for};
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn the_readme_deploys_a_cluster_that_is_closed_to_the_network() {
     let (mut hosts, mut runbook) = (Hosts::new(4, 8), Runbook::open(DEPLOY_BRIEFLY));
     hosts.name = "db";
@@ -39,7 +39,7 @@ fn the_readme_deploys_a_cluster_that_is_closed_to_the_network() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn members_are_restarted_replaced_moved_added_and_removed() {
     let site = Site::deploy(6, 9);
     let mut check = Runbook::open(CHECK);

@@ -5,7 +5,7 @@ use super::site::{ALL, Site};
 use super::{LOST_MAJORITY, SKIP_ENTRY};
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn an_entry_is_skipped_and_a_lost_majority_is_rebuilt() {
     let site = Site::deploy(3, 11);
     skip_an_entry(&site);

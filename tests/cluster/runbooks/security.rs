@@ -42,7 +42,7 @@ fn assert_secured(site: &Site) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn a_cluster_is_secured_and_gets_new_certificates_and_a_new_password() {
     let site = open_site(12);
     secure_without_downtime(&site);
@@ -108,7 +108,7 @@ fn reset_the_password(site: &Site) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn certificates_from_openssl_work_beside_those_that_certs_signs_with_the_same_ca() {
     let site = open_site(13);
     site.configure(Runbook::open(SECURE).settings());

@@ -9,7 +9,7 @@ use super::{BENCHMARK, SYSTEMD};
 const SYSTEMCTL: &str = "#!/bin/bash\ntest -f \"/etc/systemd/system/${*: -1}.service\"\n";
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "root: creates namespaces"]
 fn the_servers_run_as_their_own_user_and_cannot_change_their_files() {
     let site = Site::prepare(3, 14);
     (2..=3).for_each(|host| site.give_files(host));

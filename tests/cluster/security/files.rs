@@ -22,7 +22,7 @@ fn check(cluster: &Cluster) -> Command {
 }
 
 #[test]
-#[ignore = "needs openssl"]
+#[ignore = "tools: needs openssl"]
 fn what_openssl_writes_is_read_or_refused_with_its_cause() {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_tls("");

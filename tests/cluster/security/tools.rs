@@ -111,7 +111,7 @@ fn the_tools_present_a_client_certificate() {
 }
 
 #[test]
-#[ignore = "runs a load through three reloads and three restarts"]
+#[ignore = "slow: runs a load through three reloads and three restarts"]
 fn certs_replaces_the_ca_of_a_running_cluster() {
     let cluster = start_with_files_from_certs(3, "");
     fs::copy(cluster.ca_file(), cluster.path().join("first.pem")).expect("a file");
@@ -137,7 +137,7 @@ fn certs_replaces_the_ca_of_a_running_cluster() {
 }
 
 #[test]
-#[ignore = "needs openssl"]
+#[ignore = "tools: needs openssl"]
 fn certs_signs_with_a_ca_from_openssl_and_passes_its_strict_checks() {
     let own_ca = "";
     for make_key in [

@@ -186,7 +186,7 @@ fn waiters_at_every_server_outlast_the_leader_and_share_the_elements() {
 }
 
 #[test]
-#[ignore = "waits for a server to notice that it is cut off"]
+#[ignore = "slow: waits for a server to notice that it is cut off"]
 fn a_wait_outlasts_the_deadline_and_a_snapshot_but_not_a_partition() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
@@ -220,7 +220,7 @@ fn a_wait_outlasts_the_deadline_and_a_snapshot_but_not_a_partition() {
 }
 
 #[test]
-#[ignore = "keeps a server cut off for a while"]
+#[ignore = "slow: keeps a server cut off for a while"]
 fn a_client_that_disconnects_before_its_server_has_caught_up_pops_nothing() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
@@ -244,7 +244,7 @@ fn a_client_that_disconnects_before_its_server_has_caught_up_pops_nothing() {
 }
 
 #[test]
-#[ignore = "opens hundreds of connections"]
+#[ignore = "slow: opens hundreds of connections"]
 fn many_waiters_need_no_threads_and_one_push_costs_one_pop() {
     const WAITERS: usize = 800;
     let cluster = Cluster::start(1);

@@ -43,7 +43,7 @@ fn a_stopped_script_names_its_limit_and_is_logged_and_counted() {
 }
 
 #[test]
-#[ignore = "keeps three servers busy for many seconds"]
+#[ignore = "slow: keeps three servers busy for many seconds"]
 fn endless_scripts_are_undone_and_cost_no_election() {
     let cluster = Cluster::prepare(3);
     cluster.limit("entry_time_ms = 1000");
@@ -75,7 +75,7 @@ fn endless_scripts_are_undone_and_cost_no_election() {
 }
 
 #[test]
-#[ignore = "keeps a server busy for ten seconds"]
+#[ignore = "slow: keeps a server busy for ten seconds"]
 fn slow_scripts_cause_a_snapshot() {
     let cluster = Cluster::start(1);
     let mut client = Connection::open(&cluster.address(cluster.leader()));

@@ -111,7 +111,7 @@ fn a_subscriber_that_would_miss_a_message_is_disconnected_even_while_it_is_block
 
 /// Without the rule, the two threads race, and the PUBLISH wins now and then.
 #[test]
-#[ignore = "depends on the scheduling of threads"]
+#[ignore = "slow: depends on the scheduling of threads"]
 fn a_publish_follows_an_unconfirmed_subscribe_on_another_connection() {
     let cluster = Cluster::start(1);
     let (mut writer, mut subscriber) = (publisher(&cluster, 1), open(&cluster, 1));
@@ -127,7 +127,7 @@ fn a_publish_follows_an_unconfirmed_subscribe_on_another_connection() {
 }
 
 #[test]
-#[ignore = "sends 200 MiB"]
+#[ignore = "slow: sends 200 MiB"]
 fn only_the_subscriber_that_does_not_read_is_disconnected() {
     let cluster = Cluster::prepare(1);
     cluster.limit("client_memory_bytes = 2000000000");
@@ -146,7 +146,7 @@ fn only_the_subscriber_that_does_not_read_is_disconnected() {
 }
 
 #[test]
-#[ignore = "waits for several election timeouts"]
+#[ignore = "slow: waits for several election timeouts"]
 fn a_server_that_is_cut_off_disconnects_its_subscribers_but_serves_sentinel_clients() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
@@ -171,7 +171,7 @@ fn a_server_that_is_cut_off_disconnects_its_subscribers_but_serves_sentinel_clie
 }
 
 #[test]
-#[ignore = "waits for several election timeouts"]
+#[ignore = "slow: waits for several election timeouts"]
 fn a_paused_server_is_not_counted_and_disconnects_its_subscribers_only_if_it_skips_entries() {
     let cluster = Cluster::prepare(3);
     cluster.set("storage", "snapshot_entries = 400\nlog_tail_bytes = 0");

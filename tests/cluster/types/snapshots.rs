@@ -115,7 +115,7 @@ fn fill(client: &mut Connection, add: &str, element: &str) {
 }
 
 #[test]
-#[ignore = "fills keys with a million elements, and measures pauses"]
+#[ignore = "speed: limits a pause"]
 fn a_snapshot_deletion_or_expiry_of_a_million_elements_pauses_no_client() {
     let cluster = Cluster::start(1);
     let mut client = connect(&cluster);

@@ -190,7 +190,7 @@ fn unread_replies_fit_beside_a_fragmented_heap() {
 /// The follower finds the scripts in its socket, and then gets a snapshot. It has no memory for
 /// two states and an entry.
 #[test]
-#[ignore = "keeps three servers busy; .ci/soak runs it"]
+#[ignore = "slow: keeps three servers busy"]
 fn a_follower_finishes_its_entries_before_it_loads_a_snapshot() {
     let servers = Servers::start(3, 128, &[]);
     let (leader, follower) = (servers.leader(), servers.leader() % 3 + 1);
@@ -263,7 +263,7 @@ fn writers_of_the_longest_value_take_turns_with_the_snapshots() {
 }
 
 #[test]
-#[ignore = "takes most descriptors of the process; .ci/soak runs it"]
+#[ignore = "slow: takes most descriptors of the process"]
 fn idle_connections_are_refused_before_they_fill_the_server() {
     const ATTEMPTS: usize = 9000;
     let servers = nearly_full();

@@ -101,7 +101,7 @@ fn a_server_with_a_flipped_bit_keeps_its_files_and_rejoins_only_once() {
 }
 
 #[test]
-#[ignore = "each replacement waits for the former server to be silent"]
+#[ignore = "slow: each replacement waits for the former server to be silent"]
 fn every_kind_of_damage_heals_and_no_copy_is_overwritten() {
     let (cluster, mut keys) = cluster_with_keys();
     let kinds: [fn(&Path); 6] = [

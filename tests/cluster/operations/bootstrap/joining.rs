@@ -6,7 +6,7 @@ use super::{command, server_id, start_with_file, wait_for_voters, wipe, write_an
 use crate::support::{Cluster, run};
 
 #[test]
-#[ignore = "waits for the former server to be silent"]
+#[ignore = "slow: waits for the former server to be silent"]
 fn a_joiner_waits_for_the_operator_and_then_listens_where_the_cluster_expects_it() {
     let (cluster, mut keys) = (Cluster::prepare(4), Vec::new());
     cluster.list_servers(1..=3);

@@ -12,7 +12,7 @@ fn a_wiped_majority_stops_founds_nothing_and_says_what_to_do() {
 }
 
 #[test]
-#[ignore = "waits for the verdict, and then for two admissions"]
+#[ignore = "slow: waits for the verdict, and then for two admissions"]
 fn the_advice_after_a_lost_majority_brings_the_data_back() {
     let (cluster, mut keys) = (Cluster::start(3), Vec::new());
     write_and_check(&cluster, 3, &mut keys);
@@ -41,7 +41,7 @@ fn lose_majority(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "waits before founding, and for the verdict"]
+#[ignore = "slow: waits before founding, and for the verdict"]
 fn a_member_outside_the_file_keeps_all_the_wiped_servers_from_founding() {
     let cluster = Cluster::prepare(4);
     let longer = cluster.list_servers(1..=3);

@@ -7,7 +7,7 @@ use super::{
 use crate::support::{Cluster, wait_for};
 
 #[test]
-#[ignore = "each replacement waits for the former server to be silent"]
+#[ignore = "slow: each replacement waits for the former server to be silent"]
 fn a_place_is_wiped_twice_and_then_two_of_five_at_once() {
     let (cluster, mut keys) = (Cluster::start(5), Vec::new());
     let mut servers = [1, 2, 3, 4, 5];
@@ -25,7 +25,7 @@ fn a_place_is_wiped_twice_and_then_two_of_five_at_once() {
 }
 
 #[test]
-#[ignore = "waits for the former server to be silent"]
+#[ignore = "slow: waits for the former server to be silent"]
 fn a_frozen_server_does_not_hold_up_a_replacement() {
     let (cluster, mut keys) = (Cluster::start(5), Vec::new());
     write_and_check(&cluster, 5, &mut keys);
@@ -42,7 +42,7 @@ fn a_frozen_server_does_not_hold_up_a_replacement() {
 }
 
 #[test]
-#[ignore = "waits for the reminder in the log"]
+#[ignore = "slow: waits for the reminder in the log"]
 fn a_duplicate_of_a_running_server_displaces_nobody() {
     let cluster = Cluster::prepare(4);
     cluster.list_servers(1..=3);
@@ -63,7 +63,7 @@ fn a_duplicate_of_a_running_server_displaces_nobody() {
 }
 
 #[test]
-#[ignore = "waits before founding"]
+#[ignore = "slow: waits before founding"]
 fn a_longer_file_on_the_new_hosts_grows_a_cluster_from_one_server_to_three() {
     let (cluster, mut keys) = (Cluster::prepare(3), Vec::new());
     let longer = cluster.list_servers(1..=1);

@@ -59,7 +59,7 @@ fn assert_keeps_its_copy(cluster: &Cluster, keys: &[String]) {
 }
 
 #[test]
-#[ignore = "starts a cluster for each role"]
+#[ignore = "slow: starts a cluster for each role"]
 fn a_rolled_back_follower_or_leader_catches_up() {
     for role in [Cluster::follower, Cluster::leader] {
         let cluster = Cluster::start(3);

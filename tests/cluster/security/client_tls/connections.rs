@@ -231,7 +231,7 @@ fn tls_buffers_count_against_the_memory_budget_until_they_are_empty() {
 /// Each idle connection has sent and received several long records before.
 #[cfg(target_os = "linux")]
 #[test]
-#[ignore = "2,000 connections take some seconds"]
+#[ignore = "slow: 2,000 connections take some seconds"]
 fn an_idle_tls_connection_takes_little_memory() {
     const CLIENTS: usize = 2000;
     let cluster = start("");

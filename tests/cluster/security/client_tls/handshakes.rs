@@ -148,7 +148,7 @@ fn on_a_full_server_new_tls_clients_replace_those_that_have_not_authenticated() 
 
 /// All connect before the first begins its handshake, so for a while all look stalled.
 #[test]
-#[ignore = "2,000 handshakes take some seconds"]
+#[ignore = "slow: 2,000 handshakes take some seconds"]
 fn a_burst_of_healthy_clients_all_get_in() {
     let cluster = prepare(NO_DEADLINE);
     cluster.init(1);

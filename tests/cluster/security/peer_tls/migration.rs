@@ -48,7 +48,7 @@ fn status_shows_how_far_a_plain_cluster_has_moved_to_tls() {
 }
 
 #[test]
-#[ignore = "twelve restarts take several seconds"]
+#[ignore = "slow: twelve restarts take several seconds"]
 fn rolling_restarts_turn_tls_on_and_off_under_load() {
     let cluster = start_plain();
     let load = Load::mixed(&cluster.addresses());
