@@ -1,28 +1,20 @@
 //! The top level stays short, and so do lines and the core's files.
 
-use std::fs;
+use std::process::Command;
 
 use crate::source::{assert_none, files, root};
 
-/// What the top level may hold besides dot files. Building and running create `target` and `data`.
-const TOP_LEVEL: [&str; 9] = [
-    "Cargo.toml",
-    "Cargo.lock",
-    "src",
-    "tests",
-    "cluster.toml",
-    "run_cluster.sh",
-    "README.md",
-    "target",
-    "data",
-];
+/// What the top level may hold besides dot files.
+const TOP_LEVEL: [&str; 7] =
+    ["Cargo.toml", "Cargo.lock", "src", "tests", "cluster.toml", "run_cluster.sh", "README.md"];
 
 #[test]
 fn the_top_level_is_short() {
-    for entry in fs::read_dir(root()).expect("the repository") {
-        let name = entry.expect("a directory entry").file_name();
-        let name = name.to_string_lossy();
-        let known = name.starts_with('.') || TOP_LEVEL.contains(&name.as_ref());
+    let git = Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output();
+    let tracked = String::from_utf8(git.expect("start git").stdout).expect("UTF-8");
+    assert!(tracked.contains("Cargo.toml"), "this check needs a git checkout");
+    for name in tracked.split_terminator('\0').filter_map(|path| path.split('/').next()) {
+        let known = name.starts_with('.') || TOP_LEVEL.contains(&name);
         assert!(known, "{name} does not belong at the top level");
     }
 }

@@ -1,4 +1,5 @@
 //! Rules about the repository that a test can check: structure, purity and documentation.
+//! They are static checks, which `cargo test --test tidy` runs, and plain `cargo test` does not.
 
 mod adapters;
 mod advice;
