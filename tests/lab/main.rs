@@ -1,22 +1,23 @@
 //! Runs every mutant on a pinned seed, and checks that it violates a property that its record
 //! names. Without the mutant, the same seed must pass.
 //!
-//! The seeds are in `tests/data/lab_seeds.txt`. If a change to the simulator invalidates them, find new
-//! ones with `UPDATE_LAB=1 cargo test --profile lab --features lab --test lab`.
+//! `tests/data/lab_seeds.txt` is a cache. If a seed no longer catches its mutant, the test searches
+//! for another seed and stores it.
 
 mod replays;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+use parking_lot::Mutex;
 use raft_server::lab::Rule;
 use raft_server::sim::lab::{Hit, find};
 use raft_server::sim::{Options, run_seed};
 
 /// Every mutant must be detected within this many seeds.
-const SEEDS_MAX: u64 = 20_000;
+const SEEDS_MAX: u64 = 2_000;
 
 /// As in `lab run` and `lab measure`.
 const STEPS: u64 = 15_000;
@@ -29,24 +30,23 @@ fn options(first_seed: u64, seeds: u64) -> Options {
     Options { first_seed, seeds, steps: STEPS, ..Options::default() }
 }
 
-/// Runs `work` for every rule on two threads. Returns the results in the order of the rules.
-fn for_each_rule<T: Send>(work: impl Fn(Rule) -> T + Sync) -> Vec<(Rule, T)> {
-    let next = AtomicUsize::new(0);
-    let one_thread = || {
-        let mut done = Vec::new();
-        while let Some(&rule) = Rule::ALL.get(next.fetch_add(1, Ordering::Relaxed)) {
-            done.push((rule, work(rule)));
+/// Runs `work` for every item, on all cores.
+fn in_parallel<K: Copy + Ord + Send + Sync, T: Send>(
+    items: &[K],
+    work: impl Fn(K) -> T + Sync,
+) -> BTreeMap<K, T> {
+    let (next, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                while let Some(&item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let result = work(item);
+                    results.lock().insert(item, result);
+                }
+            });
         }
-        done
-    };
-    let mut all: Vec<(Rule, T)> = thread::scope(|scope| {
-        let other = scope.spawn(one_thread);
-        let mut all = one_thread();
-        all.extend(other.join().expect("the worker does not panic"));
-        all
     });
-    all.sort_by_key(|(rule, _)| *rule);
-    all
+    results.into_inner()
 }
 
 /// Whether the violated property is one that the mutant's record names.
@@ -54,32 +54,14 @@ fn is_expected(rule: Rule, hit: &Hit) -> bool {
     rule.lesson().properties.contains(&hit.property())
 }
 
-/// Rewrites the seed file with a seed for each mutant that violates an expected property.
-fn update() {
-    let pinned = pinned();
-    let found = for_each_rule(|rule| {
-        // Keep the pinned seed if it still works.
-        let kept = pinned.get(rule.lesson().name).copied();
-        let still = |seed: u64| find(rule, &options(seed, 1)).filter(|hit| is_expected(rule, hit));
-        if let Some(hit) = kept.and_then(still) {
-            return Some(hit.seed);
-        }
-        let mut from = 0;
-        while let Some(hit) = find(rule, &options(from, SEEDS_MAX - from)) {
-            if is_expected(rule, &hit) {
-                return Some(hit.seed);
-            }
-            from += hit.seeds;
-        }
-        None
-    });
-    let line = |(rule, seed): (Rule, Option<u64>)| {
-        let name = rule.lesson().name;
-        let seed = seed.map_or("not-found".to_owned(), |seed| seed.to_string());
-        format!("{name} {seed}\n")
+/// The pinned seed if it still catches the mutant, or else the first seed that does.
+fn catching_seed(rule: Rule, pinned: Option<u64>) -> Option<u64> {
+    let hit = |seed| find(rule, &options(seed, 1)).filter(|hit| is_expected(rule, hit));
+    let search = || {
+        println!("{}: searching for a new seed", rule.lesson().name);
+        (0..SEEDS_MAX).find_map(hit)
     };
-    let lines: String = found.into_iter().map(line).collect();
-    std::fs::write(file(), lines).expect("the repository can be written");
+    pinned.and_then(hit).or_else(search).map(|hit| hit.seed)
 }
 
 fn pinned() -> BTreeMap<String, u64> {
@@ -95,42 +77,32 @@ fn pinned() -> BTreeMap<String, u64> {
 /// This also proves that each of the simulator's checkers can fail.
 #[test]
 fn every_mutant_is_detected() {
-    if std::env::var_os("UPDATE_LAB").is_some() {
-        update();
-    }
     let pinned = pinned();
-    assert_eq!(pinned.len(), Rule::ALL.len(), "each rule has one seed");
-    let replayed = for_each_rule(|rule| {
-        let seed = pinned[rule.lesson().name];
-        let (_, unmutated) = run_seed(&options(seed, 1), seed);
-        let hit =
-            |from, seeds| find(rule, &options(from, seeds)).filter(|hit| is_expected(rule, hit));
-        // Fall back to a short search, in case the simulator has changed.
-        let others = || {
-            eprintln!("{}: seed {seed} is outdated", rule.lesson().name);
-            let found = (0..400).find_map(|from| hit(from * 5, 5));
-            found.inspect(|hit| eprintln!("pin instead: {} {}", rule.lesson().name, hit.seed))
-        };
-        (seed, hit(seed, 1).or_else(others), unmutated)
-    });
-    let mut errors = Vec::new();
-    for (rule, (seed, hit, unmutated)) in replayed {
-        let name = rule.lesson().name;
-        if hit.is_none() {
-            errors.push(format!("{name}: not detected by seed {seed} or by a short search"));
-        }
-        if let Err(violation) = unmutated {
-            errors.push(format!("seed {seed} fails without a mutant: {violation:?}"));
+    let pin = |rule: Rule| pinned.get(rule.lesson().name).copied();
+    let found = in_parallel(Rule::ALL, |rule| catching_seed(rule, pin(rule)));
+    let seeds = Vec::from_iter(BTreeSet::from_iter(found.values().flatten().copied()));
+    for (seed, result) in in_parallel(&seeds, |seed| run_seed(&options(seed, 1), seed).1) {
+        assert_eq!(result, Ok(()), "seed {seed} fails without a mutant");
+    }
+
+    let (mut lines, mut missed, mut changed) = (String::new(), Vec::new(), 0);
+    for (rule, seed) in found {
+        changed += usize::from(seed != pin(rule));
+        match seed {
+            Some(seed) => lines += &format!("{} {seed}\n", rule.lesson().name),
+            None => missed.push(rule.lesson().name),
         }
     }
-    let how = "if the simulator has changed: UPDATE_LAB=1";
-    assert!(errors.is_empty(), "{}\n{how}", errors.join("\n"));
+    println!("{changed} of {} seeds have changed in {}", Rule::ALL.len(), file().display());
+    if changed > 0 || pinned.len() != Rule::ALL.len() {
+        std::fs::write(file(), lines).expect("the repository can be written");
+    }
+    assert!(missed.is_empty(), "none of {SEEDS_MAX} seeds detects {missed:?}");
 }
 
 #[test]
 fn names_are_unique_and_in_kebab_case() {
-    let names: std::collections::BTreeSet<&str> =
-        Rule::ALL.iter().map(|rule| rule.lesson().name).collect();
+    let names: BTreeSet<&str> = Rule::ALL.iter().map(|rule| rule.lesson().name).collect();
     assert_eq!(names.len(), Rule::ALL.len());
     for name in names {
         assert!(name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{name}");
