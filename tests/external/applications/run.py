@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Runs real libraries, unchanged, against a cluster of three. Each file in workloads/ uses one.
 
-tests/external/failures has the manual's settings and every kind of failure, but few jobs. With --kills, a
-backlog makes sure that jobs are in transit when a server dies.
+tests/external/failures has the manual's settings and every kind of failure, but few jobs.
+With --kills, a backlog makes sure that jobs are in transit when a server dies.
 
 The libraries are installed below target/applications, once. Needs python3 with venv, Node.js 20
 with npm, and Debian's ruby-sidekiq. RAFT_CLUSTER_BINARY names the server; without it, one is built.
@@ -20,12 +20,12 @@ import tempfile
 import time
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+
+import harness
+
 HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "redis"))
-
-import servers  # noqa: E402
-
-LIBRARIES = servers.TARGET / "applications"
+LIBRARIES = harness.TARGET / "applications"
 WORKLOADS = {it.stem: it for it in sorted(HERE.glob("workloads/*.*")) if it.stem != "support"}
 WITH_SENTINEL = ["bullmq_tasks", "celery_tasks", "sidekiq_jobs"]
 PROGRAMS = {".py": LIBRARIES / "python/bin/python", ".js": "node", ".rb": "ruby"}
@@ -103,7 +103,7 @@ class Workload:
 
 def leader_of(cluster):
     while True:
-        client = servers.Client(cluster.ports[0])
+        client = harness.Client(cluster.ports[0])
         _, address = client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
         if isinstance(address, list):
             return cluster.ports.index(int(address[1][1]))
@@ -112,7 +112,7 @@ def leader_of(cluster):
 
 def run_together(names, jobs):
     """Those that do not use Sentinel connect to a follower."""
-    with servers.Cluster(3, SETTINGS) as cluster, contextlib.ExitStack() as stack:
+    with harness.Cluster(3, SETTINGS) as cluster, contextlib.ExitStack() as stack:
         leader = cluster.ports[leader_of(cluster)]
         ports = sorted(cluster.ports, key=lambda port: port == leader)
         workloads = [stack.enter_context(Workload(name, ports, jobs)) for name in names]
@@ -122,7 +122,7 @@ def run_together(names, jobs):
 def run_with_kills(name, jobs):
     """Two kills in three are of the leader."""
     with (
-        servers.Cluster(3, SETTINGS) as cluster,
+        harness.Cluster(3, SETTINGS) as cluster,
         Workload(name, cluster.ports, jobs, True) as workload,
     ):
         for kills in itertools.count():

@@ -22,6 +22,10 @@ from http.client import HTTPConnection
 from pathlib import Path
 from statistics import median
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+
+import harness
+
 PACKAGES = {"etcd": "etcd-server", "h2load": "nghttp2-client", "redis-benchmark": "redis-tools"}
 HOST, OUR_PORTS, ETCD_PORTS = "127.0.0.1", (26401, 26402, 26403), (26421, 26422, 26423)
 LOADS = [("writes", 1), ("writes", 64), ("reads", 64)]
@@ -53,18 +57,19 @@ def etcd_metric(port: int, name: str) -> float:
 def start_servers(stack: ExitStack, binary: str) -> dict[int, subprocess.Popen[bytes]]:
     for port in (it + offset for it in OUR_PORTS + ETCD_PORTS for offset in (0, 10)):
         socket.create_server((HOST, port)).close()  # Otherwise another server could get the load.
-    config, commands, servers = '[cluster]\nid = "bench"\n', {}, {}
-    for number, port in enumerate(OUR_PORTS, 1):
-        config += f'[[server]]\nid={number}\nclient="{HOST}:{port}"\npeer="{HOST}:{port + 10}"\n'
-        commands[port] = [binary, "serve", "--bootstrap", f"--id={number}", f"--data={port}"]
-    Path("cluster.toml").write_text(config)
+    environment = {"PATH": os.environ["PATH"]}  # Both stores take settings from other variables.
+    ports = [{"client": it, "peer": it + 10} for it in OUR_PORTS]
+    ours = harness.Servers(binary, ".", "bench", ports)
+    stack.callback(ours.kill_all)
+    for place in ours.places:
+        ours.start(place, "--bootstrap", environment=environment)
+    commands, servers = {}, dict(zip(OUR_PORTS, ours.processes.values(), strict=True))
     members = ",".join(f"{it}=http://{HOST}:{it + 10}" for it in ETCD_PORTS)
     for port in ETCD_PORTS:
         client, peer = f"http://{HOST}:{port}", f"http://{HOST}:{port + 10}"
         commands[port] = ["etcd", f"--name={port}", f"--initial-cluster={members}"]
         commands[port] += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}"]
         commands[port] += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
-    environment = {"PATH": os.environ["PATH"]}  # Both stores take settings from other variables.
     for port, command in commands.items():
         with open(f"{port}.log", "w") as log:
             servers[port] = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
@@ -79,7 +84,8 @@ def find_leader(ports: tuple[int, ...], is_leader: Callable[[int], bool]) -> int
             if is_leader(port):
                 return port
         time.sleep(0.05)
-    raise OSError(f"no leader on the ports {ports}: {Path(f'{port}.log').read_text()[-1000:]}")
+    logs = "\n".join(it.read_text()[-1000:] for it in sorted(Path().glob("*.log")))
+    raise OSError(f"no leader on the ports {ports}: {logs}")
 
 
 def measure_ours(kind: str, clients: int, count: int) -> tuple[float, float]:

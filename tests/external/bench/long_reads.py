@@ -6,8 +6,13 @@ Use an empty server. The script writes keys that start with `long-reads:`, and t
 
 import argparse
 import multiprocessing
-import socket
+import sys
 import time
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+
+import harness
 
 PREFIX = "long-reads:"
 HASH, LIST = PREFIX + "hash", PREFIX + "list"
@@ -16,16 +21,10 @@ BATCH = 1000
 INTERVAL_SECONDS = 0.001
 
 
-def encode(*words):
-    return (f"*{len(words)}\r\n" + "".join(f"${len(str(it))}\r\n{it}\r\n" for it in words)).encode()
-
-
-class Client:
+class Client(harness.Client):
     def __init__(self, address):
         host, port = address.rsplit(":", 1)
-        self.socket = socket.create_connection((host.strip("[]"), int(port)), timeout=60)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.input = self.socket.makefile("rb")
+        super().__init__(int(port), host=host.strip("[]"))
 
     def read_header(self, command):
         line = self.input.readline()
@@ -34,7 +33,7 @@ class Client:
         return line
 
     def call(self, *words):
-        self.socket.sendall(encode(*words))
+        self.send([words])
         if self.read_header(words[0]).startswith(b"$"):
             self.input.readline()
 
@@ -43,7 +42,7 @@ def read_forever(address, words, count):
     """A PING marks the end of each reply, because parsing would leave the server idle."""
     client = Client(address)
     while True:
-        client.socket.sendall(encode(*words) + encode("PING"))
+        client.send([words, ["PING"]])
         tail = client.read_header(words[0])
         while not tail.endswith(b"+PONG\r\n"):
             if not (data := client.input.read1(1 << 20)):

@@ -3,69 +3,48 @@
 import contextlib
 import os
 import shutil
-import signal
 import subprocess
-import time
 from pathlib import Path
 
 import manual
 import redis
+from harness import Servers, wait_for
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 FIRST_PORTS = {"client": 7000, "peer": 7100, "http": 7200, "sentinel": 7300}
 
 
-def wait_for(condition, seconds):
-    """The first true result of the condition, or its last false one."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()) and time.monotonic() < deadline:
-        time.sleep(0.1)
-    return result
-
-
-class Cluster:
-    places = (1, 2, 3)
-
+class Cluster(Servers):
     def __init__(self, binary, mode):
-        self.binary, self.processes = binary, {}
         self.options = manual.REDIS_PY_TLS if mode == "tls" else {}
         # On a shared disk, another program's writes would add failures that nobody has planned.
         os.mkdir("data")
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "data"], check=True)
-        self.configure(mode)
-        for place in self.places:
-            self.tool("init", "--id", place)
+        ports = [self.ports(place) for place in (1, 2, 3)]
+        super().__init__(binary, ".", "failures", ports, self.settings(mode))
+        if mode == "tls":
+            Path("password").touch(mode=0o600)
+            Path("password").write_text(manual.PASSWORD)
+            self.tool("certs")
+        self.init()
         for place in self.places:
             self.start(place)
         self.wait_until_ready()
         # The first failure then takes the clients' master and their first sentinel at once.
         self.tool("leader", "transfer", 1)
 
-    def configure(self, mode):
-        text = '[cluster]\nid = "failures"\n[teaching]\nfaults = true\n'
+    def settings(self, mode):
+        text = "[teaching]\nfaults = true\n"
         text += manual.block("applications", "redeliver_pops")
         if mode == "cluster":
             text += "cluster_mode = true\n"
         if mode == "tls":
             text += '[tls]\n[auth]\npassword_file = "password"\n'
-        for place in self.places:
-            text += f'[[server]]\nid = {place}\ndata = "data/{place}"\n'
-            text += "".join(
-                f'{it} = "127.0.0.1:{port}"\n' for it, port in self.ports(place).items()
-            )
-        Path("cluster.toml").write_text(text)
-        if mode == "tls":
-            Path("password").touch(mode=0o600)
-            Path("password").write_text(manual.PASSWORD)
-            self.tool("certs")
+        return text
 
     def ports(self, place):
         return {name: first + place for name, first in FIRST_PORTS.items()}
-
-    def tool(self, *arguments):
-        result = subprocess.run([self.binary, *map(str, arguments)], capture_output=True, text=True)
-        assert result.returncode == 0, result
 
     def call(self, place, *command):
         options = {"socket_timeout": 20, "retry": Retry(NoBackoff(), 0), **self.options}
@@ -87,19 +66,6 @@ class Cluster:
 
     def wait_until_ready(self):
         self.tool("status", "--wait-ready", 60)
-
-    def start(self, place, *options):
-        with open(f"server-{place}.log", "a") as log:
-            command = [self.binary, "serve", "--id", str(place), *options]
-            self.processes[place] = subprocess.Popen(command, stdout=log, stderr=log)
-
-    def send_signal(self, place, number):
-        assert self.processes[place].poll() is None, f"server {place} has ended by itself"
-        self.processes[place].send_signal(number)
-
-    def stop(self, place, number=signal.SIGKILL):
-        self.send_signal(place, number)
-        self.processes[place].wait(60)
 
     def start_with_empty_disk(self, place):
         shutil.rmtree(f"data/{place}")

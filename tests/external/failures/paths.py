@@ -1,14 +1,16 @@
-"""Where the programs, their libraries and their logs are."""
+"""Where the programs, their libraries and their logs are. It also puts the harness on the path."""
 
-import os
+import sys
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+
+from harness import ROOT, TARGET
+
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[2]
 PROGRAMS = HERE / "programs"
 RECIPES = ROOT / "src/docs/recipes"
 
-TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 LOGS = TARGET / "failures/logs"
 RUST = TARGET / "failures/rust"
 LANGUAGES = TARGET / "clients/languages"

@@ -6,8 +6,8 @@ It has its own network namespace, so the manual's ports are free and packets can
 own PID namespace, so no process outlives it.
 
 Needs Linux with root or user namespaces, iproute2, nftables, haproxy, and what tests/clients/run
-and tests/external/applications/run.py need. RAFT_CLUSTER_BINARY names the server; without it, one is built.
-The logs of the last run are in target/failures/logs.
+and tests/external/applications/run.py need. RAFT_CLUSTER_BINARY names the server; without it,
+one is built. The logs of the last run are in target/failures/logs.
 """
 
 import argparse
@@ -19,6 +19,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from failures import FAILURES
 from paths import HERE, LOGS, PROGRAMS, PYTHON, ROOT, RUST, TARGET
+
+import harness
 
 WHOLE = {
     "sentinel": list(FAILURES),
@@ -49,13 +51,6 @@ def install(is_whole):
         subprocess.run(command, check=True)
 
 
-def server_binary():
-    if "RAFT_CLUSTER_BINARY" in os.environ:
-        return os.path.abspath(os.environ["RAFT_CLUSTER_BINARY"])
-    subprocess.run(["cargo", "build"], cwd=ROOT, check=True)
-    return TARGET / "debug/raft-server"
-
-
 def passes(binary, form, mode, failures):
     directory = LOGS / mode
     shutil.rmtree(directory, ignore_errors=True)
@@ -83,7 +78,7 @@ def main():
     install(arguments.whole)
     if arguments.install:
         return 0
-    binary = server_binary()
+    binary = harness.binary()
     os.environ["PYTHONPYCACHEPREFIX"] = str(TARGET / "applications/compiled")
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     with ThreadPoolExecutor(lanes) as pool:

@@ -19,7 +19,7 @@ FAILURE_S_MIN = 10 + 3
 # Together, the two exceed every limit in the manual, but not the time for which a disk can hang.
 RESUME_S_MAX = 40
 START_S_MAX = 120
-# The whole form needs a quiet machine. The short form runs beside compilers.
+# The whole form needs a quiet machine. The short form also runs on an unoptimized build.
 CLIENT_MARGIN_S = {"whole": 0, "short": 3}
 
 

@@ -10,13 +10,11 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from pathlib import Path
+
+from servers import TARGET
 
 VERSION = "8.8.0"
 RATTLER = "py-rattler==0.28.0"
-
-ROOT = Path(__file__).resolve().parents[3]
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 
 INSTALL_WITH_RATTLER = """
 import asyncio, sys, rattler

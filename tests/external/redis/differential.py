@@ -126,8 +126,8 @@ def main():
             if difference:
                 failures += 1
                 print(f"FAILED  seed {seed}, {difference}", flush=True)
-        cluster.kill()
-        cluster.start()
+        cluster.kill_all()
+        cluster.start_all()
         for port in cluster.ports:
             if not failures and (difference := compare_states(redis_port, port)):
                 failures += 1

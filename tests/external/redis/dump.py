@@ -72,8 +72,8 @@ def main():
         results = {"replies": check_replies(redis_port, cluster.ports[0])}
         for seed in seeds:
             results[f"seed {seed}"] = check_round_trip(seed, redis_port, cluster.ports[seed % 3])
-        cluster.kill()
-        cluster.start()
+        cluster.kill_all()
+        cluster.start_all()
         results["after a restart"] = differential.compare_states(redis_port, cluster.ports[0])
     failures = [f"FAILED  {name}, {text}" for name, text in results.items() if text]
     print(*failures, f"{len(seeds)} round trips, {len(failures)} differences", sep="\n")

@@ -13,7 +13,6 @@ import socket
 import subprocess
 import tempfile
 import threading
-import time
 import unittest
 from pathlib import Path
 
@@ -48,10 +47,7 @@ def digest(port):
 
 
 def wait_for(what, condition):
-    deadline = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.02)
+    assert servers.wait_for(condition, 30), f"timed out waiting until {what}"
 
 
 def answers(port, *command):
@@ -165,7 +161,7 @@ class Import(unittest.TestCase):
             # The server that the import connects to first dies at its first write.
             watcher = servers.Client(cluster.ports[0], 3)
             watcher.call("FEED", "")
-            victim = cluster.processes.pop(0)
+            victim = cluster.processes.pop(1)
             killer = threading.Thread(target=lambda: (watcher.read(), victim.kill(), victim.wait()))
             killer.start()
             code, report, progress = run_import(f"redis://127.0.0.1:{port}", cluster)
