@@ -1,29 +1,133 @@
 # shellcheck shell=bash
-# Shared by .ci/run and .ci/soak, which source it from the repository's root.
+# The runner of .ci/run and .ci/soak, which source it from the repository's root.
+source .ci/sections.sh
 
-# Each crate is compiled only once here, so the records for a later compilation would be wasted.
-export CARGO_INCREMENTAL=0
-# All seeds and the heavy loads, which need an optimized build.
-export RAFT_TEST_FULL=1 CARGO_PROFILE_TEST_OPT_LEVEL=1
+# The script that runs each section by default, the section's name, and what it checks. The
+# section a-b is the function run_a_b of .ci/sections.sh.
+SECTIONS='run  lint-format        rustfmt
+run  lint-scripts       shellcheck, ruff, mypy, rubocop, eslint and tsc
+run  lint-clippy        clippy, for every package and with the mutants
+run  lint-docs          rustdoc
+run  lint-tidy          the rules of the repository, and the manual
+run  test-build         builds the tests
+run  test-cargo         cargo test
+run  test-threads       the tests of connections without fast paths
+run  test-pollers       the tests of connections with four polling threads
+run  test-tls           the main fault tests with TLS and a password
+run  external-tools     Prometheus, HAProxy, twemproxy, systemd and OpenSSL
+run  external-clients   Redis clients and job queues
+run  external-redis     the same results as Redis; import, export, DUMP and RESTORE
+run  external-failures  recipes, job queues and clients under failures
+run  external-scratch   the exercise scratch
+run  external-browser   the dashboard
+soak mutants            the simulator catches every mutant
+soak sim-faults         the simulator on SIM_SEEDS seeds (default 1500), starting at SIM_FIRST
+soak sim-bootstrap      as many seeds with lost disks
+soak sim-leases         as many seeds with lease reads
+soak sim-other          the other tests of the simulator, with larger bounds
+soak sim-coverage       the simulator reaches every rare branch
+soak abort              the simulator reports a failed assertion in a build whose panics abort
+soak wide-raft          the exhaustive search with larger bounds
+soak wide-storage       the storage tests with larger bounds
+soak wide-fuzz          the fuzzers with larger bounds
+soak entries            random commands and scripts on 100 seeds, under a cap on memory
+soak faults             each kill, pause and restart repeated many times
+soak threads            all real-process tests without fast paths
+soak slow               the real-process tests that wait long or overload the machine
+soak secure             the real-process fault tests with TLS and a password
+soak old-builds         builds every release (needs the git history)
+soak upgrade            rolling upgrades from every release, under load
+soak memory-small       random loads on servers of 128 and 256 MiB
+soak memory-large       random loads on servers of 2 GiB (needs 8 GiB)
+soak memory-ulimit      the tests of the memory plan under a resource limit
+soak root               network partitions, the StatefulSet and full file systems (needs root)
+soak runbooks           the commands of the manual, on hosts made of namespaces (needs root)
+soak course-exercises   the exercises, and their grader against every mutant of their functions
+soak course-scratch     the grader of scratch against every design and mistake
+soak package            installs the output of cargo package, and uses it in an empty directory
+soak redis-suite        the tests of Redis against a cluster, and our client suite against Redis
+soak redis-seeds        many seeds of the comparison with Redis
+soak jobs               BullMQ, Celery and Sidekiq run 10,000 jobs each while servers are killed
+soak clients            recipes, job queues and clients under every failure (needs micromamba)
+soak laptop-1           the README in a fresh copy, as an ordinary user on a busy host of 16 cores
+soak laptop-2           a second round
+soak laptop-3           a third round
+soak laptop-clients     the job queues and the recipes on such an unoptimized build
+soak macos              cargo check for macOS (needs micromamba, or rustup with network access)
+soak speed-servers      the limits on pauses, latencies and restarts
+soak speed-entries      the limits on the time of an entry
+soak speed-grader       the limit on the time of grading'
 
-section() { printf '\n==== %s (at %d s) ====\n' "$*" "$SECONDS"; }
+logs=$target/ci
 
-as_root() { if [[ $(id -u) == 0 ]]; then "$@"; else sudo "$@"; fi; }
+usage() {
+    cat <<TEXT
+usage: .ci/$1 [--failed] [NAME]...
 
-# Prints those of the given Debian packages that are not installed.
-missing_packages() {
-    local package
-    for package in "$@"; do
-        dpkg-query --show --showformat '${Status}' "$package" 2>/dev/null |
-            grep -q 'ok installed' || echo "$package"
-    done
+Runs the named sections, or else those marked "$1". A name such as lint selects all of lint-*.
+--failed selects the sections that this script has failed or not reached, and not passed since.
+Only a failure in lint stops the later groups. The logs are in $logs.
+Needs an otherwise idle Debian or Ubuntu, Rust with rustfmt and clippy, and Node.js 20 or later
+with npm. It installs the rest.
+
+$SECTIONS
+TEXT
 }
 
-install_packages() {
-    local missing
-    missing=$(missing_packages "$@")
-    [[ -n $missing ]] || return 0
-    as_root apt-get update
-    # shellcheck disable=SC2086 # one word per package
-    as_root apt-get install --yes --no-install-recommends $missing
+# Prints the sections that the arguments select, in the order of the table.
+select_sections() { # select_sections SCRIPT ARGUMENT...
+    local owner name words=" ${*:2} "
+    while read -r owner name _; do
+        if [[ $# == 1 && $owner == "$1" || $words == *" $name "* || $words == *" ${name%%-*} "* ||
+            $words == *' --failed '* && -e $logs/$name.pending-$1 ]]; then
+            echo "$name"
+        fi
+    done <<<"$SECTIONS"
+}
+
+# A section stops at a failed command, unless it runs that command with `check`.
+check() { "$@" || { printf 'FAILED: %.200s\n' "$*"; section_status=1; }; }
+
+run_section() (
+    set -e
+    section_status=0
+    # The clusters of the soak stay on a real disk. Some of them would not fit in memory.
+    [[ $SECTIONS != *"soak $1 "* ]] || export TMPDIR=${TMPDIR:-/tmp}
+    "run_${1//-/_}"
+    exit "$section_status"
+)
+
+minutes() { printf '%3d:%02d' $(($1 / 60)) $(($1 % 60)); }
+
+main() { # main SCRIPT ARGUMENT...
+    local name names start result table='' has_lint_failed=false
+    local -A count=([passed]=0 [FAILED]=0 [skipped]=0)
+    for name in "${@:2}"; do
+        case $name in -h | --help) usage "$1"; return ;; --failed) continue ;; esac
+        [[ -n $(select_sections "$1" "$name") ]] ||
+            { echo "there is no section $name; see .ci/$1 --help" >&2; return 2; }
+    done
+    names=$(select_sections "$@")
+    mkdir -p -- "$logs"
+    # A section keeps this file until it passes, so --failed also resumes an interrupted run.
+    for name in $names; do touch -- "$logs/$name.pending-$1"; done
+
+    # In a condition, bash would ignore the `set -e` of the section.
+    set +e
+    trap 'exit 130' INT
+    for name in $names; do
+        start=$SECONDS result=skipped
+        if [[ $name == lint-* ]] || ! $has_lint_failed; then
+            printf '\n==== %s ====\n' "$name"
+            run_section "$name" </dev/null 2>&1 | tee -- "$logs/$name.log"
+            if ((PIPESTATUS[0] == 0)); then result=passed; else result=FAILED; fi
+        fi
+        [[ $result != passed ]] || rm -f -- "$logs/$name".pending-*
+        [[ $result != FAILED || $name != lint-* ]] || has_lint_failed=true
+        count[$result]=$((${count[$result]} + 1))
+        table+=$(printf '\n%-18s %-7s %s' "$name" "$result" "$(minutes $((SECONDS - start)))")
+    done
+    printf '%s\n%-26s %s\n' "$table" total "$(minutes "$SECONDS")"
+    echo "sections: ${count[passed]} passed, ${count[FAILED]} failed, ${count[skipped]} skipped"
+    [[ ${count[FAILED]} == 0 ]] || { echo "See $logs, then run: .ci/$1 --failed"; return 1; }
 }

@@ -1,5 +1,5 @@
 'use strict';
-// The rules for the files that .ci/run names. `run` installs eslint beside the clients.
+// The rules for the tests' Node.js programs. `run` installs eslint beside the clients.
 const { configs } = require('@eslint/js');
 
 module.exports = [
