@@ -47,6 +47,7 @@ fn the_manual_names_only_options_that_exist() {
         "durable",
         "example",
         "exclude",
+        "failed",
         "features",
         "kills",
         "ignore-encoding",
