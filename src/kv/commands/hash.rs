@@ -7,7 +7,7 @@ use super::support::{
 };
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
 use crate::kv::collections::Hash;
-use crate::kv::reply::{Reply, in_pairs};
+use crate::kv::reply::Reply;
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Hash;
@@ -90,7 +90,7 @@ fn get_many(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 
 fn get_all(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let pairs = reader.get::<Hash>(arguments.word()?)?.into_iter().flat_map(Hash::iter);
-    Ok(Reply::Map(in_pairs(reader.budget.values(pairs.flat_map(<[_; 2]>::from))?)))
+    Ok(Reply::Map(reader.budget.pairs(pairs)?))
 }
 
 /// HKEYS and HVALS
@@ -158,7 +158,7 @@ fn random_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let positions = sample.positions(hash.len(), reader.random, budget)?;
     let pairs = positions.into_iter().map(|position| hash.nth(position));
     Ok(match sample.with_values {
-        true => Reply::Pairs(in_pairs(budget.values(pairs.flat_map(<[_; 2]>::from))?)),
+        true => Reply::Pairs(budget.pairs(pairs)?),
         false => Reply::List(budget.values(pairs.map(|(field, _)| field))?),
     })
 }

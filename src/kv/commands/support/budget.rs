@@ -364,4 +364,13 @@ impl Budget {
     ) -> Result<Vec<Reply>, Failure> {
         values.into_iter().map(|value| self.value(value)).collect()
     }
+
+    /// Like `values`, for fields and their values. Pairing a list afterwards would copy it, and the
+    /// charges do not cover a second copy.
+    pub(in crate::kv) fn pairs<'a>(
+        &self,
+        pairs: impl Iterator<Item = (Slice<'a>, Slice<'a>)>,
+    ) -> Result<Vec<[Reply; 2]>, Failure> {
+        pairs.map(|(field, value)| Ok([self.value(field)?, self.value(value)?])).collect()
+    }
 }
