@@ -23,6 +23,11 @@ const STACK_BYTES: usize = 256 * 1024;
 
 const READ_BYTES: usize = 16 * 1024;
 
+/// Without fast paths, thousands of idle connections can each have a buffer. Beyond this many
+/// connections, a new buffer has [`FIRST_READ_BYTES`] until a read fills it.
+const FULL_BUFFERS_MAX: usize = 32;
+const FIRST_READ_BYTES: usize = 1024;
+
 /// A blocked read cannot be woken, but a refusal needs this thread to find the end of its pipeline.
 /// While one may arrive, no read blocks for longer than this.
 const REFUSAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -42,28 +47,35 @@ const READ_AHEAD_INTERVAL_MIN: Duration = Duration::from_micros(500);
 pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
     let ((reader, reader_wakeups), (writer, writer_wakeups)) = (notifier(), notifier());
     client.use_blocking_driver(reader, writer);
-    let spawn = |name: &str, body: fn(&Arc<Node>, &Arc<Client>, &Wakeups), wakeups: Wakeups| {
-        let (node, client) = (Arc::clone(node), Arc::clone(client));
-        let thread = thread::Builder::new().name(format!("{name}-{}", client.id.0));
-        let counted_body = move || {
-            node.memory.gauge.client_threads.fetch_add(1, Relaxed);
-            body(&node, &client, &wakeups);
-            node.memory.gauge.client_threads.fetch_sub(1, Relaxed);
-        };
-        thread.stack_size(STACK_BYTES).spawn(counted_body).map(drop)
-    };
-    spawn("client-write", client_writer::run, writer_wakeups)?;
-    spawn("client", run, reader_wakeups)
+    let are_many = node.clients.count() > FULL_BUFFERS_MAX;
+    // Allocated here, because the new thread would take whole pages for its first block of a size.
+    let buffer = vec![0; if are_many { FIRST_READ_BYTES } else { READ_BYTES }];
+    spawn("client-write", node, client, move |node, client| {
+        client_writer::run(node, client, &writer_wakeups)
+    })?;
+    spawn("client", node, client, move |node, client| run(node, client, &reader_wakeups, buffer))
 }
 
-fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
-    let (mut received, mut requests) = (Vec::new(), Vec::new());
-    let mut input = Input {
-        buffer: vec![0; READ_BYTES],
-        timeout: None,
-        is_checking: false,
-        read_ahead_at: Instant::now(),
+fn spawn(
+    name: &str,
+    node: &Arc<Node>,
+    client: &Arc<Client>,
+    body: impl FnOnce(&Arc<Node>, &Arc<Client>) + Send + 'static,
+) -> io::Result<()> {
+    let (node, client) = (Arc::clone(node), Arc::clone(client));
+    let thread = thread::Builder::new().name(format!("{name}-{}", client.id.0));
+    let counted_body = move || {
+        node.memory.gauge.client_threads.fetch_add(1, Relaxed);
+        body(&node, &client);
+        node.memory.gauge.client_threads.fetch_sub(1, Relaxed);
     };
+    thread.stack_size(STACK_BYTES).spawn(counted_body).map(drop)
+}
+
+fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups, buffer: Vec<u8>) {
+    let (mut received, mut requests) = (Vec::new(), Vec::new());
+    let mut input =
+        Input { buffer, timeout: None, is_checking: false, read_ahead_at: Instant::now() };
     loop {
         let now = Instant::now();
         let (next, report) =
@@ -106,6 +118,7 @@ struct Input {
 impl Input {
     /// Blocks until the thread is woken, or must look at the socket again.
     fn wait(&mut self, node: &Node, client: &Client, wakeups: &Wakeups, now: Instant) {
+        self.buffer.resize(READ_BYTES, 0);
         let status = client_driver::read_ahead(node, client, &mut self.buffer);
         if status != ReadAheadStatus::Drained {
             self.read_ahead_at = now;
@@ -145,10 +158,16 @@ impl Input {
             self.timeout = timeout;
         }
         let bytes_max = client_driver::read_bytes_max(node, client, report.is_unauthenticated)
-            .unwrap_or(READ_BYTES);
+            .unwrap_or(READ_BYTES)
+            .min(self.buffer.len());
         match client.turns.receive(&client.socket, &mut self.buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
-            Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
+            Ok(bytes) => {
+                received.extend_from_slice(&self.buffer[..bytes]);
+                if bytes == self.buffer.len() {
+                    self.buffer.resize(READ_BYTES, 0);
+                }
+            }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 self.is_checking = false;
