@@ -33,8 +33,9 @@ pub(crate) trait Supervisor {
     /// The read is about to have visited this many keys or elements in all.
     fn allows_work(&self, visits: usize) -> bool;
 
-    /// It is about to need this much in all, including the encoding of its reply.
-    fn allows_memory(&self, bytes: usize) -> bool;
+    /// It is about to need this much in all, including the encoding of its reply. For its
+    /// work so far, it may still allocate `later_bytes` without asking again.
+    fn allows_memory(&self, bytes: usize, later_bytes: usize) -> bool;
 }
 
 /// The execution of a query on a state that is too old for a linearizable read.

@@ -52,6 +52,7 @@ struct Memory {
     reply_bytes: Cell<usize>,
     /// Until the command ends.
     temporary_bytes: Cell<usize>,
+    reply_items: Cell<usize>,
     /// The longest value in the reply, which is not part of the sum.
     longest_value_bytes: Cell<usize>,
     /// It is that of a read outside the log, which is charged for what its reply copies.
@@ -61,6 +62,14 @@ struct Memory {
 impl Memory {
     fn left(&self) -> usize {
         self.bytes_max - self.kept_bytes.get() - self.reply_bytes.get() - self.temporary_bytes.get()
+    }
+
+    /// What a read may still allocate for its charges so far. Its lists may double, and its reply
+    /// is then encoded, but the two do not happen together.
+    fn later_bytes(&self, encoded_bytes: usize) -> usize {
+        let doubled_bytes = 2 * size_of::<Reply>() * self.reply_items.get();
+        let reply_bytes = doubled_bytes.max(encoded_bytes).min(self.reply_bytes.get() / 2);
+        reply_bytes + (self.kept_bytes.get() + self.temporary_bytes.get()) / 2
     }
 }
 
@@ -210,7 +219,8 @@ impl Budget {
     fn allocate(&self, bytes: usize, part: fn(&Memory) -> &Cell<usize>) -> Result<(), Failure> {
         let Some(memory) = &self.memory else { return Ok(()) };
         let total_bytes = || memory.bytes_max - memory.left() + bytes;
-        let is_refused = |it: &Rc<dyn Supervisor>| !it.allows_memory(total_bytes());
+        let later_bytes = || memory.later_bytes(self.reply_bytes.used.get());
+        let is_refused = |it: &Rc<dyn Supervisor>| !it.allows_memory(total_bytes(), later_bytes());
         if bytes > memory.left() || self.supervisor.as_ref().is_some_and(is_refused) {
             let bytes_max = memory.bytes_max;
             return Err(Failure::Error(InvalidRequest::CreatesTooMuch { bytes, bytes_max }.into()));
@@ -303,12 +313,18 @@ impl Budget {
             true => (with_items(ELEMENT_BYTES) - shared_bytes).saturating_mul(2), // also encoded
             false => with_items(ELEMENT_BYTES) - exempt_bytes,
         };
-        self.allocate(memory_bytes, |it| &it.reply_bytes)
+        self.allocate_reply(items, memory_bytes)
     }
 
     /// Charges for the memory of items that do not count toward the size of the reply.
     pub(in crate::kv) fn reply_items(&self, items: usize) -> Result<(), Failure> {
-        self.allocate(items.saturating_mul(ELEMENT_BYTES), |it| &it.reply_bytes)
+        self.allocate_reply(items, items.saturating_mul(ELEMENT_BYTES))
+    }
+
+    fn allocate_reply(&self, items: usize, bytes: usize) -> Result<(), Failure> {
+        self.allocate(bytes, |it| &it.reply_bytes)?;
+        self.memory.as_ref().inspect(|it| it.reply_items.update(|count| count + items));
+        Ok(())
     }
 
     /// Charges for a value or an element that a command stores and that is not among its arguments.

@@ -22,7 +22,7 @@ use crate::server::gateway::answer::Answer;
 
 const VISITS_PER_CHECK: usize = 4096;
 
-/// Memory is charged in steps of an eighth, and of at least this much.
+/// Memory is charged in steps of a sixteenth, and of at least this much.
 const STEP_BYTES_MIN: u64 = 32 * 1024;
 
 /// For the choice of a level, this much memory counts as one visit.
@@ -157,17 +157,16 @@ impl Attempt {
         is_closed || is_redis_client && is_late && self.client.socket.is_read_closed()
     }
 
-    fn grow(&self, bytes: usize) -> Result<(), Stop> {
+    fn grow(&self, bytes: usize, later_bytes: usize) -> Result<(), Stop> {
         let (reads, gauge) = (&self.node.memory.slow_reads, &self.node.memory.gauge);
         let Progress { charged_bytes, reserved_bytes, next_check, .. } = &self.progress;
         self.check(bytes / BYTES_PER_VISIT)?;
         next_check.set(0);
         let old_bytes = charged_bytes.get();
-        let step_bytes = (bytes as u64 - old_bytes).max(old_bytes / 8).max(STEP_BYTES_MIN);
+        let step_bytes = (bytes as u64 - old_bytes).max(old_bytes / 16).max(STEP_BYTES_MIN);
         charged_bytes.set(old_bytes + step_bytes);
         let all_bytes = reads.charged_bytes.fetch_add(step_bytes, SeqCst) + step_bytes;
-        // Half of the earlier charges is resident by now, and half is for the encoding.
-        let unused_bytes = old_bytes / 2 + step_bytes;
+        let unused_bytes = later_bytes as u64 + step_bytes;
         gauge.reserved_bytes.fetch_add(unused_bytes, SeqCst);
         gauge.reserved_bytes.fetch_sub(reserved_bytes.replace(unused_bytes), SeqCst);
 
@@ -223,8 +222,9 @@ impl Supervisor for Attempt {
         visits < self.progress.next_check.get() || self.allows(|| self.check(visits))
     }
 
-    fn allows_memory(&self, bytes: usize) -> bool {
-        bytes as u64 <= self.progress.charged_bytes.get() || self.allows(|| self.grow(bytes))
+    fn allows_memory(&self, bytes: usize, later_bytes: usize) -> bool {
+        bytes as u64 <= self.progress.charged_bytes.get()
+            || self.allows(|| self.grow(bytes, later_bytes))
     }
 }
 
