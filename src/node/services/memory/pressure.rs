@@ -33,9 +33,22 @@ pub fn connection_bytes(node: &Node) -> u64 {
     node.clients.count() as u64 * CONNECTION_BYTES + node.memory.gauge.client_thread_bytes()
 }
 
+pub fn refuses_connection(node: &Node) -> bool {
+    if !lacks_memory_for_connection(node) {
+        return false;
+    }
+    // A large reply that has just been sent stays resident until its pages are returned.
+    mimalloc::collect(true);
+    let refuses = lacks_memory_for_connection(node);
+    if refuses {
+        node.memory.shares.report_full(Pool::Connections);
+    }
+    refuses
+}
+
 /// Whether another connection would leave too little memory for an entry. A shortage that passes
 /// by itself is no reason, unless nearly nothing is left.
-pub fn refuses_connection(node: &Node) -> bool {
+fn lacks_memory_for_connection(node: &Node) -> bool {
     let (gauge, bytes) = (&node.memory.gauge, node.clients.count() as u64 * CONNECTION_BYTES);
     let is_passing = node.memory.slow_reads.has_work()
         || gauge.snapshots.is_running()
@@ -45,12 +58,7 @@ pub fn refuses_connection(node: &Node) -> bool {
     // it.
     let entry_bytes = gauge.plan.bytes(Pool::Entry).saturating_sub(gauge.client_thread_bytes());
     let kept_bytes = if is_passing { 0 } else { entry_bytes };
-    let refuses =
-        bytes > gauge.plan.bytes(Pool::Connections) && gauge.free_or_reserved_bytes() <= kept_bytes;
-    if refuses {
-        node.memory.shares.report_full(Pool::Connections);
-    }
-    refuses
+    bytes > gauge.plan.bytes(Pool::Connections) && gauge.free_or_reserved_bytes() <= kept_bytes
 }
 
 /// Whether the applier must wait before it goes on. `is_simple` says that it has only reads and
