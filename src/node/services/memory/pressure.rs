@@ -28,9 +28,15 @@ const UNREAD_WAIT_MAX: Duration = Duration::from_secs(1);
 /// What an idle connection takes, including the kernel's record of its socket.
 const CONNECTION_BYTES: u64 = 8 * 1024;
 
+/// The resident stack and heap pages of a connection's thread. If no pool counted them, they would
+/// look like fragmentation.
+const THREAD_RESIDENT_BYTES: u64 = 60 * 1024;
+
 /// What all connections would take if they were idle.
 pub fn connection_bytes(node: &Node) -> u64 {
-    node.clients.count() as u64 * CONNECTION_BYTES + node.memory.gauge.client_thread_bytes()
+    let gauge = &node.memory.gauge;
+    let resident_bytes = gauge.client_threads.load(Relaxed) * THREAD_RESIDENT_BYTES;
+    node.clients.count() as u64 * CONNECTION_BYTES + resident_bytes + gauge.client_thread_bytes()
 }
 
 pub fn refuses_connection(node: &Node) -> bool {
@@ -53,6 +59,7 @@ fn lacks_memory_for_connection(node: &Node) -> bool {
     let is_passing = node.memory.slow_reads.has_work()
         || gauge.snapshots.is_running()
         || gauge.entry.is_running()
+        || gauge.garbage_bytes.load(Relaxed) > 0
         || may_have_excess(node);
     // Few entries need their whole share, so the kernel's memory for the threads may come out of
     // it.
