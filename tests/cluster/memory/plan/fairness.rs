@@ -43,9 +43,13 @@ fn mset(keys: &[String], value_bytes: usize) -> Request {
 
 fn start_with_long_keys() -> Servers {
     let servers = start(256);
-    let keys = Vec::from_iter((0..LONG_KEYS).map(|it| format!("{it:a<LONG_KEY_BYTES$}")));
-    send(&servers, keys.chunks(2000).map(|keys| mset(keys, 1)));
+    set_long_keys(&servers, LONG_KEYS);
     servers
+}
+
+fn set_long_keys(servers: &Servers, count: usize) {
+    let keys = Vec::from_iter((0..count).map(|it| format!("{it:a<LONG_KEY_BYTES$}")));
+    send(servers, keys.chunks(2000).map(|keys| mset(keys, 1)));
 }
 
 /// A read that finds nothing, and so needs no memory. It compares `width` bytes at each position of
@@ -149,10 +153,13 @@ fn connections_beyond_their_share_are_accepted_during_a_large_read() {
 fn a_short_read_overtakes_long_reads() {
     // Just too many for the applier to read them itself.
     const ELEMENTS: usize = 5000;
-    let servers = start_with_long_keys();
+    let servers = start(256);
+    send(&servers, collection("set", "members", 100_000, 1));
+    // Reads that may have long replies are admitted only a few at a time, and would form no queue.
+    let count_members = format!("SINTERCARD 8{}", " members".repeat(8));
     send(&servers, collection("list", "recent", ELEMENTS, 0));
     let mut client = connect(&servers, Protocol::Resp);
-    let readers = make_busy(&servers, || Readers::start(&servers, 24, &slow_search(4), 1));
+    let readers = make_busy(&servers, || Readers::start(&servers, 24, &count_members, 1));
     assert_eq!(client.request("LRANGE recent 0 -1")[0], format!("*{ELEMENTS}"));
     readers.assert_most_are_unanswered();
 }
@@ -162,9 +169,7 @@ fn a_short_read_overtakes_long_reads() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn scripts_and_renewals_overtake_long_reads_on_a_fragmented_heap() {
     let (servers, mut random) = (start(128), Rng::with_seed(1));
-    for _ in 0..8 {
-        send(&servers, collection("list", "list", 50_000, 0));
-    }
+    set_long_keys(&servers, LONG_KEYS / 4);
     let mut client = connect(&servers, Protocol::Resp);
     let lease = client.integer("LEASE GRANT 86400000");
     let mut keys: Vec<String> = Vec::new();
@@ -174,7 +179,9 @@ fn scripts_and_renewals_overtake_long_reads_on_a_fragmented_heap() {
         keys = (0..22_000_000 / (bytes + 100)).map(|it| format!("{bytes}:{it}")).collect();
         send(&servers, keys.chunks(200).map(|keys| mset(keys, bytes)));
     }
-    let readers = make_busy(&servers, || Readers::start(&servers, 24, "LPOS list absent", 64));
+    // One read, because later reads would stay unanswered behind a script that waits.
+    let search = slow_search(LONG_KEY_BYTES / 2);
+    let readers = make_busy(&servers, || Readers::start(&servers, 1, &search, 1));
     assert_eq!(client.integer("EVAL return(redis.call('INCR','count')) 0"), 1);
     assert!(client.integer(&format!("LEASE RENEW {lease}")) > 0);
     readers.assert_most_are_unanswered();
