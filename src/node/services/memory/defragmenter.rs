@@ -87,11 +87,15 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
         pause(CHECK_INTERVAL);
         mimalloc::collect(false); // an idle allocator returns no pages by itself
         let server = node.server.read(ServerBytes::of);
-        let uncounted_bytes =
-            (node.memory.count_pools)(node, server)[Pool::Process as usize].used_bytes;
-        // A snapshot is charged with all growth, which hides fragmentation.
+        let count = || {
+            let pools = (node.memory.count_pools)(node, server);
+            [Pool::Process, Pool::SlowReads].map(|pool| pools[pool as usize].used_bytes)
+        };
+        let [uncounted_bytes, read_bytes] = count();
+        // A snapshot is charged with all growth, and a slow read in advance. Both hide
+        // fragmentation.
         if !gauge.snapshots.is_running() {
-            baseline_bytes = uncounted_bytes.min(baseline_bytes);
+            baseline_bytes = (uncounted_bytes + read_bytes).min(baseline_bytes);
         }
 
         let is_fragmented = baseline_bytes > gauge.plan.memory_bytes / REFUSAL_DIVISOR;
@@ -105,8 +109,15 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
         }
 
         let gain_bytes = (server.store_bytes / GAIN_DIVISOR).max(GAIN_BYTES_MIN);
+        // Pages that have just been freed need no pass.
+        let stays_uncounted = || {
+            mimalloc::collect(true);
+            let [bytes, _] = count();
+            bytes > baseline_bytes + gain_bytes
+        };
         let is_due = uncounted_bytes > baseline_bytes + gain_bytes
-            && (now >= next_pass || gauge.is_short_for(Pool::Entry));
+            && (now >= next_pass || gauge.is_short_for(Pool::Entry))
+            && stays_uncounted();
         if shared.is_requested.swap(false, Relaxed) || is_due {
             let (copying_time, met_slow_read) = run_pass(node, gain_bytes / 2, pause);
             next_pass = Instant::now() + copying_time * BACKOFF_FACTOR;
