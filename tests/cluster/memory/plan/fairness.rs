@@ -13,8 +13,9 @@ use socket2::SockRef;
 use super::bystanders::LONG_DEADLINE;
 use super::client::{Outcome, Request, request, request_with};
 use super::dataset::{collection, set_filler};
+use super::reports::wait_until_idle;
 use super::servers::{Servers, TIMEOUT};
-use crate::support::{Connection, Driver, Protocol};
+use crate::support::{Connection, Driver, Protocol, fast_paths};
 
 /// The keys that [`slow_search`] is slow on.
 const LONG_KEYS: usize = 40_000;
@@ -138,6 +139,10 @@ fn a_burst_of_messages_disconnects_no_subscriber() {
 fn connections_beyond_their_share_are_accepted_during_a_large_read() {
     let servers = start(256);
     send(&servers, (0..320).map(set_filler).chain(collection("hash", "users", 150_000, 95)));
+    if !fast_paths() {
+        // With two threads for each connection, the read needs nearly all memory that is left.
+        wait_until_idle(&servers);
+    }
     let _idle = Vec::from_iter((0..600).map(|_| connect(&servers, Protocol::Resp)));
     thread::scope(|scope| {
         let reader = scope.spawn(|| send(&servers, vec![request("HGETALL users"); 3]));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use super::MIB;
 use super::cap::Cap;
@@ -30,6 +31,20 @@ fn pools(servers: &Servers) -> BTreeMap<String, Pool> {
     let info = servers.call(1, "INFO memory").text();
     let lines = info.lines().filter_map(|line| line.strip_prefix("pool_"));
     lines.map(|line| parse(line).unwrap_or_else(|| panic!("not a pool: {line}"))).collect()
+}
+
+/// Waits until the snapshots and the defragmentation that earlier writes have caused are over.
+pub fn wait_until_idle(servers: &Servers) {
+    /// Longer than the interval at which the server decides on that work.
+    const IDLE: Duration = Duration::from_secs(2);
+    let mut busy_at = Instant::now();
+    servers.wait_for("the server is idle", || {
+        let pools = pools(servers);
+        if pools["snapshots"].used_bytes + pools["garbage"].used_bytes > 0 {
+            busy_at = Instant::now();
+        }
+        (busy_at.elapsed() > IDLE).then_some(())
+    });
 }
 
 #[test]
