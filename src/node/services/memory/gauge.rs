@@ -75,9 +75,12 @@ impl Gauge {
         self.client_threads.load(Relaxed) * THREAD_KERNEL_BYTES
     }
 
-    /// What the process may still allocate. Its own share is left as a margin.
+    /// What the process may still allocate. Its own share is left as a margin, of which the
+    /// kernel's memory for the connections' threads may take half.
     pub fn free_or_reserved_bytes(&self) -> u64 {
-        self.limit_bytes.saturating_sub(self.used_bytes() + self.plan.bytes(Pool::Process))
+        let share_bytes = self.plan.bytes(Pool::Process);
+        let margin_bytes = share_bytes - self.client_thread_bytes().min(share_bytes / 2);
+        self.limit_bytes.saturating_sub(self.used_bytes() + margin_bytes)
     }
 
     /// What is neither used nor reserved.
