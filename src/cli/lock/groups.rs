@@ -13,13 +13,16 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
 use serde::{Deserialize, Serialize};
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Groups {
     /// The process that holds the lock.
     supervisor: i32,
     /// The groups that are no part of the job, although the supervisor may have children in them.
     excluded: HashSet<i32>,
     pub ids: HashSet<i32>,
+    /// Once this is set, a group in any other session is a daemon, and no part of the job.
+    pub only_session: Option<i32>,
+    pub daemons: HashSet<i32>,
 }
 
 struct Process {
@@ -38,7 +41,7 @@ impl Groups {
         let _may_be_unsupported = rustix::process::set_child_subreaper(Some(getpid()));
         let supervisor = getpid().as_raw_pid();
         let others = processes().into_iter().filter(|it| [it.id, it.parent].contains(&supervisor));
-        Groups { supervisor, excluded: others.map(|it| it.group).collect(), ids: HashSet::new() }
+        Groups { supervisor, excluded: others.map(|it| it.group).collect(), ..Groups::default() }
     }
 
     /// Call it often: the id of an empty group can be given to an unrelated one.
@@ -57,24 +60,26 @@ impl Groups {
         {
             let member = candidates.swap_remove(position);
             parents.insert(member.id);
-            self.ids.insert(member.group);
+            if self.only_session.is_some_and(|session| session != member.session) {
+                self.ids.remove(&member.group);
+                self.daemons.insert(member.group);
+            } else {
+                self.ids.insert(member.group);
+            }
         }
     }
 
-    /// Excludes the groups outside the supervisor's session, and returns them.
-    pub fn exclude_daemons(&mut self) -> Vec<i32> {
+    /// Also excludes the processes that leave the supervisor's session later.
+    pub fn exclude_daemons(&mut self) {
+        self.only_session = read_process(self.supervisor).map(|it| it.session);
         self.discover();
-        let all = processes();
-        let session = all.iter().find(|it| it.id == self.supervisor).map(|it| it.session);
-        self.excluded
-            .extend(all.iter().filter(|it| Some(it.session) != session).map(|it| it.group));
-        self.ids.extract_if(|id| self.excluded.contains(id)).collect()
     }
 
     /// The groups of the supervisor's own children: the command, and the adopted orphans.
     pub fn topmost(&self) -> impl Iterator<Item = i32> {
         let children = processes().into_iter().filter(|it| it.parent == self.supervisor);
-        children.map(|it| it.group).filter(|id| !self.excluded.contains(id))
+        let members = children.filter(|it| self.only_session.is_none_or(|id| id == it.session));
+        members.map(|it| it.group).filter(|id| !self.excluded.contains(id))
     }
 
     pub fn signal_all(&mut self, signal: Signal) {

@@ -73,6 +73,11 @@ impl Job {
         self.watchdog.arm(&self.groups, deadline);
     }
 
+    pub fn exclude_daemons(&mut self) {
+        self.groups.exclude_daemons();
+        self.watchdog.arm(&self.groups, self.deadline);
+    }
+
     /// A process that starts a group, such as `timeout` or a nested lock, passes signals on to it.
     /// So only the topmost groups get the signal.
     pub fn forward(&mut self, signal: Signal) {
@@ -103,6 +108,9 @@ impl Job {
         self.foreground = None;
         if let Some(mut termination) = self.termination.take() {
             self.deliver(&mut termination);
+        } else if status.exited() {
+            // A command that exits by itself has meant to leave its daemons running.
+            self.exclude_daemons();
         }
         status.exit_status().or(status.terminating_signal().map(exit_code_after)).map(Ok)
     }

@@ -76,9 +76,9 @@ pub struct LockArguments {
     /// on one host only. Without --wait, it implies --no-wait
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     hold_at_least: Option<Duration>,
-    /// How long to wait for processes that outlast the command. Daemons in their own session are
-    /// then left running, and other processes are stopped
-    #[arg(long, value_name = "SECONDS", default_value = "20", value_parser = seconds)]
+    /// How long to wait for processes that outlast the command, before they are stopped. With 0,
+    /// the exit code is always the command's. Daemons in their own session are left running
+    #[arg(long, value_name = "SECONDS", default_value = "20", value_parser = seconds_or_zero)]
     linger: Duration,
     /// What GET shows while this process holds the lock [default: HOST:PID]
     #[arg(long, value_name = "TEXT")]
@@ -95,6 +95,13 @@ fn seconds(text: &str) -> Result<Duration, String> {
     match parse_duration(text, Duration::from_secs(1))? {
         seconds @ 1..=YEAR_S => Ok(Duration::from_secs(seconds)),
         _ => Err("it must be from a second to a year".to_owned()),
+    }
+}
+
+fn seconds_or_zero(text: &str) -> Result<Duration, String> {
+    match parse_duration(text, Duration::from_secs(1))? {
+        0 => Ok(Duration::ZERO),
+        _ => seconds(text),
     }
 }
 

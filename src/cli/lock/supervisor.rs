@@ -16,6 +16,9 @@ use crate::config::naming::list;
 /// The end of a pipeline often outlasts its script by a moment, and cron mails every message.
 const SILENT_LINGER: Duration = Duration::from_secs(2);
 
+/// A daemon may leave its session only just after the command has exited.
+const LINGER_MIN: Duration = Duration::from_millis(200);
+
 pub(super) struct Supervisor {
     pub job: Job,
     pub events: Receiver<Event>,
@@ -36,8 +39,10 @@ impl Supervisor {
     /// Returns when the lock can be released.
     pub fn run(mut self, linger: Duration) -> Result<i32, Failure> {
         let result = self.wait_for_job(linger);
-        let daemons = if result.is_ok() { self.job.groups.exclude_daemons() } else { Vec::new() };
-        let unfinished = self.job.groups.ids.clone();
+        if result.is_ok() {
+            self.job.exclude_daemons();
+        }
+        let (daemons, unfinished) = (self.job.groups.daemons.clone(), self.job.groups.ids.clone());
         self.job.stop(self.grace);
         let code = result?;
         if !daemons.is_empty() {
@@ -47,7 +52,7 @@ impl Supervisor {
             ));
         }
         hold_until(self.release_at, &self.events);
-        if unfinished.is_empty() {
+        if unfinished.is_empty() || linger.is_zero() {
             return Ok(code);
         }
         let unfinished = list(unfinished, " ");
@@ -66,7 +71,7 @@ impl Supervisor {
             }
         };
         let (exited_at, mut is_silent) = (uptime(), true);
-        while !self.job.has_ended() && uptime() < exited_at + linger {
+        while !self.job.has_ended() && uptime() < exited_at + linger.max(LINGER_MIN) {
             if is_silent && uptime() >= exited_at + SILENT_LINGER {
                 is_silent = false;
                 let groups = list(&self.job.groups.ids, " ");

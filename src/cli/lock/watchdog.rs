@@ -73,15 +73,15 @@ pub fn run() -> i32 {
     let (sender, orders) = channel::<(Groups, Duration)>();
     thread::spawn(move || {
         let parse = |line: io::Result<String>| serde_json::from_str(&line.ok()?).ok();
-        io::stdin().lines().map_while(parse).try_for_each(|it| sender.send(it))
+        io::stdin().lines().map_while(parse).try_for_each(|it| sender.send(it).ok())
     });
     let Ok((mut groups, mut deadline)) = orders.recv() else { return OK };
     loop {
         groups.remove_empty();
         match orders.recv_timeout(CLOCK_CHECK_INTERVAL) {
-            Ok((_, later)) => {
+            Ok((Groups { only_session, .. }, later)) => {
                 // The parent looks for new groups less often, so its list would be the older one.
-                deadline = later;
+                (deadline, groups.only_session) = (later, only_session);
                 groups.discover();
             }
             Err(RecvTimeoutError::Timeout) if uptime() < deadline => {}

@@ -103,11 +103,42 @@ fn a_process_in_another_group_or_session_does_not_outlive_the_lock() {
 fn a_daemon_is_named_and_left_running() {
     let cluster = &Cluster::start(1);
     let script = "echo $(setsid -f sh -c 'echo $$; exec sleep 60 >&- 2>&-')";
-    let (code, text) = run(cluster, "--linger 1", script);
+    let (code, text) = run(cluster, "--linger 1h", script);
     let id = text.lines().find_map(|line| line.parse().ok()).expect("the daemon's id");
     let state = std::fs::read_to_string(format!("/proc/{id}/stat")).expect("it exists");
     kill_process(Pid::from_raw(id).expect("a process id"), Signal::KILL).expect("it exists");
     assert!(!state.contains(") Z "), "{state}");
     assert!(code == Some(0) && text.contains(&format!("{id} go on without the lock")), "{text}");
     assert_eq!(cluster.client(1).retry("GET job"), "_");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "finding other groups needs /proc")]
+fn a_daemon_survives_whatever_ends_the_rest_of_the_job() {
+    let cluster = &Cluster::start(1);
+    let script = "echo $(setsid -f sh -c 'echo $$; exec sleep 60 >&- 2>&-'); \
+                  (while kill -0 $$ 2>&-; do sleep 0.1; done; echo alone; exec sleep 600) &";
+    for signal in [Some(Signal::TERM), None, Some(Signal::KILL)] {
+        let wrapper = Wrapper::start(cluster, "--linger 1h", script);
+        let id = wrapper.line().parse().expect("the daemon's id");
+        assert_eq!(wrapper.line(), "alone");
+        assert_eq!(run(cluster, "--wait 1", "true").0, Some(12));
+        match signal {
+            Some(signal) => wrapper.signal(signal),
+            None => assert_eq!(cluster.client(1).retry("DEL job"), ":1"),
+        }
+        assert_ne!(wrapper.exit_code(), Some(0));
+        let state = std::fs::read_to_string(format!("/proc/{id}/stat")).expect("it exists");
+        kill_process(Pid::from_raw(id).expect("a process id"), Signal::KILL).expect("it exists");
+        assert!(state.contains(") S "), "after {signal:?}: {state}");
+    }
+}
+
+#[test]
+fn without_lingering_the_rest_is_stopped_and_the_exit_code_is_the_commands() {
+    let cluster = &Cluster::start(1);
+    for code in [0, 7] {
+        let wrapper = Wrapper::start(cluster, "--linger 0", &format!("sleep 600 & exit {code}"));
+        assert_eq!(wrapper.exit_code(), Some(code));
+    }
 }
