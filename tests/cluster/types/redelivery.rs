@@ -1,11 +1,15 @@
 //! `redeliver_pops`: which popped elements return to their keys, and which do not.
 
+use std::net::Shutdown;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
 use socket2::SockRef;
 
-use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
 
 fn start(count: usize) -> Cluster {
     let cluster = Cluster::prepare(count);
@@ -314,4 +318,35 @@ fn a_graceful_stop_confirms_what_its_clients_have_received() {
     assert!(cluster.wait_exit(leader, REPLY_TIMEOUT).success());
     assert_eq!(other.integer("LLEN q"), 0);
     assert_eq!(dataset(&mut other), empty, "the element is still held");
+}
+
+#[test]
+fn a_graceful_stop_repeats_no_job_of_a_netcat_worker() {
+    const JOBS: usize = 5000;
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let (mut producer, own) = (open(cluster, cluster.leader()), cluster.follower());
+    producer.integer(&format!("RPUSH jobs{}", " job".repeat(JOBS)));
+    let received = AtomicUsize::new(0);
+    let take_job = || {
+        let mut worker =
+            Connection::try_open(&cluster.address(own), Protocol::Line, REPLY_TIMEOUT).ok()?;
+        worker.try_send("BLPOP jobs 1\n").ok()?;
+        worker.socket().shutdown(Shutdown::Write).ok()?;
+        (worker.try_reply().ok()?.len() == 3).then(|| received.fetch_add(1, Relaxed))
+    };
+    for _ in 0..3 {
+        let enough = received.load(Relaxed) + 50;
+        thread::scope(|scope| {
+            (0..8).for_each(|_| _ = scope.spawn(|| while take_job().is_some() {}));
+            wait_for("some jobs", REPLY_TIMEOUT, || {
+                (received.load(Relaxed) > enough).then_some(())
+            });
+            cluster.signal(own, Signal::TERM);
+        });
+        assert!(cluster.wait_exit(own, REPLY_TIMEOUT).success());
+        cluster.serve(own);
+        cluster.wait_until_settled();
+    }
+    let (received, left) = (received.into_inner(), producer.integer("LLEN jobs") as usize);
+    assert!(received + left <= JOBS, "{received} jobs were received, and {left} are left");
 }

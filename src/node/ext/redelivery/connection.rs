@@ -218,6 +218,9 @@ impl Pops {
 
     /// The driver is done with the connection, so the unsent replies will never be sent.
     pub(super) fn close(&mut self, is_outage: bool, now: Instant) {
+        // A client that had ended its input before the reply has not closed because of an error.
+        // Without the setting, a pop is held only to find out whether its client is still there.
+        let is_outage = is_outage && self.is_enabled && !self.has_left_early;
         self.closing = Some(Closing { at: now, is_outage, has_ended: false });
         let (mut ledger, sent) =
             (self.ledger.pops.lock(), self.in_transit.partition_point(Pop::is_sent));
