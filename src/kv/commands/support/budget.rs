@@ -53,6 +53,8 @@ struct Memory {
     /// Until the command ends.
     temporary_bytes: Cell<usize>,
     reply_items: Cell<usize>,
+    /// The part of a read's temporary memory that is in lists of a known length, which never grow.
+    fixed_bytes: Cell<usize>,
     /// The longest value in the reply, which is not part of the sum.
     longest_value_bytes: Cell<usize>,
     /// It is that of a read outside the log, which is charged for what its reply copies.
@@ -69,7 +71,8 @@ impl Memory {
     fn later_bytes(&self, encoded_bytes: usize) -> usize {
         let doubled_bytes = 2 * size_of::<Reply>() * self.reply_items.get();
         let reply_bytes = doubled_bytes.max(encoded_bytes).min(self.reply_bytes.get() / 2);
-        reply_bytes + (self.kept_bytes.get() + self.temporary_bytes.get()) / 2
+        let growing_bytes = self.temporary_bytes.get().saturating_sub(self.fixed_bytes.get());
+        reply_bytes + (self.kept_bytes.get() + growing_bytes) / 2
     }
 }
 
@@ -179,12 +182,13 @@ impl Budget {
     /// Charges for taking a step this many times.
     #[inline]
     pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
-        if self.memory.is_none() {
-            return Ok(());
-        }
+        let Some(memory) = &self.memory else { return Ok(()) };
         let price = step.price();
         self.surcharge(count.saturating_mul(price.visits))?;
         self.hold(count.saturating_mul(price.temporary_bytes))?;
+        if memory.is_read && count > 1 && matches!(step, Step::Collect | Step::Sort) {
+            memory.fixed_bytes.update(|bytes| bytes + count * price.temporary_bytes);
+        }
         self.allocate(count.saturating_mul(price.kept_bytes), |it| &it.kept_bytes)
     }
 

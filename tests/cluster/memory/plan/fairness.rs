@@ -243,3 +243,19 @@ fn a_long_read_stops_when_its_client_has_gone() {
         }
     }
 }
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_sort_that_fits_is_served_beside_small_scripts() {
+    let servers = start(256);
+    send(&servers, collection("list", "numbers", 1_000_000, 0));
+    let (mut sorter, mut other) =
+        (connect(&servers, Protocol::Resp), connect(&servers, Protocol::Resp));
+    thread::scope(|scope| {
+        let sort = scope.spawn(|| sorter.request("SORT_RO numbers DESC LIMIT 0 1"));
+        while !sort.is_finished() {
+            other.integer("EVAL return(redis.call('INCR','count')) 0");
+        }
+        assert_eq!(sort.join().expect("a reply"), ["*1", "+999999"]);
+    });
+}

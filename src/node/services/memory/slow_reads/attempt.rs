@@ -2,7 +2,8 @@
 //!
 //! A read may use the pool's share, and whatever is spare. One read at a time may also use the
 //! memory that is kept free for an entry (the *overdraft*), until the applier recalls it. A read
-//! that gets no more memory frees all that it has and starts again, so reads never deadlock.
+//! that gets no more memory frees all that it has and starts again, so reads never deadlock. Its
+//! last start is not recalled, or a stream of small scripts would keep it from ever finishing.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -56,6 +57,7 @@ struct Attempt {
     queued_at: Instant,
     level: Cell<usize>,
     has_overdraft: Cell<bool>,
+    is_last_start: Cell<bool>,
     progress: Progress,
 }
 
@@ -83,6 +85,7 @@ pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
         queued_at: read.queued_at,
         level: Cell::new(level),
         has_overdraft: Cell::new(false),
+        is_last_start: Cell::new(false),
         progress: Progress::default(),
     });
     let reply = match attempt.run_with_restarts(&read) {
@@ -107,6 +110,7 @@ impl Attempt {
             if restarts > 0 {
                 self.prepare_restart();
             }
+            self.is_last_start.set(restarts == RESTARTS_MAX);
             let is_short = || restarts > 0 || gauge.is_short_for(Pool::Entry);
             pressure::wait_while(node, || is_short() && pressure::has_unread_excess(node));
             self.check(0)?;
@@ -140,7 +144,10 @@ impl Attempt {
             Err(Stop::ClientIsGone)
         } else if reads.must_drop_views.load(Relaxed) {
             Err(Stop::ViewIsTooOld)
-        } else if progress.recalls.replace(recalls) != recalls && self.is_large() {
+        } else if progress.recalls.replace(recalls) != recalls
+            && self.is_large()
+            && !self.is_last_start.get()
+        {
             Err(Stop::Memory)
         } else if level == self.level.get() || reads.try_move(self.level.get(), level) {
             self.level.set(level);
