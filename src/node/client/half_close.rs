@@ -1,11 +1,12 @@
-//! A FEED or a blocking command whose client has stopped sending.
+//! A FEED, a long read or a blocking command whose client has stopped sending.
 //!
 //! A client that shuts down its sending side, as `nc -N` does, and one that closes its socket look
 //! the same: the input ends. The feed goes on for both, and only a later error on the socket shows
-//! that nobody is listening. So does the wait of a line client. Any other blocked client counts as
-//! disconnected, because an element that is popped for nobody is lost.
+//! that nobody is listening. So do a long read and the wait of a line client. Any other blocked
+//! client counts as disconnected, because an element that is popped for nobody is lost.
 
 use std::io;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rustix::net::{SendFlags, send};
@@ -23,7 +24,7 @@ impl Client {
     /// The driver has read the end of the input.
     pub fn end_of_input(&self) {
         self.with_connection(|connection| connection.end_of_input());
-        if self.outlives_input() && self.fails_probe() {
+        if self.outlives_input() && self.fails_first_probe() {
             self.abort();
         }
         blocking::disconnects::abort_if_waiter_is_gone(self);
@@ -47,7 +48,21 @@ impl Client {
         blocking::disconnects::abort_if_waiter_is_gone(self);
     }
 
+    /// Call it repeatedly after the end of the input.
+    pub fn abort_if_closed(&self) {
+        let _probing = self.probing.lock();
+        if self.fails_first_probe() || self.take_socket_error() {
+            self.abort();
+        }
+    }
+
+    /// A second urgent byte would turn an unread first one into ordinary data.
+    fn fails_first_probe(&self) -> bool {
+        !self.was_probed.swap(true, Relaxed) && self.fails_probe()
+    }
+
     pub fn fails_probe(&self) -> bool {
+        self.was_probed.store(true, Relaxed);
         self.probe().inspect_err(|error| receipts::socket_failed(self, error.kind())).is_err()
     }
 

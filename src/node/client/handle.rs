@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -42,6 +43,7 @@ pub struct Client {
     /// Held from probing a blocked client's socket until the result has been acted on. Only one
     /// thread sees the socket's error, so another must not conclude meanwhile that there is none.
     pub probing: Mutex<()>,
+    pub(super) was_probed: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -112,6 +114,7 @@ impl Client {
             turns,
             stats,
             probing: Mutex::new(()),
+            was_probed: AtomicBool::new(false),
             state,
         }
     }

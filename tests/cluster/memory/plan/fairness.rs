@@ -259,3 +259,24 @@ fn a_sort_that_fits_is_served_beside_small_scripts() {
         assert_eq!(sort.join().expect("a reply"), ["*1", "+999999"]);
     });
 }
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn the_long_read_of_a_half_closed_client_is_answered_last() {
+    // A server of this size runs one such read at a time.
+    let servers = start(128);
+    set_long_keys(&servers, LONG_KEYS);
+    let [mut client, mut other] = [(); 2].map(|()| connect(&servers, Protocol::Resp));
+    make_busy(&servers, || client.send(&Protocol::Resp.encode(&slow_search(LONG_KEY_BYTES / 2))));
+    client.half_close();
+    // The read keeps its priority for a second, however fast the machine is.
+    servers.pause(1);
+    thread::sleep(Duration::from_secs(1));
+    servers.bring_back(1);
+    thread::scope(|scope| {
+        let long_read = scope.spawn(|| client.read_to_end());
+        assert_eq!(other.request(&slow_search(20)), ["*0"]);
+        assert!(!long_read.is_finished(), "{:?} came first", long_read.join());
+        assert_eq!(long_read.join().expect("a reply"), "*0\r\n");
+    });
+}

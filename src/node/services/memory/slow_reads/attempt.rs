@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{LEVEL_VISITS_MAX, Read, unexplained_bytes};
+use super::{LEVEL_VISITS_MAX, LEVELS, Read, unexplained_bytes};
 use crate::config::memory::Pool;
 use crate::kv::reply::{Reply, Supervisor};
 use crate::node::client::Client;
@@ -35,7 +35,7 @@ const RESTARTS_MAX: u32 = 3;
 const RESTART_PAUSE: Duration = Duration::from_millis(50);
 
 /// A longer wait is listed as a problem. A Redis client that has ended its input gets this long
-/// for its reply, and then counts as gone.
+/// for its reply, and its read then gets the lowest priority.
 const LONG_WAIT: Duration = Duration::from_secs(1);
 
 /// It is not TRYAGAIN, because later requests of the pipeline may have been executed.
@@ -46,6 +46,8 @@ const NO_MEMORY: &str = "OOM this read needs more memory than the server has fre
 enum Stop {
     /// The read must wait for this level.
     Level(usize),
+    /// Its client may be gone, and the read of another client waits.
+    GivesWay,
     Memory,
     ViewIsTooOld,
     ClientIsGone,
@@ -91,7 +93,10 @@ pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
     let reply = match attempt.run_with_restarts(&read) {
         Ok(reply) => reply,
         Err(Stop::Level(level)) => return reads.queue(level, read),
-        Err(Stop::ClientIsGone) => Reply::err("this long read was stopped at the end of the input"),
+        Err(Stop::GivesWay) => return reads.queue(LEVELS - 1, Read { gives_way: true, ..read }),
+        Err(Stop::ClientIsGone) => {
+            Reply::err("this long read was stopped, because its client has left")
+        }
         Err(Stop::Memory | Stop::ViewIsTooOld) => {
             reads.limit.report_full();
             Reply::error(NO_MEMORY)
@@ -140,10 +145,16 @@ impl Attempt {
         progress.next_check.set(visits + VISITS_PER_CHECK);
         let recalls = reads.recalls.load(Relaxed);
         let level = LEVEL_VISITS_MAX.partition_point(|max| *max < visits).max(self.level.get());
-        if self.is_client_gone() {
+        let may_be_gone = self.may_client_be_gone();
+        if may_be_gone {
+            self.client.abort_if_closed();
+        }
+        if self.client.with_connection(|it| it.is_closed()) {
             Err(Stop::ClientIsGone)
         } else if reads.must_drop_views.load(Relaxed) {
             Err(Stop::ViewIsTooOld)
+        } else if may_be_gone && reads.is_wanted(self.level.get()) {
+            Err(Stop::GivesWay)
         } else if progress.recalls.replace(recalls) != recalls
             && self.is_large()
             && !self.is_last_start.get()
@@ -157,11 +168,10 @@ impl Attempt {
         }
     }
 
-    fn is_client_gone(&self) -> bool {
-        let (is_closed, is_redis_client) =
-            self.client.with_connection(|it| (it.is_closed(), it.session().is_redis_client()));
-        let is_late = clock::since(self.queued_at) > LONG_WAIT;
-        is_closed || is_redis_client && is_late && self.client.socket.is_read_closed()
+    fn may_client_be_gone(&self) -> bool {
+        clock::since(self.queued_at) > LONG_WAIT
+            && self.client.with_connection(|it| it.session().is_redis_client())
+            && self.client.socket.is_read_closed()
     }
 
     fn grow(&self, bytes: usize, later_bytes: usize) -> Result<(), Stop> {

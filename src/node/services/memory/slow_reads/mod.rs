@@ -64,6 +64,8 @@ struct Read {
     client: Arc<Client>,
     query: LongQuery,
     queued_at: Instant,
+    /// Its client may be gone, so it runs only while no other read waits.
+    gives_way: bool,
 }
 
 impl SlowReads {
@@ -107,7 +109,8 @@ impl SlowReads {
     fn queue_next_read(&self, client: &Arc<Client>) {
         match client.with_connection(Connection::next_long_query) {
             Some(query) => {
-                self.queue(0, Read { client: Arc::clone(client), query, queued_at: clock::now() });
+                let (client, queued_at) = (Arc::clone(client), clock::now());
+                self.queue(0, Read { client, query, queued_at, gives_way: false });
             }
             None => _ = self.pending.fetch_sub(1, Relaxed),
         }
@@ -125,7 +128,14 @@ impl SlowReads {
     fn take(&self, levels: &mut [Level]) -> Option<(usize, Read)> {
         let level = levels.iter().position(|it| self.has_capacity(it) && !it.waiting.is_empty())?;
         levels[level].running += 1;
-        Some((level, levels[level].waiting.pop_front()?))
+        let waiting = &mut levels[level].waiting;
+        let next = waiting.iter().position(|read| !read.gives_way).unwrap_or(0);
+        Some((level, waiting.remove(next)?))
+    }
+
+    /// Whether a read with the usual priority waits for this level.
+    fn is_wanted(&self, level: usize) -> bool {
+        self.levels.lock()[level].waiting.iter().any(|read| !read.gives_way)
     }
 
     /// Moves a running read to another level, unless that is busy.
