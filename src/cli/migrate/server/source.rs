@@ -15,7 +15,7 @@ use crate::cli::migrate::source::{Batch, Caveats, Source, Visit, batches};
 pub struct ServerSource {
     link: Link,
     sharding: Sharding,
-    reports_leases: bool,
+    leases: leases::Leases,
 }
 
 impl ServerSource {
@@ -45,8 +45,8 @@ impl ServerSource {
         if let Sharding::Shard(slots) = &sharding {
             report.not_copied.extend(scope.limit_to_shard(slots, "import"))?;
         }
-        let reports_leases = leases::detect(&mut link, report)?;
-        Ok(ServerSource { link, sharding, reports_leases })
+        let leases = leases::detect(&mut link, &info, report)?;
+        Ok(ServerSource { link, sharding, leases })
     }
 
     /// Reads INFO, and notes any reason not to rely on the server.
@@ -73,7 +73,7 @@ impl Source for ServerSource {
                 for keys in batches(&page) {
                     let read = &mut |keys: &[Key]| {
                         let mut found = read::keys(link, keys)?;
-                        if self.reports_leases {
+                        if self.leases.are_reported {
                             leases::add_deadlines(link, &keys[..found.len()], &mut found)?;
                         }
                         Ok(found)
