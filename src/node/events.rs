@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use super::client::connection::TurnReport;
@@ -144,6 +145,9 @@ pub fn batch_applied(
         return Vec::new();
     }
     node.stats.batch_applied(machine, restored_at.is_some());
+    if restored_at.is_some() || !events.iter().all(Event::is_message) {
+        node.stats.last_change_index.store(machine.applied_index() + offset, Relaxed);
+    }
     node.settings.store_limit.observe_store(machine);
     if !applied.is_simple || node.scripts.has_dropped_scripts(machine) {
         node.scripts.follow(machine);

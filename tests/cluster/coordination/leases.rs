@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::{HOUR_MS, grant, wait_until};
-use crate::support::{Cluster, Connection};
+use crate::support::{Cluster, Connection, run};
 
 /// Grants a lease, and puts a key under it in the same entry.
 fn register(cluster: &Cluster, key: &str, ttl: Duration) -> i64 {
@@ -123,4 +123,22 @@ fn a_holder_repeats_its_lock_at_maxmemory() {
         assert_eq!(client.integer(&format!("LOCK job first LEASE {lease}{wait}")), token);
         assert!(client.call(&format!("LOCK new v LEASE {lease}{wait}")).starts_with("-OOM"));
     }
+}
+
+#[test]
+fn a_source_that_only_renews_a_lease_counts_as_unchanged_in_an_import() {
+    let (source, target) = (&Cluster::start(1), &Cluster::start(1));
+    let (lease, mut client) = (grant(source, 1, HOUR_MS), Connection::open(&source.address(1)));
+    let before = client.info("raft_last_change_index");
+    let pairs: String = (0..2000).map(|number| format!(" {number} v")).collect();
+    assert_eq!(client.call(&format!("MSET{pairs}")), "+OK");
+    assert!(client.info("raft_last_change_index") > before);
+    thread::scope(|scope| {
+        let import =
+            scope.spawn(|| run(target, &format!("import redis://{}", source.address(1)), 0));
+        while !import.is_finished() {
+            client.integer(&format!("LEASE RENEW {lease}"));
+        }
+    });
+    assert_eq!(target.client(1).retry("DBSIZE"), ":2000");
 }

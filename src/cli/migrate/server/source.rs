@@ -84,9 +84,10 @@ impl Source for ServerSource {
             caveats.doubts.extend(scan.hidden(link, &before, keys_expected)?);
         }
         let after = self.examine(&mut caveats)?;
-        let has_moved = before.change_marker() != after.change_marker();
+        let [first, last] = [&before, &after].map(|it| it.change_marker(self.leases.may_exist));
+        let has_moved = first != last;
         caveats.has_changed = has_moved && before.is_within(scope) && after.is_within(scope);
-        caveats.may_have_changed = has_moved || after.change_marker().is_none();
+        caveats.may_have_changed = has_moved || last.is_none();
         Ok(caveats)
     }
 

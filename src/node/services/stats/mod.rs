@@ -73,6 +73,8 @@ pub struct Stats {
     /// The same two counts for leases.
     pub expired_leases: AtomicU64,
     lease_expirations: AtomicU64,
+    /// The end of the last batch that has changed a key, or 0 if none has since the start.
+    pub last_change_index: AtomicU64,
     /// For each database, its keys and those among them that have a deadline.
     pub key_counts: [(AtomicUsize, AtomicUsize); DATABASES],
 }

@@ -190,6 +190,7 @@ fn raft_section(node: &Node, status: &StatusReport) -> Vec<String> {
         format!("raft_commit_index:{}", status.commit),
         format!("raft_applied_index:{}", status.applied),
         format!("raft_last_index:{}", status.last_index),
+        format!("raft_last_change_index:{}", node.stats.last_change_index.load(Relaxed)),
         format!("raft_durable_index:{}", status.durable_index),
         format!("raft_first_index:{}", status.first_index),
         format!("raft_snapshot_index:{}", status.snapshot),
