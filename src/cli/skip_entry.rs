@@ -60,6 +60,13 @@ pub fn run(arguments: &SkipEntryArguments) -> Result<i32, Failure> {
                  add --force"
             )));
         }
+        if !force && entry.index <= CommittedFile::of_compaction(directory).read_index() {
+            return Err(refusal(format!(
+                "{server} has executed entry {entry} before, which is {request}. A client may have \
+                 been told that it succeeded. If the server now dies there at every start, and \
+                 more memory does not help, add --force"
+            )));
+        }
         skipped.insert(entry);
         format!(
             "{server} will apply entry {entry} as a request that failed: {request}. Do the same \

@@ -262,6 +262,7 @@ pub fn has_unfinished_work(node: &Node) -> bool {
 
 /// A graceful shutdown has ended with `result`. Returns what the server exits with.
 pub fn stopped(node: &Node, result: Result<(), ServeError>) -> Result<(), ServeError> {
+    replay::watch::withdraw_record();
     rollback::record(node)?;
     backups::log_archiver::wait_until_archived(node);
     result.inspect(|()| node.membership.store_latest())

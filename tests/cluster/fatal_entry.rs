@@ -2,6 +2,10 @@
 //! all the memory that a process allocates.
 
 use std::time::Duration;
+use std::{fs, thread};
+
+use rustix::process::Signal;
+use serde_json::Value;
 
 use crate::support::{Cluster, Connection, finish, text, tool, wait_for};
 
@@ -138,4 +142,51 @@ fn mistakes_are_refused_or_stop_the_server_that_disagrees() {
     wait_for("a snapshot", TIMEOUT, || cluster.status(3).filter(|it| it.snapshot >= index));
     cluster.kill(3);
     assert_skip(&cluster, 3, &[&entry, "--force"], 12, "is past entry");
+}
+
+#[test]
+fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
+    let cluster = &Cluster::prepare(1);
+    cluster.set("storage", "log_tail_bytes = 0");
+    cluster.start_all();
+    let mut client = Connection::open(&cluster.address(1));
+    for _ in 0..4 {
+        client.integer("EVAL \"for i = 1, 300000 do end return redis.call('INCR', 'k')\" 0");
+    }
+    let read =
+        |name| serde_json::from_slice::<Value>(&fs::read(cluster.data(1).join(name)).ok()?).ok();
+    let last = cluster.status(1).expect("a running server").applied;
+    wait_for("a compaction", TIMEOUT, || {
+        client.call(&format!("SET filler {}", "x".repeat(60_000)));
+        read("compacted.json").filter(|_| cluster.status(1).is_some_and(|it| it.first_index > last))
+    });
+    cluster.kill(1);
+
+    let blamed_script = || {
+        let entry = read("applying.json")?["entry"].take();
+        let index = entry["index"].as_u64().filter(|index| (last - 3..=last).contains(index))?;
+        Some(format!("{index}@T{}", entry["term"]))
+    };
+    for signal in [Signal::TERM, Signal::KILL] {
+        // The process runs in short steps, so that the test cannot miss the scripts.
+        let entry = wait_for("a start is caught in a script", TIMEOUT, || {
+            cluster.serve(1);
+            let caught = (0..2000).find_map(|_| {
+                cluster.resume(1);
+                thread::sleep(Duration::from_millis(1));
+                cluster.pause(1);
+                blamed_script()
+            });
+            cluster.signal(1, signal);
+            cluster.resume(1);
+            cluster.wait_exit(1, TIMEOUT);
+            caught
+        });
+        if signal == Signal::TERM {
+            assert_eq!(read("applying.json"), None);
+        }
+        assert_skip(cluster, 1, &[&entry], 12, "may have been told that it succeeded");
+    }
+    cluster.serve(1);
+    assert_value(cluster, &[1], "+4");
 }

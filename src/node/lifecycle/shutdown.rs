@@ -12,6 +12,7 @@ use signal_hook::iterator::Signals;
 
 use crate::node::client::Clients;
 use crate::node::error::{ServeError, ShutdownReason};
+use crate::node::ext::replay;
 use crate::node::logging::logger::Logger;
 use crate::node::shared_server::SharedServer;
 use crate::node::spawner::spawn;
@@ -53,6 +54,7 @@ pub fn forward_signals(
                 }
                 _ if is_starting.load(Ordering::Acquire) => {
                     log::info!("signal={signal}: stopped before it had started");
+                    replay::watch::withdraw_record();
                     logger.flush(LOG_FLUSH_TIMEOUT);
                     process::exit(0);
                 }

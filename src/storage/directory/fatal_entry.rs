@@ -54,6 +54,13 @@ impl ApplyingFile {
         let _ignored = self.file.as_ref().map(|file| file.write_all_at(&record, 0));
     }
 
+    /// The record of an earlier process stays.
+    pub(crate) fn remove_if_written(&self) {
+        if self.file.is_some() {
+            self.remove();
+        }
+    }
+
     pub(crate) fn remove(&self) {
         let _usually_absent = fs::remove_file(&self.path);
     }

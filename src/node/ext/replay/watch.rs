@@ -8,15 +8,31 @@
 //! server dies in such a series, the next start records all of them.
 
 use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::raft::types::Index;
 use crate::server::apply::Task;
 use crate::storage::directory::{Applying, ApplyingFile};
 
+/// `None` once the process has begun to exit on request.
+type SharedFile = Arc<Mutex<Option<ApplyingFile>>>;
+
+/// The file of this process, which the thread for signals must reach while recovery runs.
+static CURRENT_FILE: Mutex<Option<SharedFile>> = Mutex::new(None);
+
+/// The process is about to exit on request, so the entry that it is applying is not at fault.
+pub fn withdraw_record() {
+    if let Some(file) = CURRENT_FILE.lock().take().and_then(|file| file.lock().take()) {
+        file.remove_if_written();
+    }
+}
+
 /// Records the progress through the recovered log.
 #[derive(Debug)]
 pub struct ReplayWatch {
-    file: ApplyingFile,
+    file: SharedFile,
     recorded: Option<Applying>,
     /// The end of the recovered log.
     last_index: Index,
@@ -44,6 +60,8 @@ impl ReplayWatch {
                 entry.index
             }
         });
+        let file = Arc::new(Mutex::new(Some(file)));
+        *CURRENT_FILE.lock() = Some(Arc::clone(&file));
         ReplayWatch { file, recorded: None, last_index, suspect_index }
     }
 
@@ -67,15 +85,17 @@ impl ReplayWatch {
     pub fn pause(&mut self, applied_index: Index) -> bool {
         self.record(None);
         let is_done = applied_index >= self.last_index;
-        if is_done {
-            self.file.remove();
+        if is_done && let Some(file) = &*self.file.lock() {
+            file.remove();
         }
         is_done
     }
 
     fn record(&mut self, applying: Option<Applying>) {
-        if std::mem::replace(&mut self.recorded, applying) != applying {
-            self.file.write(applying);
+        if std::mem::replace(&mut self.recorded, applying) != applying
+            && let Some(file) = &mut *self.file.lock()
+        {
+            file.write(applying);
         }
     }
 }
