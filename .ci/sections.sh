@@ -115,6 +115,7 @@ run_external_redis() {
     external redis/differential.py
     external redis/importing.py
     external redis/dump.py
+    external redis/ports.py
 }
 
 run_external_failures() { external failures/run.py; }

@@ -52,6 +52,8 @@ impl Session {
     /// CLIENT TRACKING. A repeated ON keeps the prefixes, and replaces the other options.
     pub(super) fn track(&self, mut new: Option<TrackingOptions>) -> Result<Step, InvalidRequest> {
         use TrackingMode::{Broadcast, OptIn, OptOut};
+        // A Sentinel has no keys, and its clients must stay connected while it has no leader.
+        new.take_if(|_| self.is_sentinel());
         if let Some((old, new)) = self.tracking().zip(new.as_mut()) {
             match (old.mode, new.mode) {
                 (Broadcast, Broadcast) => {}

@@ -56,6 +56,11 @@ const SENTINEL_SECTIONS: [Section; 5] = [
 
 /// The lines of the requested sections. As in Redis, the default is all but `commandstats`.
 pub fn info(node: &Node, requested: &[Bytes]) -> Vec<String> {
+    // Clients take a server that answers INFO SENTINEL for a Sentinel, and then send it no data.
+    let is_sentinel = |name: &Bytes| name.eq_ignore_ascii_case(b"sentinel");
+    if !requested.is_empty() && requested.iter().all(is_sentinel) {
+        return Vec::new();
+    }
     select(node, &SECTIONS, requested)
 }
 
