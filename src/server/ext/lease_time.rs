@@ -15,6 +15,7 @@ pub(in crate::server) struct LeaseTime {
     elected_at_ms: u64,
     /// Its last tick in that term.
     last_tick: Option<Index>,
+    is_paused: bool,
 }
 
 impl Server {
@@ -34,10 +35,18 @@ impl Server {
         }
     }
 
+    /// A paused leader appends no tick, so the time counts as an outage.
+    pub(crate) fn pause_lease_time(&mut self, is_paused: bool) {
+        self.lease_time.is_paused = is_paused;
+    }
+
     /// `None` unless this server leads and there is a lease. The first tick of a term is due at
     /// once, because lease time stands still until then.
     pub(super) fn ms_until_lease_tick(&self) -> Option<u64> {
-        let due_ms = self.lease_time.next_tick_ms.filter(|_| self.raft.is_leader())?;
+        let due_ms = self
+            .lease_time
+            .next_tick_ms
+            .filter(|_| self.raft.is_leader() && !self.lease_time.is_paused)?;
         Some(self.lease_time.last_tick.map_or(0, |_| due_ms.saturating_sub(self.clock.now().0)))
     }
 

@@ -142,3 +142,45 @@ fn a_source_that_only_renews_a_lease_counts_as_unchanged_in_an_import() {
     });
     assert_eq!(target.client(1).retry("DBSIZE"), ":2000");
 }
+
+#[test]
+#[ignore = "slow: computes password hashes for half a minute"]
+fn a_lease_outlasts_a_queue_of_logins_but_not_a_flood_of_guesses() {
+    let cluster = &Cluster::start(1);
+    let (start, mut users) = (Instant::now(), 0);
+    while start.elapsed() < Duration::from_secs(12) {
+        assert_eq!(
+            cluster.client(1).retry(&format!("ACL SETUSER u{users} on >p{users} +@all")),
+            "+OK"
+        );
+        users += 1;
+    }
+    let log_in = |user, password: &str| {
+        super::connect(cluster, 1).call(&format!("AUTH u{user} {password}")) == "+OK"
+    };
+    // A restarted server knows no password, like a new leader.
+    let register_and_restart = || {
+        register(cluster, "service", Duration::from_secs(3));
+        cluster.restart(1);
+        cluster.leader();
+    };
+    let is_registered = || cluster.client(1).retry("EXISTS service") == ":1";
+
+    register_and_restart();
+    thread::scope(|scope| {
+        for user in 0..users {
+            scope.spawn(move || wait_until("a login", || log_in(user, &format!("p{user}"))));
+        }
+    });
+    assert!(is_registered(), "the last holder to log in could not have renewed its lease");
+
+    register_and_restart();
+    thread::scope(|scope| {
+        let expiry = scope.spawn(|| wait_until("the lease ends", || !is_registered()));
+        scope.spawn(|| log_in(0, "p0"));
+        for guess in (0..).take_while(|_| !expiry.is_finished()) {
+            scope.spawn(move || log_in(1 + guess % (users - 1), &format!("guess{guess}")));
+            thread::sleep(Duration::from_millis(50));
+        }
+    });
+}

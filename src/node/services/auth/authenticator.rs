@@ -24,13 +24,22 @@ use crate::server::gateway::answer::Answer;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// A holder cannot renew its lease while its login waits for a slow hash. So lease time stands
+/// still while hashes wait, but only for this long after a hash has found a right password. That
+/// happens once for each password, because of the cache, so guesses cannot keep a lease alive.
+const LEASE_PAUSE_MAX: Duration = Duration::from_secs(3);
+
+/// A finished slow hash, and whether its password was right.
+type Hashed = (Fingerprint, bool);
+
 struct Authenticator {
     node: Arc<Node>,
     throttle: Throttle,
     /// The attempts that wait for each slow hash that is queued or running.
     hashing: HashMap<Fingerprint, Vec<Pending>>,
     /// Where the hashers report. It has a place for each of `hashing`.
-    hashed: (Sender<Fingerprint>, Receiver<Fingerprint>),
+    hashed: (Sender<Hashed>, Receiver<Hashed>),
+    lease_pause_ends_at: Option<Instant>,
     /// The verdicts, by the time at which they are due.
     verdicts: BTreeMap<(Instant, ClientId), LoginVerdict>,
     /// The connections that were let in without a linearizable read. The next one confirms them.
@@ -62,6 +71,7 @@ pub fn run(node: &Arc<Node>, attempts: &Receiver<Attempt>) {
         throttle: Throttle::default(),
         hashing: HashMap::new(),
         hashed: bounded(2 * HASH_QUEUE_MAX),
+        lease_pause_ends_at: None,
         verdicts: BTreeMap::new(),
         unconfirmed: HashSet::new(),
         has_read_failed: false,
@@ -80,15 +90,26 @@ impl Authenticator {
             // Unlike `Select::ready`, this sleeps without first yielding the processor.
             select! {
                 recv(attempts) -> attempt => arrived.extend(attempt),
-                recv(self.hashed.1) -> fingerprint => hashed = fingerprint.ok(),
+                recv(self.hashed.1) -> result => hashed = result.ok(),
                 default(timeout) => {}
             }
 
             arrived.extend(attempts.try_iter().take(attempts.len()));
             let is_confirmed = !arrived.is_empty() && self.catch_up();
             arrived.into_iter().for_each(|attempt| self.begin(Pending { attempt, is_confirmed }));
-            while let Some(hashed) = hashed.take().or_else(|| self.hashed.1.try_recv().ok()) {
-                self.finish_hash(&hashed);
+            while let Some((key, is_right)) =
+                hashed.take().or_else(|| self.hashed.1.try_recv().ok())
+            {
+                self.finish_hash(&key);
+                if is_right && !self.hashing.is_empty() {
+                    self.pause_lease_time(Some(Instant::now() + LEASE_PAUSE_MAX));
+                }
+            }
+            if self
+                .lease_pause_ends_at
+                .is_some_and(|at| self.hashing.is_empty() || at <= Instant::now())
+            {
+                self.pause_lease_time(None);
             }
             self.deliver_verdicts();
             if Instant::now() >= next_check {
@@ -96,6 +117,11 @@ impl Authenticator {
                 next_check = Instant::now() + CHECK_INTERVAL;
             }
         }
+    }
+
+    fn pause_lease_time(&mut self, until: Option<Instant>) {
+        self.lease_pause_ends_at = until;
+        self.node.server.update(|server| server.pause_lease_time(until.is_some()));
     }
 
     /// Returns whether the users in force are up to date. A server without a leader must still let
@@ -169,8 +195,10 @@ impl Authenticator {
             let (password, is_retry) = (attempt.password, attempt.is_retry);
             let hashed = self.hashed.0.clone();
             let job = Box::new(move || {
-                auth.cache.verify(&password, &stored);
-                hashed.send(key).expect("the authenticator runs until the process ends");
+                let is_right = auth.cache.verify(&password, &stored);
+                hashed
+                    .send((key, is_right))
+                    .expect("the authenticator runs until the process ends");
             });
             let requester = Requester::Attempts { host: host(attempt), user_id, is_retry };
             if !self.node.auth.hashers().is_some_and(|it| it.push(requester, job)) {
