@@ -207,7 +207,7 @@ fn status(connection: &mut Connection) -> io::Result<ServerStatus> {
     ServerStatus::parse_lines(&lines.collect::<io::Result<Vec<_>>>()?).map_err(io::Error::other)
 }
 
-fn members(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
+pub fn members(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
     match connection.call(&["RAFT", "MEMBERS"], REPLY_TIMEOUT) {
         Ok(Received::Bulk(json)) => parse_report(&json),
         Ok(Received::Error(it)) if it.starts_with("ERR") => members_by_status(connection, address),

@@ -5,16 +5,18 @@
 //! executed more than once. An address is tried again although an attempt there is pending, because
 //! a load balancer may choose a healthy server for the new connection.
 
+use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::Duration;
 
+use super::members::Members;
 use super::watchdog::uptime;
 use crate::cli::client::blocking::{self, Connection};
 use crate::cli::client::resp::Received;
-use crate::cli::client::{Connector, ErrorKind, Rejection};
-use crate::cli::connection::Target;
+use crate::cli::client::{ErrorKind, Rejection};
 use crate::cli::exit::{DENIED, FAILED, Failure};
 
 pub const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -31,33 +33,33 @@ pub struct Answer {
     pub sent_at: Duration,
 }
 
-/// The position of a server, and the result of an attempt there.
-type Attempt = (usize, io::Result<(Connection, Answer)>);
+/// The address of a server, and the result of an attempt there.
+type Attempt = (String, io::Result<(Connection, Answer)>);
 
 pub struct Client {
-    addresses: Vec<String>,
-    connector: Connector,
+    members: Arc<Members>,
     attempt_timeout: Duration,
-    /// The position of the server that has answered last, and the connection to it.
-    server: usize,
+    /// The address of the server that has answered last, and the connection to it.
+    server: String,
     pub connection: Option<Connection>,
     /// How many attempts have failed or been slow.
     pub failovers: u64,
 }
 
 impl Client {
-    pub fn new(target: &Target, attempt_timeout: Duration) -> Client {
-        let (addresses, connector) = (target.addresses.clone(), target.connector.clone());
-        Client { addresses, connector, attempt_timeout, server: 0, connection: None, failovers: 0 }
+    pub fn new(members: &Arc<Members>, attempt_timeout: Duration) -> Client {
+        let (members, server) = (Arc::clone(members), members.given[0].clone());
+        Client { members, attempt_timeout, server, connection: None, failovers: 0 }
     }
 
     pub fn call(&mut self, words: &[&str], timeout: Duration) -> Result<Answer, Failure> {
         let (start, (sender, results)) = (uptime(), channel());
-        let mut next_attempt_at = vec![start; self.addresses.len()];
+        let mut next_attempt_at = HashMap::new();
         let mut last_error = String::new();
         while uptime() - start < timeout {
-            if next_attempt_at[self.server] <= uptime() {
-                next_attempt_at[self.server] = uptime() + PENDING_TIMEOUTS * self.attempt_timeout;
+            let due = next_attempt_at.entry(self.server.clone()).or_insert(start);
+            if *due <= uptime() {
+                *due = uptime() + PENDING_TIMEOUTS * self.attempt_timeout;
                 self.start_attempt(words, sender.clone());
             }
             match results.recv_timeout(self.attempt_timeout) {
@@ -66,18 +68,18 @@ impl Client {
                     return Ok(answer);
                 }
                 Ok((server, Err(error))) => {
-                    let text = format!("{} {error}", self.addresses[server]);
-                    if Rejection::is_denial(&error) {
+                    let text = format!("{server} {error}");
+                    if Rejection::is_denial(&error) && self.members.given.contains(&server) {
                         return Err(Failure::new(DENIED, text));
                     }
-                    next_attempt_at[server] = start;
+                    next_attempt_at.remove(&server);
                     last_error = format!("; {text}");
                     thread::sleep(RETRY_DELAY);
                 }
                 Err(_) => {}
             }
             self.failovers += 1;
-            self.server = (self.server + 1) % self.addresses.len();
+            self.server = self.members.after(&self.server);
         }
         let (name, seconds) = (words[0], timeout.as_secs());
         Err(Failure::new(FAILED, format!("{name} got no result within {seconds} s{last_error}")))
@@ -85,10 +87,10 @@ impl Client {
 
     fn start_attempt(&mut self, words: &[&str], results: Sender<Attempt>) {
         let words: Vec<String> = words.iter().map(ToString::to_string).collect();
-        let (server, connection) = (self.server, self.connection.take());
-        let (address, connector) = (self.addresses[server].clone(), self.connector.clone());
+        let (server, connection) = (self.server.clone(), self.connection.take());
+        let members = Arc::clone(&self.members);
         thread::spawn(move || {
-            let connection = connection.map_or_else(|| Connection::open(&address, &connector), Ok);
+            let connection = connection.map_or_else(|| members.connect(&server), Ok);
             drop(results.send((server, connection.and_then(|it| exchange(it, &words)))));
         });
     }

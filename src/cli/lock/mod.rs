@@ -7,6 +7,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `failover.rs` | sends a request to one server after another, until one answers |
+//! | `members.rs` | learns the addresses of new servers |
 //! | `holder.rs` | the thread that takes the lock, and then keeps confirming it |
 //! | `supervisor.rs` | decides when the job is over, or must be stopped |
 //! | `job.rs` | the command and its descendants, and the signals for them |
@@ -18,6 +19,7 @@ mod failover;
 mod groups;
 mod holder;
 mod job;
+mod members;
 mod supervisor;
 mod terminal;
 pub mod watchdog;
@@ -35,6 +37,7 @@ use rustix::process::Signal;
 use self::failover::Client;
 use self::holder::Holder;
 use self::job::Job;
+use self::members::Members;
 use self::supervisor::Supervisor;
 use self::watchdog::{Watchdog, uptime};
 use super::connection::ConnectionArguments;
@@ -147,11 +150,12 @@ pub fn run(arguments: &LockArguments) -> Result<i32, Failure> {
     let (timing, (sender, events)) = (Timing::of(arguments.ttl), channel());
     let watchdog = Watchdog::start().map_err(failed("supervise a command"))?;
     job::report_signals(sender.clone()).map_err(failed("supervise a command"))?;
+    let members = Members::follow(target);
     let gives_up = arguments.no_wait || arguments.hold_at_least.is_some();
     let wait = arguments.wait.unwrap_or(if gives_up { Duration::ZERO } else { Duration::MAX });
     let default_value = || format!("{}:{}", host::name(), process::id());
     let holder = Holder {
-        client: Client::new(&target, timing.attempt_timeout),
+        client: Client::new(&members, timing.attempt_timeout),
         name: arguments.name.clone(),
         value: arguments.value.clone().unwrap_or_else(default_value),
         timing,
@@ -162,7 +166,7 @@ pub fn run(arguments: &LockArguments) -> Result<i32, Failure> {
 
     let mut lease = None;
     let result = run_when_held(arguments, events, watchdog, &mut lease);
-    let mut client = Client::new(&target, timing.attempt_timeout);
+    let mut client = Client::new(&members, timing.attempt_timeout);
     if let Some(lease) = lease
         && let Err(error) = client.call(&["LEASE", "REVOKE", &lease], REVOKE_TIMEOUT)
     {

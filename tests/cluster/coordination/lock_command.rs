@@ -14,7 +14,8 @@ use std::thread;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::{TIMEOUT, blocked_clients, hold, number, wait_until};
-use crate::support::{BINARY, Cluster, output_within, text, wait_for};
+use crate::operations::member;
+use crate::support::{BINARY, Cluster, output_within, run, text, wait_for};
 
 /// Only SIGKILL ends this shell and its child before a test times out.
 const STUBBORN: &str = "trap '' TERM USR1; sleep 60 & trap 'echo term' TERM; \
@@ -290,4 +291,27 @@ fn the_watchdog_outlasts_a_signal_for_all_processes_of_its_name() {
     kill_process(watchdog, Signal::TERM).expect("signal the watchdog");
     wrapper.signal(Signal::KILL);
     assert_eq!(wrapper.exit_code(), None);
+}
+
+#[test]
+fn a_holder_and_a_waiter_follow_the_cluster_to_new_addresses() {
+    let cluster = &member::start(1, 1, 2);
+    let mut holder = Wrapper::start(cluster, "--ttl 60", "echo first; read line");
+    assert_eq!(holder.line(), "first");
+    let waiter = Wrapper::start(cluster, "--ttl 60", "echo second");
+    wait_until("the waiter has a place", || blocked_clients(cluster, 1) == 1);
+    member::serve_with(cluster, 2, "--join");
+    run(cluster, &format!("member add 2 {} --wait", member::addresses(cluster, 2)), 0);
+    cluster.client(1).retry("CONFIG RESETSTAT");
+    wait_until("both have asked for the members twice", || {
+        let info = cluster.client(1).retry("INFO commandstats");
+        let calls = info.split_once("cmdstat_raft").and_then(|(_, it)| it.split(['=', ',']).nth(1));
+        calls.and_then(|it| it.parse::<u32>().ok()) >= Some(4)
+    });
+    run(cluster, "member remove 1", 0);
+    cluster.kill(1);
+
+    writeln!(holder.child.stdin.as_mut().expect("a pipe")).expect("write to the command");
+    assert_eq!(waiter.line(), "second");
+    assert_eq!([holder.exit_code(), waiter.exit_code()], [Some(0); 2]);
 }
