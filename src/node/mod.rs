@@ -21,6 +21,7 @@
 //! | `commands/` | STATUS, CONFIG and the other commands that are not about keys |
 //! | `peers/`, `links/` | the other servers and the peer port; the connection to each |
 //! | `eviction_order.rs` | which waiting connection a full port closes |
+//! | `successor.rs` | which voter takes over the leadership |
 //! | `prefix_map.rs` | finds the prefixes of a key, for feeds and client-side caching |
 //! | `snapshots/` | the open snapshot files |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
@@ -63,6 +64,7 @@ pub(crate) mod simulated;
 mod snapshots;
 mod spawner;
 mod start;
+mod successor;
 #[cfg(test)]
 mod testing;
 mod threads;

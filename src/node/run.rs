@@ -116,7 +116,8 @@ fn stop(
     port.stop_accepting();
     node.links.say_goodbye();
     let is_busy = || events::has_unfinished_work(node);
-    let result = shutdown::stop_gracefully(&node.server, &node.clients, is_busy, reasons);
+    let result =
+        shutdown::stop_gracefully(&node.server, &node.links, &node.clients, is_busy, reasons);
     node.links.wait_for_goodbyes();
     events::stopped(node, result)
 }

@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rustix::process::Signal;
 
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 
@@ -87,4 +88,21 @@ fn a_lease_saves_the_round_trip_and_a_short_timeout_is_reported() {
 
     let has_warned = || cluster.log_text(1).contains("set [raft] election_ms = [").then_some(());
     wait_for("the warning", LEADER_TIMEOUT, has_warned);
+}
+
+#[test]
+fn a_stopping_leader_hands_over_to_the_nearer_follower() {
+    let cluster = &Cluster::prepare(3);
+    cluster.set("raft", "election_ms = [2000, 3000]");
+    cluster.set("teaching", "faults = true");
+    cluster.start_all();
+    let leader = cluster.leader();
+    // Among equals, the higher id would win.
+    let [near, far] = [[2, 3], [1, 3], [1, 2]][leader - 1];
+    let reply = cluster.client(far).retry("FAULT DELAY 200");
+    assert!(!reply.starts_with('-'), "{reply}");
+    cluster.wait_for_log(leader, &format!("peer=n{far} is a round trip"));
+    cluster.signal(leader, Signal::TERM);
+    cluster.wait_exit(leader, LEADER_TIMEOUT);
+    cluster.wait_for_log(leader, &format!("leadership transfer to=n{near} done"));
 }

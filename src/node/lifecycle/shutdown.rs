@@ -13,9 +13,11 @@ use signal_hook::iterator::Signals;
 use crate::node::client::Clients;
 use crate::node::error::{ServeError, ShutdownReason};
 use crate::node::ext::replay;
+use crate::node::links::Links;
 use crate::node::logging::logger::Logger;
 use crate::node::shared_server::SharedServer;
 use crate::node::spawner::spawn;
+use crate::node::successor::transfer_to_nearest;
 use crate::raft::types::Term;
 use crate::raft::{Raft, RoleName};
 use crate::server::Server;
@@ -90,13 +92,14 @@ pub fn exit_on_panic(logger: Logger) {
 /// the meantime.
 pub fn stop_gracefully(
     server: &SharedServer,
+    links: &Links,
     clients: &Clients,
     has_unfinished_work: impl Fn() -> bool,
     reasons: &Receiver<ShutdownReason>,
 ) -> Result<(), ServeError> {
     let shutdown = Shutdown { server, reasons, deadline: Instant::now() + SHUTDOWN_TIMEOUT };
     let run = || {
-        shutdown.transfer_leadership()?;
+        shutdown.transfer_leadership(links)?;
         shutdown.drain(clients)?;
         shutdown.wait_until(|| !has_unfinished_work())
     };
@@ -116,12 +119,10 @@ struct Shutdown<'a> {
 
 impl Shutdown<'_> {
     /// Spares the cluster an election timeout (diss. §3.10). The server keeps serving meanwhile.
-    fn transfer_leadership(&self) -> Step {
-        let (term, transfer) = self.server.update(|server| {
-            let term = server.raft().current_term();
-            (term, server.raft().is_leader().then(|| server.transfer_leadership(None)))
-        });
-        match transfer {
+    fn transfer_leadership(&self, links: &Links) -> Step {
+        let (term, leads) =
+            self.server.read(|it| (it.raft().current_term(), it.raft().is_leader()));
+        match leads.then(|| transfer_to_nearest(self.server, links)) {
             Some(Ok(successor)) => {
                 let start = Instant::now();
                 self.wait_until(|| !self.server.read(|it| is_undecided(it.raft(), term)))?;
@@ -209,7 +210,8 @@ mod tests {
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
         let clients = Clients::new(1, Default::default(), Default::default());
-        let result = stop_gracefully(&harness.server, &clients, || false, &reasons);
+        let result =
+            stop_gracefully(&harness.server, &Links::default(), &clients, || false, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
     }

@@ -99,12 +99,13 @@ impl Receiver<'_> {
                 None
             }
             Some(Notice::Ping { sent_at_us }) if !is_lost => {
+                // A notice is not held back, so an injected delay is added to both measurements.
+                let sent_at_us = sent_at_us.saturating_sub(delay.as_micros() as u64);
                 self.link.round_trip.lock().on_ping(sent_at_us);
                 self.link.notify_sender();
                 None
             }
             Some(Notice::Pong { sent_at_us }) if !is_lost => {
-                // A notice is not held back, so an injected delay is added here.
                 self.link.round_trip.lock().on_pong(sent_at_us, Instant::now() + delay);
                 None
             }

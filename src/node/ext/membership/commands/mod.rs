@@ -9,6 +9,7 @@ use crate::config::Member;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::State;
 use crate::node::context::Node;
+use crate::node::successor::transfer_to_nearest;
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;
@@ -31,13 +32,14 @@ pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
     if let Some(id) = to.filter(|id| node.server.read(|server| server.is_read_replica(*id))) {
         return Reply::err(format!("{id} is a read replica, so it cannot lead"));
     }
-    let result = node.server.update(|server| {
-        if to == Some(server.raft().id()) && server.raft().is_leader() {
-            return Ok("this server leads already");
-        }
-        server.transfer_leadership(to).map(|_| "leadership is being handed over")
-    });
-    reply(node, result)
+    if node.server.read(|server| to == Some(server.raft().id()) && server.raft().is_leader()) {
+        return reply(node, Ok("this server leads already"));
+    }
+    let result = match to {
+        Some(_) => node.server.update(|server| server.transfer_leadership(to)),
+        None => transfer_to_nearest(&node.server, &node.links),
+    };
+    reply(node, result.map(|_| "leadership is being handed over"))
 }
 
 pub fn add(node: &Node, id: ServerId) -> Reply {
