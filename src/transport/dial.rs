@@ -2,8 +2,8 @@
 //!
 //! [`dial`] first tries the address at which the peer last answered, and only then resolves its
 //! name. A network fault often cuts off the name server too, and the peer should be reachable as
-//! soon as its own link recovers. The system decides how long a failing lookup blocks; on Linux,
-//! `options timeout:1 attempts:1` in `/etc/resolv.conf` shortens it.
+//! soon as its own link recovers. So if an address is known, a slow lookup goes on in the
+//! background.
 //!
 //! Connecting has a timeout, and `dial` does not retry. The peer's sender thread does, after the
 //! delay that [`Backoff`] gives (S52). No other thread ever waits for an unreachable peer.
@@ -18,7 +18,7 @@ use super::channel::Channel;
 use super::handshake::inquiry::{self, Request};
 use super::handshake::{self, ClusterFault, HandshakeError, Identity, PeerHistory};
 use super::secure::{self, PeerTls, TlsSession};
-use super::socket;
+use super::{lookup, socket};
 use crate::config::limits::{
     CONNECT_FAR_MS_MAX, CONNECT_MS_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN,
 };
@@ -261,8 +261,13 @@ fn try_addresses<T>(
     if let Some(reached) = last_address.and_then(&mut reach) {
         return Ok(reached);
     }
-    let resolved = name.to_socket_addrs().map_err(resolve)?;
-    let reached = resolved.filter(|it| Some(*it) != last_address).find_map(reach);
+    let look_up = |name: &str| name.to_socket_addrs().map(Vec::from_iter);
+    let resolved = match last_address.is_some() && name.parse::<SocketAddr>().is_err() {
+        true => lookup::within(CONNECT_TIMEOUT, name, look_up).unwrap_or(Ok(Vec::new())),
+        false => look_up(name),
+    };
+    let mut others = resolved.map_err(resolve)?.into_iter().filter(|it| Some(*it) != last_address);
+    let reached = others.find_map(reach);
     reached.ok_or(failure)
 }
 

@@ -23,6 +23,7 @@ pub mod frame;
 pub mod handshake;
 pub mod link;
 pub mod listener;
+mod lookup;
 pub(crate) mod secure;
 pub(crate) mod send_queue;
 pub mod socket;
