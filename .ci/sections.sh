@@ -221,6 +221,11 @@ run_upgrade() {
     ignored_tests release '--test cluster'
 }
 
+run_released() {
+    run_old_builds
+    external redis/released.py
+}
+
 memory_tests() { cluster_tests --nocapture --test-threads 1 "$@"; }
 
 run_memory_small() {

@@ -60,11 +60,11 @@ def without_negative_zero(reply):
     return reply
 
 
-def run(client, commands):
+def run(client, commands, pipeline=PIPELINE):
     """The normalized replies. Those in the reply to EXEC are normalized for their commands."""
     replies, queued = [], []
-    for start in range(0, len(commands), PIPELINE):
-        replies += client.pipeline(commands[start : start + PIPELINE])
+    for start in range(0, len(commands), pipeline):
+        replies += client.pipeline(commands[start : start + pipeline])
     for position, (command, reply) in enumerate(zip(commands, replies, strict=True)):
         if command[0] == "MULTI":
             queued = []

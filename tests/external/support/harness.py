@@ -53,7 +53,7 @@ class Client:
         kind, rest = chr(line[0]), line[1:-2]
         if kind in "$=" and rest != b"-1":
             return kind, self.input.read(int(rest) + 2)[:-2]
-        if kind in "*~%" and rest != b"-1":
+        if kind in "*~%>" and rest != b"-1":
             return kind, [self.read() for _ in range(int(rest) * (2 if kind == "%" else 1))]
         return kind, int(rest) if kind == ":" else None if kind in "$*_" else rest
 
@@ -126,7 +126,7 @@ class Servers:
 
     def __init__(self, binary, directory, name, ports, settings=""):
         self.binary, self.config = binary, Path(directory).resolve() / "cluster.toml"
-        self.places, self.processes = range(1, len(ports) + 1), {}
+        self.places, self.processes, self.launcher = range(1, len(ports) + 1), {}, []
         text = f'[cluster]\nid = "{name}"\n{settings}\n'
         for place, own_ports in enumerate(ports, 1):
             text += f'[[server]]\nid = {place}\ndata = "data/{place}"\n'
@@ -147,6 +147,7 @@ class Servers:
 
     def start(self, place, *options, environment=None):
         command = [self.binary, "serve", "--config", self.config, "--id", str(place), *options]
+        command = self.launcher + command
         with open(self.log(place), "a") as log:
             process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
         self.processes[place] = process
@@ -169,10 +170,13 @@ class Servers:
 class Cluster(Servers):
     """Running servers in a temporary directory. `ports` are their client ports."""
 
-    def __init__(self, size, settings=""):
+    def __init__(self, size, settings="", program=None, memory_mib=None):
         self.directory, ports = tempfile.TemporaryDirectory(), free_server_ports(size)
         self.ports = [it["client"] for it in ports]
-        super().__init__(binary(), self.directory.name, "redis", ports, settings)
+        super().__init__(program or binary(), self.directory.name, "redis", ports, settings)
+        if memory_mib:
+            # A server subtracts 64 MiB from this limit, for the stacks of its threads.
+            self.launcher = ["prlimit", f"--data={(memory_mib + 64) << 20}"]
 
     def __enter__(self):
         self.init()
