@@ -181,7 +181,7 @@ fn elements<'a>(
     positions: Range<usize>,
 ) -> Result<Vec<Member<'a>>, Failure> {
     reader.budget.visit(positions.len())?;
-    reader.budget.charge(Step::Collect, positions.len())?;
+    reader.budget.charge_fixed(Step::Collect, positions.len())?;
     if let Collection::Set(_) = collection {
         reader.budget.charge(Step::NextKey, positions.len())?;
     }
@@ -199,7 +199,7 @@ fn sorted<'a>(
     options: &Options<'_>,
 ) -> Result<Vec<Member<'a>>, Failure> {
     let not_a_number = || Failure::new("One or more scores can't be converted into double");
-    reader.budget.charge(Step::Sort, elements.len())?;
+    reader.budget.charge_fixed(Step::Sort, elements.len())?;
     reader.budget.charge(Step::LookUp, options.by.map_or(0, |_| elements.len()))?;
     let mut rows = Vec::with_capacity(elements.len());
     for element in elements {

@@ -179,16 +179,24 @@ impl Budget {
         if self.has_prices() { self.visit(visits) } else { Ok(()) }
     }
 
+    /// Like [`charge`](Self::charge), for a list that is allocated once with this length.
+    pub(in crate::kv) fn charge_fixed(&self, step: Step, count: usize) -> Result<(), Failure> {
+        self.charge(step, count)?;
+        if let Some(memory) = self.memory.as_ref().filter(|it| it.is_read) {
+            memory.fixed_bytes.update(|bytes| bytes + count * step.price().temporary_bytes);
+        }
+        Ok(())
+    }
+
     /// Charges for taking a step this many times.
     #[inline]
     pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
-        let Some(memory) = &self.memory else { return Ok(()) };
+        if self.memory.is_none() {
+            return Ok(());
+        }
         let price = step.price();
         self.surcharge(count.saturating_mul(price.visits))?;
         self.hold(count.saturating_mul(price.temporary_bytes))?;
-        if memory.is_read && count > 1 && matches!(step, Step::Collect | Step::Sort) {
-            memory.fixed_bytes.update(|bytes| bytes + count * price.temporary_bytes);
-        }
         self.allocate(count.saturating_mul(price.kept_bytes), |it| &it.kept_bytes)
     }
 

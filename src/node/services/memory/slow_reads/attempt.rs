@@ -3,7 +3,8 @@
 //! A read may use the pool's share, and whatever is spare. One read at a time may also use the
 //! memory that is kept free for an entry (the *overdraft*), until the applier recalls it. A read
 //! that gets no more memory frees all that it has and starts again, so reads never deadlock. Its
-//! last start is not recalled, or a stream of small scripts would keep it from ever finishing.
+//! last start makes the applier wait for a moment, or a stream of small scripts would keep the read
+//! from ever finishing.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -30,6 +31,9 @@ const STEP_BYTES_MIN: u64 = 32 * 1024;
 const BYTES_PER_VISIT: usize = 256;
 
 const RESTARTS_MAX: u32 = 3;
+
+/// A last start ignores recalls for this fraction of the deadline of the requests that wait.
+const LAST_START_DEADLINE_DIVISOR: u64 = 2;
 
 /// Time for the applier to go on, and for the other pools to give back what they have borrowed.
 const RESTART_PAUSE: Duration = Duration::from_millis(50);
@@ -59,7 +63,9 @@ struct Attempt {
     queued_at: Instant,
     level: Cell<usize>,
     has_overdraft: Cell<bool>,
-    is_last_start: Cell<bool>,
+    ignores_recalls_until: Cell<Option<Instant>>,
+    /// Giving way loses the progress, so it happens only so often.
+    may_give_way: bool,
     progress: Progress,
 }
 
@@ -87,13 +93,17 @@ pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
         queued_at: read.queued_at,
         level: Cell::new(level),
         has_overdraft: Cell::new(false),
-        is_last_start: Cell::new(false),
+        ignores_recalls_until: Cell::new(None),
+        may_give_way: read.times_given_way < RESTARTS_MAX,
         progress: Progress::default(),
     });
     let reply = match attempt.run_with_restarts(&read) {
         Ok(reply) => reply,
         Err(Stop::Level(level)) => return reads.queue(level, read),
-        Err(Stop::GivesWay) => return reads.queue(LEVELS - 1, Read { gives_way: true, ..read }),
+        Err(Stop::GivesWay) => {
+            let times_given_way = read.times_given_way + 1;
+            return reads.queue(LEVELS - 1, Read { times_given_way, ..read });
+        }
         Err(Stop::ClientIsGone) => {
             Reply::err("this long read was stopped, because its client has left")
         }
@@ -115,7 +125,10 @@ impl Attempt {
             if restarts > 0 {
                 self.prepare_restart();
             }
-            self.is_last_start.set(restarts == RESTARTS_MAX);
+            if restarts == RESTARTS_MAX {
+                let ms = node.config.limits.request_deadline_ms / LAST_START_DEADLINE_DIVISOR;
+                self.ignores_recalls_until.set(Some(clock::now() + Duration::from_millis(ms)));
+            }
             let is_short = || restarts > 0 || gauge.is_short_for(Pool::Entry);
             pressure::wait_while(node, || is_short() && pressure::has_unread_excess(node));
             self.check(0)?;
@@ -153,11 +166,11 @@ impl Attempt {
             Err(Stop::ClientIsGone)
         } else if reads.must_drop_views.load(Relaxed) {
             Err(Stop::ViewIsTooOld)
-        } else if may_be_gone && reads.is_wanted(self.level.get()) {
+        } else if may_be_gone && self.may_give_way && reads.is_wanted(self.level.get()) {
             Err(Stop::GivesWay)
         } else if progress.recalls.replace(recalls) != recalls
             && self.is_large()
-            && !self.is_last_start.get()
+            && self.ignores_recalls_until.get().is_none_or(|until| until < clock::now())
         {
             Err(Stop::Memory)
         } else if level == self.level.get() || reads.try_move(self.level.get(), level) {

@@ -64,8 +64,8 @@ struct Read {
     client: Arc<Client>,
     query: LongQuery,
     queued_at: Instant,
-    /// Its client may be gone, so it runs only while no other read waits.
-    gives_way: bool,
+    /// Unless 0, its client may be gone, so it starts only while no other read waits.
+    times_given_way: u32,
 }
 
 impl SlowReads {
@@ -110,7 +110,7 @@ impl SlowReads {
         match client.with_connection(Connection::next_long_query) {
             Some(query) => {
                 let (client, queued_at) = (Arc::clone(client), clock::now());
-                self.queue(0, Read { client, query, queued_at, gives_way: false });
+                self.queue(0, Read { client, query, queued_at, times_given_way: 0 });
             }
             None => _ = self.pending.fetch_sub(1, Relaxed),
         }
@@ -129,13 +129,13 @@ impl SlowReads {
         let level = levels.iter().position(|it| self.has_capacity(it) && !it.waiting.is_empty())?;
         levels[level].running += 1;
         let waiting = &mut levels[level].waiting;
-        let next = waiting.iter().position(|read| !read.gives_way).unwrap_or(0);
+        let next = waiting.iter().position(|read| read.times_given_way == 0).unwrap_or(0);
         Some((level, waiting.remove(next)?))
     }
 
     /// Whether a read with the usual priority waits for this level.
     fn is_wanted(&self, level: usize) -> bool {
-        self.levels.lock()[level].waiting.iter().any(|read| !read.gives_way)
+        self.levels.lock()[level].waiting.iter().any(|read| read.times_given_way == 0)
     }
 
     /// Moves a running read to another level, unless that is busy.
