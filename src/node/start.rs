@@ -19,7 +19,7 @@ use super::lifecycle::recovery::{RecoveredState, Storage};
 use super::links::Links;
 use super::notifier::notifier;
 use super::peers::Peers;
-use super::services::{auth, memory, problems, readiness, stats};
+use super::services::{auth, memory, overload, problems, readiness, stats};
 use super::shared_server::{Channels, SharedServer};
 use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
@@ -137,6 +137,7 @@ pub fn assemble(
         membership: RealOnly(None),
         memory,
         monitor: monitor::start(setup),
+        overload: overload::start(setup),
         problems: problems::start(),
         pubsub: pubsub::start(setup),
         readiness: readiness::start(setup),

@@ -1,8 +1,10 @@
 //! A request that one running server sends to another on the peer port, outside Raft.
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Member, ServerConfig, naming};
+use crate::raft::types::ServerId;
 use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Party, Request, Topic};
 
@@ -25,5 +27,23 @@ impl<T: Serialize> Relayed<T> {
             topic,
             body: to_bytes(&Relayed { cluster, sender, request }),
         }
+    }
+}
+
+impl<T: DeserializeOwned> Relayed<T> {
+    /// Decodes the inquiry, or returns the reason for refusing it.
+    pub fn of_peer(
+        config: &ServerConfig,
+        peers: &[ServerId],
+        inquiry: &Request,
+    ) -> Result<Relayed<T>, String> {
+        let relayed: Relayed<T> =
+            postcard::from_bytes(&inquiry.body).map_err(|_| "the request cannot be decoded")?;
+        let sender = ServerId(relayed.sender);
+        let is_peer = naming::place(sender.0) == inquiry.sender.place && peers.contains(&sender);
+        if relayed.cluster != config.cluster || !is_peer {
+            return Err(format!("{sender} is not a member of this cluster"));
+        }
+        Ok(relayed)
     }
 }

@@ -41,7 +41,7 @@ pub(in crate::server) struct Budgets {
     own: Option<MemberBudget>,
     /// The applied record of this server is missing, or has another budget.
     pub(in crate::server) is_unrecorded: bool,
-    /// A lower limit on the store, while this server's memory is fragmented.
+    /// A lower limit on the store, while this server or a voter is out of memory.
     store_cap_bytes: Option<u64>,
     /// The latest report of each peer since it has connected.
     pub(in crate::server) reported: BTreeMap<ServerId, MemberBudget>,

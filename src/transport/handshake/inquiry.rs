@@ -51,6 +51,8 @@ pub(crate) enum Topic {
     Report,
     /// A server lists, kills or unblocks a peer's clients. Needs cluster version 7.
     Clients,
+    /// A server reports that it is overloaded.
+    Overload,
 }
 
 /// What the connection shows about the sender of a request.

@@ -146,7 +146,7 @@ fn a_source_that_only_renews_a_lease_counts_as_unchanged_in_an_import() {
 #[test]
 #[ignore = "slow: computes password hashes for half a minute"]
 fn a_lease_outlasts_a_queue_of_logins_but_not_a_flood_of_guesses() {
-    let cluster = &Cluster::start(1);
+    let cluster = &Cluster::start(3);
     let (start, mut users) = (Instant::now(), 0);
     while start.elapsed() < Duration::from_secs(12) {
         assert_eq!(
@@ -158,11 +158,13 @@ fn a_lease_outlasts_a_queue_of_logins_but_not_a_flood_of_guesses() {
     let log_in = |user, password: &str| {
         super::connect(cluster, 1).call(&format!("AUTH u{user} {password}")) == "+OK"
     };
-    // A restarted server knows no password, like a new leader.
+    // A restarted server knows no password, and returns as a follower.
     let register_and_restart = || {
         register(cluster, "service", Duration::from_secs(3));
-        cluster.restart(1);
+        cluster.kill(1);
         cluster.leader();
+        cluster.serve(1);
+        wait_until("the server answers", || cluster.status(1).is_some());
     };
     let is_registered = || cluster.client(1).retry("EXISTS service") == ":1";
 

@@ -172,13 +172,8 @@ fn inquire<T: DeserializeOwned>(
 
 /// The receiver's side. Returns the encoded answer, or the reason for refusing.
 pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
-    let Relayed { cluster, sender, request } =
-        postcard::from_bytes(&inquiry.body).map_err(|_| "the request cannot be decoded")?;
-    let is_peer =
-        place(sender) == inquiry.sender.place && node.peers.ids().contains(&ServerId(sender));
-    if cluster != node.config.cluster || !is_peer {
-        return Err(format!("n{sender} is not a member of this cluster"));
-    }
+    let Relayed { sender, request, .. } =
+        Relayed::of_peer(&node.config, &node.peers.ids(), inquiry)?;
     Ok(match request {
         ClientsRequest::List { filter, after } => to_bytes(&page(node, &filter, after)),
         ClientsRequest::Kill(filter) => {

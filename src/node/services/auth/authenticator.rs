@@ -121,7 +121,7 @@ impl Authenticator {
 
     fn pause_lease_time(&mut self, until: Option<Instant>) {
         self.lease_pause_ends_at = until;
-        self.node.server.update(|server| server.pause_lease_time(until.is_some()));
+        self.node.overload.own.lock().has_queued_logins = until.is_some();
     }
 
     /// Returns whether the users in force are up to date. A server without a leader must still let

@@ -104,9 +104,8 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
             healthy_at = now;
         }
         let refuses = now - healthy_at > REFUSAL_DELAY;
-        if shared.refuses_growth.swap(refuses, Relaxed) || refuses {
-            node.server.update(|it| it.cap_store(refuses));
-        }
+        shared.refuses_growth.store(refuses, Relaxed);
+        node.overload.own.lock().is_out_of_memory = refuses;
 
         let gain_bytes = (server.store_bytes / GAIN_DIVISOR).max(GAIN_BYTES_MIN);
         // Pages that have just been freed need no pass.

@@ -1,0 +1,100 @@
+//! Overloads of one server that the whole cluster must allow for.
+//!
+//! An overloaded server repeats a report to its peers, in an inquiry. A report expires, so a server
+//! that fails holds up nothing. No result of an entry depends on it, and a peer of an earlier
+//! release just closes the connection, so it needs no cluster version.
+
+use std::collections::BTreeMap;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::node::clock;
+use crate::node::context::{Node, Setup};
+use crate::node::peers::inquiries::Relayed;
+use crate::node::spawner::{LazyThread, in_parallel};
+use crate::raft::types::ServerId;
+use crate::transport::dial;
+use crate::transport::handshake::inquiry::{Request, Topic};
+
+const THREAD: &str = "overload";
+const REPORT_INTERVAL: Duration = Duration::from_millis(250);
+const TIMEOUT: Duration = Duration::from_secs(1);
+const VALIDITY: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overload {
+    /// The holders of leases cannot renew them, so lease time stands still.
+    pub has_queued_logins: bool,
+    /// Every server applies every write, so all of them refuse growth.
+    pub is_out_of_memory: bool,
+}
+
+pub struct Overloads {
+    pub own: Mutex<Overload>,
+    reports: Mutex<BTreeMap<ServerId, (Overload, Instant)>>,
+    reporter: LazyThread,
+}
+
+pub fn start(setup: &Setup) -> Overloads {
+    let reporter = setup.threads.lazy(THREAD, |node| run(node));
+    Overloads { own: Mutex::default(), reports: Mutex::default(), reporter }
+}
+
+pub fn tick(node: &Node) {
+    let mut any = *node.overload.own.lock();
+    node.overload.reporter.start_if(|| any != Overload::default());
+    let mut reports = node.overload.reports.lock();
+    reports.retain(|_, (_, received_at)| clock::since(*received_at) < VALIDITY);
+    node.server.take(|server| {
+        for (peer, (report, _)) in reports.iter() {
+            // The cluster does not depend on a read replica.
+            let is_voter = server.raft().membership().contains(*peer);
+            any.is_out_of_memory |= report.is_out_of_memory && is_voter;
+            any.has_queued_logins |= report.has_queued_logins;
+        }
+        server.pause_lease_time(any.has_queued_logins);
+        server.cap_store(any.is_out_of_memory);
+    });
+}
+
+pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
+    let Relayed { sender, request, .. } =
+        Relayed::of_peer(&node.config, &node.peers.ids(), inquiry)?;
+    node.overload.reports.lock().insert(ServerId(sender), (request, clock::now()));
+    Ok(Vec::new())
+}
+
+fn run(node: &Node) {
+    let mut reported = Overload::default();
+    loop {
+        thread::sleep(REPORT_INTERVAL);
+        let own = *node.overload.own.lock();
+        if own == Overload::default() && own == reported {
+            continue;
+        }
+        let mut peers = node.peers.members();
+        node.server.read(|it| peers.retain(|peer| it.raft().is_connected(ServerId(peer.id))));
+        in_parallel(THREAD, &peers, |peer| {
+            let inquiry = Relayed::inquiry(&node.config, peer, Topic::Overload, own);
+            let _repeated = dial::inquire(&peer.peer, None, &inquiry, node.peers.tls(), TIMEOUT);
+        });
+        reported = own;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transport::frame::to_bytes;
+
+    #[test]
+    fn a_report_keeps_its_bytes() {
+        assert_eq!(
+            to_bytes(&Overload { has_queued_logins: true, is_out_of_memory: false }),
+            [1, 0]
+        );
+    }
+}
