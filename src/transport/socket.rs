@@ -33,14 +33,15 @@ pub fn prepare_for_peer(stream: &TcpStream) -> io::Result<()> {
 
 /// Sets whether the kernel accepts only about one fragment beyond what it has sent. It would
 /// otherwise queue megabytes, and on a slow link every heartbeat would wait behind them.
-#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(super) fn keep_send_queue_short(stream: &TcpStream, is_short: bool) {
+    limit_unsent_bytes(stream, is_short.then_some(crate::config::limits::FRAGMENT_BYTES as u32));
+}
+
+/// Sets about how much the kernel accepts beyond what it has sent. `None` is the system's default.
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+pub(crate) fn limit_unsent_bytes(stream: &TcpStream, bytes: Option<u32>) {
     #[cfg(target_os = "linux")]
-    {
-        use crate::config::limits::FRAGMENT_BYTES;
-        let bytes = if is_short { FRAGMENT_BYTES as u32 } else { 0 }; // the default
-        let _only_affects_latency = SockRef::from(stream).set_tcp_notsent_lowat(bytes);
-    }
+    let _unless_closed = SockRef::from(stream).set_tcp_notsent_lowat(bytes.unwrap_or(0));
 }
 
 /// Sets up a client connection: small replies leave at once, and the connection ends if the

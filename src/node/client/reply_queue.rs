@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::iter;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use super::output::Output;
@@ -275,6 +276,12 @@ impl ReplyQueue {
         }
     }
 
+    /// What a socket of the usual size would accept in addition, while memory is plentiful.
+    pub fn withheld_bytes(&self) -> usize {
+        let bytes = self.budget().withheld_socket_bytes.load(Relaxed);
+        if self.budget().is_plentiful(0) { bytes } else { 0 }
+    }
+
     /// Whether the client has left too much unread to be sent a message that it has not asked for.
     pub fn is_too_slow(&self, limit: BacklogLimit) -> bool {
         let budget = self.budget();
@@ -284,8 +291,9 @@ impl ReplyQueue {
             BacklogLimit::Share(_) => budget.limit_bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),
             BacklogLimit::Fixed(bytes) => budget.limit_bytes.min(bytes),
         };
+        let extra_bytes = if is_exceeded { 0 } else { budget.withheld_socket_bytes.load(Relaxed) };
         // What waits behind a pending reply counts too.
-        self.output.unsent_bytes() + self.places_bytes > bytes_max
+        self.output.unsent_bytes() + self.places_bytes > bytes_max + extra_bytes
     }
 
     pub fn budget(&self) -> &Arc<MemoryBudget> {

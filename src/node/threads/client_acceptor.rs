@@ -11,7 +11,7 @@ use crate::config::LimitsSection;
 use crate::node::client::{Client, ClientSocket};
 use crate::node::context::Node;
 use crate::node::services::auth::unauthenticated;
-use crate::node::services::memory::pressure;
+use crate::node::services::memory::{pressure, socket_buffers};
 use crate::node::{clock, events};
 use crate::protocol::{self, Session};
 use crate::server::gateway::ClientId;
@@ -43,6 +43,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = create_client(node, socket, address);
+    socket_buffers::divide(node, &client);
     let refusal = if pressure::refuses_connection(node) {
         "the memory is used up"
     } else if !node.clients.add(&client) && !unauthenticated::replace_oldest(node, &client) {

@@ -2,6 +2,7 @@
 //! when it must reserve more, and whether it makes progress.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::Close;
@@ -149,6 +150,11 @@ impl Connection {
     pub fn charge_write_buffer(&mut self, bytes: usize) {
         self.memory.write_buffer_bytes = bytes;
         self.charge_memory();
+    }
+
+    /// Whether a socket of the usual size would have accepted the whole output.
+    pub fn is_output_withheld(&self) -> bool {
+        self.unsent_bytes() < self.replies.budget().withheld_socket_bytes.load(Relaxed)
     }
 
     /// Whether most of the budget is free.

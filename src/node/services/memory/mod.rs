@@ -11,6 +11,7 @@
 //! | [`pressure`] | when the applier must wait |
 //! | [`store_limit`] | the limit on the store that some writes carry in their entries |
 //! | [`budget`] | the one budget of all connections, and each connection's account |
+//! | [`socket_buffers`] | what the kernel holds for the connections |
 //! | [`enforcer`] | the thread that grants reservations and evicts stalled clients |
 //! | [`slow_reads`] | the threads that run slow reads |
 //! | [`reclaimer`] | the thread that frees large values |
@@ -30,6 +31,7 @@ mod problems;
 pub mod reclaimer;
 pub(crate) mod shares;
 pub(crate) mod slow_reads;
+pub(crate) mod socket_buffers;
 pub(crate) mod store_limit;
 
 use std::sync::Arc;

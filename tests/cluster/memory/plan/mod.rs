@@ -7,6 +7,7 @@
 //! | [`fairness`] | bursts and long reads, which must not harm other clients |
 //! | [`known_loads`] | loads that each fill one pool |
 //! | [`fragmentation`] | values whose sizes drift |
+//! | [`listening`] | socket buffers, and the copies for a feed |
 //! | [`reports`] | what a server tells its operator about its memory |
 //! | [`cap`], [`servers`], [`client`] | the kernel's limit, the servers under it, and a client |
 //! | [`table`], [`arguments`] | the commands' syntax, and random arguments that follow it |
@@ -29,6 +30,7 @@ mod fairness;
 mod fragmentation;
 mod known_loads;
 mod listeners;
+mod listening;
 mod random_load;
 mod reports;
 mod round;

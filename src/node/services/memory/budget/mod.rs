@@ -65,6 +65,8 @@ pub struct MemoryBudget {
     /// How many [`ChargedValue`]s exist for each address and length.
     values: Mutex<HashMap<(usize, usize), usize>>,
     evictions: AtomicU64,
+    /// How much less than usual each socket accepts. A slow reader may leave that much more here.
+    pub withheld_socket_bytes: AtomicUsize,
     /// Wakes the thread `client-memory`.
     enforcer: Notifier,
     /// `None` in tests of the budget alone.
@@ -80,6 +82,7 @@ impl MemoryBudget {
     ) -> Arc<MemoryBudget> {
         Arc::new(MemoryBudget {
             limit_bytes,
+            withheld_socket_bytes: AtomicUsize::new(0),
             used_bytes: AtomicUsize::new(0),
             small_bytes: AtomicUsize::new(0),
             waiters: Mutex::default(),

@@ -1,0 +1,41 @@
+//! What a server sends to its listeners takes no memory that the server does not know of.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use super::MIB;
+use super::client::{Outcome, request, request_with};
+use super::dataset::{FILLER_BYTES, set_filler};
+use super::servers::Servers;
+use crate::support::Connection;
+
+fn unsent_kernel_bytes(address: &str) -> usize {
+    let port: u16 = address.rsplit(':').next().and_then(|it| it.parse().ok()).expect("a port");
+    let table = fs::read_to_string("/proc/net/tcp").expect("Linux has /proc");
+    let rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
+    let own = rows.filter(|row| row[1].ends_with(&format!(":{port:04X}")));
+    own.map(|row| usize::from_str_radix(&row[4][..8], 16).expect("a number")).sum()
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn paused_readers_leave_little_in_the_kernel_and_lose_nothing() {
+    let servers = Servers::start(1, 128, &[("limits", "request_arrival_ms = 1000")]);
+    let address = servers.cluster.address(1);
+    let mut subscribers = Vec::from_iter((0..50).map(|_| Connection::open(&address)));
+    subscribers.iter_mut().for_each(|it| drop(it.request("SUBSCRIBE news")));
+    let (mut reader, message) = (Connection::open(&address), "x".repeat(MIB / 16));
+    servers.call(1, &format!("SET k {}", "v".repeat(MIB)));
+    reader.send("GET k\n");
+    let paused_at = Instant::now();
+    (0..32).for_each(|_| drop(servers.call(1, &format!("PUBLISH news {message}"))));
+    servers.wait_for("the readers have paused for longer than the timeout", || {
+        let bytes = unsent_kernel_bytes(&address);
+        assert!(bytes < 12 * MIB, "the kernel holds {bytes} bytes");
+        (paused_at.elapsed() > Duration::from_secs(4)).then_some(())
+    });
+    assert_eq!(reader.line().len(), 1 + MIB);
+    for mut subscriber in subscribers {
+        (0..32).for_each(|_| assert!(subscriber.reply().concat().ends_with(&message)));
+    }
+}
