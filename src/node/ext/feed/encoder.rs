@@ -3,7 +3,11 @@
 //! Many libraries drop the pushes that they do not know, but all of them can subscribe. A message
 //! is a single string, so it holds the fields of a push as a JSON object.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
+use std::io::{self, Write};
+
+use base64::display::Base64Display;
+use base64::prelude::BASE64_STANDARD;
+use byteview::ByteView;
 use serde_json::{Value, json};
 
 use crate::kv::bytes::Bytes;
@@ -50,10 +54,8 @@ impl Encoder {
             _ => unreachable!("a page has no messages, and ends before a gap"),
         };
         if let Some(channel) = &self.channel {
-            let mut fields = json!({ "type": kind, "index": index });
-            add_bytes(&mut fields, "key", &key);
-            value.inspect(|value| add_bytes(&mut fields, "value", value));
-            self.protocol.encode_push_into(&message(channel, &fields), output);
+            let json = to_json(&KeyFields { kind, index, key: &key, value: value.as_deref() });
+            self.protocol.encode_push_into(&message_of(channel, json), output);
         } else if let Effect::Collection(type_name) = effect {
             self.protocol.encode_modified(index, &key, type_name, output.buffer());
         } else {
@@ -72,15 +74,62 @@ impl Encoder {
 }
 
 pub fn message(channel: &Bytes, fields: &Value) -> Reply {
-    let parts = ["message".into(), channel.clone(), fields.to_string().into()];
-    Reply::List(parts.map(Reply::Value).into())
+    message_of(channel, fields.to_string().into())
+}
+
+fn message_of(channel: &Bytes, json: Bytes) -> Reply {
+    Reply::List(["message".into(), channel.clone(), json].map(Reply::Value).into())
+}
+
+struct KeyFields<'a> {
+    kind: &'a str,
+    index: u64,
+    key: &'a [u8],
+    value: Option<&'a [u8]>,
+}
+
+impl KeyFields<'_> {
+    fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        write!(out, r#"{{"index":{}"#, self.index)?;
+        write_field(out, "key", self.key)?;
+        write!(out, r#","type":"{}""#, self.kind)?;
+        self.value.map_or(Ok(()), |value| write_field(out, "value", value))?;
+        out.write_all(b"}")
+    }
 }
 
 /// JSON has only Unicode, and would take six bytes for each control character of a bitmap.
-fn add_bytes(fields: &mut Value, name: &str, bytes: &[u8]) {
+fn write_field(out: &mut dyn Write, name: &str, bytes: &[u8]) -> io::Result<()> {
     let is_text = |text: &&str| text.bytes().all(|it| it >= b' ' || it.is_ascii_whitespace());
-    match str::from_utf8(bytes).ok().filter(is_text) {
-        Some(text) => fields[name] = text.into(),
-        None => fields[format!("{name}_base64")] = BASE64_STANDARD.encode(bytes).into(),
+    let Some(text) = str::from_utf8(bytes).ok().filter(is_text) else {
+        return write!(
+            out,
+            r#","{name}_base64":"{}""#,
+            Base64Display::new(bytes, &BASE64_STANDARD)
+        );
+    };
+    write!(out, r#","{name}":"#)?;
+    Ok(serde_json::to_writer(out, text)?)
+}
+
+/// Memory is reserved for one copy of the value, so the text is measured and then written in place.
+fn to_json(fields: &KeyFields<'_>) -> Bytes {
+    let mut length = Length(0);
+    fields.write(&mut length).expect("counting cannot fail");
+    let mut json = ByteView::builder(length.0);
+    fields.write(&mut &mut json[..]).expect("the length was measured");
+    json.freeze().into()
+}
+
+struct Length(usize);
+
+impl Write for Length {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

@@ -39,3 +39,17 @@ fn paused_readers_leave_little_in_the_kernel_and_lose_nothing() {
         (0..32).for_each(|_| assert!(subscriber.reply().concat().ends_with(&message)));
     }
 }
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_subscribed_feed_copies_a_large_value_once() {
+    let servers = Servers::start(1, 128, &[]);
+    let filler = (0..24_000_000 / FILLER_BYTES).map(set_filler);
+    filler.for_each(|it| assert_eq!(servers.pipeline(1, vec![it]), Outcome::Done));
+    let mut watcher = servers.connect(1);
+    watcher.call(&request("SUBSCRIBE __feed__::model")).expect("a confirmation");
+    let (_reading, sent_bytes) = (watcher.drain(), || servers.info(1, "total_net_output_bytes"));
+    let write = || servers.pipeline(1, vec![request_with("SET model", [vec![1; 15_000_000]])]);
+    servers.wait_for("the value is stored", || (write() == Outcome::Done).then_some(()));
+    servers.wait_for("the value is sent", || (sent_bytes() > 20_000_000).then_some(()));
+}
