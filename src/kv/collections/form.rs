@@ -106,7 +106,7 @@ impl Collection {
     }
 
     /// Those of its sequence, which a stream does not have.
-    fn entries(&self) -> Iter<'_> {
+    pub(super) fn entries(&self) -> Iter<'_> {
         match self {
             Collection::Hash(hash) => hash.0.0.iter(),
             Collection::List(list) => list.0.iter(),

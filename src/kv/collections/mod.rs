@@ -212,6 +212,14 @@ impl Collection {
         }
     }
 
+    #[cfg(test)]
+    pub(super) fn addresses(&self) -> Vec<*const u8> {
+        match self {
+            Collection::Stream(stream) => stream.addresses(),
+            _ => self.entries().map(|entry| entry.name.get().as_ptr()).collect(),
+        }
+    }
+
     /// Moves a small part to new allocations. Returns where to continue, or `None` at the end.
     pub(super) fn defragment(
         &mut self,
@@ -224,11 +232,7 @@ impl Collection {
             Collection::Set(set) => set.table.0.defragment(from.position, work_bytes),
             Collection::SortedSet(SortedSet(Members::Packed(it))) => it.defragment(work_bytes),
             Collection::SortedSet(SortedSet(Members::Trees(trees))) => {
-                let (len, trees) = (trees.by_score.len(), Arc::get_mut(trees)?);
-                match from.position.checked_sub(len) {
-                    None => trees.by_score.defragment(from.position, work_bytes),
-                    Some(position) => Some(len + trees.by_name.defragment(position, work_bytes)?),
-                }
+                Arc::get_mut(trees)?.defragment(from.position, work_bytes)
             }
             Collection::Stream(stream) => {
                 let last_block = Some(stream.defragment(from.last_block, work_bytes)?);

@@ -228,6 +228,32 @@ impl Trees {
         Ok(Trees { sum: by_score.iter().map(entry_hash).collect(), by_score, by_name })
     }
 
+    /// Like [`Tree::defragment`]. The positions cover each tree in turn, and then the long members,
+    /// which neither tree can move alone.
+    pub(super) fn defragment(&mut self, position: usize, work_bytes: &mut usize) -> Option<usize> {
+        let len = self.by_score.len();
+        match (position / len, position % len) {
+            (0, at) => self.by_score.defragment(at, work_bytes),
+            (1, at) => Some(len + self.by_name.defragment(at, work_bytes)?),
+            (2, rank) if self.by_score.long_memory_bytes() > 0 => {
+                *work_bytes += self.move_member(rank);
+                Some(position + 1)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the number of bytes copied.
+    fn move_member(&mut self, rank: usize) -> usize {
+        let old = self.by_score.nth(rank);
+        let Some(long) = old.name.copy_unless_shared(2) else { return 0 };
+        let (name, mut bytes) = (Text::Long(&long), [0; 8]);
+        let new = Entry { order: old.order, name, value: encode_score(score_of(old), &mut bytes) };
+        self.by_score.splice(rank..rank + 1, Some(new));
+        self.by_name.insert_sorted(Entry { order: name_order(name.digest()), ..new });
+        name.get().len()
+    }
+
     /// Returns the previous score.
     fn insert_if(
         trees: &mut Arc<Trees>,

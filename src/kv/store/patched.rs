@@ -148,7 +148,7 @@ impl PatchedString {
         digest.number(self.0.page_hashes.value())
     }
 
-    /// Moves the base to a new allocation, unless it is shared. Returns the number of bytes copied.
+    /// Moves to new allocations, unless the base is shared. Returns about how much was copied.
     pub(super) fn defragment(&mut self) -> usize {
         let Some(&mut Version { len, page_hashes, new_bytes, edited_at, .. }) =
             Arc::get_mut(&mut self.0)
@@ -159,6 +159,7 @@ impl PatchedString {
         let mut parts = parts.unwrap_or_else(|| Parts::new(self.joined().clone()));
         let copied_bytes = parts.base.defragment(2);
         if copied_bytes > 0 {
+            parts.pages = parts.pages.iter().map(|(at, page)| (*at, Arc::new(**page))).collect();
             *self = PatchedString::of_parts(parts, len, page_hashes, new_bytes, edited_at);
         }
         copied_bytes

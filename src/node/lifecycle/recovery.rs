@@ -22,7 +22,7 @@ use crate::node::ext::rollback;
 use crate::node::logging::logger;
 use crate::node::services::memory::gauge::Gauge;
 use crate::node::services::memory::loading::LoadError;
-use crate::node::services::memory::{available, loading};
+use crate::node::services::memory::{available, defragmenter, loading};
 use crate::node::shared_server::unix_ms;
 use crate::raft;
 use crate::raft::quorum::Membership;
@@ -309,12 +309,14 @@ fn replay_journal(
     let (skipped, start) = (read_skipped(&config.data)?, Instant::now());
     let mut watch = replay_watch.unless_suspect_is_after(restart.compacted);
     kv::limit_script_cache(plan.size(Pool::CompiledScripts));
+    let mut defragment = defragmenter::during_start(Gauge::new(plan.clone()));
     journal.read_entries(outline, &mut |mut entry| {
         if state_file::replace_if_skipped(&skipped, &mut entry) {
             let id = entry.id;
             log::warn!("skipping entry={id}, as an operator has decided: it counts as failed");
         }
         restart.push(entry, machine, Observer { watch: watch.as_deref_mut(), timer: None });
+        defragment(machine);
     })?;
     kv::limit_script_cache(0); // the applier runs the scripts from now on
     replay_watch.pause(Index(machine.applied_index()));

@@ -88,6 +88,13 @@ impl<'a> Text<'a> {
         }
     }
 
+    /// A long string in a new allocation, if only the caller holds references to the old one.
+    pub fn copy_unless_shared(self, own_references: u64) -> Option<Long> {
+        let Text::Long(long) = self else { return None };
+        let mut copy = long.clone();
+        (copy.bytes.defragment(own_references + 1) > 0).then_some(copy)
+    }
+
     /// Its byte in `lengths`, and its parts of `inline` and `long`.
     pub(super) fn columns(self) -> (u8, &'a [u8], &'a [Long]) {
         match self {

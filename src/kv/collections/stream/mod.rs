@@ -229,6 +229,11 @@ impl Stream {
         blocks.chain(groups).chain([self.0.counters.hash()]).collect()
     }
 
+    #[cfg(test)]
+    pub(super) fn addresses(&self) -> Vec<*const u8> {
+        self.0.blocks.values().map(|block| block.bytes.as_ptr()).collect()
+    }
+
     /// Moves the next block to a new allocation, and returns its base.
     ///
     /// The map cannot tell whether a node is shared with a copy that has since changed. Such a node

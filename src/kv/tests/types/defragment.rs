@@ -2,7 +2,8 @@
 
 use super::Client;
 use super::patched::is_patched;
-use crate::kv::store::DefragmentCursor;
+use crate::kv::store::{DefragmentCursor, Value};
+use crate::kv::tests::snapshot::round_trip;
 
 /// Applies `commands` to two replicas, and defragments the first in between. `commands` gets the
 /// number of the round and an element, which is short at first so that collections start packed.
@@ -68,4 +69,43 @@ fn a_defragmented_patched_string_equals_its_twin() {
         _ => format!("SETRANGE k {} {element}", 20_000 - 61 * round),
     });
     assert!(is_patched(&client, b"k"));
+}
+
+/// Where the first bytes of each string and element are.
+fn addresses(client: &Client) -> Vec<*const u8> {
+    let mut all = Vec::new();
+    for (_, found) in client.server.machine.store().contents() {
+        match found.value {
+            Value::String(string) => all.push(string.joined().get().as_ptr()),
+            Value::Collection(collection) => all.extend(collection.addresses()),
+        }
+    }
+    all
+}
+
+#[test]
+fn a_pass_moves_the_values_of_every_type_and_encoding() {
+    let commands =
+        ["SET k", "APPEND k", "RPUSH k", "HSETNX k", "SADD k", "ZADD k 1", "XADD k * f", "PFADD k"];
+    let sizes = [(3, 1), (3, 30), (600, 1), (600, 30), (20, 100), (20, 2000)];
+    for (command, (count, bytes)) in commands.into_iter().flat_map(|it| sizes.map(|of| (it, of))) {
+        let mut client = Client::new();
+        for number in 0..count {
+            let words =
+                format!(" {number:x<bytes$}").repeat(1 + usize::from(command == "HSETNX k"));
+            client.lines(&format!("{command}{words}"));
+        }
+        // This replica shares no value with the events of its entries.
+        client.server.machine = round_trip(&client.server.machine);
+        let (before, mut cursor) = (addresses(&client), DefragmentCursor::default());
+        let mut has_moved = vec![false; before.len()];
+        // A later step can reuse an address that an earlier step has freed.
+        while !client.server.machine.defragment(&mut cursor, 1) {
+            addresses(&client)
+                .iter()
+                .enumerate()
+                .for_each(|(at, it)| has_moved[at] |= *it != before[at]);
+        }
+        assert!(!before.is_empty() && !has_moved.contains(&false), "{command}: {count} of {bytes}");
+    }
 }

@@ -14,7 +14,9 @@ use std::time::{Duration, Instant};
 use parking_lot::MutexGuard;
 
 use super::ServerBytes;
+use super::gauge::Gauge;
 use crate::config::memory::Pool;
+use crate::kv::StateMachine;
 use crate::kv::store::DefragmentCursor;
 use crate::node::context::Node;
 use crate::node::services::problems::Problem;
@@ -26,12 +28,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const CHANGE_BYTES: u64 = 1 << 20;
 const QUIET_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A start also checks after this many entries, because overwrites keep the store's size.
+const CHECK_ENTRIES: u64 = 32;
+
 /// What is copied at a time under the state machine's lock.
 const STEP_BYTES: usize = 256 * 1024;
 const STEP_PAUSE: Duration = Duration::from_micros(500);
 
-/// A pass must stand to gain this fraction of the store, and at least the minimum.
+/// A pass must stand to gain this fraction of the store or of the memory, and at least the minimum.
 const GAIN_DIVISOR: u64 = 4;
+const GAIN_MEMORY_DIVISOR: u64 = 12;
 const GAIN_BYTES_MIN: u64 = 8 << 20;
 
 /// Unless memory is short, a pass is followed by a pause of this many times its copying time.
@@ -107,7 +113,7 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
         shared.refuses_growth.store(refuses, Relaxed);
         node.overload.own.lock().is_out_of_memory = refuses;
 
-        let gain_bytes = (server.store_bytes / GAIN_DIVISOR).max(GAIN_BYTES_MIN);
+        let gain_bytes = least_gain_bytes(gauge, server.store_bytes);
         // Pages that have just been freed need no pass.
         let stays_uncounted = || {
             mimalloc::collect(true);
@@ -129,6 +135,40 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
             }
         } else if !gauge.is_short_for(Pool::Entry) {
             wait_for_change(node, pause);
+        }
+    }
+}
+
+fn least_gain_bytes(gauge: &Gauge, store_bytes: u64) -> u64 {
+    let of_memory = gauge.plan.memory_bytes / GAIN_MEMORY_DIVISOR;
+    (store_bytes / GAIN_DIVISOR).min(of_memory).max(GAIN_BYTES_MIN)
+}
+
+/// Defragments during a start, which applies the journal before the reclaimer exists. Call the
+/// result after each entry.
+pub fn during_start(gauge: Gauge) -> impl FnMut(&mut StateMachine) {
+    let (mut baseline_bytes, mut checked_bytes, mut checked_index) = (u64::MAX, 0, 0);
+    move |machine| {
+        let (store_bytes, index) = (machine.memory_bytes(), machine.applied_index());
+        if store_bytes.abs_diff(checked_bytes) < CHANGE_BYTES
+            && index < checked_index + CHECK_ENTRIES
+        {
+            return;
+        }
+        (checked_bytes, checked_index) = (store_bytes, index);
+        let uncounted_bytes = || gauge.used_bytes().saturating_sub(store_bytes);
+        let after_collecting = || {
+            mimalloc::collect(true);
+            uncounted_bytes()
+        };
+        let (bytes, gain_bytes) = (uncounted_bytes(), least_gain_bytes(&gauge, store_bytes));
+        baseline_bytes = baseline_bytes.min(bytes);
+        if bytes > baseline_bytes + gain_bytes && after_collecting() > baseline_bytes + gain_bytes {
+            let mut cursor = DefragmentCursor::default();
+            while !machine.defragment(&mut cursor, GAIN_BYTES_MIN as usize / 2) {
+                mimalloc::collect(true);
+            }
+            baseline_bytes = after_collecting();
         }
     }
 }

@@ -42,3 +42,33 @@ fn strings_of_drifting_sizes_fit() {
 fn hash_values_of_drifting_sizes_fit() {
     assert_survives_drift("HSET hash", "HDEL hash", "HGET hash");
 }
+
+/// The script's entries are too short to cause a snapshot, so a start applies all of them again.
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_start_defragments_while_it_applies_the_journal() {
+    let servers = Servers::start(1, 64, &[]);
+    let run = |script: String| {
+        let request = request_with("EVAL", [script.into(), "0".into()]);
+        assert_eq!(servers.pipeline(1, vec![request]), Outcome::Done);
+    };
+    let mut bytes = 1000;
+    for round in 0..12 {
+        let count = 8_000_000 / bytes;
+        for first in (0..count).step_by(20) {
+            let set = format!("redis.call('SET', '{round}:' .. i, string.rep('v', {bytes}))");
+            run(format!("for i = {first}, {first} + 19 do {set} end"));
+        }
+        if round == 0 {
+            servers.call(1, "SAVE"); // the next snapshot is due when the log is as large
+        }
+        let delete = format!("redis.call('DEL', '{round}:' .. i)");
+        run(format!("for i = 0, {count} do if i % 20 > 0 then {delete} end end"));
+        bytes = bytes * 13 / 10;
+    }
+    // These push the script's entries out of memory.
+    (0..25).for_each(|_| drop(servers.call(1, &format!("SET other {}", "x".repeat(100_000)))));
+    let compacted = servers.cluster.data(1).join("compacted.json");
+    servers.wait_for("the log is compacted", || compacted.exists().then_some(()));
+    servers.assert_survive_a_restart();
+}
