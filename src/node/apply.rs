@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use parking_lot::MutexGuard;
+
 use super::client::Client;
 use super::client::settings::RuntimeSettings;
 use super::context::Node;
@@ -13,7 +15,7 @@ use super::events::Applied;
 use super::ext::feed;
 use super::ext::replay::BatchTimer;
 use super::probe::Observation;
-use super::services::memory::pressure;
+use super::services::memory::{loading, pressure};
 use super::shared_server::ApplyBatch;
 use crate::kv::{ReadClock, StateMachine};
 use crate::raft::types::Index;
@@ -61,13 +63,31 @@ impl Execution {
         Execution { tasks: tasks.into(), clock, compacted_index, is_simple, timer }
     }
 
+    /// A snapshot is always the first task of its batch, so it is restored under the same lock.
+    fn lock_machine<'a>(&mut self, node: &'a Node) -> MutexGuard<'a, StateMachine> {
+        if let Some(&Task::Restore(snapshot)) = self.tasks.front()
+            && let Some(file) = node.snapshot_handoff.take_unloaded(snapshot)
+        {
+            return self.untimed(|| loading::replace_state(node, &file));
+        }
+        node.state_machine.lock()
+    }
+
+    /// Does something that must not make the batch's commands look slow.
+    fn untimed<T>(&mut self, work: impl FnOnce() -> T) -> T {
+        match &mut self.timer {
+            Some(timer) => timer.exclude(work),
+            None => work(),
+        }
+    }
+
     /// Executes the next tasks, and passes on their answers. Returns whether they were the last.
     pub fn run_part(&mut self, node: &Node, wake: &dyn Fn(&[Arc<Client>])) -> bool {
+        let mut machine = self.lock_machine(node);
         let Execution { ref mut tasks, clock, compacted_index, is_simple, timer } = *self;
         let reply_bytes_max = node.config.limits.reply_bytes;
         let limits = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
 
-        let mut machine = node.state_machine.lock();
         let later = if is_simple { VecDeque::new() } else { split_after_hash(&machine, tasks) };
         let (executed, events) =
             events::run_tasks(node, &mut machine, tasks, (clock, limits), timer, wake);

@@ -25,6 +25,8 @@ pub(crate) enum ShutdownReason {
     Diverged(Diverged),
     /// The leader lacks entries that this server knows to be committed.
     RolledBack(RolledBack),
+    /// The old state has been freed, and the leader's snapshot cannot be loaded.
+    NoState(ServeError),
 }
 
 impl ShutdownReason {
@@ -35,6 +37,7 @@ impl ShutdownReason {
             ShutdownReason::Disk(error) => Err(error.into()),
             ShutdownReason::Diverged(error) => Err(error.into()),
             ShutdownReason::RolledBack(error) => Err(error.into()),
+            ShutdownReason::NoState(error) => Err(error),
         }
     }
 }

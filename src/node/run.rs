@@ -99,7 +99,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     match reason {
         ShutdownReason::Signal(signal) => return stop(&node, signal, &clients, &reasons),
         ShutdownReason::Diverged(error) => rollback::rule_out_rollback(&node, error.index)?,
-        ShutdownReason::Disk(_) | ShutdownReason::RolledBack(_) => {}
+        ShutdownReason::Disk(_) | ShutdownReason::RolledBack(_) | ShutdownReason::NoState(_) => {}
     }
     reason.into_result()
 }

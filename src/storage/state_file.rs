@@ -12,7 +12,7 @@ use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterState, Control};
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
-use crate::kv::snapshot::{self, Restore, RestoreError};
+use crate::kv::snapshot::{self, Restore, RestoreError, Verifier};
 use crate::kv::users::Users;
 use crate::raft::types::{Entry, EntryId, Payload, ServerId, SnapshotId};
 use crate::storage::directory::{DirectoryError, unreleased_version};
@@ -175,7 +175,6 @@ pub(crate) fn build_while<R: DiskReader, E: From<StateFileError> + From<Snapshot
     check: &mut dyn FnMut(u64) -> Result<(), E>,
 ) -> Result<StateMachine, E> {
     let id = reader.header().id;
-    let state_hash = reader.header().state_hash;
     let invalid = |source| StateFileError::State { id, source };
     let (mut restore, mut read_bytes) = (Restore::default(), 0);
     while let Some(item) = reader.next_item()? {
@@ -184,15 +183,34 @@ pub(crate) fn build_while<R: DiskReader, E: From<StateFileError> + From<Snapshot
         check(read_bytes)?;
     }
     let state = restore.finish().map_err(invalid)?;
-    let checks = [
-        ("the index", state.applied_index() == id.last.index.0),
-        ("the log time", state.clock_ms() == id.stamp.0),
-        ("the hash", state.state_hash() == state_hash),
-    ];
-    match checks.into_iter().find(|(_, agree)| !agree) {
-        Some((what, _)) => Err(StateFileError::Differs { id, what }.into()),
-        None => Ok(state),
+    check_header(reader.header(), state.applied_index(), state.clock_ms(), state.state_hash())?;
+    Ok(state)
+}
+
+/// Validates a snapshot as [`build`] does, with little memory.
+pub(crate) fn verify<R: DiskReader>(mut reader: Reader<R>) -> Result<(), StateFileError> {
+    let (id, mut verifier) = (reader.header().id, Verifier::new(false));
+    let invalid = |source| StateFileError::State { id, source };
+    while let Some(item) = reader.next_item()? {
+        verifier.item(item).map_err(invalid)?;
     }
+    let state = verifier.finish().map_err(invalid)?;
+    check_header(reader.header(), state.applied_index, state.clock_ms, state.state_hash)
+}
+
+pub(crate) fn check_header(
+    header: &Header,
+    applied_index: u64,
+    clock_ms: u64,
+    state_hash: u64,
+) -> Result<(), StateFileError> {
+    let checks = [
+        ("the index", applied_index == header.id.last.index.0),
+        ("the log time", clock_ms == header.id.stamp.0),
+        ("the hash", state_hash == header.state_hash),
+    ];
+    let differing = checks.into_iter().find(|(_, agrees)| !agrees);
+    differing.map_or(Ok(()), |(what, _)| Err(StateFileError::Differs { id: header.id, what }))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use crate::kv::rdb::Record;
 use crate::kv::snapshot::{Verified, Verifier};
 use crate::storage::snapshot::Reader;
-use crate::storage::state_file::StateFileError;
+use crate::storage::state_file::{self, StateFileError};
 
 use super::spool::Spool;
 
@@ -48,13 +48,8 @@ impl<'a> Records<'a> {
 
     fn check_header(&self, state: &Verified) -> Result<(), StateFileError> {
         let header = self.reader.header();
-        let checks = [
-            ("the index", state.applied_index == header.id.last.index.0),
-            ("the log time", state.clock_ms == header.id.stamp.0),
-            ("the hash", state.state_hash == header.state_hash),
-            ("the key count", state.keys == header.keys),
-        ];
-        let differing = checks.into_iter().find(|(_, agrees)| !agrees);
-        differing.map_or(Ok(()), |(what, _)| Err(StateFileError::Differs { id: header.id, what }))
+        state_file::check_header(header, state.applied_index, state.clock_ms, state.state_hash)?;
+        let differs = StateFileError::Differs { id: header.id, what: "the key count" };
+        if state.keys == header.keys { Ok(()) } else { Err(differs) }
     }
 }

@@ -16,10 +16,14 @@ use crate::node::services::memory::gauge::Gauge;
 use crate::node::services::memory::reclaimer::Reclaimer;
 use crate::raft::types::SnapshotId;
 use crate::server::{LocalHandoff, SnapshotHandoff};
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::SnapshotFile;
 
 /// A thread-safe [`LocalHandoff`].
 pub struct SharedHandoff {
     states: Mutex<LocalHandoff>,
+    /// Installed snapshots that the applier must load itself, oldest first.
+    unloaded: Mutex<Vec<SnapshotFile<RealDisk>>>,
     snapshotter: Notifier,
     reclaimer: Reclaimer,
     gauge: Arc<Gauge>,
@@ -29,7 +33,13 @@ impl SharedHandoff {
     /// `snapshotter` is notified when there is a state to write.
     pub(crate) fn new(snapshotter: Notifier, memory: &Memory) -> SharedHandoff {
         let (reclaimer, gauge) = (memory.reclaimer.clone(), Arc::clone(&memory.gauge));
-        SharedHandoff { states: Mutex::default(), snapshotter, reclaimer, gauge }
+        SharedHandoff {
+            states: Mutex::default(),
+            unloaded: Mutex::default(),
+            snapshotter,
+            reclaimer,
+            gauge,
+        }
     }
 
     pub fn take_to_write(&self) -> Option<(SnapshotId, StateMachine)> {
@@ -39,6 +49,18 @@ impl SharedHandoff {
     /// Leaves a state for the applier. This must happen before the core learns of the snapshot.
     pub fn put_restored(&self, snapshot: SnapshotId, state: StateMachine) {
         self.states.lock().restored.push((snapshot, state));
+    }
+
+    /// Leaves a file in place of a state. This must happen before the applier gets its next batch.
+    pub fn put_unloaded(&self, file: SnapshotFile<RealDisk>) {
+        self.unloaded.lock().push(file);
+    }
+
+    /// Also drops the older files, which the applier has skipped.
+    pub fn take_unloaded(&self, snapshot: SnapshotId) -> Option<SnapshotFile<RealDisk>> {
+        let mut files = self.unloaded.lock();
+        let due = files.extract_if(.., |file| file.id().last.index <= snapshot.last.index);
+        due.last().filter(|file| file.id() == snapshot)
     }
 
     /// Drops the state of the last `put_restored`, because the core did not need the snapshot.

@@ -102,7 +102,7 @@ impl Snapshotter<'_> {
         let (node, id, start) = (self.node, file.id(), Instant::now());
         let gauge = &node.memory.gauge;
         gauge.snapshots.begin(gauge);
-        let loaded = file.finish_if(|file| loading::load(gauge, file));
+        let loaded = file.finish_if(|file| loading::load_or_verify(node, file));
         gauge.snapshots.end();
 
         let (file, state) = match loaded {
@@ -115,13 +115,17 @@ impl Snapshotter<'_> {
         let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
         log::debug!("verified snapshot={id} keys={keys} ms={ms}");
         node.snapshot_files.add(file.clone());
-        node.snapshot_handoff.put_restored(id, state);
+        let is_loaded = state.is_some();
+        state.into_iter().for_each(|state| node.snapshot_handoff.put_restored(id, state));
         let members = Membership::new(file.header().membership.iter().copied());
         let (is_needed, in_use) = node.server.update(|server| {
             let is_needed = server.snapshot_installed(transfer, id, members, file.length_bytes());
+            if is_needed && !is_loaded {
+                node.snapshot_handoff.put_unloaded(file);
+            }
             (is_needed, server.raft().snapshots_in_use())
         });
-        if !is_needed {
+        if is_loaded && !is_needed {
             node.snapshot_handoff.discard_restored(id);
         }
         self.compact(&in_use);

@@ -55,6 +55,12 @@ impl Replay {
 }
 
 impl BatchTimer {
+    pub fn exclude<T>(&mut self, work: impl FnOnce() -> T) -> T {
+        let (start, result) = (clock::now(), work());
+        self.since += clock::since(start);
+        result
+    }
+
     /// Requests a snapshot if the slow entries since the last one have taken too long.
     pub fn finish(self, node: &Node) {
         node.server.measurements.complex_batch.record(clock::since(self.since), 1);

@@ -1,13 +1,22 @@
 //! Loads a snapshot, unless it would kill the server.
+//!
+//! The leader's snapshot is loaded beside the old state if both fit. Otherwise it is only verified
+//! before it is installed, and the applier then [replaces](replace_state) the state. From the
+//! installation on, a restart would load the same file.
 
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use std::{mem, thread};
+
+use parking_lot::MutexGuard;
 use thiserror::Error;
 
-use super::available;
 use super::gauge::Gauge;
+use super::{ServerBytes, available, pressure};
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::node::context::Node;
-use crate::node::error::ServeError;
+use crate::node::error::{ServeError, ShutdownReason};
 use crate::raft::types::SnapshotId;
 use crate::server::Server;
 use crate::storage::disk::RealDisk;
@@ -19,6 +28,11 @@ const INDEX_BYTES_PER_KEY: u64 = 32;
 
 /// An estimate of the memory of a state with short keys, as a multiple of its snapshot's size.
 const MEMORY_PER_FILE_BYTE: u64 = 4;
+
+/// What a key takes in memory beyond its size in a snapshot, at least.
+const EXTRA_BYTES_PER_KEY: u64 = 48;
+
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Error)]
 pub enum LoadError {
@@ -59,6 +73,76 @@ pub fn must_await_applier(node: &Node, file_bytes: u64) -> bool {
         is_behind && raft.snapshots().incoming().is_some()
     };
     gauge.free_bytes() < needed_bytes && node.server.read(has_older_entries)
+}
+
+/// Returns `None` for a valid snapshot that fits only in place of the old state.
+pub fn load_or_verify(
+    node: &Node,
+    file: &SnapshotFile<RealDisk>,
+) -> Result<Option<StateMachine>, LoadError> {
+    let gauge = &node.memory.gauge;
+    let ServerBytes { store_bytes, log_bytes } = node.server.read(ServerBytes::of);
+    let least_bytes = file.length_bytes() + file.header().keys * EXTRA_BYTES_PER_KEY;
+    let fits_beside = least_bytes + gauge.plan.bytes(Pool::Entry) <= gauge.free_bytes();
+    if fits_beside || !is_store_within_plan(node) {
+        // The attempt measures the state. If it cannot fit at all, the old state is better than
+        // none.
+        match load(gauge, file) {
+            Err(LoadError::TooLarge { needed_bytes, limit_bytes, .. })
+                if needed_bytes <= limit_bytes + store_bytes + log_bytes =>
+            {
+                mimalloc::collect(true)
+            }
+            result => return result.map(Some),
+        }
+    }
+    state_file::verify(file.read()?)?;
+    Ok(None)
+}
+
+/// Whether a voter's limit has kept the store within this server's own limit. A read replica may be
+/// smaller than the voters, and a server may have returned with less memory.
+fn is_store_within_plan(node: &Node) -> bool {
+    let plan = &node.memory.gauge.plan;
+    let own_bytes = plan.bytes(Pool::Store).min(plan.memory_bytes / 3 * 2);
+    node.server.read(|server| {
+        let (voters, records) = (server.raft().membership(), server.cluster().member_budgets());
+        voters.servers().filter_map(|it| records.store_bytes(it.0)).any(|it| it <= own_bytes)
+    })
+}
+
+/// Frees the old state, and leaves the new one in the handoff. The caller must restore that state
+/// before it gives up the lock, so that nobody sees the empty store. The users in force are a
+/// separate copy.
+pub fn replace_state<'a>(
+    node: &'a Node,
+    file: &SnapshotFile<RealDisk>,
+) -> MutexGuard<'a, StateMachine> {
+    let (gauge, reads) = (&node.memory.gauge, &node.memory.slow_reads);
+    log::info!("freeing the old state to load snapshot={}", file.id());
+    // A view would keep the old state in memory. One byte of garbage is only a defragmentation.
+    pressure::wait_while(node, || {
+        reads.must_drop_views.store(true, Relaxed);
+        reads.has_work() || gauge.snapshots.is_running() || gauge.garbage_bytes.load(Relaxed) > 1
+    });
+    let mut machine = node.state_machine.lock();
+    drop(mem::take(&mut *machine));
+    mimalloc::collect(true);
+    gauge.snapshots.begin(gauge);
+    // The first attempt makes memory short, so that feeds and other pools give theirs back.
+    let again = |_| {
+        thread::sleep(RETRY_DELAY);
+        load(gauge, file)
+    };
+    let state = load(gauge, file).or_else(again).unwrap_or_else(|error| {
+        drop(node.server.channels.shutdown.send(ShutdownReason::NoState(error.into())));
+        loop {
+            thread::park();
+        }
+    });
+    gauge.snapshots.end();
+    node.snapshot_handoff.put_restored(file.id(), state);
+    machine
 }
 
 /// Only what the system enforces stops the load, and not the plan: whatever a server has stored

@@ -8,6 +8,7 @@
 //! | [`known_loads`] | loads that each fill one pool |
 //! | [`fragmentation`] | values whose sizes drift |
 //! | [`listening`] | socket buffers, and the copies for a feed |
+//! | [`catching_up`] | a follower that returns |
 //! | [`reports`] | what a server tells its operator about its memory |
 //! | [`cap`], [`servers`], [`client`] | the kernel's limit, the servers under it, and a client |
 //! | [`table`], [`arguments`] | the commands' syntax, and random arguments that follow it |
@@ -24,6 +25,7 @@
 mod arguments;
 mod bystanders;
 mod cap;
+mod catching_up;
 mod client;
 mod dataset;
 mod fairness;

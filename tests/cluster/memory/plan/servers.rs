@@ -56,7 +56,8 @@ impl Servers {
             servers.wait_for("the cluster has formed", is_settled);
             let store_bytes = servers.call(id, "CONFIG GET maxmemory").items()[1].number();
             assert!(
-                store_bytes.abs_diff(cap_bytes / 3) < MIB,
+                store_bytes.abs_diff(cap_bytes / 3) < MIB
+                    || sections.iter().any(|it| it.1.contains("store_bytes")),
                 "the store of server {id} has {store_bytes} bytes, not a third of {cap_mib} MiB"
             );
         }

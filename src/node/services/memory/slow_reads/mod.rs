@@ -51,7 +51,7 @@ pub struct SlowReads {
     /// The [`unexplained_bytes`] when the first of the current reads began to run.
     start_bytes: Mutex<Option<u64>>,
     /// The views keep too much alive, so all current reads are refused.
-    must_drop_views: AtomicBool,
+    pub(super) must_drop_views: AtomicBool,
 }
 
 #[derive(Default)]
