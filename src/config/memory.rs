@@ -10,8 +10,8 @@
 //! A setting replaces its pool's share and changes no other, so the sum can exceed the memory.
 
 use super::limits::{
-    CHANGE_BUFFER_BYTES_MAX, ENTRY_MEMORY_BYTES, ENTRY_MEMORY_BYTES_MIN, LOG_CATCH_UP_BYTES_MAX,
-    UNCOMMITTED_BYTES_MAX, UNDELIVERED_BYTES_MAX, USUAL_REQUEST_BYTES_MAX,
+    CHANGE_BUFFER_BYTES_MAX, ENTRY_MEMORY_BYTES, ENTRY_MEMORY_BYTES_MIN, UNCOMMITTED_BYTES_MAX,
+    UNDELIVERED_BYTES_MAX, USUAL_REQUEST_BYTES_MAX,
 };
 use super::{Origin, ServerConfig};
 
@@ -168,8 +168,6 @@ pub(crate) struct LogShares {
     pub(crate) snapshot_bytes: u64,
     /// What is kept for followers that lag slightly.
     pub(crate) tail_bytes: u64,
-    /// What is kept for a follower that receives a snapshot. The core may double it twice.
-    pub(crate) catch_up_bytes: u64,
 }
 
 impl MemoryPlan {
@@ -180,8 +178,6 @@ impl MemoryPlan {
         let snapshot_bytes = plan.bytes(Pool::Snapshots);
         let unused_bytes = (memory_bytes - memory_bytes / 128).saturating_sub(plan.total_bytes());
         plan.set(Pool::Snapshots, snapshot_bytes + unused_bytes);
-        let catch_up_bytes = (plan.bytes(Pool::Log) + plan.bytes(Pool::Snapshots)) / 4;
-        plan.log.catch_up_bytes = catch_up_bytes.min(LOG_CATCH_UP_BYTES_MAX);
         plan
     }
 
@@ -249,7 +245,7 @@ impl MemoryPlan {
             storage.log_bytes_max().min(ceiling("storage.snapshot_bytes", pool_bytes / 3));
         let tail_bytes =
             storage.log_tail_bytes.min(ceiling("storage.log_tail_bytes", pool_bytes / 6));
-        self.log = LogShares { backlog_bytes, snapshot_bytes, tail_bytes, catch_up_bytes: 0 };
+        self.log = LogShares { backlog_bytes, snapshot_bytes, tail_bytes };
         self.set(
             Pool::Log,
             pool_bytes.max(backlog_bytes.saturating_add(snapshot_bytes + tail_bytes)),
@@ -277,7 +273,7 @@ impl MemoryPlan {
             Pool::Tracking => self.bytes(Pool::Clients) / 8 * 5,
             // Held pops also count in the store, which one stalled worker must not fill.
             Pool::Pops => (self.bytes(Pool::Store) / 2).min(TABLE[pool as usize].4),
-            Pool::Log => 4 * LOG_CATCH_UP_BYTES_MAX,
+            Pool::Log => UNLIMITED,
             _ => TABLE[pool as usize].4,
         };
         self.size(pool).max(bytes as usize)
@@ -348,7 +344,7 @@ mod tests {
             assert!(plan.total_bytes() < memory_bytes, "{plan:?}");
             assert_eq!((plan.bytes(Pool::Store), plan.warning()), (memory_bytes / 3, None));
             assert!(Pool::all().all(|pool| plan.bytes(pool) >= MIB / 8), "{plan:?}");
-            let LogShares { backlog_bytes, snapshot_bytes, tail_bytes, .. } = plan.log;
+            let LogShares { backlog_bytes, snapshot_bytes, tail_bytes } = plan.log;
             assert!(backlog_bytes + snapshot_bytes + tail_bytes <= plan.bytes(Pool::Log));
             memory_bytes += memory_bytes / 61;
         }

@@ -130,6 +130,8 @@ pub struct Raft {
     /// The highest match index sent to this term's leader. A reconnect resets it to force a resend.
     acked_index: Index,
     pending_replies: BTreeMap<ServerId, PendingReplies>,
+    /// From the first options, because later ones may space the snapshots far apart.
+    apply_lag_bytes_max: u64,
 
     // Snapshots (§7) and reads (§8).
     snapshots: Snapshots,
@@ -203,6 +205,7 @@ impl Raft {
             durable: Durable::recovered(recovered.hard_state, log.last_index()),
             verified_index: Index::ZERO,
             acked_index: Index::ZERO,
+            apply_lag_bytes_max: options.snapshots.log_bytes_max.saturating_mul(2),
             pending_replies: BTreeMap::new(),
             snapshots: Snapshots::recovered(id, &log, recovered.snapshot, recovered.snapshot_bytes),
             local_reads: VecDeque::new(),

@@ -246,7 +246,7 @@ impl Raft {
     }
 
     /// `None` unless this server is the leader and replicates to `follower`.
-    pub(super) fn progress(&self, follower: ServerId) -> Option<&Progress> {
+    pub(crate) fn progress(&self, follower: ServerId) -> Option<&Progress> {
         let Role::Leader(leader) = &self.role else { return None };
         leader.progress.get(&follower)
     }

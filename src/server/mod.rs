@@ -81,7 +81,7 @@ mod tests;
 mod write;
 
 use self::clock::LogClock;
-pub(crate) use self::ext::long_journal::{Restart, ScaledThresholds};
+pub(crate) use self::ext::long_journal::{LogRetention, Restart, ScaledThresholds};
 pub(crate) use self::ext::time::{CLOCK_OFFSET_EXCESS_MS_MAX, may_set_deadline};
 use self::gateway::Gateway;
 #[doc(hidden)]
@@ -137,6 +137,7 @@ pub struct Server {
     /// As they were at the start. The core has larger ones while memory is free.
     snapshot_options: raft::SnapshotOptions,
     journal_bytes_max: u64,
+    kept_log: ext::long_journal::KeptLog,
     scaled_thresholds: ScaledThresholds,
     divergence: ext::divergence::Divergence,
     rollback: ext::rollback::Rollback,
@@ -182,6 +183,7 @@ impl Server {
             exclusion: Default::default(),
             health: Default::default(),
             journal_bytes_max: u64::MAX,
+            kept_log: Default::default(),
             scaled_thresholds: Default::default(),
             divergence: Default::default(),
             rollback: Default::default(),

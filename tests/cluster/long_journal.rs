@@ -211,6 +211,8 @@ fn the_data_does_not_depend_on_the_record_of_the_compaction() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_absent_voter_brings_the_snapshot_forward_and_catches_up() {
     let cluster = Cluster::prepare(3);
+    // By default, spare memory would hold all that it misses.
+    cluster.set("storage", "log_tail_bytes = '2MiB'");
     fill(&cluster, &[1, 2, 3]);
     let (absent, before) = (cluster.follower(), catch_up(&cluster, &[1, 2, 3]));
     cluster.kill(absent);

@@ -99,7 +99,7 @@ pub const REPLICATED_TAIL_BYTES_MIN: u64 = 4 * 1024 * 1024;
 pub const COMPACTION_STEP_ENTRIES: u64 = 4096;
 
 /// Maximum size of the log retained for a follower that is receiving a snapshot, so that it can
-/// continue from the snapshot's last entry. A slower follower needs another snapshot.
+/// continue from the snapshot's last entry. More is retained only while memory is spare.
 pub const LOG_CATCH_UP_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 // Lease reads. Each server relies on the others' `LEASE_MS` and `LEASE_WAIT_MS`, so changing either

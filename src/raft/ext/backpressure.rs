@@ -42,8 +42,7 @@ impl Raft {
     /// which it does without any further acknowledgement.
     pub(in crate::raft) fn throttle_ack(&self, match_index: Index) -> Index {
         let lag_bytes = self.log.bytes_between(self.last_applied, self.commit_index);
-        let lag_bytes_max = self.options.snapshots.log_bytes_max.saturating_mul(2);
-        if lag_bytes > lag_bytes_max.max(self.options.backlog_bytes_max as u64) {
+        if lag_bytes > self.apply_lag_bytes_max.max(self.options.backlog_bytes_max as u64) {
             match_index.min(self.acked_index)
         } else {
             match_index

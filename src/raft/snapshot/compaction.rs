@@ -8,9 +8,6 @@ use crate::raft::progress::{Mode, Progress};
 use crate::raft::types::Index;
 use crate::raft::{Raft, Role, SnapshotOptions};
 
-/// How often `catch_up_bytes_max` doubles for a follower that needs one snapshot after another.
-const CATCH_UP_DOUBLINGS_MAX: u32 = 2;
-
 /// A step drops at least this fraction of what remains, so that a long log shrinks quickly.
 const STEP_DIVISOR: u64 = 64;
 
@@ -36,17 +33,17 @@ impl Raft {
     /// The index after which the log is kept for a follower that is catching up from a snapshot.
     ///
     /// If those entries were compacted, it would need another snapshot, and under steady load
-    /// another after that, forever (S83). The amount kept is bounded. If it was too little, the
-    /// bound doubles with the next snapshot, because the follower is as slow as before.
+    /// another after that, forever (S83). The amount kept is bounded.
     fn catch_up_index(&self, progress: &Progress) -> Option<Index> {
-        let doublings = progress.snapshots_in_a_row.checked_sub(1)?.min(CATCH_UP_DOUBLINGS_MAX);
+        if progress.snapshots_in_a_row == 0 {
+            return None;
+        }
         let follower_index = match &progress.mode {
             Mode::Snapshot(transfer) => transfer.snapshot.last.index,
             _ => progress.match_index,
         };
         let index = follower_index.max(self.log.base().index);
-        let bytes_max = self.options.snapshots.catch_up_bytes_max << doublings;
-        let bytes_max = bytes_max.max(self.snapshots.spare_bytes);
+        let bytes_max = self.options.snapshots.catch_up_bytes_max;
         (self.log.bytes_between(index, self.log.last_index()) <= bytes_max).then_some(index)
     }
 
@@ -54,21 +51,26 @@ impl Raft {
         self.snapshots.compact_to > self.log.base().index || self.can_compact_early()
     }
 
-    /// Lets the caller keep more of the log while it has memory to spare.
-    pub(crate) fn set_log_retention(&mut self, options: SnapshotOptions, spare_bytes: u64) {
-        (self.options.snapshots, self.snapshots.spare_bytes) = (options, spare_bytes);
+    /// Whether entries that a snapshot covers are about to be dropped.
+    pub(crate) fn is_compacting(&self) -> bool {
+        self.compaction_limit().min(self.snapshots.newest.last.index) > self.log.base().index
     }
 
-    /// Keeps the entries after `index` in memory, for a caller that copies them elsewhere.
-    pub(crate) fn keep_log_after(&mut self, index: Index) {
-        self.snapshots.kept_after = Some(index);
+    /// Lets the caller keep more of the log while it has memory to spare.
+    pub(crate) fn set_log_retention(&mut self, options: SnapshotOptions) {
+        self.options.snapshots = options;
+    }
+
+    /// Keeps the entries after `index` in memory, for an archive or for a member that is down.
+    pub(crate) fn keep_log_after(&mut self, index: Option<Index>) {
+        self.snapshots.kept_after = index;
     }
 
     /// `compact_to`, except for what the caller still needs. As for a follower, that is bounded.
     fn compaction_limit(&self) -> Index {
         let Snapshots { compact_to, kept_after, .. } = self.snapshots;
         let Some(kept_after) = kept_after.filter(|it| *it < compact_to) else { return compact_to };
-        let bytes_max = self.options.snapshots.catch_up_bytes_max.max(self.snapshots.spare_bytes);
+        let bytes_max = self.options.snapshots.catch_up_bytes_max;
         kept_after.max(self.log.index_before(compact_to, bytes_max))
     }
 

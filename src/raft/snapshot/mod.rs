@@ -67,10 +67,8 @@ pub struct Snapshots {
     compact_to: Index,
     /// The caller still needs the entries after this one.
     kept_after: Option<Index>,
-    /// This much may be kept for a follower that catches up, even if the options allow less.
-    spare_bytes: u64,
     /// All entries up to here are known to be committed and on the disks of all servers.
-    pub(super) fully_replicated: Index,
+    pub(crate) fully_replicated: Index,
 
     // Receiving.
     incoming: Option<Incoming>,
@@ -98,7 +96,6 @@ impl Snapshots {
             next_stagger: Stagger::FULL,
             compact_to: newest.last.index,
             kept_after: None,
-            spare_bytes: 0,
             fully_replicated: Index::ZERO,
             incoming: None,
             last_transfer: SnapshotTransferId(0),

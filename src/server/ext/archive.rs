@@ -21,7 +21,8 @@ impl Server {
 
     /// Keeps the entries after `index` in memory, as far as the limit on a log's tail allows.
     pub(crate) fn keep_log_after(&mut self, index: Index) {
-        self.raft.keep_log_after(index);
+        self.kept_log.for_archive = Some(index);
+        self.raft.keep_log_after(self.kept_log.earliest());
     }
 
     /// Up to `bytes_max` of the executed entries after `index`, but at least one. There are none if

@@ -27,26 +27,59 @@ pub(crate) struct ScaledThresholds {
     pub(crate) entries: bool,
 }
 
+/// How much of the log the driver has memory for. The core's options are the floor.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct LogRetention {
+    pub(crate) tail_bytes: u64,
+    /// For a follower that has been sent a snapshot.
+    pub(crate) catch_up_bytes: u64,
+    /// For any member that lags or is down.
+    pub(crate) lag_bytes: u64,
+}
+
+/// The indexes after which the log stays in memory, even if a snapshot covers it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::server) struct KeptLog {
+    pub(super) for_archive: Option<Index>,
+    for_members: Option<Index>,
+}
+
+impl KeptLog {
+    pub(super) fn earliest(self) -> Option<Index> {
+        self.for_archive.into_iter().chain(self.for_members).min()
+    }
+}
+
 impl Server {
     pub(crate) fn scale_thresholds(&mut self, scaled: ScaledThresholds) {
         self.scaled_thresholds = scaled;
-        self.set_log_retention(0, 0);
+        self.set_log_retention(LogRetention::default());
     }
 
-    /// Raises the log's tail, and what is kept for a follower that catches up, above the options.
     /// It also sets the thresholds for the next snapshot, so call it at each tick.
-    pub(crate) fn set_log_retention(&mut self, tail_bytes: u64, catch_up_bytes: u64) {
+    pub(crate) fn set_log_retention(&mut self, retention: LogRetention) {
+        let LogRetention { tail_bytes, catch_up_bytes, lag_bytes } = retention;
+        // Beyond this, a snapshot is less to send.
+        let lag_bytes = lag_bytes.min(self.store().snapshot_bytes());
+        self.kept_log.for_members = self.lagging_index(lag_bytes);
+        self.raft.keep_log_after(self.kept_log.earliest());
+
         let mut options = self.snapshot_options.clone();
+        options.catch_up_bytes_max = options.catch_up_bytes_max.max(catch_up_bytes);
         options.tail_bytes = options.tail_bytes.max(tail_bytes);
         options.settled_tail_bytes = options.settled_tail_bytes.max(tail_bytes);
 
         // Only a snapshot frees the entries that an absent voter lacks. So the unscaled thresholds
-        // still limit the log in memory.
+        // still limit the log in memory, unless memory is spare.
         let log = self.raft.log();
         let before_tail = log.index_before(log.last_index(), options.settled_tail_bytes);
-        let fits_in_memory = log.bytes_between(log.base().index, before_tail)
-            < options.log_bytes_max
+        let is_short = log.bytes_between(log.base().index, before_tail) < options.log_bytes_max
             && before_tail.0 - log.base().index.0 < options.log_entries_max;
+        // A second snapshot must not start only because the first has yet to free its entries.
+        let is_shrinking = self.raft.snapshots().is_being_written() || self.raft.is_compacting();
+        let fits_in_memory = is_short
+            || log.bytes_between(log.base().index, before_tail) < lag_bytes
+            || lag_bytes > options.log_bytes_max && is_shrinking;
         if fits_in_memory && self.scaled_thresholds.bytes {
             // The store may have shrunk since its last snapshot.
             let bytes = self.raft.snapshots().newest_bytes().min(2 * self.store_memory_bytes());
@@ -55,7 +88,25 @@ impl Server {
         if fits_in_memory && self.scaled_thresholds.entries {
             options.log_entries_max = u64::MAX;
         }
-        self.raft.set_log_retention(options, catch_up_bytes);
+        self.raft.set_log_retention(options);
+    }
+
+    /// The last entry of the slowest member that lacks less than `bytes_max`. A follower keeps the
+    /// log too, because it may be the leader when that member returns.
+    fn lagging_index(&self, bytes_max: u64) -> Option<Index> {
+        let log = self.raft.log();
+        let is_within_reach = |index: &Index| {
+            // A new member can hear of a fully replicated index beyond its own log.
+            (log.base().index..=log.last_index()).contains(index)
+                && log.bytes_between(*index, log.last_index()) < bytes_max
+        };
+        // "Fully replicated" leaves out a read replica that is down.
+        let of_replicas = self
+            .raft
+            .read_replicas()
+            .filter_map(|it| self.raft.progress(it))
+            .map(|it| it.match_index);
+        of_replicas.chain([self.raft.snapshots().fully_replicated]).filter(is_within_reach).min()
     }
 
     /// Keeps the scaled threshold within what the disk can hold.

@@ -5,8 +5,8 @@ use super::support::{ALICE, execute, increment};
 use crate::kv::StateMachine;
 use crate::raft::SnapshotWork;
 use crate::raft::types::SnapshotId;
-use crate::server::LocalHandoff;
 use crate::server::gateway::Slot;
+use crate::server::{LocalHandoff, LogRetention};
 
 const FOLLOWER: u32 = 3;
 const SNAPSHOT_BYTES: u64 = 10;
@@ -52,7 +52,7 @@ fn run_snapshot_worker(host: &mut Host, snapshots: &[Snapshot]) -> bool {
 /// snapshot worker has run.
 fn snapshots_to_catch_up(tail_bytes: u64, catch_up_bytes: u64) -> usize {
     let mut cluster = Cluster::new(Setup::default());
-    cluster.leader().set_log_retention(tail_bytes, catch_up_bytes);
+    cluster.leader().set_log_retention(LogRetention { tail_bytes, catch_up_bytes, lag_bytes: 0 });
     cluster.stop(FOLLOWER);
     let first = write_and_take_snapshot(&mut cluster);
     cluster.reconnect(FOLLOWER);

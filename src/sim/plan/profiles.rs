@@ -140,7 +140,7 @@ fn draw_snapshot_options(random: &mut Random) -> SnapshotOptions {
         settled_tail_bytes: random.pick(&[0, 500, 5_000, u64::MAX]),
         forget_entries_max: random.pick(&[1, 7, u64::MAX]),
         // With less, a slow follower of a busy cluster would need one snapshot after another (S83).
-        catch_up_bytes_max: random.pick(&[20_000, 100_000]),
+        catch_up_bytes_max: random.pick(&[80_000, 400_000]),
         chunk_bytes,
         window_bytes_max: chunk_bytes * random.pick(&[1, 3]),
     }

@@ -46,6 +46,7 @@ pub use self::problems::problems;
 use self::reclaimer::Reclaimer;
 use self::shares::{PoolLimit, Shares};
 use self::slow_reads::SlowReads;
+use crate::config::limits::LOG_TAIL_BYTES;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::node::client::Clients;
@@ -53,8 +54,12 @@ use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
 use crate::node::notifier::notifier;
 use crate::node::spawner::LazyThread;
-use crate::server::Server;
+use crate::server::{LogRetention, Server};
 use crate::storage::disk::Urgency;
+
+/// A follower that has been sent a snapshot may lag by the size of the store, or else by this much.
+/// Otherwise a busy cluster with a small store would send it one snapshot after another.
+const CATCH_UP_BYTES_MIN: u64 = 1 << 30;
 
 const STATE_WAIT_MAX: Duration = Duration::from_millis(5);
 
@@ -87,14 +92,20 @@ pub fn start(
     })
 }
 
-/// While memory is free, the log keeps a longer tail, and more for a follower that catches up.
+/// While memory is spare, the log keeps a longer tail, and the entries that a member lacks.
 pub fn lend_to_log(node: &Node) {
-    let plan = &node.memory.gauge.plan;
-    let tail_bytes_max = node.config.storage.log_tail_bytes.min(plan.memory_bytes / 32);
+    let (plan, set_tail_bytes) = (&node.memory.gauge.plan, node.config.storage.log_tail_bytes);
+    let tail_bytes_max = set_tail_bytes.min(plan.memory_bytes / 32);
     node.server.take(|server| {
         let bytes = node.memory.log.bytes_max(ServerBytes::of(server).log_bytes as usize) as u64;
-        let tail_bytes = tail_bytes_max.min(bytes - plan.bytes(Pool::Log));
-        server.set_log_retention(tail_bytes, bytes);
+        let borrowed_bytes = bytes - plan.bytes(Pool::Log);
+        server.set_log_retention(LogRetention {
+            tail_bytes: tail_bytes_max.min(borrowed_bytes),
+            catch_up_bytes: bytes.min(server.store_memory_bytes().max(CATCH_UP_BYTES_MIN)),
+            // The snapshot that frees these entries needs the other half. An operator who has
+            // lowered the tail wants little to be kept.
+            lag_bytes: if set_tail_bytes < LOG_TAIL_BYTES { 0 } else { borrowed_bytes / 2 },
+        });
     });
 }
 

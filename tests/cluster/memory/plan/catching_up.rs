@@ -43,3 +43,24 @@ fn a_snapshot_replaces_a_state_beside_which_it_does_not_fit() {
     }
     servers.assert_alive();
 }
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_follower_fetches_what_it_missed_unless_the_snapshot_is_smaller() {
+    let servers = Servers::start(3, 512, &[]);
+    let (follower, keys) = (servers.leader() % 3 + 1, write(&servers, 50));
+    let transfers = || servers.cluster.log_text(follower).matches("receiving snapshot").count();
+    for (rounds, needs_snapshot) in [(1, false), (2, true)] {
+        servers.call(follower, "DBSIZE");
+        servers.kill(follower);
+        let before = transfers();
+        (0..rounds).for_each(|_| _ = write(&servers, 36));
+        // Neither a snapshot nor a new leader loses the entries.
+        servers.running().into_iter().for_each(|id| drop(servers.call(id, "SAVE")));
+        let successor = 6 - follower - servers.leader();
+        servers.call(servers.leader(), &format!("RAFT TRANSFER {successor}"));
+        servers.bring_back(follower);
+        assert_eq!(servers.call(follower, "DBSIZE").number(), keys);
+        assert_eq!(transfers() > before, needs_snapshot);
+    }
+}

@@ -83,7 +83,7 @@ fn the_log_after_a_snapshot_is_kept_once_the_follower_has_installed_it() {
 }
 
 /// S83: a follower that has its snapshot, but not yet the log after it, does not lose that log to
-/// the next snapshot. For one that needs a second snapshot, more log is kept.
+/// the next snapshot.
 #[test]
 fn the_log_is_kept_until_a_follower_has_caught_up() {
     let write = |leader: &mut Server, last: u64| {
@@ -101,16 +101,12 @@ fn the_log_is_kept_until_a_follower_has_caught_up() {
     leader.take_snapshot();
     assert_eq!(leader.log().base().index, index(8), "the follower has caught up");
 
-    // Two entries are too much to keep after its first snapshot, but not after the next.
+    // Two entries are too much to keep.
     let mut leader = sending_leader(two_entries - 1);
     (5..=6).for_each(|last| write(&mut leader, last));
     leader.step(N3, reply(term(2)).matching(4));
     leader.take_snapshot();
     assert_eq!(leader.log().base().index, index(6), "the follower needs a second snapshot");
-    (7..=8).for_each(|last| write(&mut leader, last));
-    leader.step(N3, reply(term(2)).matching(6));
-    leader.take_snapshot();
-    assert_eq!(leader.log().base().index, index(6));
 }
 
 /// A server that is down must not cost the leader memory or disk space. When it returns, it is sent
