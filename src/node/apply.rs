@@ -30,10 +30,14 @@ use crate::server::executed::Executed;
 /// clients continue while the rest is executed. Only a caller that `may_wait` is held up between
 /// the parts while memory is short.
 pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[Arc<Client>])) {
+    if may_wait && node.memory.pacing.is_slowing() {
+        std::thread::sleep(node.memory.pacing.pause_before(&batch.tasks));
+    }
     let mut execution = Execution::begin(node, batch, wake);
     loop {
         if may_wait {
-            pressure::wait_while(node, || events::must_wait(node, execution.is_simple));
+            let is_simple = execution.is_simple;
+            execution.untimed(|| pressure::wait_while(node, || events::must_wait(node, is_simple)));
         }
         if execution.run_part(node, wake) {
             break;

@@ -194,6 +194,7 @@ pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
         rollback::tick(node);
         overload::tick(node);
         memory::lend_to_log(node);
+        memory::pacing::tick(node);
     }
     node.auth.tick();
     node.memory.tick();

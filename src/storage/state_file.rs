@@ -18,7 +18,7 @@ use crate::raft::types::{Entry, EntryId, Payload, ServerId, SnapshotId};
 use crate::storage::directory::{DirectoryError, unreleased_version};
 use crate::storage::disk::{Disk, DiskReader};
 use crate::storage::snapshot::{
-    Header, Options, Reader, Receiver, SnapshotError, SnapshotFile, Snapshots,
+    Header, Options, Reader, Receiver, SnapshotError, SnapshotFile, Snapshots, Writer,
 };
 
 /// Why a state cannot be saved to a file or loaded from one.
@@ -96,6 +96,18 @@ pub fn save<D: Disk>(
     id: SnapshotId,
     state: &StateMachine,
 ) -> Result<SnapshotFile<D>, StateFileError> {
+    Ok(write(snapshots, cluster_id, membership, id, state, &|_| {})?.finish()?)
+}
+
+/// The part of [`save`] that needs the state. `report` gets the number of bytes written so far.
+pub(crate) fn write<D: Disk>(
+    snapshots: &Snapshots<D>,
+    cluster_id: &str,
+    membership: Vec<ServerId>,
+    id: SnapshotId,
+    state: &StateMachine,
+    report: &dyn Fn(u64),
+) -> Result<Writer<D>, SnapshotError> {
     assert_eq!(state.applied_index(), id.last.index.0, "a snapshot ends at the applied index");
     let header = Header {
         cluster_id: cluster_id.to_owned(),
@@ -104,9 +116,13 @@ pub fn save<D: Disk>(
         state_hash: state.state_hash(),
         keys: state.key_count() as u64,
     };
-    let mut writer = snapshots.begin(header)?;
-    snapshot::write(state, &mut |item: &[u8]| writer.item(item))?;
-    Ok(writer.finish()?)
+    let (mut writer, mut bytes) = (snapshots.begin(header)?, 0);
+    snapshot::write(state, &mut |item: &[u8]| {
+        bytes += item.len() as u64;
+        report(bytes);
+        writer.item(item)
+    })?;
+    Ok(writer)
 }
 
 /// Loads the state from a received file, then gives the file its final name. On success the file is

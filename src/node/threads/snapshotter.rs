@@ -17,9 +17,9 @@ use crate::node::snapshots::incoming::{Incoming, Received, receive};
 use crate::raft::quorum::Membership;
 use crate::raft::types::SnapshotId;
 use crate::raft::{SnapshotTransferId, SnapshotWork};
-use crate::server::Server;
+use crate::server::{Server, StoreStats};
 use crate::storage::disk::RealDisk;
-use crate::storage::snapshot::{Receiver, Snapshots};
+use crate::storage::snapshot::{Receiver, Snapshots, Writer};
 use crate::storage::state_file;
 
 /// How often to check, during a transfer, whether the leader has abandoned it.
@@ -57,8 +57,13 @@ impl Snapshotter<'_> {
         let members = node.server.read(|server| {
             server.raft().snapshots().membership_being_written().servers().collect::<Vec<_>>()
         });
-        let saved = state_file::save(&self.snapshots, &node.config.cluster, members, id, &state);
+        let (pacing, total_bytes) = (&node.memory.pacing, StoreStats::of(&state).snapshot_bytes());
+        let report =
+            |bytes| pacing.percent.store(100 * bytes / total_bytes.max(1), Ordering::Relaxed);
+        let written =
+            state_file::write(&self.snapshots, &node.config.cluster, members, id, &state, &report);
         drop(state);
+        let saved = written.and_then(Writer::finish);
         node.memory.gauge.snapshots.end();
         match saved {
             Ok(file) => {
@@ -70,11 +75,13 @@ impl Snapshotter<'_> {
                     server.snapshot_saved(id, file.length_bytes());
                     server.raft().snapshots_in_use()
                 });
+                pacing.finish_snapshot();
                 self.compact(&in_use);
             }
             Err(error) => {
                 self.fail(format!("no snapshot={id}; the log is kept until one succeeds: {error}"));
                 node.server.update(|server| server.snapshot_failed(id));
+                pacing.finish_snapshot();
                 node.snapshot_files.record_failure();
                 node.server.measurements.snapshot_failures.fetch_add(1, Ordering::Relaxed);
             }
@@ -96,7 +103,8 @@ impl Snapshotter<'_> {
         }
     }
 
-    /// Verifies the complete file, makes it durable, and builds the state that replaces ours.
+    /// Verifies the complete file, makes it durable, and builds its state if there is memory for
+    /// it.
     fn install(&self, transfer: SnapshotTransferId, file: Receiver<RealDisk>) {
         self.await_applier(file.stored_bytes());
         let (node, id, start) = (self.node, file.id(), Instant::now());

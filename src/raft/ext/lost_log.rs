@@ -23,7 +23,7 @@ impl Raft {
 
     /// Whether neither the log nor the newest snapshot can bring a follower up to date from `next`.
     /// Early compaction drops only entries that were on all disks, so the follower has lost data.
-    pub(in crate::raft) fn is_beyond_log_and_snapshot(&self, next: Index) -> bool {
+    pub(crate) fn is_beyond_log_and_snapshot(&self, next: Index) -> bool {
         let base = self.log.base().index;
         next <= base && self.snapshots.newest().last.index < base
     }

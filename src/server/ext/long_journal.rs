@@ -109,6 +109,16 @@ impl Server {
         of_replicas.chain([self.raft.snapshots().fully_replicated]).filter(is_within_reach).min()
     }
 
+    /// Whether a server cannot catch up until the snapshot that is being written here is complete.
+    pub(crate) fn is_snapshot_awaited(&self) -> bool {
+        let raft = &self.raft;
+        let waits = |peer| {
+            let next = raft.progress(peer).map(|progress| progress.match_index.next());
+            !raft.is_silent(peer) && next.is_some_and(|it| raft.is_beyond_log_and_snapshot(it))
+        };
+        raft.snapshots().incoming().is_some() || raft.peers().any(waits)
+    }
+
     /// Keeps the scaled threshold within what the disk can hold.
     pub(crate) fn limit_journal(&mut self, bytes_max: u64) {
         self.journal_bytes_max = bytes_max;

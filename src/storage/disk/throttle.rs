@@ -62,10 +62,7 @@ impl Throttle {
 
     /// How much to write between two syncs.
     pub fn sync_interval_bytes(&self) -> u64 {
-        match self {
-            Throttle::Full => THROTTLE_CHUNK_BYTES_MAX,
-            Throttle::Considerate(_) => THROTTLE_CHUNK_BYTES,
-        }
+        if self.is_lifted() { THROTTLE_CHUNK_BYTES_MAX } else { THROTTLE_CHUNK_BYTES }
     }
 
     /// Whether the urgency flag is set. Space may then be short, so optional files should not be
@@ -74,15 +71,15 @@ impl Throttle {
         matches!(self, Throttle::Considerate(urgency) if urgency.is_on())
     }
 
+    fn is_lifted(&self) -> bool {
+        let Throttle::Considerate(urgency) = self else { return true };
+        urgency.is_on() || urgency.is_awaited.load(Ordering::Relaxed)
+    }
+
     fn pause_after(&self, step: Duration) -> Duration {
-        match self {
-            Throttle::Considerate(urgency)
-                if !urgency.is_on() && !urgency.is_awaited.load(Ordering::Relaxed) =>
-            {
-                (step * THROTTLE_PAUSE_FACTOR).min(Duration::from_millis(THROTTLE_PAUSE_MS_MAX))
-            }
-            Throttle::Considerate(_) | Throttle::Full => Duration::ZERO,
-        }
+        let pause =
+            (step * THROTTLE_PAUSE_FACTOR).min(Duration::from_millis(THROTTLE_PAUSE_MS_MAX));
+        if self.is_lifted() { Duration::ZERO } else { pause }
     }
 }
 

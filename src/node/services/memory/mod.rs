@@ -8,6 +8,7 @@
 //! | [`available`], [`cgroup`] | how much memory the server has |
 //! | [`gauge`] | how much of it is free |
 //! | [`shares`] | how the pools borrow what is free |
+//! | [`pacing`] | slowing the writes while a snapshot is behind |
 //! | [`pressure`] | when the applier must wait |
 //! | [`store_limit`] | the limit on the store that some writes carry in their entries |
 //! | [`budget`] | the one budget of all connections, and each connection's account |
@@ -26,6 +27,7 @@ pub(crate) mod defragmenter;
 pub mod enforcer;
 pub(crate) mod gauge;
 pub(crate) mod loading;
+pub(crate) mod pacing;
 pub(crate) mod pressure;
 mod problems;
 pub mod reclaimer;
@@ -59,7 +61,7 @@ use crate::storage::disk::Urgency;
 
 /// A follower that has been sent a snapshot may lag by the size of the store, or else by this much.
 /// Otherwise a busy cluster with a small store would send it one snapshot after another.
-const CATCH_UP_BYTES_MIN: u64 = 1 << 30;
+const SMALL_STORE_LAG_BYTES: u64 = 1 << 30;
 
 const STATE_WAIT_MAX: Duration = Duration::from_millis(5);
 
@@ -80,6 +82,7 @@ pub fn start(
             Some(gauge.clone()),
         ),
         defragmenter: defragmenter::Defragmenter::default(),
+        pacing: pacing::Pacing::default(),
         reclaimer: Reclaimer::start(setup, &gauge)?,
         slow_reads: Arc::new(SlowReads::new(setup)),
         enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),
@@ -101,7 +104,7 @@ pub fn lend_to_log(node: &Node) {
         let borrowed_bytes = bytes - plan.bytes(Pool::Log);
         server.set_log_retention(LogRetention {
             tail_bytes: tail_bytes_max.min(borrowed_bytes),
-            catch_up_bytes: bytes.min(server.store_memory_bytes().max(CATCH_UP_BYTES_MIN)),
+            catch_up_bytes: bytes.min(server.store_memory_bytes().max(SMALL_STORE_LAG_BYTES)),
             // The snapshot that frees these entries needs the other half. An operator who has
             // lowered the tail wants little to be kept.
             lag_bytes: if set_tail_bytes < LOG_TAIL_BYTES { 0 } else { borrowed_bytes / 2 },
@@ -113,6 +116,7 @@ pub struct Memory {
     pub gauge: Arc<Gauge>,
     pub budget: Arc<MemoryBudget>,
     pub defragmenter: defragmenter::Defragmenter,
+    pub pacing: pacing::Pacing,
     pub reclaimer: Reclaimer,
     pub slow_reads: Arc<SlowReads>,
     shares: Arc<Shares>,

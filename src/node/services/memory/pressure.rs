@@ -6,7 +6,7 @@
 //!
 //! | pool | is freed when |
 //! |---|---|
-//! | snapshots, log | the snapshot is complete, which is then written at full speed |
+//! | snapshots, log | the snapshot is complete; `pacing` usually avoids this wait |
 //! | slow reads | they have noticed that they must stop |
 //! | garbage | the reclaimer has freed it |
 //! | clients | they have read their replies, or have been evicted |
@@ -81,7 +81,7 @@ pub fn must_wait(node: &Node, is_simple: bool) -> bool {
         } else if memory.slow_reads.has_work() && is_short() && slow_reads::recall_memory(node) {
             Pool::SlowReads
         } else if gauge.snapshots.is_running()
-            && (is_short() || log_bytes() > gauge.plan.replay_bytes_max())
+            && (is_short() || memory.pacing.is_log_too_long(log_bytes()))
         {
             Pool::Snapshots
         } else if gauge.garbage_bytes.load(Relaxed) > 0 && is_short() {
@@ -106,7 +106,6 @@ fn free_memory_while(node: &Node, is_blocked: &dyn Fn() -> bool) {
     let mut since = Instant::now();
     mimalloc::collect(true);
     while is_blocked() {
-        node.memory.snapshot_urgency.set_awaited(true);
         thread::sleep(POLL_INTERVAL);
         if since.elapsed() >= UNREAD_WAIT_MAX {
             while has_unread_excess(node) && enforcer::evict_largest_unread(node) {
@@ -116,7 +115,6 @@ fn free_memory_while(node: &Node, is_blocked: &dyn Fn() -> bool) {
         }
         mimalloc::collect(true);
     }
-    node.memory.snapshot_urgency.set_awaited(false);
 }
 
 /// What the connections may hold while memory is short.

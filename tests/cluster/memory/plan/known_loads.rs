@@ -153,6 +153,27 @@ fn a_full_store_can_be_overwritten_while_snapshots_are_slow() {
 
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_slow_snapshot_slows_the_writes_without_stopping_them() {
+    let servers = Servers::start(1, 256, &[("limits", "entry_memory_bytes = '96MiB'")]);
+    let keys = servers.info(1, "maxmemory") / 100 * 88 / FILLER_BYTES;
+    send(&servers, 1, (0..keys).map(set_filler));
+    let library = build_library(servers.cluster.path(), SLOW_SNAPSHOTS);
+    servers.kill(1);
+    servers.serve_after(1, &format!("export LD_PRELOAD='{}'", library.display()));
+    let written = servers.cluster.status(servers.leader()).expect("it runs").commit;
+    servers.call(1, "DBSIZE");
+    servers.call(1, "RAFT SNAPSHOT");
+    let mut writes = (0..keys).cycle().map(set_filler);
+    servers.wait_for("the snapshot is saved", || {
+        send(&servers, 1, writes.by_ref().take(50));
+        servers.cluster.status(1).filter(|it| it.snapshot >= written)
+    });
+    let log = servers.cluster.log_text(1);
+    assert!(log.contains("delaying a snapshot") && !log.contains("waited for the pool snapshots"));
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_that_do_not_read_large_replies_leave_memory_for_others() {
     let servers = Servers::start(1, 128, &[]);
     send(&servers, 1, [request_with("SET text", [vec![b't'; 8 * MIB]])]);
