@@ -7,7 +7,7 @@
 //! A share is a floor. Unless a pool decides the results of entries, it may also use memory that
 //! the others leave free. `node/services/memory/shares.rs` has that rule.
 //!
-//! A setting replaces its pool's share and changes no other, so the sum can exceed the memory.
+//! A setting replaces its pool's share and lowers no other, so the sum can exceed the memory.
 
 use super::limits::{
     CHANGE_BUFFER_BYTES_MAX, ENTRY_MEMORY_BYTES, ENTRY_MEMORY_BYTES_MIN, UNCOMMITTED_BYTES_MAX,
@@ -19,6 +19,11 @@ const MIB: u64 = 1 << 20;
 
 /// The smallest server for which the shares add up.
 pub(crate) const MEMORY_BYTES_MIN: u64 = 64 * MIB;
+
+/// The store grows towards half of the memory, and then towards three fifths, as far as this much
+/// is left beside it. It reaches them at 2 GiB and 6 GiB.
+const BESIDE_HALF_BYTES: u64 = 1024 * MIB;
+const BESIDE_THREE_FIFTHS_BYTES: u64 = 6 * 1024 * MIB / 5 * 2;
 
 /// What a pool holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -173,6 +178,9 @@ pub(crate) struct LogShares {
 impl MemoryPlan {
     pub(crate) fn new(memory_bytes: u64, config: &ServerConfig) -> MemoryPlan {
         let mut plan = MemoryPlan::by_default(memory_bytes);
+        if config.limits.store_bytes == 0 {
+            plan.enlarge_store();
+        }
         plan.follow_limits(config);
         plan.follow_log_settings(config);
         let snapshot_bytes = plan.bytes(Pool::Snapshots);
@@ -203,6 +211,27 @@ impl MemoryPlan {
             }
         }
         plan
+    }
+
+    /// A large server gives more than a third to the store, because the other pools have ceilings.
+    /// As far as necessary, that comes out of the shares of the pools that can borrow.
+    fn enlarge_store(&mut self) {
+        let memory_bytes = self.memory_bytes;
+        let store_bytes =
+            (memory_bytes / 2).min(memory_bytes.saturating_sub(BESIDE_HALF_BYTES)).max(
+                (memory_bytes / 5 * 3).min(memory_bytes.saturating_sub(BESIDE_THREE_FIFTHS_BYTES)),
+            );
+        if store_bytes <= self.bytes(Pool::Store) {
+            return;
+        }
+        self.set(Pool::Store, store_bytes);
+        self.set(Pool::Reserve, store_reserve_bytes(store_bytes));
+        let weighted = TABLE.iter().filter(|row| matches!(row.2, Share::Weight(_)));
+        let borrowers = weighted.map(|row| row.0).filter(|pool| *pool != Pool::Tombstones);
+        let excess_bytes = self.total_bytes().saturating_sub(memory_bytes - MIB);
+        let total_bytes: u64 = borrowers.clone().map(|pool| self.bytes(pool)).sum();
+        let kept = 1.0 - excess_bytes as f64 / total_bytes as f64;
+        borrowers.for_each(|pool| self.set(pool, (self.bytes(pool) as f64 * kept) as u64));
     }
 
     fn follow_limits(&mut self, config: &ServerConfig) {
@@ -283,7 +312,7 @@ impl MemoryPlan {
         self.limits.into_iter().fold(0, u64::saturating_add)
     }
 
-    /// The longest log in memory after the snapshot. A restart reads it before any client connects.
+    /// How much the log may grow while a snapshot is written, and about what a restart keeps of it.
     pub(crate) fn replay_bytes_max(&self) -> u64 {
         let pools = [Pool::Log, Pool::Clients, Pool::Snapshots];
         pools.map(|pool| self.bytes(pool)).into_iter().fold(0, u64::saturating_add)
@@ -298,6 +327,10 @@ impl MemoryPlan {
     /// What is wrong and what to do, if the pools do not fit in the memory.
     pub(crate) fn warning(&self) -> Option<(String, String)> {
         let default = MemoryPlan::by_default(self.memory_bytes);
+        let mut enlarged = default.clone();
+        enlarged.enlarge_store();
+        let default =
+            if enlarged.bytes(Pool::Store) == self.bytes(Pool::Store) { enlarged } else { default };
         let is_raised = |pool: &Pool| self.bytes(*pool) > default.bytes(*pool) + MIB / 2;
         let raised = Pool::all().filter(|it| *it != Pool::Snapshots).filter(is_raised);
         let advice = match Vec::from_iter(raised.map(Pool::name)).join(", ") {
@@ -338,16 +371,24 @@ mod tests {
     fn the_shares_add_up_to_less_than_the_memory_at_every_supported_size() {
         assert!(Pool::all().enumerate().all(|(position, pool)| pool as usize == position));
         let config = server_with("");
-        let mut memory_bytes = MEMORY_BYTES_MIN;
+        let (mut memory_bytes, mut store_bytes) = (MEMORY_BYTES_MIN, 0);
         while memory_bytes < 1 << 44 {
             let plan = MemoryPlan::new(memory_bytes, &config);
             assert!(plan.total_bytes() < memory_bytes, "{plan:?}");
-            assert_eq!((plan.bytes(Pool::Store), plan.warning()), (memory_bytes / 3, None));
+            assert_eq!(plan.warning(), None);
+            assert!(plan.bytes(Pool::Store) >= store_bytes.max(memory_bytes / 3), "{plan:?}");
+            store_bytes = plan.bytes(Pool::Store);
             assert!(Pool::all().all(|pool| plan.bytes(pool) >= MIB / 8), "{plan:?}");
             let LogShares { backlog_bytes, snapshot_bytes, tail_bytes } = plan.log;
             assert!(backlog_bytes + snapshot_bytes + tail_bytes <= plan.bytes(Pool::Log));
             memory_bytes += memory_bytes / 61;
         }
+    }
+
+    #[test]
+    fn a_larger_server_gives_a_larger_part_to_the_store() {
+        let mib = |memory| plan(memory, "").bytes(Pool::Store) / MIB;
+        assert_eq!([96, 1536, 2048, 4096, 6144].map(mib), [32, 512, 1024, 2048, 3686]);
     }
 
     #[test]

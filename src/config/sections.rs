@@ -83,7 +83,8 @@ pub struct LimitsSection {
     pub uncommitted_bytes: usize,
     /// Size of the change buffer, in bytes, for FEED clients that reconnect or fall behind.
     pub feed_history_bytes: usize,
-    /// Approximate memory limit for keys and values, in bytes. 0 means a third of all memory.
+    /// Approximate memory limit for keys and values, in bytes. 0 means a third of all memory, or
+    /// up to three fifths on a large server.
     pub store_bytes: u64,
     /// Memory for the requests, transactions and replies of all connections together, in bytes.
     /// 0 means an eighth of all memory, up to a default.

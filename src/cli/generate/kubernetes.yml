@@ -150,7 +150,7 @@ spec:
             requests:
               cpu: 500m
               memory: "${memory}"
-            # Keys and values may use a third of this.
+            # Keys and values may use a third of this, and half from 2Gi.
             limits:
               memory: "${memory}"
           securityContext:

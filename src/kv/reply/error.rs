@@ -232,8 +232,8 @@ pub(crate) enum Refused {
     /// NOSPACE: keys and values have reached their memory limit.
     #[error(
         "{used_bytes}/{limit_bytes} bytes of memory used by keys and values (limits.store_bytes, \
-         by default a third of the memory: the rest is the reserve for the log, snapshots and \
-         clients; less while memory is fragmented); nothing was executed, reads still work, \
+         by default a third of the memory or more: the rest is the reserve for the log, snapshots \
+         and clients; less while memory is fragmented); nothing was executed, reads still work, \
          deletions free memory"
     )]
     StoreFull {

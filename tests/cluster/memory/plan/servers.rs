@@ -55,10 +55,11 @@ impl Servers {
             let is_settled = || servers.cluster.status(id).filter(|it| it.is_settled);
             servers.wait_for("the cluster has formed", is_settled);
             let store_bytes = servers.call(id, "CONFIG GET maxmemory").items()[1].number();
+            let expected_bytes = if cap_mib < 2048 { cap_bytes / 3 } else { cap_bytes / 2 };
             assert!(
-                store_bytes.abs_diff(cap_bytes / 3) < MIB
+                store_bytes.abs_diff(expected_bytes) < MIB
                     || sections.iter().any(|it| it.1.contains("store_bytes")),
-                "the store of server {id} has {store_bytes} bytes, not a third of {cap_mib} MiB"
+                "the store of server {id} has {store_bytes} bytes, not {expected_bytes}"
             );
         }
         servers.call(1, "DEL nothing");
