@@ -19,7 +19,7 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::error::{DirectoryError, io_error};
 use super::fs::open_disk;
@@ -32,7 +32,7 @@ use crate::storage::disk::replace::replace;
 /// Every version is padded with spaces to this length.
 const FILE_BYTES: usize = 128;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 struct Stored {
     entry: EntryId,
     crc32: u32,
@@ -94,15 +94,29 @@ impl CommittedFile {
                 .open(&self.path)
                 .ok();
         }
-        if let Some(file) = self.file.as_ref().filter(|_| entry.index > self.written.index) {
-            let mut bytes = [b' '; FILE_BYTES];
-            let stored = Stored { entry, crc32: checksum(entry) };
-            serde_json::to_writer(&mut bytes[..], &stored).expect("three numbers fit");
-            if file.write_all_at(&bytes, 0).is_ok() {
-                self.written = entry;
-            }
+        if let Some(file) = self.file.as_ref().filter(|_| entry.index > self.written.index)
+            && file.write_all_at(&encode(entry), 0).is_ok()
+        {
+            self.written = entry;
         }
     }
+}
+
+/// The JSON of [`Stored`]. This runs after every sync, where a serializer would cost too much.
+fn encode(entry: EntryId) -> [u8; FILE_BYTES] {
+    let (mut bytes, mut end) = ([b' '; FILE_BYTES], 0);
+    let mut append = |text: &str| {
+        bytes[end..end + text.len()].copy_from_slice(text.as_bytes());
+        end += text.len();
+    };
+    append(r#"{"entry":{"term":"#);
+    append(itoa::Buffer::new().format(entry.term.0));
+    append(r#","index":"#);
+    append(itoa::Buffer::new().format(entry.index.0));
+    append(r#"},"crc32":"#);
+    append(itoa::Buffer::new().format(checksum(entry)));
+    append("}");
+    bytes
 }
 
 fn checksum(entry: EntryId) -> u32 {
