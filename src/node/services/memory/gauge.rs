@@ -17,7 +17,7 @@ pub struct Gauge {
     pub plan: MemoryPlan,
     /// What the process may use: its memory, or as much more as its settings ask for and the system
     /// has.
-    limit_bytes: u64,
+    pub(super) limit_bytes: u64,
     /// `None` on a system without `/proc`. Memory then never counts as short.
     statm: Option<File>,
     /// The snapshots that are being written or loaded.

@@ -39,7 +39,7 @@ pub struct Pacing {
 struct Snapshot {
     /// Where memory cannot be measured, only this limits the headroom.
     log_bytes_max: u64,
-    /// The free memory that is no headroom: the share of an entry, if the server has that much.
+    /// The free memory that is no headroom: the share of an entry, if the store leaves enough.
     kept_bytes: u64,
     most_headroom_bytes: u64,
     is_urgent: bool,
@@ -84,11 +84,18 @@ fn measure(node: &Node) -> Option<(bool, Duration)> {
     })?;
     let (entry_bytes, growth_bytes) =
         (gauge.plan.bytes(Pool::Entry), gauge.plan.replay_bytes_max());
-    let snapshot = snapshot.get_or_insert_with(|| Snapshot {
-        log_bytes_max: log_bytes.saturating_add(growth_bytes),
-        kept_bytes: entry_bytes.min(gauge.free_bytes() / 5 * 4),
-        most_headroom_bytes: 1,
-        is_urgent: false,
+    let snapshot = snapshot.get_or_insert_with(|| {
+        let store_bytes = node.server.read(|server| server.store_memory_bytes());
+        let rest_bytes = gauge.limit_bytes.saturating_sub(store_bytes);
+        let kept_bytes = entry_bytes.min(rest_bytes / 2);
+        Snapshot {
+            log_bytes_max: log_bytes.saturating_add(growth_bytes),
+            kept_bytes,
+            // The copies of earlier snapshots leave gaps that stay resident. Without this floor,
+            // each snapshot would use up a part of the rest, until no headroom is left.
+            most_headroom_bytes: ((rest_bytes - kept_bytes) / 4).max(1),
+            is_urgent: false,
+        }
     });
 
     let headroom_bytes = gauge.free_bytes().saturating_sub(snapshot.kept_bytes);
