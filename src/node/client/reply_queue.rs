@@ -285,7 +285,7 @@ impl ReplyQueue {
     /// Whether the client has left too much unread to be sent a message that it has not asked for.
     pub fn is_too_slow(&self, limit: BacklogLimit) -> bool {
         let budget = self.budget();
-        let is_exceeded = budget.used_bytes() > budget.limit_bytes;
+        let is_exceeded = budget.counted_bytes() > budget.limit_bytes;
         let bytes_max = match limit {
             BacklogLimit::Share(bytes) if is_exceeded => bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),
             BacklogLimit::Share(_) => budget.limit_bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),

@@ -15,6 +15,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import differential
@@ -116,6 +117,15 @@ class Run:
         changes = [[it for it in feed.read()[1] if it[0] != ":"] for _ in range(2000)]
         self.record("its changes", changes)
 
+    def paused_readers(self):
+        readers = [servers.Client(self.port) for _ in range(30)]
+        for key, reader in enumerate(readers):
+            self.call(f"SET unread:{key}", self.random.randbytes(MIB))
+            reader.send([("GET", f"unread:{key}")])
+        time.sleep(3)
+        for key, reader in enumerate(readers):
+            self.record_reply(f"GET unread:{key}, read after a pause", reader.read())
+
     def half_closed_connections(self):
         self.fill("MSET", [word for it in range(30_000) for word in (f"{it:a<400}", 1)])
         self.fill("RPUSH jobs", ["first", "second"])
@@ -171,6 +181,7 @@ class Run:
 
 PARTS = [Run.sorts, Run.random_commands, Run.values, Run.long_reads, Run.scripts]
 PARTS += [Run.feeds_and_bursts, Run.half_closed_connections, Run.locks, Run.copies, Run.imports]
+PARTS += [Run.paused_readers]
 
 
 def releases():

@@ -157,6 +157,13 @@ impl Connection {
         self.unsent_bytes() < self.replies.budget().withheld_socket_bytes.load(Relaxed)
     }
 
+    /// The memory of the replies, if a socket of the usual size would have left none of them here.
+    pub fn withheld_bytes(&self) -> usize {
+        let is_complete = self.replies.is_answered() && !self.session.has_partial_request();
+        let bytes = self.replies.held_bytes() + self.replies.shared_bytes();
+        if is_complete && self.is_output_withheld() { bytes } else { 0 }
+    }
+
     /// Whether most of the budget is free.
     pub fn is_memory_plentiful(&self) -> bool {
         self.replies.budget().is_plentiful(0)

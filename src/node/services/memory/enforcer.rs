@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::budget::MemoryBudget;
+use super::socket_buffers;
 use crate::config::memory::Pool;
 use crate::node::client::{Client, ClientSocket, Connection, Stall};
 use crate::node::context::Node;
@@ -40,10 +41,14 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
         wakeups.wait_timeout(if budget.waiting() > 0 { GRANT_INTERVAL } else { SAMPLE_INTERVAL });
         grant_reservations(node);
         let now = Instant::now();
-        if now - sampled_at < SAMPLE_INTERVAL || budget.is_plentiful(0) && !budget.is_exhausted() {
+        if now - sampled_at < SAMPLE_INTERVAL {
             continue;
         }
         sampled_at = now;
+        socket_buffers::lend(node);
+        if budget.is_plentiful(0) && !budget.is_exhausted() {
+            continue;
+        }
         if budget.waiting() > 0 {
             node.memory.shares.report_full(Pool::Clients);
         }
@@ -132,7 +137,7 @@ pub fn evict_largest_unread(node: &Node) -> bool {
 /// waiting, because a single GET needs no reservation.
 fn do_others_need_memory(budget: &MemoryBudget, stall: Stall) -> bool {
     budget.waiting() > usize::from(stall.is_waiting)
-        || budget.used_bytes().saturating_sub(stall.bytes) > budget.limit_bytes
+        || budget.counted_bytes().saturating_sub(stall.bytes) > budget.limit_bytes
 }
 
 /// Checks the socket. On a busy server, a connection also stalls while it waits for its driver.

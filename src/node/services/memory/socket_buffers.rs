@@ -5,6 +5,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::config::memory::Pool;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::transport::socket::limit_unsent_bytes;
@@ -37,4 +38,18 @@ pub fn divide(node: &Node, new: &Client) {
         node.clients.all().iter().for_each(|client| limit(client, bytes));
     }
     limit(new, bytes);
+}
+
+/// Lends spare memory for the replies that sockets of the usual size would hold. Otherwise a few
+/// paused readers would use up the budget, and be evicted from a server that has memory for them.
+pub fn lend(node: &Node) {
+    let (budget, gauge) = (&node.memory.budget, &node.memory.gauge);
+    if budget.borrowed_bytes.load(Relaxed) == 0 && budget.is_plentiful(0) {
+        return;
+    }
+    let clients = node.clients.all().into_iter();
+    let wanted_bytes: usize = clients.map(|it| it.with_connection(|it| it.withheld_bytes())).sum();
+    let spare_bytes = gauge.free_bytes().saturating_sub(gauge.plan.bytes(Pool::Entry)) as usize;
+    // Replies that share a value take less than their sum.
+    budget.borrowed_bytes.store(wanted_bytes.min(budget.used_bytes()).min(spare_bytes), Relaxed);
 }

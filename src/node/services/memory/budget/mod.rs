@@ -67,6 +67,9 @@ pub struct MemoryBudget {
     evictions: AtomicU64,
     /// How much less than usual each socket accepts. A slow reader may leave that much more here.
     pub withheld_socket_bytes: AtomicUsize,
+    /// The part of `used_bytes` that does not count against the limit; see
+    /// [`lend`](super::socket_buffers::lend).
+    pub borrowed_bytes: AtomicUsize,
     /// Wakes the thread `client-memory`.
     enforcer: Notifier,
     /// `None` in tests of the budget alone.
@@ -83,6 +86,7 @@ impl MemoryBudget {
         Arc::new(MemoryBudget {
             limit_bytes,
             withheld_socket_bytes: AtomicUsize::new(0),
+            borrowed_bytes: AtomicUsize::new(0),
             used_bytes: AtomicUsize::new(0),
             small_bytes: AtomicUsize::new(0),
             waiters: Mutex::default(),
@@ -116,13 +120,18 @@ impl MemoryBudget {
         self.used_bytes.load(Relaxed)
     }
 
+    /// What counts against the limit.
+    pub fn counted_bytes(&self) -> usize {
+        self.used_bytes().saturating_sub(self.borrowed_bytes.load(Relaxed))
+    }
+
     pub fn waiting(&self) -> usize {
         self.waiting.load(Relaxed)
     }
 
     /// Whether a connection may grow by `bytes` without a reservation.
     pub fn is_plentiful(&self, bytes: usize) -> bool {
-        self.used_bytes().saturating_add(bytes) <= self.limit_bytes / 4
+        self.counted_bytes().saturating_add(bytes) <= self.limit_bytes / 4
     }
 
     /// Whether the server has memory for the copies of a request, which the budget does not cover.
@@ -134,19 +143,19 @@ impl MemoryBudget {
 
     /// Whether a reservation may well fail, so that sockets must be read in small steps.
     pub fn is_scarce(&self) -> bool {
-        self.used_bytes() > self.limit_bytes / 4 * 3 || self.waiting() > 0
+        self.counted_bytes() > self.limit_bytes / 4 * 3 || self.waiting() > 0
     }
 
     /// Whether memory must be freed.
     pub fn is_exhausted(&self) -> bool {
-        self.used_bytes() > self.limit_bytes || self.waiting() > 0
+        self.counted_bytes() > self.limit_bytes || self.waiting() > 0
     }
 
     /// Whether more is used than the overdraft and a burst of replies explain.
     pub fn is_far_exceeded(&self) -> bool {
         let margin_bytes =
             self.limit_bytes.max(crate::config::limits::REPLY_BYTES_MAX).saturating_mul(2);
-        self.used_bytes().saturating_sub(self.limit_bytes) > margin_bytes
+        self.counted_bytes().saturating_sub(self.limit_bytes) > margin_bytes
     }
 
     /// The connection whose [`Account::grant`] is next.
@@ -184,12 +193,12 @@ impl MemoryBudget {
     }
 
     fn fits_large(&self, bytes: usize) -> bool {
-        self.used_bytes().saturating_add(bytes) <= self.limit_bytes - self.small_share_bytes()
+        self.counted_bytes().saturating_add(bytes) <= self.limit_bytes - self.small_share_bytes()
     }
 
     fn fits_small(&self, bytes: usize) -> bool {
         self.small_bytes.load(Relaxed) + bytes <= self.small_share_bytes()
-            || self.used_bytes() + bytes <= self.limit_bytes
+            || self.counted_bytes() + bytes <= self.limit_bytes
     }
 }
 
