@@ -190,8 +190,7 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
         gauge.used_bytes() + gauge.free_bytes() + gauge.plan.bytes(Pool::Process) / 2;
     let (mut cursor, mut copying_time) = (DefragmentCursor::default(), Duration::ZERO);
     let (mut is_complete, mut met_slow_read) = (false, false);
-    // The pass counts as one byte of garbage, so the applier waits for it while memory is short.
-    gauge.garbage_bytes.fetch_add(1, Relaxed);
+    gauge.is_defragmenting.store(true, Relaxed);
     while !is_complete {
         if gauge.snapshots.is_running() {
             pause(CHECK_INTERVAL / 10); // the snapshot shares the whole store
@@ -209,6 +208,6 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
         }
         pause(if gauge.is_short_for(Pool::Entry) { Duration::ZERO } else { STEP_PAUSE });
     }
-    gauge.garbage_bytes.fetch_sub(1, Relaxed);
+    gauge.is_defragmenting.store(false, Relaxed);
     (copying_time, met_slow_read)
 }

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
 use super::available;
 use crate::config::memory::{MemoryPlan, Pool};
@@ -30,6 +30,7 @@ pub struct Gauge {
     wanted_bytes: AtomicU64,
     /// What the reclaimer has yet to free.
     pub garbage_bytes: AtomicU64,
+    pub is_defragmenting: AtomicBool,
     /// The threads that each serve one connection.
     pub client_threads: AtomicU64,
 }
@@ -62,6 +63,7 @@ impl Gauge {
             reserved_bytes: AtomicU64::new(0),
             wanted_bytes: AtomicU64::new(0),
             garbage_bytes: AtomicU64::new(0),
+            is_defragmenting: AtomicBool::new(false),
             client_threads: AtomicU64::new(0),
         }
     }
@@ -86,6 +88,11 @@ impl Gauge {
     /// What is neither used nor reserved.
     pub fn free_bytes(&self) -> u64 {
         self.free_or_reserved_bytes().saturating_sub(self.reserved_bytes.load(SeqCst))
+    }
+
+    /// Whether the reclaimer or the defragmenter is about to free memory.
+    pub fn has_garbage(&self) -> bool {
+        self.garbage_bytes.load(Relaxed) > 0 || self.is_defragmenting.load(Relaxed)
     }
 
     /// Whether less is free than the share of `pool`.

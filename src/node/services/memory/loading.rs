@@ -120,10 +120,10 @@ pub fn replace_state<'a>(
 ) -> MutexGuard<'a, StateMachine> {
     let (gauge, reads) = (&node.memory.gauge, &node.memory.slow_reads);
     log::info!("freeing the old state to load snapshot={}", file.id());
-    // A view would keep the old state in memory. One byte of garbage is only a defragmentation.
+    // A view would keep the old state in memory.
     pressure::wait_while(node, || {
         reads.must_drop_views.store(true, Relaxed);
-        reads.has_work() || gauge.snapshots.is_running() || gauge.garbage_bytes.load(Relaxed) > 1
+        reads.has_work() || gauge.snapshots.is_running() || gauge.garbage_bytes.load(Relaxed) > 0
     });
     let mut machine = node.state_machine.lock();
     drop(mem::take(&mut *machine));

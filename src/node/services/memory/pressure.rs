@@ -59,7 +59,7 @@ fn lacks_memory_for_connection(node: &Node) -> bool {
     let is_passing = node.memory.slow_reads.has_work()
         || gauge.snapshots.is_running()
         || gauge.entry.is_running()
-        || gauge.garbage_bytes.load(Relaxed) > 0
+        || gauge.has_garbage()
         || may_have_excess(node);
     // Few entries need their whole share, so the kernel's memory for the threads may come out of
     // it.
@@ -84,7 +84,7 @@ pub fn must_wait(node: &Node, is_simple: bool) -> bool {
             && (is_short() || memory.pacing.is_log_too_long(log_bytes()))
         {
             Pool::Snapshots
-        } else if gauge.garbage_bytes.load(Relaxed) > 0 && is_short() {
+        } else if gauge.has_garbage() && is_short() {
             Pool::Garbage
         } else {
             return false;
