@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use crate::config::ConfigError;
 use crate::node::logging::logger;
-use crate::node::{MajorityLost, ServeError, is_rolled_back};
+use crate::node::{MajorityLost, NestedDirectory, ServeError, is_rolled_back};
 use crate::storage::directory::DirectoryError;
 use crate::storage::journal::JournalError;
 use crate::storage::snapshot::SnapshotError;
@@ -133,6 +133,7 @@ pub fn serve_exit_code(error: &ServeError) -> i32 {
         ServeError::System { source, .. } if wraps::<TlsError>(source) => CONFIG,
         ServeError::System { source, .. } if wraps::<ConfigError>(source) => CONFIG,
         ServeError::System { source, .. } if wraps::<MajorityLost>(source) => DIRECTORY,
+        ServeError::System { source, .. } if wraps::<NestedDirectory>(source) => DIRECTORY,
         ServeError::System { source, .. } if is_rolled_back(source) => DAMAGED,
         ServeError::Bind(_) | ServeError::System { .. } => FAILED,
     }

@@ -167,6 +167,9 @@ pub fn serve(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failur
 /// Creates the data directory. A server that joins a running cluster starts with an empty
 /// membership, and learns the real one from the log.
 pub fn init(config: &ServerConfig, join: bool) -> Result<i32, Failure> {
+    if !join {
+        node::NestedDirectory::check(&config.data).map_err(failure)?;
+    }
     files::create_parents(&config.data)?;
     let mut expected = node::lifecycle::options::expected(config);
     if join {

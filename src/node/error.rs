@@ -2,13 +2,13 @@
 
 use std::error::Error;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
 use crate::config::naming::list;
 use crate::raft::types::{Index, ServerId};
-use crate::storage::directory::DirectoryError;
+use crate::storage::directory::{self, DirectoryError};
 use crate::storage::journal::JournalError;
 use crate::storage::snapshot::SnapshotError;
 use crate::storage::state_file::StateFileError;
@@ -98,6 +98,28 @@ pub struct MajorityLost {
     pub empty: Vec<u32>,
     /// The servers that have data.
     pub running: Vec<ServerId>,
+}
+
+/// Why no cluster is founded in a directory. It is the source of a [`ServeError::System`].
+#[derive(Debug, Error)]
+#[error(
+    "{} is inside {}, which holds a server's data. To continue with that data, give its directory \
+     with --data or in cluster.toml. For a new cluster, choose a directory outside it",
+    inner.display(),
+    outer.display()
+)]
+pub(crate) struct NestedDirectory {
+    inner: PathBuf,
+    outer: PathBuf,
+}
+
+impl NestedDirectory {
+    /// A cluster founded inside a data directory would hide the data that its operator meant.
+    pub(crate) fn check(path: &Path) -> Result<(), ServeError> {
+        let Some(outer) = directory::enclosing(path) else { return Ok(()) };
+        let error = NestedDirectory { inner: path.to_owned(), outer };
+        Err(ServeError::other("no cluster was founded", error))
+    }
 }
 
 /// Why a server could not start or cannot continue.

@@ -69,8 +69,8 @@ mod successor;
 mod testing;
 mod threads;
 
-pub(crate) use self::error::is_rolled_back;
 pub use self::error::{MajorityLost, ServeError};
+pub(crate) use self::error::{NestedDirectory, is_rolled_back};
 pub use self::ext::faults::crash::allow_crash_fault;
 pub use self::ext::membership::bootstrap::WhenEmpty;
 pub use self::ext::scripts::cache::Scripts;

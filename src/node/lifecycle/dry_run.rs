@@ -89,6 +89,12 @@ fn check_host(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Vec<String
         let data = config.data.display();
         warnings.push(format!("{data} has no data: `serve` needs --bootstrap, --join or `init`"));
     }
+    if occupancy == Occupancy::Empty
+        && let Some(outer) = directory::enclosing(&config.data)
+    {
+        let outer = outer.display();
+        warnings.push(format!("{outer} has a server's data: no cluster can be founded inside it"));
+    }
     if when_empty == WhenEmpty::Join
         && directory::read_identity(&config.data).is_err()
         && !host_names::are_configured(config)

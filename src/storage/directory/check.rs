@@ -2,7 +2,7 @@
 //! no lock, so the server may be running.
 
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags, CWD};
 
@@ -11,7 +11,7 @@ use super::error::{DirectoryError, io_error};
 use super::fatal_entry::read_skipped;
 use super::fs::{check_access, own_paths};
 use super::identity::ExpectedIdentity;
-use super::layout::IDENTITY;
+use super::layout::{IDENTITY, JOURNAL};
 use super::lock::lock_holder;
 use super::open::{check_layout, check_owner};
 
@@ -62,4 +62,12 @@ pub(crate) fn check_writable(directory: &Path) -> io::Result<()> {
     let listing = if existing == directory { Access::READ_OK } else { Access::empty() };
     let needed = listing | Access::WRITE_OK | Access::EXEC_OK;
     Ok(rustix::fs::accessat(CWD, existing, needed, AtFlags::EACCESS)?)
+}
+
+/// The data directory that contains `path`, which need not exist.
+pub(crate) fn enclosing(path: &Path) -> Option<PathBuf> {
+    let path = std::path::absolute(path).ok()?;
+    let existing = path.ancestors().find_map(|it| it.canonicalize().ok())?;
+    let has_data = |it: &&Path| it.join(IDENTITY).is_file() && it.join(JOURNAL).is_dir();
+    existing.ancestors().skip(usize::from(path.exists())).find(has_data).map(Path::to_owned)
 }

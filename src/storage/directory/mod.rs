@@ -47,7 +47,7 @@ mod replace;
 mod small_files;
 mod volume;
 
-pub(crate) use check::{Occupancy, check, check_writable};
+pub(crate) use check::{Occupancy, check, check_writable, enclosing};
 pub(crate) use clock::ClockFile;
 pub(crate) use committed::{CommittedFile, check_log_end, read_rollback, write_rollback};
 pub(crate) use conflicts::Conflicts;

@@ -212,3 +212,24 @@ fn a_server_that_failed_to_found_follows_the_record_of_the_others() {
     bootstrap(&cluster, 2);
     wait_for_voters(&cluster, &[1, 2, 3]);
 }
+
+#[test]
+fn a_server_inside_a_data_directory_founds_no_cluster_but_may_join_one() {
+    let cluster = Cluster::start(3);
+    assert_eq!(cluster.client(1).retry("INCR visits"), ":1");
+    (1..=3).for_each(|place| cluster.kill(place));
+    let nested = |verb, place| {
+        let mut command = cluster.command(verb, place, &cluster.data(place).join("a/b"));
+        command.args((verb == "serve").then_some("--bootstrap"));
+        command
+    };
+    for verb in ["init", "serve"] {
+        (1..=3).for_each(|place| cluster.spawn(place, nested(verb, place)));
+        (1..=3).for_each(|place| assert_eq!(cluster.wait_exit(place, TIMEOUT).code(), Some(4)));
+    }
+    cluster.wait_for_log(1, "give its directory with --data");
+    (1..=2).for_each(|place| bootstrap(&cluster, place));
+    assert_eq!(cluster.client(1).retry("INCR visits"), ":2");
+    cluster.spawn(3, nested("serve", 3));
+    assert_eq!(cluster.client(3).retry("GET visits"), "+2");
+}

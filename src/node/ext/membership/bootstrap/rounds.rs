@@ -11,12 +11,12 @@ use super::{Unnamed, damage};
 use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
 use crate::config::{self, ServerConfig, naming};
 use crate::kv::roster::Record;
-use crate::node::error::{MajorityLost, ServeError};
+use crate::node::error::{MajorityLost, NestedDirectory, ServeError};
 use crate::node::ext::membership::for_roster;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::peers::port::PeerPort;
 use crate::raft::types::ServerId;
-use crate::server::bootstrap::{Decision, FoundingRecord, Mode, Setup, Wait};
+use crate::server::bootstrap::{Answer, Decision, FoundingRecord, Mode, Setup, Wait};
 use crate::transport::handshake::inquiry::Party;
 use crate::transport::secure::PeerTls;
 
@@ -46,8 +46,9 @@ pub(super) fn run(
     port.inspect(|it| it.serve_with(EmptyService { rule: Arc::clone(&rule), ours: ours.clone() }));
     let former = matches!(directory, Unnamed::Damaged(_)).then(|| damage::former(config));
     let mut inquirers = Inquirers::new(ours, tls.cloned(), former);
+    let may_found = matches!(directory, Unnamed::Empty(_, Mode::Bootstrap));
     loop {
-        if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress)? {
+        if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress, may_found)? {
             return Ok(conclusion);
         }
         log::info!("the cluster has used up this directory's token: starting over with a new one");
@@ -81,6 +82,7 @@ fn decide(
     rule: &Undecided,
     inquirers: &mut Inquirers,
     progress: &Progress,
+    may_found: bool,
 ) -> Result<Option<Conclusion>, ServeError> {
     let mut log = WaitLog { started: Instant::now(), recent: Vec::new() };
     loop {
@@ -88,6 +90,10 @@ fn decide(
         let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets);
         if let Some(former) = &mut inquirers.former {
             answers.iter().try_for_each(|(_, it)| damage::check_answer(config, former, it))?;
+        }
+        // Before the rule sees the answers, so that no other server counts this one as a founder.
+        if may_found && !answers.iter().any(|(_, it)| matches!(it, Answer::Initialized(_))) {
+            NestedDirectory::check(&config.data)?;
         }
         match rule.decide(answers) {
             Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
