@@ -16,6 +16,11 @@ mod weave;
 use std::env;
 
 fn main() {
+    // Results that all servers must agree on depend on the size of a pointer.
+    let is_64_bit = env::var("CARGO_CFG_TARGET_POINTER_WIDTH").is_ok_and(|bits| bits == "64");
+    if !is_64_bit || env::var_os("CARGO_CFG_UNIX").is_none() {
+        println!("cargo::error=Raft Server needs a 64-bit Linux or macOS; on Windows, use WSL.");
+    }
     println!("cargo::rerun-if-env-changed=RAFT_TEST_FULL");
     for (name, value, cfg) in
         [("OPT_LEVEL", "0", "unoptimized"), ("RAFT_TEST_FULL", "1", "full_tests")]

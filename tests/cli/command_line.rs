@@ -333,3 +333,18 @@ fn backup_reports_each_server_that_it_skips() {
     assert!(first.starts_with("raft-server: 127.0.0.1:1 cannot be reached"), "{stderr}");
     assert!(first.ends_with("trying 127.0.0.1:2"), "{stderr}");
 }
+
+#[test]
+fn a_build_for_32_bits_or_for_windows_stops_with_one_sentence() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/lab/build.rs");
+    let script = directory.path().join("build");
+    let built = run(Command::new("rustc").args(["--edition=2024", source, "-o"]).arg(&script));
+    assert_eq!(built.0, Some(0), "{built:?}");
+    for (bits, family, errors) in [("64", "UNIX", 0), ("32", "UNIX", 1), ("64", "WINDOWS", 1)] {
+        let target = [("TARGET_POINTER_WIDTH", bits), (family, "")];
+        let variables = target.map(|(name, value)| (format!("CARGO_CFG_{name}"), value));
+        let (_, stdout, _) = run(Command::new(&script).envs(variables));
+        assert_eq!(stdout.matches("cargo::error=").count(), errors, "{bits} {family}");
+    }
+}
