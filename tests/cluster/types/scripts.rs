@@ -92,3 +92,27 @@ fn a_full_store_is_drained(client: &mut Connection) {
     assert!((9..=11).contains(&client.integer("LLEN jobs")));
     expect(client, "EVAL \"return redis.call('DEL', 'jobs')\" 0", ":1");
 }
+
+/// These texts come from Rust's standard library, and scripts store them. If a compiler rounds a
+/// tie in the other direction, its servers diverge from released ones: change the code, not this.
+#[test]
+fn a_float_that_lies_on_a_tie_is_printed_as_the_releases_print_it() {
+    let cluster = Cluster::start(1);
+    let mut client = Connection::open(&cluster.address(1));
+    let score = |it| format!("redis.call('ZINCRBY', 'z', '{it}', '{it}')");
+    for (expression, text) in [
+        ("2^50 + 0.25", "1125899906842624.3"),
+        ("2^50 + 0.75", "1125899906842624.8"),
+        ("-2^-25", "-2.9802322387695313e-8"),
+        (&score("1125899906842624.25"), "1125899906842624.3"),
+        (&score("2.98023223876953125e-8"), "2.9802322387695313e-8"),
+        ("tostring(1e13 + 0.5)", "10000000000000"),
+        ("cjson.encode(1e13 + 1.5)", "10000000000002"),
+        ("('%.0f %.0f %.1f'):format(0.5, 2.5, 0.25)", "0 2 0.2"),
+        ("('%.0e %.1e %.2g'):format(25, 135, 125)", "2e+01 1.4e+02 1.2e+02"),
+    ] {
+        let script = format!("return redis.call('SET', 'k', {expression})");
+        expect(&mut client, &format!("EVAL \"{script}\" 0"), "+OK");
+        assert_eq!(client.call("GET k"), format!("+{text}"), "{expression}");
+    }
+}
