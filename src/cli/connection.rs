@@ -20,7 +20,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
 use super::exit::Failure;
-use super::{output, serve, values};
+use super::{image, output, serve, values};
 
 /// In order of precedence. Neither starts with `RAFT_SERVER_`, which `serve` would reject.
 const PASSWORD_VARIABLES: [&str; 2] = ["RAFT_PASSWORD", REDIS_VARIABLE];
@@ -192,7 +192,8 @@ impl ConnectionArguments {
         let sections = file.servers.iter().map(|server| file.auth_of(server.id));
         let sections = sections.collect::<Result<Vec<_>, _>>()?;
         let paths = sections.into_iter().filter_map(|auth| auth.password_file);
-        let path = paths.min_by_key(|path| !path.exists());
+        let path =
+            paths.min_by_key(|path| !path.exists()).or(image::password_file(&file.cluster.id));
         path.map(|path| login_from_file(user, &path)).transpose()
     }
 }

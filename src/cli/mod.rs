@@ -15,6 +15,7 @@ mod exit;
 mod files;
 mod generate;
 mod host;
+mod image;
 mod journal;
 mod lab;
 mod lock;
@@ -148,6 +149,11 @@ enum Command {
     Lock(lock::LockArguments),
     #[command(hide = true)]
     LockWatchdog,
+    #[command(hide = true)]
+    ContainerHealth {
+        #[arg(long)]
+        ready: bool,
+    },
     /// Benchmark a cluster: throughput, latency, errors, outages
     Bench(bench::command::BenchArguments),
     /// Simulate clusters under injected faults, and check safety and liveness
@@ -215,6 +221,9 @@ fn dispatch(arguments: Arguments, commit: &str) -> Result<i32, Failure> {
         Some(Command::Leader(arguments)) => member::run_leader(&arguments),
         Some(Command::Lock(arguments)) => lock::run(&arguments),
         Some(Command::LockWatchdog) => Ok(lock::watchdog::run()),
+        Some(Command::ContainerHealth { ready }) => {
+            image::check_health(serve::environment()?, ready)
+        }
         Some(Command::Bench(arguments)) => bench::command::run(&arguments),
         Some(Command::Sim(arguments)) => sim::run(&arguments),
         Some(Command::Lab(command)) => lab::run(&command),

@@ -12,7 +12,7 @@ use crate::storage::directory;
 use clap::Args;
 
 use super::exit::{self, Failure, OK, failure, serve_exit_code};
-use super::{files, host, output};
+use super::{files, host, image, output};
 
 #[derive(Args)]
 #[command(after_help = exit::TABLE)]
@@ -60,12 +60,16 @@ impl ServerArguments {
         }
         let unlisted =
             |place, data: &Path| node::cached_addresses(place, data).or(addresses.clone());
-        Ok(ServerConfig::load(&self.flags, &environment()?, sample_allowed, &unlisted)?)
+        let mut environment = environment()?;
+        if self.is_single()? {
+            environment.id.get_or_insert(1);
+        }
+        Ok(ServerConfig::load(&self.flags, &environment, sample_allowed, &unlisted)?)
     }
 
     /// Takes the place from the host's name, unless a flag or the environment gives it.
     pub fn on_this_host(mut self) -> Result<ServerArguments, Failure> {
-        if self.flags.id.or(environment()?.id).is_none() {
+        if self.flags.id.or(environment()?.id).is_none() && !self.is_single()? {
             if self.reads_stdin()? {
                 output::require_reader();
             }
@@ -73,6 +77,11 @@ impl ServerArguments {
                 Some(host::place(&ClusterConfig::load(&config_path(self.flags.config.clone())?)?)?);
         }
         Ok(self)
+    }
+
+    fn is_single(&self) -> Result<bool, Failure> {
+        let file = self.flags.config.clone().or(environment()?.config);
+        Ok(file.is_some_and(|file| image::is_single(&file)))
     }
 
     /// Whether the configuration comes from standard input.
@@ -88,11 +97,12 @@ pub fn config_path(flag: Option<PathBuf>) -> Result<PathBuf, Failure> {
     config::expand_home(&path).map_err(Failure::usage)
 }
 
-fn environment() -> Result<ConfigOverrides, Failure> {
+pub fn environment() -> Result<ConfigOverrides, Failure> {
     let variables = env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
-    Ok(ConfigOverrides::from_environment(variables)?)
+    let overrides = ConfigOverrides::from_environment(variables)?;
+    Ok(ConfigOverrides { config: overrides.config.map(image::or_single), ..overrides })
 }
 
 pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
@@ -114,7 +124,7 @@ pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
 fn check_config(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failure> {
     // It reports the mistakes in RUST_LOG. Nothing else is logged, because no thread writes.
     let _logger = crate::node::logging::logger::install();
-    let config = &node::peers::addresses::adopt(config);
+    let config = &node::peers::addresses::adopt(&image::protect(config)?);
     let mut lines = config.to_lines();
     if config.origin("id") != Some(Origin::Default) {
         let findings = node::lifecycle::dry_run::check(config, when_empty).map_err(failure)?;
@@ -152,6 +162,7 @@ pub fn serve(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failur
     if config.log.format == LogFormat::Json {
         crate::node::logging::logger::use_json(); // also for the errors before its logger starts
     }
+    let config = &image::protect(config)?;
     if when_empty != WhenEmpty::Refuse {
         files::create_parents(&config.data)?;
     }

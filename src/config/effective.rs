@@ -13,7 +13,7 @@ use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
     Addresses, Auth, Backup, ClusterConfig, ConfigError, ConfigOverrides, Dashboard, LimitsSection,
-    Log, Member, PLACEHOLDER_CLUSTER, RaftSection, Redis, ServerSection, StorageSection,
+    Log, Member, PLACEHOLDER_CLUSTER, Password, RaftSection, Redis, ServerSection, StorageSection,
     TeachingSection, Tls, TlsMode, Tuning,
 };
 use crate::config::naming::{configured_cluster, place};
@@ -69,6 +69,8 @@ pub struct ServerConfig {
     pub backup: Backup,
     /// The same three sections as they are in the file.
     pub(super) as_written: (Option<Tls>, Auth, Backup),
+    /// Takes the place of `[auth] password_file`, for the image's single server.
+    pub(crate) first_password: Option<Password>,
     /// What the file has in the places that [`ServerConfig::set_server`] has changed.
     pub(super) original_blocks: BTreeMap<u32, Option<Addresses>>,
     /// The origin of each value, keyed by its name in [`ServerConfig::to_lines`].
@@ -247,6 +249,7 @@ impl ServerConfig {
             auth: config.auth_of(id)?,
             backup: config.backup_of(id)?,
             as_written: (config.tls.clone(), config.auth.clone(), config.backup.clone()),
+            first_password: None,
             original_blocks: BTreeMap::new(),
             origins: vec![
                 ("cluster.id".into(), Origin::File),

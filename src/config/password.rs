@@ -17,13 +17,18 @@ const PASSWORD_BYTES_MAX: usize = 1024;
 const FILE_BYTES_MAX: u64 = 4 * PASSWORD_BYTES_MAX as u64;
 
 /// A password. Its `Debug` form does not show it.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Password(Vec<u8>);
 
 impl Password {
     /// A password of these bytes.
     pub fn new(bytes: impl Into<Vec<u8>>) -> Password {
         Password(bytes.into())
+    }
+
+    /// Like `new`, with the limit that applies to a password in a file.
+    pub(crate) fn checked(bytes: Vec<u8>) -> Result<Password, String> {
+        if bytes.len() > PASSWORD_BYTES_MAX { Err(too_long()) } else { Ok(Password(bytes)) }
     }
 
     /// The password itself.
@@ -69,7 +74,6 @@ pub fn read_password(path: &Path) -> Result<Password, ConfigError> {
 
 fn parse(bytes: &[u8]) -> Result<Password, String> {
     let not_utf8 = |what| format!("the password is not UTF-8 text: {what}; save it as UTF-8");
-    let too_long = || format!("the password is longer than {PASSWORD_BYTES_MAX} bytes");
     let text = text::decode(bytes);
     let text = text.trim_start_matches('\u{feff}').trim_matches('\n');
     if text.contains('\0') {
@@ -96,6 +100,10 @@ fn parse(bytes: &[u8]) -> Result<Password, String> {
             lines.len()
         )),
     }
+}
+
+fn too_long() -> String {
+    format!("the password is longer than {PASSWORD_BYTES_MAX} bytes")
 }
 
 fn is_invisible(character: char) -> bool {

@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::{fill, parse_reference};
+use crate::cli::image::SINGLE_CLUSTER;
 
 const BUILD_IMAGE: &str = concat!("rust:", env!("CARGO_PKG_RUST_VERSION"), "-slim");
 
@@ -42,6 +43,11 @@ pub fn text(arguments: &DockerfileArguments) -> String {
             "raft-server",
         ),
     };
-    let values = [("instructions", instructions.as_str()), ("build", &build), ("binary", binary)];
+    let values = [
+        ("instructions", instructions.as_str()),
+        ("build", &build),
+        ("binary", binary),
+        ("single_cluster", SINGLE_CLUSTER),
+    ];
     fill(include_str!("Dockerfile"), &values)
 }

@@ -34,7 +34,7 @@ impl Inputs {
             Some(Err(error)) if when_empty != WhenEmpty::Refuse && is_empty() => {
                 return Err(unusable_password(error));
             }
-            password => password,
+            password => password.or(config.first_password.clone().map(Ok)),
         };
         let oddity = password.iter().flatten().filter_map(Password::oddity);
         let warnings = oddity.map(|oddity| {

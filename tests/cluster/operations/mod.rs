@@ -8,6 +8,7 @@ mod cut_off;
 #[cfg(target_os = "linux")]
 mod dual_stack;
 mod http;
+mod image;
 mod inspection;
 pub mod member;
 mod metrics;
