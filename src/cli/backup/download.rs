@@ -153,7 +153,8 @@ impl From<io::Error> for DownloadError {
             return server_error(
                 USAGE,
                 "serves backups only to its own host: run this command there, with an address of \
-                 that host, or localhost if the server listens on 0.0.0.0",
+                 that host, or localhost if the server listens on 0.0.0.0. In a container, use \
+                 docker exec",
             );
         }
         server_error(blocking::exit_code(&error), error.to_string())

@@ -30,8 +30,8 @@ const LEADERLESS_MAX: Duration = Duration::from_secs(8);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 const NOT_LOCAL: &str = "this cluster has no password, so its servers take changes only from their \
-    own hosts: run this command on the host of any running member (behind NAT, with --server \
-    localhost:PORT), or set a password ([auth] in cluster.toml)";
+    own hosts: run this command on the host of any running member (in a container, with docker \
+    exec; behind NAT, with --server localhost:PORT), or set a password ([auth] in cluster.toml)";
 
 /// The leader's answer to a request.
 pub enum Answer {

@@ -135,7 +135,7 @@ pub(crate) enum InvalidRequest {
     #[error("{0}")]
     Transaction(TransactionError),
     /// NOPERM: admin commands are accepted only from the server's own host.
-    #[error("allowed only from the server's own host; connect to localhost")]
+    #[error("allowed only from the server's own host; connect to localhost, or use docker exec")]
     NotPermitted,
     /// NOPERM: an unsupported script. The code is not ERR because the PHP client turns that into
     /// `false`, which a program acquiring a lock would read as "held by someone else".
