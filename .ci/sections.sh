@@ -280,7 +280,7 @@ run_package() {
         rm -rf -- "raft-server-$version"
         mkdir empty && cd empty
         PATH=$directory/installed/bin:$PATH
-        for file in config systemd dockerfile kubernetes alerts completions; do
+        for file in config systemd dockerfile compose kubernetes alerts completions; do
             raft-server generate "$file" >"generated-$file"
         done
         raft-server serve --check-config --config generated-config >/dev/null

@@ -66,7 +66,7 @@ enum Command {
     Serve(serve::ServeArguments),
     /// Run a cluster on this machine until Ctrl-C
     Dev(dev::DevArguments),
-    /// Print a configuration, systemd unit, Dockerfile, StatefulSet, alert rules or completions
+    /// Print a configuration, files for systemd, Docker or Kubernetes, alert rules or completions
     #[command(subcommand)]
     Generate(generate::GenerateCommand),
     /// Create a server's data directory; run only once per server id

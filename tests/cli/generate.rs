@@ -97,6 +97,18 @@ fn the_pods_of_another_release_keep_their_own_config_map() {
 }
 
 #[test]
+fn a_compose_file_has_a_service_for_each_server_and_publishes_only_on_loopback() {
+    let text = generate(&["compose", "--replicas=5", "--memory=2GiB"]);
+    let (_, config) = text.split_once("CLUSTER_TOML: |\n").expect("a configuration");
+    let file = parse(config.split("  entrypoint:").next().expect("its end"));
+    assert_eq!(file.members()[4].peer, "raft5:7101");
+    assert!(text.contains("hostname: raft5\n") && text.contains("mem_limit: 2048m\n"), "{text}");
+    let ports = text.lines().filter_map(|line| line.strip_prefix("    ports: "));
+    let ports = Vec::from_iter(ports.flat_map(|list| list.split(',')));
+    assert!(ports.len() == 10 && ports.iter().all(|it| it.contains("\"127.0.0.1:")), "{ports:?}");
+}
+
+#[test]
 fn a_unit_quotes_its_paths() {
     let unit = generate(&["systemd", "--binary", "/my bin/raft", "--config=/100%.toml", "--id=n2"]);
     let command = "\nExecStart=\"/my bin/raft\" serve --bootstrap --config /100%%.toml --id 2\n";
@@ -122,6 +134,8 @@ fn a_value_that_would_change_the_meaning_of_a_file_is_refused() {
         &["systemd", "--user", "raft\nExecStartPre=/bin/true"],
         &["systemd", "--config", "/etc/$HOME\n"],
         &["dockerfile", "--git", "x; true"],
+        &["compose", "--cluster", "$HOME"],
+        &["compose", "--replicas", "10"],
         &["kubernetes", "--name", "Upper"],
         &["kubernetes", "--namespace", "no"],
         &["kubernetes", "--replicas", "0"],

@@ -103,13 +103,27 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
     })
 }
 
+/// A short file, with these further sections, for servers that each have a container.
+pub(super) fn for_containers(
+    cluster: &str,
+    sections: &str,
+    hosts: impl Iterator<Item = String>,
+) -> Result<String, Failure> {
+    let mut text = format!(
+        "# `raft-server generate config` explains all settings.\n[cluster]\nid = {}\n{sections}",
+        quoted(cluster)
+    );
+    text.extend((1..).zip(hosts).map(|(id, host)| server(id, &host, 0)));
+    checked(text)
+}
+
 fn is_loopback(host: &str) -> bool {
     let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
 }
 
 /// A `[[server]]` block. Servers that share a host differ by their `port_offset`.
-pub(super) fn server(id: usize, host: &str, port_offset: usize) -> String {
+fn server(id: usize, host: &str, port_offset: usize) -> String {
     let lines = |suffix: &str, host: &str| {
         let line = |(key, port): (&str, u16)| {
             format!("{key}{suffix} = \"{host}:{}\"\n", usize::from(port) + port_offset)
@@ -123,7 +137,7 @@ pub(super) fn server(id: usize, host: &str, port_offset: usize) -> String {
 }
 
 /// Passes on only a file that `serve` accepts.
-pub(super) fn checked(text: String) -> Result<String, Failure> {
+fn checked(text: String) -> Result<String, Failure> {
     let parsed = ClusterConfig::parse(&text, Path::new("the generated cluster.toml"));
     match parsed.and_then(|file| file.check_not_placeholder()) {
         Ok(()) => Ok(text),

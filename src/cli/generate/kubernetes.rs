@@ -1,17 +1,14 @@
 //! `raft-server generate kubernetes`.
 
-use crate::config::parse_bytes;
 use clap::Args;
 
-use super::{config, fill, parse_reference, quoted, warn_of_open_cluster};
+use super::{
+    IMAGE, config, fill, indented, parse_reference, parse_size, quoted, warn_of_open_cluster,
+};
 use crate::cli::exit::Failure;
-use crate::config::memory::MEMORY_BYTES_MIN;
 
 /// A pod's `controller-revision-hash` label adds 11 characters to the name, and may have 63.
 const NAME_BYTES_MAX: usize = 52;
-
-/// Less would not even hold the log.
-const SIZE_BYTES_MIN: u64 = MEMORY_BYTES_MIN;
 
 /// The Secret's files appear beside `cluster.toml`.
 const SECURE_SECTIONS: &str = "
@@ -63,8 +60,7 @@ pub struct KubernetesArguments {
         value_parser = clap::value_parser!(u8).range(1..))]
     replicas: u8,
     /// The container image
-    #[arg(long, default_value = concat!("raft-server:", env!("CARGO_PKG_VERSION")),
-        value_parser = parse_reference)]
+    #[arg(long, default_value = IMAGE, value_parser = parse_reference)]
     image: String,
     /// Each server's memory
     #[arg(long, value_name = "SIZE", default_value = "2Gi", value_parser = parse_quantity)]
@@ -92,9 +88,7 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
         ),
         false => (OPEN_NOTES.to_owned(), String::new()),
     };
-    let config = cluster_file(arguments)?;
-    let indented = config.lines().map(|line| format!("    {line}").trim_end().to_owned());
-    let config = indented.collect::<Vec<_>>().join("\n");
+    let config = indented(&cluster_file(arguments)?, 4);
     let values = [
         ("config", config.as_str()),
         ("replicas", &replicas.to_string()),
@@ -121,16 +115,9 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
 fn cluster_file(arguments: &KubernetesArguments) -> Result<String, Failure> {
     let KubernetesArguments { name, namespace, replicas, cluster, secure, .. } = arguments;
     let cluster = cluster.clone().unwrap_or_else(|| format!("{name}.{namespace}"));
-    let mut text = format!(
-        "# `raft-server generate config` explains all settings.\n[cluster]\nid = {}\n",
-        quoted(&cluster)
-    );
-    text += if *secure { SECURE_SECTIONS } else { OPEN_SECTIONS };
-    for ordinal in 0..usize::from(*replicas) {
-        let host = format!("{name}-{ordinal}.{name}.{namespace}.svc");
-        text += &config::server(ordinal + 1, &host, 0);
-    }
-    config::checked(text)
+    let sections = if *secure { SECURE_SECTIONS } else { OPEN_SECTIONS };
+    let hosts = (0..*replicas).map(|ordinal| format!("{name}-{ordinal}.{name}.{namespace}.svc"));
+    config::for_containers(&cluster, sections, hosts)
 }
 
 fn parse_name(text: &str) -> Result<String, String> {
@@ -152,8 +139,7 @@ fn parse_name(text: &str) -> Result<String, String> {
 
 /// Converts a size to the notation of Kubernetes.
 fn parse_quantity(text: &str) -> Result<String, String> {
-    match parse_bytes(text)? {
-        ..SIZE_BYTES_MIN => Err("it must be at least 64Mi".to_owned()),
+    match parse_size(text)? {
         bytes if bytes.is_multiple_of(1 << 30) => Ok(format!("{}Gi", bytes >> 30)),
         bytes => Ok(format!("{}Mi", bytes.div_ceil(1 << 20))),
     }

@@ -3,6 +3,7 @@
 //! Each file is a template in this folder, with `${name}` where a value goes. A value is either
 //! checked to be harmless in its place, or quoted for that file's syntax.
 
+mod compose;
 mod config;
 mod dockerfile;
 mod kubernetes;
@@ -15,7 +16,11 @@ use clap_complete::Shell;
 
 use super::exit::{self, Failure};
 use super::output::{self, Stdout};
+use crate::config::memory::MEMORY_BYTES_MIN;
 use crate::config::naming::is_name;
+use crate::config::parse_bytes;
+
+const IMAGE: &str = concat!("raft-server:", env!("CARGO_PKG_VERSION"));
 
 #[derive(Subcommand)]
 pub enum GenerateCommand {
@@ -25,6 +30,8 @@ pub enum GenerateCommand {
     Systemd(systemd::SystemdArguments),
     /// A Dockerfile for an image of the server
     Dockerfile(dockerfile::DockerfileArguments),
+    /// A file for Docker Compose that runs a cluster on this machine
+    Compose(compose::ComposeArguments),
     /// A StatefulSet with its configuration, services and disruption budget
     Kubernetes(kubernetes::KubernetesArguments),
     /// Alerting rules for Prometheus
@@ -48,6 +55,7 @@ pub fn run(command: &GenerateCommand, program: fn() -> clap::Command) -> Result<
         GenerateCommand::Config(arguments) => config::text(arguments)?,
         GenerateCommand::Systemd(arguments) => systemd::text(arguments)?,
         GenerateCommand::Dockerfile(arguments) => dockerfile::text(arguments),
+        GenerateCommand::Compose(arguments) => compose::text(arguments)?,
         GenerateCommand::Kubernetes(arguments) => kubernetes::text(arguments)?,
         GenerateCommand::Alerts => include_str!("alerts.yml").to_owned(),
         GenerateCommand::Completions { shell } => {
@@ -96,4 +104,17 @@ fn parse_reference(text: &str) -> Result<String, String> {
         true if is_name(text, "._-/:@+~%") => Ok(text.to_owned()),
         _ => Err("use only letters, digits and ._-/:@+~%, and begin with a letter or digit".into()),
     }
+}
+
+/// A size of memory or of a volume. Less than the minimum would not even hold the log.
+fn parse_size(text: &str) -> Result<u64, String> {
+    match parse_bytes(text)? {
+        ..MEMORY_BYTES_MIN => Err("it must be at least 64Mi".to_owned()),
+        bytes => Ok(bytes),
+    }
+}
+
+fn indented(text: &str, width: usize) -> String {
+    let lines = text.lines().map(|line| format!("{:width$}{line}", "").trim_end().to_owned());
+    lines.collect::<Vec<_>>().join("\n")
 }
