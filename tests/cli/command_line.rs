@@ -42,6 +42,7 @@ fn the_manual_names_only_options_that_exist() {
         "always",
         "appendfilename",
         "appendonly",
+        "cascade",
         "dir",
         "dirty",
         "durable",

@@ -84,6 +84,16 @@ fn a_stateful_set_has_one_server_for_each_pod_and_can_be_generated_again() {
     assert!(generate(&["kubernetes", "--replicas=2", "--secure"]).contains("maxUnavailable: 0"));
 }
 
+/// Kubernetes refuses to change the claims of an existing StatefulSet.
+#[test]
+fn a_stateful_set_has_a_second_claim_only_with_backups() {
+    for (option, claims) in [("--replicas=3", 1), ("--backups", 2), ("--backups=1TiB", 2)] {
+        let text = generate(&["kubernetes", "--secure", option]);
+        assert_eq!(text.matches("accessModes").count(), claims);
+        assert_eq!(config_map(&text).backup.directory.is_some(), claims == 2);
+    }
+}
+
 /// Up to release 0.1.2, the pods mounted a ConfigMap with the name of the StatefulSet.
 #[test]
 fn the_pods_of_another_release_keep_their_own_config_map() {

@@ -47,6 +47,25 @@ const SECURITY_NOTES: &str = "\
 #       $(printf -- '--from-file=%s ' ca.pem password server-*)
 ";
 
+const BACKUP_SECTION: &str = "
+[backup]
+directory = \"/mnt/backups\"
+";
+
+const BACKUP_MOUNT: &str = "
+            - name: backups
+              mountPath: /mnt/backups";
+
+/// Each pod has its own, because few clusters offer a volume that several nodes can write to.
+const BACKUP_CLAIM: &str = r#"
+    - metadata:
+        name: backups
+      spec:
+        accessModes: ["ReadWriteOnce"]
+        resources:
+          requests:
+            storage: "${size}""#;
+
 #[derive(Args)]
 pub struct KubernetesArguments {
     /// The name of the StatefulSet and its other objects
@@ -68,6 +87,11 @@ pub struct KubernetesArguments {
     /// The size of each server's volume
     #[arg(long, value_name = "SIZE", default_value = "10Gi", value_parser = parse_quantity)]
     storage: String,
+    /// Take hourly backups and archive the log, on a second volume of this size for each server
+    /// [default size: 50Gi]
+    #[arg(long, value_name = "SIZE", num_args = 0..=1, default_missing_value = "50Gi",
+        value_parser = parse_quantity)]
+    backups: Option<String>,
     /// The cluster's id, which no other cluster may have [default: NAME.NAMESPACE]
     #[arg(long, value_name = "ID")]
     cluster: Option<String>,
@@ -89,6 +113,10 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
         false => (OPEN_NOTES.to_owned(), String::new()),
     };
     let config = indented(&cluster_file(arguments)?, 4);
+    let (backup_mount, backup_claim) = match &arguments.backups {
+        Some(size) => (BACKUP_MOUNT, fill(BACKUP_CLAIM, &[("size", size)])),
+        None => ("", String::new()),
+    };
     let values = [
         ("config", config.as_str()),
         ("replicas", &replicas.to_string()),
@@ -99,6 +127,8 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
         ("storage", &arguments.storage),
         ("security_notes", &security_notes),
         ("secret", &secret),
+        ("backup_mount", backup_mount),
+        ("backup_claim", &backup_claim),
     ];
     let mut text = fill(include_str!("kubernetes.yml"), &[&names[..], &values[..]].concat());
     if !secure {
@@ -115,9 +145,10 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
 fn cluster_file(arguments: &KubernetesArguments) -> Result<String, Failure> {
     let KubernetesArguments { name, namespace, replicas, cluster, secure, .. } = arguments;
     let cluster = cluster.clone().unwrap_or_else(|| format!("{name}.{namespace}"));
-    let sections = if *secure { SECURE_SECTIONS } else { OPEN_SECTIONS };
+    let backup = if arguments.backups.is_some() { BACKUP_SECTION } else { "" };
+    let security = if *secure { SECURE_SECTIONS } else { OPEN_SECTIONS };
     let hosts = (0..*replicas).map(|ordinal| format!("{name}-{ordinal}.{name}.{namespace}.svc"));
-    config::for_containers(&cluster, sections, hosts)
+    config::for_containers(&cluster, &[security, backup].concat(), hosts)
 }
 
 fn parse_name(text: &str) -> Result<String, String> {

@@ -163,7 +163,7 @@ spec:
               mountPath: /etc/raft-server
               readOnly: true
             - name: data
-              mountPath: /var/lib/raft-server
+              mountPath: /var/lib/raft-server${backup_mount}
             - name: tmp
               mountPath: /tmp
       volumes:
@@ -184,4 +184,4 @@ ${secret}        # For `backup`, `export` and `import`. It is on the node's disk
         accessModes: ["ReadWriteOnce"]
         resources:
           requests:
-            storage: "${storage}"
+            storage: "${storage}"${backup_claim}

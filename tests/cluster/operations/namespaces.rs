@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Does a container runtime's work. `/etc` comes last, because `mount` may need the host's.
 const CONTAINER: &str = r#"set -e
-name=$1 binary=$2 volume=$3 volume_path=$4 etc=$5 user=$6; shift 6
+name=$1 binary=$2 volume=$3 volume_path=$4 etc=$5 user=$6 backup_path=$7; shift 7
 hostname "$name"
 mount -t tmpfs none /usr/local/bin
 touch /usr/local/bin/raft-server
@@ -32,6 +32,9 @@ mount --bind "$binary" /usr/local/bin/raft-server
 mount -t tmpfs -o mode=755 none "$(dirname "$volume_path")"
 mkdir "$volume_path"
 mount --bind "$volume" "$volume_path"
+mount -t tmpfs -o mode=755 none "$(dirname "$backup_path")"
+mkdir "$backup_path"
+mount --bind "$volume.backups" "$backup_path"
 mount --bind -o ro "$etc" /etc
 cd /
 exec setpriv --reuid "$user" --regid "$user" --clear-groups env -i PATH=/usr/local/bin "$@"
@@ -59,16 +62,18 @@ impl Manifest {
         lines.take_while(|line| line.is_empty() || indent(line) > depth).map(str::trim).collect()
     }
 
-    /// The container's environment as `NAME=value`, and then its command.
-    fn command_line(&self) -> Vec<String> {
-        assert!(!self.0.contains(" args:"), "the arguments are part of the command");
+    /// The container's environment as `NAME=value`.
+    fn environment(&self) -> Vec<String> {
         let variable = |pair: &[&str]| {
             let name = pair[0].strip_prefix("- name: ").expect("a name");
             format!("{name}={}", pair[1].strip_prefix("value: ").expect("a plain value"))
         };
-        let command: Vec<String> =
-            serde_json::from_str(self.value(&["containers:"], "command")).expect("a JSON list");
-        self.block("env:").chunks(2).map(variable).chain(command).collect()
+        self.block("env:").chunks(2).map(variable).collect()
+    }
+
+    fn command(&self) -> Vec<String> {
+        assert!(!self.0.contains(" args:"), "the arguments are part of the command");
+        serde_json::from_str(self.value(&["containers:"], "command")).expect("a JSON list")
     }
 
     fn mount_path(&self, volume: &str) -> &str {
@@ -89,7 +94,7 @@ struct StatefulSet {
 
 impl StatefulSet {
     fn apply(network: Network, is_secure: bool) -> StatefulSet {
-        let manifest = Manifest(run(["generate", "kubernetes"]
+        let manifest = Manifest(run(["generate", "kubernetes", "--backups"]
             .into_iter()
             .chain(is_secure.then_some("--secure"))));
         let processes = Cluster::prepare_open(3);
@@ -133,6 +138,9 @@ impl StatefulSet {
         }
         fs::create_dir_all(volume.join("lost+found")).expect("a writable directory");
         self.give_to_group(&volume, 0o2775);
+        let backups = volume.with_added_extension("backups");
+        fs::create_dir_all(backups.join("lost+found")).expect("a writable directory");
+        self.give_to_group(&backups, 0o2775);
     }
 
     /// Makes the names of these pods resolve, and no others.
@@ -158,15 +166,25 @@ impl StatefulSet {
     }
 
     fn start(&self, place: usize) {
+        let mut container = self.container(place);
+        container.args(self.manifest.command());
+        self.processes.spawn(place, container);
+    }
+
+    fn exec(&self, place: usize, line: &str) -> String {
+        succeed(self.container(place).args(line.split_whitespace()))
+    }
+
+    fn container(&self, place: usize) -> Command {
         let name = self.manifest.value(&["kind: StatefulSet"], "name");
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.network.namespace(place)]);
         command.args(["unshare", "--mount", "--uts", "sh", "-c", CONTAINER, "container"]);
         command.args([&format!("{name}-{}", place - 1), BINARY]).arg(self.processes.data(place));
         command.arg(self.manifest.mount_path("data")).arg(self.etc());
-        command.arg(self.manifest.value(&[], "runAsUser")).args(self.manifest.command_line());
-        command.stdin(Stdio::null());
-        self.processes.spawn(place, command);
+        command.arg(self.manifest.value(&[], "runAsUser")).arg(self.manifest.mount_path("backups"));
+        command.args(self.manifest.environment()).stdin(Stdio::null());
+        command
     }
 
     fn wait_for_probe(&self, place: usize, probe: &str, status: u16) {
@@ -195,6 +213,27 @@ impl StatefulSet {
 
 fn run<'a>(arguments: impl IntoIterator<Item = &'a str>) -> String {
     succeed(Command::new(BINARY).args(arguments))
+}
+
+/// Each pod restores its own backup volume, with the commands of the manual.
+fn undo_a_mistake(set: &StatefulSet) {
+    let page = include_str!("../../../src/docs/operate/deployment.md");
+    let printed = |word| {
+        let commands = page.lines().filter_map(|line| line.split(" -- ").nth(1));
+        commands.into_iter().find(|it| it.contains(word)).expect(word)
+    };
+    assert_eq!(set.request(1, "FLUSHALL"), "+OK");
+    (1..=3).for_each(|place| assert_eq!(set.request(place, "DBSIZE"), ":0"));
+    (1..=3).for_each(|place| set.processes.signal(place, Signal::TERM));
+    (1..=3).for_each(|place| assert!(set.processes.wait_exit(place, TIMEOUT).success()));
+    let found = set.exec(1, printed("log dump"));
+    let index = found.split(" entry ").nth(1).and_then(|it| it.split('@').next());
+    let index: u64 = index.and_then(|it| it.parse().ok()).expect(&found);
+    for place in 1..=3 {
+        set.exec(place, &printed("restore").replace("20516", &(index - 1).to_string()));
+        set.start(place);
+    }
+    set.wait_until_ready([1, 2, 3]);
 }
 
 #[test]
@@ -226,6 +265,9 @@ fn the_generated_stateful_set_founds_restarts_rejoins_and_stops_without_a_majori
             set.wait_until_ready([1, 2, 3]);
         }
         expect(&set, 2, "INCR counter", ":2");
+        if !is_secure {
+            undo_a_mistake(&set);
+        }
 
         set.processes.kill(1);
         set.provision_volume(1);

@@ -77,6 +77,7 @@ const TITLES_NOT_RUN: &[Heading] = &[
     (SECURITY, "Security"),
     // They need Kubernetes. `operations::namespaces` runs the StatefulSet's command.
     (DEPLOYMENT, "Kubernetes"),
+    (DEPLOYMENT, "Restore on Kubernetes"),
     (UPGRADING, "Upgrade on Kubernetes"),
 ];
 
