@@ -43,6 +43,7 @@ soak memory-large       random loads on servers of 2 GiB (needs 8 GiB)
 soak memory-ulimit      the tests of the memory plan under a resource limit
 soak root               network partitions, the StatefulSet and full file systems (needs root)
 soak runbooks           the commands of the manual, on hosts made of namespaces (needs root)
+soak deployment         the Docker commands of the manual (needs a Docker engine and Compose 2)
 soak course-exercises   the exercises, and their grader against every mutant of their functions
 soak course-scratch     the grader of scratch against every design and mistake
 soak package            installs the output of cargo package, and uses it in an empty directory

@@ -255,6 +255,15 @@ run_runbooks() {
     RUST_TEST_THREADS=2 ignored_tests root '--test cluster' runbooks::
 }
 
+# A machine without Rust, such as a virtual one, can be given a binary.
+run_deployment() {
+    docker info >/dev/null && docker compose version ||
+        { echo "this section needs a running Docker engine, with Compose 2 or later"; exit 1; }
+    install_packages redis-tools openssl curl
+    [[ -n ${RAFT_CLUSTER_BINARY:-} ]] || use_test_build
+    tests/external/docker/run "$RAFT_CLUSTER_BINARY"
+}
+
 run_course_exercises() {
     use_test_build
     # This rebuilds the core after each small edit.

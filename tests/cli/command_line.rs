@@ -68,6 +68,7 @@ fn the_manual_names_only_options_that_exist() {
         "port",
         "profile",
         "release",
+        "rm",
         "shell",
         "singledb",
         "system",

@@ -75,6 +75,11 @@ const TITLES_NOT_RUN: &[Heading] = &[
     // They build the binary. `tests/cli` runs `dev`.
     (README, "Run a cluster"),
     (SECURITY, "Security"),
+    // `.ci/soak deployment` runs them.
+    (README, "With Docker"),
+    (DEPLOYMENT, "Docker"),
+    (DEPLOYMENT, "Compose"),
+    (DEPLOYMENT, "Restore with Compose"),
     // They need Kubernetes. `operations::namespaces` runs the StatefulSet's command.
     (DEPLOYMENT, "Kubernetes"),
     (DEPLOYMENT, "Restore on Kubernetes"),
