@@ -1,0 +1,81 @@
+//! The steps that scenarios are made of.
+
+use crate::lab::course::engine::{Action, Packet};
+use crate::lab::course::scratch::cluster::{Cluster, Server};
+use crate::lab::course::scratch::properties::Check;
+use crate::lab::course::scratch::protocol::Role;
+use crate::lab::course::scratch::schedule::Stage;
+use crate::raft::types::ServerId;
+
+/// Enough for a candidate to catch up with the terms of its voters.
+const TIMEOUTS_MAX: u32 = 6;
+/// Servers may exchange messages for as long as a write is pending.
+const DELIVERIES_MAX: u32 = 200;
+
+impl Cluster<'_, '_> {
+    /// Ends as soon as the candidate has won, before its first entries arrive anywhere.
+    pub(super) fn elect(&mut self, group: &[ServerId]) -> Check {
+        let term = self.servers[&group[0]].term;
+        self.time_out_until(group, |it| it.role == Role::Leader && it.term > term)
+    }
+
+    /// The first server campaigns, or sends heartbeats, until it reaches the goal.
+    pub(super) fn time_out_until(
+        &mut self,
+        group: &[ServerId],
+        goal: impl Fn(&Server) -> bool,
+    ) -> Check {
+        for attempt in 0..TIMEOUTS_MAX {
+            if goal(&self.servers[&group[0]]) {
+                break;
+            } else if attempt == 2 && self.servers[&group[0]].role != Role::Leader {
+                self.forget_leader(&group[1..])?;
+            }
+            self.next((group[0], Action::Timeout))?;
+            self.deliver(group, &goal)?;
+        }
+        Ok(())
+    }
+
+    /// Voters may ignore candidates until they miss their leader themselves (§6).
+    pub(super) fn forget_leader(&mut self, voters: &[ServerId]) -> Check {
+        voters.iter().try_for_each(|&voter| self.time_out(&[voter]))
+    }
+
+    /// Some designs send entries only with heartbeats. Others step down after a few heartbeats
+    /// that reach no majority.
+    pub(super) fn replicate(&mut self, group: &[ServerId], sets: usize) -> Check {
+        let sets = if self.stage == Stage::Election { 0 } else { sets };
+        self.at_each(&vec![group[0]; sets], Action::Propose)?;
+        self.deliver(group, |_| false)?;
+        (0..self.rng(group[0]).pick(&[1, 2, 5])).try_for_each(|_| self.time_out(group))
+    }
+
+    pub(super) fn time_out(&mut self, group: &[ServerId]) -> Check {
+        self.next((group[0], Action::Timeout))?;
+        self.deliver(group, |_| false)
+    }
+
+    /// Messages go before writes, so that a crash afterwards loses as much as possible.
+    pub(super) fn deliver(&mut self, group: &[ServerId], goal: impl Fn(&Server) -> bool) -> Check {
+        // Some designs collect their writes or messages until the next tick.
+        let mut ticks = group.iter().map(|&id| (id, Action::Tick));
+        for _ in 0..DELIVERIES_MAX {
+            if !goal(&self.servers[&group[0]])
+                && let Some(step) =
+                    self.next_packet(group).or(self.next_sync(group)).or_else(|| ticks.next())
+            {
+                self.next(step)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Loses what is in flight, and delivers all that `sender` has ever sent to these servers.
+    /// The newest message comes first, because the reply to an older one may end a campaign.
+    pub(super) fn repeat_messages(&mut self, sender: ServerId, receivers: &[ServerId]) -> Check {
+        self.delivered = self.network.len();
+        let sent = self.network.iter().filter(|it| it.from == sender && receivers.contains(&it.to));
+        Vec::from_iter(sent.rev().map(Packet::receive)).into_iter().try_for_each(|it| self.next(it))
+    }
+}
