@@ -126,6 +126,10 @@ class Quick(Exercise):
         self.check_mistake("pre-vote", "count-old-acks")
         self.check_mistake("solution", "heartbeat-clears-vote")
 
+    def test_scenarios_reach_a_snapshot_of_a_prefix_and_one_between_two_votes(self):
+        self.check_mistake("solution", "install-drops-suffix")
+        self.check_mistake("solution", "snapshot-without-vote")
+
     def test_the_report_marks_the_wrong_vote(self):
         self.check_cause("no-election-restriction")
 

@@ -59,6 +59,30 @@ MAP_ORDER = [
     ),
 ]
 
+INSTALL = """\
+        if not self.has(term, index):
+            self.restore(message["snapshot"])
+"""
+
+
+def install(when, keeps_suffix):
+    """Installs a snapshot even if the log has its last entry, as rule 6 of Figure 13 allows."""
+    new = f"""\
+        if {when}:
+            suffix = self.log.since(index + 1) if {keeps_suffix} else []
+            self.restore(message["snapshot"])
+            self.log.entries += suffix
+"""
+    return INSTALL, new
+
+
+IS_NEW, MATCHES = "index > self.commit_index", "self.has(term, index)"
+# A correct follower never loses what it has acknowledged.
+TRUST_ACKS = (
+    'min(old_next, message["index"])',
+    'max(self.match_index[sender] + 1, min(old_next, message["index"]))',
+)
+
 STYLES = {
     "solution": [],
     "figure-2": [
@@ -74,6 +98,11 @@ STYLES = {
         ),
     ],
     "pre-vote": [*PRE_VOTE, SEND_WHILE_SYNCING, WAIT_FOR_OWN_VOTE, *MAP_ORDER],
+    "figure-13": [
+        install(IS_NEW, MATCHES),
+        TRUST_ACKS,
+        ("self.disk_bytes > COMPACT_BYTES and index > self.log.start", "index > self.log.start + 3 * (self.disk_bytes < 9000)"),
+    ],
     # As slow as the specification allows: one entry, or one step back, per heartbeat.
     "slow": [
         ("ELECTION_TICKS = 10", "ELECTION_TICKS = 25"),
@@ -129,7 +158,7 @@ MISTAKES = {
         ("index > self.commit_index", "len(self.log) > index > self.commit_index"),
         ("self.match_index[sender] + 1", 'message["index"] + 1'),
     ),
-    "heartbeat-clears-vote": ("replication", CLEAR_VOTE),
+    "heartbeat-clears-vote": ("election", CLEAR_VOTE),
     "vote-not-written": ("persistence", ("= sender\n            self.persist()", "= sender")),
     "idle-without-a-log": (
         "persistence",
@@ -162,6 +191,7 @@ SOLUTION_MISTAKES = {
         SEND_WHILE_SYNCING,
         ("self.votes = set()", "self.votes = {self.me}"),
     ),
+    "lead-without-own-vote": ("persistence", SEND_WHILE_SYNCING),
     "commit-beyond-match": (
         "replication",
         ('"commit"], index)', '"commit"], len(self.log) - 1)'),
@@ -186,23 +216,50 @@ SOLUTION_MISTAKES = {
     "detect-only-the-last-serial": ("retries", ("<= serial", "== serial")),
     "one-session-for-all": ("retries", ('str(request["client"])', '"all"')),
     "retry-gets-current-value": ("retries", ("return first_reply", "return self.keys[key]")),
-    "never-compact": ("snapshots", NO_SNAPSHOTS),
-    "never-send-a-snapshot": ("snapshots", ('peer, "InstallSnapshot"', 'peer, "Nothing"')),
-    "snapshot-without-sessions": ("snapshots", ("dict(self.sessions)", "{}")),
-    "install-an-old-snapshot": ("snapshots", ("not self.has(term, index)", "True")),
     "write-term-only-with-vote": (
         "persistence",
         ('= record["term"]', '= record["term"] if record["vote"] else self.term'),
     ),
-    "compact-drops-later-entries": ("snapshots", ("persist(self.log.start + 1,", "persist(None,")),
-    "install-only-in-memory": ("snapshots", ('"])\n            self.persist_snapshot()', '"])')),
 }
 
-STYLE_MISTAKES = {
-    "solution": SOLUTION_MISTAKES,
-    "figure-2": {"heartbeat-clears-vote": ("election", CLEAR_VOTE)},
-    "pre-vote": {},
+SAVE = "snapshot=self.snapshot)"
+LAST_TERM = 'self.log.entries[-1]["term"]'
+SNAPSHOT_MISTAKES = {
+    "never-compact": [NO_SNAPSHOTS],
+    "never-send-a-snapshot": [('peer, "InstallSnapshot"', 'peer, "Nothing"')],
+    "snapshot-without-sessions": [("dict(self.sessions)", "{}")],
+    "snapshot-without-x": [("dict(self.keys)", '{"y": self.keys.get("y")}')],
+    "snapshot-without-y": [("dict(self.keys)", '{**self.keys, "y": None}')],
+    "snapshot-shares-keys": [("dict(self.keys)", "self.keys")],
+    "snapshot-without-vote": [(SAVE, "vote=None, " + SAVE)],
+    "snapshot-without-term": [(SAVE, 'term=self.snapshot["last"][0], ' + SAVE)],
+    "snapshot-has-current-term": [('[self.log[index]["term"], index]', "[self.term, index]")],
+    "compact-drops-later-entries": [("persist(self.log.start + 1,", "persist(None,")],
+    "empty-log-has-no-term": [(LAST_TERM, LAST_TERM + " * (len(self.log.entries) > 1)")],
+    "last-index-is-a-position": [("len(self.log) - 1]", "len(self.log.entries) - 1]")],
+    "append-below-the-snapshot": [
+        ("index <= self.log.start or index <", "self.log.start <= index <"),
+        ("index = min(index, len(self.log))", "index = min(index, len(self.log)); self.log.replace(max(index, self.commit_index + 1), [])"),
+    ],
+    "install-an-old-snapshot": [install("True", "False")],
+    "install-over-applied": [install("index > self.log.start", MATCHES)],
+    "install-drops-suffix": [install(IS_NEW, "False")],
+    "install-twice": [install(f"index == self.commit_index or not {MATCHES}", "False")],
+    "install-ignores-conflicts": [install("index >= len(self.log)", "False")],
+    "install-keeps-old-keys": [('dict(snapshot["keys"])', 'snapshot["keys"] | self.keys')],
+    "install-keeps-old-sessions": [('dict(snapshot["sessions"])', 'snapshot["sessions"] | self.sessions')],
+    "install-from-old-leader": [
+        ('Snapshot" if is_current:', 'Snapshot":\n                self.term = message["term"]'),
+    ],
+    "install-only-in-memory": [('"])\n            self.persist_snapshot()', '"])')],
+    "install-acked-before-fsync": [
+        TRUST_ACKS,
+        (INSTALL, INSTALL + '            self.post(sender, "AppendEntriesReply", success=True, index=index, round=0)\n'),
+    ],
 }
+MISTAKES |= {name: ("snapshots", *edits) for name, edits in SNAPSHOT_MISTAKES.items()}
+
+STYLE_MISTAKES = {"solution": SOLUTION_MISTAKES, "figure-2": {}, "pre-vote": {}}
 
 # With PreVote, a follower that times out too early does not disturb its leader.
 HARMLESS = {("pre-vote", "heartbeat-keeps-timer")}

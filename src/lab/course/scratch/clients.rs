@@ -9,13 +9,19 @@ pub fn key(id: u64) -> String {
     if id % 8 == 7 { "y" } else { "x" }.into()
 }
 
+/// Whether this write has a large value in the stage `snapshots`.
+pub fn is_large(id: u64) -> bool {
+    Rng(id).percent(60)
+}
+
 /// A set, a new append, or a copy of an earlier append.
 pub fn next_write(history: &mut History, stage: Stage, id: u64, mut rng: Rng) -> Request {
-    if stage == Stage::Snapshots && rng.percent(60) {
+    if stage == Stage::Snapshots && is_large(id) {
         // Large values fill a disk in few events. No append returns one, so snapshots stay small.
         return Request::Set { id, key: "y".into(), value: format!("v{id}{}", padding()) };
     } else if stage < Stage::Retries || rng.percent(10) {
-        return Request::Set { id, key: key(id), value: format!("v{id}") };
+        let key = if stage == Stage::Snapshots { "x".into() } else { key(id) };
+        return Request::Set { id, key, value: format!("v{id}") };
     }
     let client = rng.pick(&[1, 2]);
     let sent = history.appends.entry(client).or_default();

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::clients::{key, next_write};
 use super::program::{Echo, Exchange, Process, Program};
-use super::properties::{Check, History, VALID_ANSWER, Violation};
+use super::properties::{Check, History, VALID_ANSWER, Violation, padding};
 use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
 use super::recovery::Recovery;
 use super::replay;
@@ -53,6 +53,10 @@ pub struct Server {
     /// The records that have been replaced since it started. A `durable` event still counts them.
     replaced: usize,
     pub writes: VecDeque<Write>,
+    /// Its writes stay pending in a scenario.
+    pub is_stalled: bool,
+    /// The snapshots that it has restored, or that have made its disk smaller.
+    pub snapshots: usize,
     /// Positions in `Cluster::network`.
     pub received: Vec<usize>,
     /// The packets that it has first received as a candidate. Its votes are among them.
@@ -62,6 +66,12 @@ pub struct Server {
     pub proposals: usize,
     /// The sets and appends that it has been the first to apply in its term.
     pub commits: usize,
+}
+
+impl Server {
+    pub fn disk_bytes(&self) -> usize {
+        self.disk.iter().map(|it| it.to_string().len()).sum()
+    }
 }
 
 /// The records of one answer, while they are not yet durable.
@@ -140,6 +150,14 @@ impl<'a, 'b> Cluster<'a, 'b> {
         self.execute(Step { number: self.now + 1, server, action })
     }
 
+    /// A request depends on the number of its step, so this skips numbers to choose one.
+    pub fn request(&mut self, id: ServerId, action: Action, suits: impl Fn(u64) -> bool) -> Check {
+        while !suits(u64::from(self.now) + 1) {
+            self.now += 1;
+        }
+        self.next((id, action))
+    }
+
     pub fn at_each(&mut self, ids: &[ServerId], action: Action) -> Check {
         ids.iter().try_for_each(|&id| self.next((id, action)))
     }
@@ -198,12 +216,18 @@ impl<'a, 'b> Cluster<'a, 'b> {
             Action::Sync if server.writes.is_empty() => return None,
             Action::Sync => {
                 let count = if step.number.is_multiple_of(2) { server.writes.len() } else { 1 };
+                let replaces = server.writes.iter().take(count).any(|it| it.replaces);
+                let old_bytes = replaces.then(|| server.disk_bytes());
                 for write in server.writes.drain(..count) {
                     if write.replaces {
                         server.replaced += std::mem::take(&mut server.disk).len();
                     }
                     server.disk.extend(write.records);
                     server.durable = write.state;
+                }
+                // Some designs replace their disk with every write.
+                if old_bytes.is_some_and(|it| it > server.disk_bytes() + padding().len() / 2) {
+                    server.snapshots += 1;
                 }
                 Event::Durable { count: server.replaced + server.disk.len() }
             }
@@ -280,6 +304,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
             self.history.check_leader(id, server.term)?;
         }
         if let Some(count) = answer.restore {
+            server.snapshots += 1;
             server.applied = self.history.check_restore(id, server.applied, count)?;
         }
         let known = self.history.applied.len();

@@ -92,8 +92,8 @@ impl Cluster<'_, '_> {
     }
 
     fn needs_compaction(&self, id: ServerId) -> bool {
-        let sizes = self.servers[&id].disk.iter().map(|it| it.to_string().len());
-        self.stage == Stage::Snapshots && sizes.sum::<usize>() > SCRATCH_COMPACTED_BYTES_MAX
+        self.stage == Stage::Snapshots
+            && self.servers[&id].disk_bytes() > SCRATCH_COMPACTED_BYTES_MAX
     }
 
     fn agreed_leader(&self, ids: &[ServerId]) -> Option<(ServerId, u64)> {
@@ -117,7 +117,8 @@ impl Cluster<'_, '_> {
 
     /// The first of these servers has the slowest disk.
     pub fn next_sync(&self, ids: &[ServerId]) -> Option<(ServerId, Action)> {
-        ids.iter().rfind(|id| !self.servers[id].writes.is_empty()).map(|&id| (id, Action::Sync))
+        let can_sync = |it: &Server| !it.writes.is_empty() && !it.is_stalled;
+        ids.iter().rfind(|id| can_sync(&self.servers[id])).map(|&id| (id, Action::Sync))
     }
 
     /// Takes the oldest packet in flight among these servers. Other packets before it are lost.

@@ -37,14 +37,21 @@ pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
 /// that it must serve in the first recovery are then exposed to more faults.
 fn simulate(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
     let (mut scheduler, scenario) = (stage.scheduler(seed), scenarios::choose(stage, seed));
-    scheduler.size = scenario.map_or(scheduler.size, |_| scenarios::ALL.len() as u32);
+    scheduler.size = scenario.map_or(scheduler.size, |(size, _)| size);
     let steps = stage.faulty_steps(seed, scheduler.size);
     run(Cluster::new(pool, Mode::Quiet, stage, seed, scheduler.size), |cluster| {
         match scenario {
-            Some(scenario) => scenario(cluster)?,
+            Some((_, scenario)) => scenario(cluster)?,
             None => scheduler.run_with_faults(cluster, steps)?,
         }
+        if stage == Stage::Snapshots && scenario.is_some() {
+            // These scenarios take as long as the rest of a run.
+            return cluster.recover(true);
+        }
         cluster.recover(false)?;
+        if stage == Stage::Snapshots {
+            cluster.repeat_every_type()?;
+        }
         scheduler.run_with_faults(cluster, steps / 2)?;
         cluster.recover(true)
     })

@@ -5,30 +5,42 @@
 //!
 //! In each group of servers, the first is the candidate or the leader.
 
+mod snapshots;
 mod steps;
 
 use super::cluster::Cluster;
 use super::properties::Check;
+use super::protocol::Role;
 use super::schedule::Stage;
 use crate::lab::course::engine::Action;
 use crate::raft::types::ServerId;
 
-pub const ALL: [ServerId; 5] = [ServerId(1), ServerId(2), ServerId(3), ServerId(4), ServerId(5)];
+const ALL: [ServerId; 5] = [ServerId(1), ServerId(2), ServerId(3), ServerId(4), ServerId(5)];
 
-pub fn choose(stage: Stage, seed: u64) -> Option<fn(&mut Cluster) -> Check> {
-    match (stage, seed % 12) {
-        (Stage::Election | Stage::Replication | Stage::Persistence, 6) => Some(contested_election),
-        (Stage::Replication | Stage::Persistence, 8) => Some(reelection),
-        (Stage::Replication, 10) => Some(figure_8),
-        (Stage::Persistence, 10) | (Stage::Snapshots, 6 | 10) => Some(deposed_leader),
-        _ => None,
-    }
+type Scenario = fn(&mut Cluster) -> Check;
+
+/// The size of the cluster, and its scenario.
+pub fn choose(stage: Stage, seed: u64) -> Option<(u32, Scenario)> {
+    Some(match (stage, seed % 12) {
+        (Stage::Election | Stage::Replication | Stage::Persistence, 6) => (5, contested_election),
+        (Stage::Replication | Stage::Persistence, 8) => (5, reelection),
+        (Stage::Replication, 10) => (5, figure_8),
+        (Stage::Persistence, 0) if seed.is_multiple_of(24) => (5, stalled_candidate),
+        (Stage::Persistence, 10) | (Stage::Snapshots, 6) => (5, deposed_leader),
+        (Stage::Snapshots, 4) => (3, snapshots::restored_leader),
+        (Stage::Snapshots, 5) => (5, snapshots::snapshot_between_votes),
+        (Stage::Snapshots, 7) => (3, snapshots::snapshot_of_a_prefix),
+        (Stage::Snapshots, 8) => (5, snapshots::on_compacted_logs),
+        (Stage::Snapshots, 9) => (3, snapshots::conflicting_log),
+        (Stage::Snapshots, 10) => (3, snapshots::late_snapshots),
+        _ => return None,
+    })
 }
 
 /// `a` wins a term in which `b` campaigns too. After a crash or a heartbeat, `b` asks again.
 fn contested_election(cluster: &mut Cluster) -> Check {
     let [a, b, c, d, e] = ALL;
-    let has_crashes = cluster.stage == Stage::Persistence;
+    let has_crashes = cluster.stage >= Stage::Persistence;
     if !has_crashes {
         // `d` and `e` fall behind. If they accepted a no-op from `a`, they would refuse `b` anyway.
         cluster.elect(&[c, a, b, d, e])?;
@@ -47,8 +59,11 @@ fn contested_election(cluster: &mut Cluster) -> Check {
     if has_crashes {
         cluster.at_each(&[a, d, e], Action::Restart)?;
     } else {
+        // Only what `a` sends as the leader, because its request would renew a forgotten vote.
+        let elected = cluster.delivered;
         cluster.time_out(&[a])?;
-        cluster.repeat_messages(a, &[d, e])?;
+        cluster.pass(a, &[d, e], elected..cluster.network.len())?;
+        cluster.repeat_messages(c, &[d, e])?;
     }
     if cluster.rng(b).percent(40) {
         cluster.forget_leader(&[d, e])?;
@@ -77,10 +92,11 @@ fn figure_8(cluster: &mut Cluster) -> Check {
     let [a, b, c, d, e] = ALL;
     cluster.elect(&ALL)?;
     cluster.replicate(&[a, b], cluster.rng(a).pick(&[1, 4, 12]))?;
+    let applied = cluster.history.applied.len();
     cluster.elect(&[e, c, d])?;
     cluster.replicate(&[e], 1)?;
     cluster.elect(&[a, c, b])?;
-    cluster.time_out_until(&[a, b, c], |it| it.applied > 0)?;
+    cluster.time_out_until(&[a, b, c], |it| it.applied > applied)?;
     cluster.elect(&[e, c, d])?;
     cluster.replicate(&[e, c, d], 1)
 }
@@ -92,9 +108,32 @@ fn deposed_leader(cluster: &mut Cluster) -> Check {
     cluster.elect(&ALL)?;
     cluster.replicate(&[a], sets)?;
     cluster.elect(&[b, d, e])?;
-    cluster.replicate(&[b, c, d], sets)?;
-    cluster.next((c, Action::Restart))?;
+    if cluster.stage == Stage::Snapshots {
+        if cluster.variant(2) == 0 {
+            // Then the last index decides the vote, and not the last term.
+            cluster.replicate(&[b, a], 2)?;
+        }
+        cluster.commit_at_once([b, c, d])?;
+    } else {
+        cluster.replicate(&[b, c, d], sets)?;
+    }
+    if cluster.stage != Stage::Snapshots || cluster.variant(3) > 0 {
+        cluster.next((c, Action::Restart))?;
+    }
     cluster.repeat_messages(a, &[c])?;
     cluster.elect(&[a, c, e])?;
     cluster.replicate(&[a, c, e], 1)
+}
+
+/// `a` campaigns while its disk hangs. If it leads, then after a crash it can lead that term again.
+fn stalled_candidate(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    cluster.with_stalled_disk(a, |cluster| {
+        cluster.time_out_until(&[a, c, d, e], |it| it.term > 0)?;
+        cluster.deliver(&[a, c, d, e], |it| it.role == Role::Leader)?;
+        cluster.replicate(&[a, b], 1)
+    })?;
+    cluster.next((a, Action::Restart))?;
+    cluster.elect(&[a, c, d])?;
+    cluster.replicate(&ALL, 2)
 }

@@ -1,5 +1,8 @@
 //! The steps that scenarios are made of.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use crate::lab::course::engine::{Action, Packet};
 use crate::lab::course::scratch::cluster::{Cluster, Server};
 use crate::lab::course::scratch::properties::Check;
@@ -77,5 +80,46 @@ impl Cluster<'_, '_> {
         self.delivered = self.network.len();
         let sent = self.network.iter().filter(|it| it.from == sender && receivers.contains(&it.to));
         Vec::from_iter(sent.rev().map(Packet::receive)).into_iter().try_for_each(|it| self.next(it))
+    }
+
+    /// Delivers these packets of `sender` in order, whether or not they have arrived before.
+    pub(super) fn pass(
+        &mut self,
+        sender: ServerId,
+        to: &[ServerId],
+        packets: Range<usize>,
+    ) -> Check {
+        let sent =
+            self.network[packets].iter().filter(|it| it.from == sender && to.contains(&it.to));
+        Vec::from_iter(sent.map(Packet::receive)).into_iter().try_for_each(|it| self.next(it))?;
+        to.iter().try_for_each(|&id| self.deliver(&[id], |_| false))
+    }
+
+    /// Delivers an old message of each type on each link again. Messages need not name their type,
+    /// so their number of fields tells them apart too.
+    pub fn repeat_every_type(&mut self) -> Check {
+        let mut types = BTreeMap::<_, Vec<_>>::new();
+        for it in &self.network {
+            let fields = it.message.as_object().map(|fields| fields.len());
+            types.entry((it.to, it.from, it.kind, fields)).or_default().push(it.receive());
+        }
+        types.into_iter().try_for_each(|((to, ..), old)| self.next(self.rng(to).pick(&old)))?;
+        self.deliver(&self.ids(), |_| false)
+    }
+
+    pub(super) fn with_stalled_disk(
+        &mut self,
+        id: ServerId,
+        steps: impl Fn(&mut Self) -> Check,
+    ) -> Check {
+        self.servers.entry(id).or_default().is_stalled = true;
+        let result = steps(self);
+        self.servers.entry(id).or_default().is_stalled = false;
+        result
+    }
+
+    /// Takes turns among the seeds of one scenario, so that the default seeds have every variant.
+    pub(super) fn variant(&self, count: usize) -> usize {
+        (self.seed / 12) as usize % count
     }
 }

@@ -1,0 +1,181 @@
+//! The scenarios of §7 and Figure 13.
+
+use super::{ALL, contested_election, figure_8, reelection};
+use crate::lab::course::engine::Action;
+use crate::lab::course::scratch::clients::{is_large, key};
+use crate::lab::course::scratch::cluster::Cluster;
+use crate::lab::course::scratch::properties::Check;
+use crate::raft::types::ServerId;
+
+/// This many large values exceed the size at which the handout suggests a snapshot.
+const FULL_LOG: usize = 6;
+/// Enough small writes, four at a time, to fill any disk.
+const BATCHES_MAX: usize = 24;
+
+/// `c` gets the keys and the saved replies only from a snapshot, and must then serve them.
+pub fn restored_leader(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    cluster.replicate(&[a, b, c], 4)?;
+    let is_last_large = cluster.variant(2) == 0;
+    cluster.write(&[a, b], 3, !is_last_large)?;
+    cluster.compact(&[a, b], is_last_large)?;
+    cluster.replicate(&[a, b, c], 0)?;
+    if cluster.variant(4) >= 2 {
+        cluster.next((c, Action::Restart))?;
+    }
+    cluster.elect(&[c, b])?;
+    cluster.replicate(&[c, b], 0)?;
+    for wanted in ["x", "y"] {
+        cluster.request(c, Action::Read(c), |id| key(id) == wanted)?;
+    }
+    cluster.write(&[c, b], 8, false)?;
+    cluster.repeat_every_type()
+}
+
+/// `d` and `e` vote for `a`, take or install a snapshot, and crash. Then `b` asks them again.
+pub fn snapshot_between_votes(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    cluster.elect(&[c, a, b, d, e])?;
+    cluster.replicate(&[c, a, b, d, e], 1)?;
+    if cluster.variant(2) == 0 {
+        cluster.compact(&[c, a, b], true)?;
+    } else {
+        // They take their own snapshots while they catch up.
+        cluster.write(&[c, a, b, d, e], cluster.variant(8) / 2, true)?;
+        cluster.write(&[c, a, b], 3, true)?;
+    }
+    cluster.replicate(&[c, a, b], 0)?;
+    let term = cluster.servers[&b].term;
+    cluster.time_out_until(&[b, d, e], |it| it.term > term)?;
+    cluster.deliver(&[b], |_| false)?;
+    cluster.elect(&[a, d, e])?;
+    for voter in [d, e] {
+        // With an entry of the new term, it would refuse `b` anyway.
+        cluster.send_until_snapshot(a, voter)?;
+        cluster.deliver(&[voter], |_| false)?;
+        cluster.next((voter, Action::Restart))?;
+    }
+    cluster.repeat_messages(b, &[d, e])?;
+    cluster.deliver(&[b, d, e], |_| false)
+}
+
+/// The acknowledgements of `c` are late, so it is sent a snapshot of a prefix of its log. They then
+/// commit the rest of that log, which `c` must keep (rule 6).
+pub fn snapshot_of_a_prefix(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    cluster.replicate(&[a, b, c], 1)?;
+    let start = cluster.network.len();
+    cluster.write(&[a], [1, FULL_LOG, 2 * FULL_LOG][cluster.variant(3)], true)?;
+    cluster.pass(a, &[b], start..cluster.network.len())?;
+    cluster.write(&[a], FULL_LOG, true)?;
+    let sent = cluster.network.len();
+    cluster.pass(a, &[c], start..sent)?;
+    cluster.pass(b, &[a], start..sent)?;
+    cluster.time_out(&[a])?;
+    let compacted = cluster.network.len();
+    cluster.pass(c, &[a], start..compacted)?;
+    cluster.pass(a, &[c], sent..compacted)?;
+    if cluster.variant(2) == 0 {
+        cluster.next((c, Action::Restart))?;
+    }
+    cluster.elect(&[b, c])?;
+    cluster.replicate(&[b, c], 1)
+}
+
+/// Whatever `a` sends while it waits for `c` arrives only after `c` has applied later entries.
+pub fn late_snapshots(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    cluster.replicate(&[a, b, c], 0)?;
+    for _ in 0..FULL_LOG {
+        let start = cluster.network.len();
+        cluster.write(&[a], cluster.rng(a).pick(&[1, 1, 2]), true)?;
+        let sent = cluster.network.len();
+        cluster.pass(a, &[b, c], start..sent)?;
+        cluster.pass(b, &[a], sent..cluster.network.len())?;
+        cluster.write(&[a], 1, cluster.rng(a).percent(50))?;
+        let late = sent..cluster.network.len();
+        cluster.pass(c, &[a], late.clone())?;
+        cluster.time_out(&[a, b, c])?;
+        cluster.time_out(&[a, b, c])?;
+        cluster.pass(a, &[c], late)?;
+    }
+    cluster.repeat_every_type()
+}
+
+/// The old leader `a` has a log that conflicts with the snapshot (rule 7). It crashes before the
+/// snapshot is durable (rule 5), or gets it again after it has helped to commit a later entry.
+pub fn conflicting_log(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    cluster.write(&[a], if cluster.variant(4) < 2 { 3 * FULL_LOG } else { 1 }, false)?;
+    cluster.elect(&[b, c, a])?;
+    cluster.deliver(&[a], |_| false)?;
+    cluster.compact(&[b, c], true)?;
+    let start = cluster.network.len();
+    cluster.send_until_snapshot(b, a)?;
+    let snapshot = start..cluster.network.len();
+    if cluster.variant(3) == 0 {
+        cluster.with_stalled_disk(a, |it| it.replicate(&[b, a], 1))?;
+        return cluster.next((a, Action::Restart));
+    }
+    cluster.write(&[b, a], 2, false)?;
+    cluster.next((a, Action::Restart))?;
+    if cluster.variant(3) == 1 {
+        cluster.pass(b, &[a], snapshot)?;
+    }
+    cluster.elect(&[c, a])?;
+    cluster.replicate(&[c, a], 1)
+}
+
+/// The scenarios of the earlier stages, in which an index is now no position in the log.
+pub fn on_compacted_logs(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    cluster.elect(&[e, a, b, c, d])?;
+    cluster.commit_at_once([e, a, b])?;
+    cluster.replicate(&[e, a, b, c, d], 0)?;
+    [contested_election, reelection, figure_8][cluster.variant(3)](cluster)
+}
+
+impl Cluster<'_, '_> {
+    /// Large writes set `y`, and the others change `x`. A heartbeat follows them.
+    fn write(&mut self, group: &[ServerId], count: usize, are_large: bool) -> Check {
+        for _ in 0..count {
+            self.request(group[0], Action::Propose, |id| is_large(id) == are_large)?;
+        }
+        self.deliver(group, |_| false)?;
+        self.time_out(group)
+    }
+
+    /// Writes until the leader has taken a snapshot.
+    fn compact(&mut self, group: &[ServerId], are_large: bool) -> Check {
+        let snapshots = self.servers[&group[0]].snapshots;
+        for _ in 0..if are_large { FULL_LOG } else { BATCHES_MAX } {
+            if self.servers[&group[0]].snapshots == snapshots {
+                self.write(group, if are_large { 2 } else { 4 }, are_large)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `first` stores all entries before any is committed, so its snapshot leaves its log empty.
+    pub(super) fn commit_at_once(&mut self, [leader, first, second]: [ServerId; 3]) -> Check {
+        self.write(&[leader, first], FULL_LOG * self.rng(leader).pick(&[1, 2]), true)?;
+        self.replicate(&[leader, second], 0)?;
+        self.time_out(&[leader, first, second])
+    }
+
+    /// Ends as soon as the follower has a new snapshot.
+    fn send_until_snapshot(&mut self, leader: ServerId, follower: ServerId) -> Check {
+        let snapshots = self.servers[&follower].snapshots;
+        for _ in 0..FULL_LOG {
+            if self.servers[&follower].snapshots == snapshots {
+                self.next((leader, Action::Timeout))?;
+                self.deliver(&[follower, leader], |it| it.snapshots > snapshots)?;
+            }
+        }
+        Ok(())
+    }
+}
