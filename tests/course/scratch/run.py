@@ -93,6 +93,7 @@ class Exercise(unittest.TestCase):
             step = int(re.search(marked, report)[1])
             self.assertRegex(report, rf"cause +step {step}: .*{rule}")
             self.assertRegex(self.recording(report)["steps"][step]["events"][-1]["text"], rule)
+            return self.recording(report)["steps"][step]
 
     def recording(self, report):
         page = (self.directory / re.search(r"page +(.*)", report)[1]).read_text()
@@ -215,6 +216,10 @@ class Soak(Exercise):
     def test_each_rule_marks_its_step(self):
         for name in CAUSES:
             self.check_cause(name)
+
+    def test_the_page_shows_a_snapshot_and_an_empty_log(self):
+        state = self.check_cause("empty-log-has-no-term")["servers"][0]["state"]
+        self.assertEqual((state["snapshot"]["index"], state["terms"]), (state["last_index"], []))
 
     def test_every_mistake_is_caught(self):
         for style, mistakes in STYLE_MISTAKES.items():

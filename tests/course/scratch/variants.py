@@ -276,6 +276,13 @@ CAUSES = {
     "commit-beyond-match": ("commits entr", "no leader has committed"),
     "count-old-acks": ("commits entr", "durable on 2 of 5"),
     "figure-8": ("commits entr", "of an earlier term"),
+    "read-waits-forever": ("get", "never serves this request"),
+    "snapshot-without-y": ("restores a snapshot", "a key or a saved reply is wrong"),
+    "snapshot-without-sessions": ("restores a snapshot", "repeats or skips a request"),
+    "snapshot-without-vote": ("restarts", "without its vote"),
+    "empty-log-has-no-term": ("votes for", "less up-to-date"),
+    "install-over-applied": ("restores a snapshot", "goes back from entry"),
+    "install-drops-suffix": ("drops entr", "Figure 13"),
 }
 
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::clients::{key, next_write};
 use super::program::{Echo, Exchange, Process, Program};
-use super::properties::{Check, History, VALID_ANSWER, Violation, padding};
+use super::properties::{Check, History, LINEARIZABILITY, VALID_ANSWER, Violation, padding};
 use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
 use super::recovery::Recovery;
 use super::replay;
@@ -57,6 +57,8 @@ pub struct Server {
     pub is_stalled: bool,
     /// The snapshots that it has restored, or that have made its disk smaller.
     pub snapshots: usize,
+    /// The scene in which it has last restored a snapshot since it started.
+    restored_at: Option<usize>,
     /// Positions in `Cluster::network`.
     pub received: Vec<usize>,
     /// The packets that it has first received as a candidate. Its votes are among them.
@@ -236,6 +238,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
                     self.trace.effects.push("loses the records that were not durable".into());
                 }
                 (server.writes, server.replaced, server.applied) = Default::default();
+                server.restored_at = None;
                 server.state = server.durable.clone();
                 let (disk, picture) = (server.disk.clone(), self.mode == Mode::Record);
                 Event::Start { id: step.server, servers: (1..=size).collect(), disk, picture }
@@ -267,7 +270,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
         Ok(answer)
     }
 
-    fn perform(&mut self, id: ServerId, answer: Answer) -> Check {
+    fn perform(&mut self, id: ServerId, mut answer: Answer) -> Check {
         let server = self.servers.get_mut(&id).expect("the server has answered");
         let old = std::mem::take(&mut server.state);
         if self.mode == Mode::Record {
@@ -279,7 +282,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
             (server.proposals, server.commits) = (0, 0);
         }
         (server.role, server.term) = (answer.role, answer.term);
-        if let Some(records) = answer.write.filter(|it| !it.is_empty()) {
+        if let Some(records) = answer.write.take().filter(|it| !it.is_empty()) {
             let replaces = answer.replace == Some(true);
             server.writes.push_back(Write { records, replaces, state: server.state.clone() });
         }
@@ -288,7 +291,9 @@ impl<'a, 'b> Cluster<'a, 'b> {
         if is_written && server.writes.is_empty() || self.stage < Stage::Persistence {
             server.durable = server.state.clone();
         }
-        for (position, Outgoing { to, message }) in (0..).zip(answer.send.unwrap_or_default()) {
+        for (position, Outgoing { to, message }) in
+            (0..).zip(answer.send.take().unwrap_or_default())
+        {
             let (kind, serial) = (replay::kind(&message), (self.now, position));
             self.trace.cost.messages += 1;
             self.trace.cost.bytes += message.to_string().len();
@@ -299,20 +304,44 @@ impl<'a, 'b> Cluster<'a, 'b> {
         {
             self.trace.mistake.get_or_insert((mistake, self.trace.scenes.len() + 1));
         }
-        let server = self.servers.get_mut(&id).expect("the server has answered");
+        self.check_properties(id, answer)
+    }
+
+    fn check_properties(&mut self, id: ServerId, answer: Answer) -> Check {
+        let Cluster { servers, history, trace, mode, .. } = self;
+        let server = servers.get_mut(&id).expect("the server has answered");
         if server.role == Role::Leader {
-            self.history.check_leader(id, server.term)?;
+            history.check_leader(id, server.term)?;
         }
         if let Some(count) = answer.restore {
             server.snapshots += 1;
-            server.applied = self.history.check_restore(id, server.applied, count)?;
+            server.restored_at = (count > 0).then_some(trace.scenes.len() + 1);
         }
-        let known = self.history.applied.len();
+        // No reported state shows what a snapshot contains, so only the damage points to it.
+        let mut blame_snapshot = |is_likely: bool, result: &str| {
+            if let Some(scene) = server.restored_at.filter(|_| is_likely && *mode == Mode::Record) {
+                trace.mistake.get_or_insert((format!("{id} restores a snapshot {result}"), scene));
+            }
+        };
+        if let Some(count) = answer.restore {
+            let checked = history.check_restore(id, server.applied, count);
+            blame_snapshot(checked.is_err(), "that does not fit what has been applied (§7)");
+            server.applied = checked?;
+        }
+        let known = history.applied.len();
         for request in answer.apply.unwrap_or_default() {
-            self.history.check_apply(id, &mut server.applied, request)?;
+            history.check_apply(id, &mut server.applied, request).inspect_err(|_| {
+                let is_known = history.applied.iter().any(|it| it.0 == request);
+                blame_snapshot(is_known, "after which it repeats or skips a request (§7, §8)");
+            })?;
         }
-        server.commits += self.history.applied.len() - known;
-        self.trace.cost.writes = self.history.applied.len();
-        answer.reply.iter().flatten().try_for_each(|it| self.history.check_reply(id, it))
+        server.commits += history.applied.len() - known;
+        trace.cost.writes = history.applied.len();
+        let is_current = server.applied == history.applied.len();
+        let checked = answer.reply.iter().flatten().try_for_each(|it| history.check_reply(id, it));
+        checked.inspect_err(|it| {
+            let has_wrong_value = is_current && it.property == LINEARIZABILITY;
+            blame_snapshot(has_wrong_value, "after which a key or a saved reply is wrong (§7)");
+        })
     }
 }

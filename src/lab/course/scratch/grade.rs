@@ -8,6 +8,7 @@ use serde_json::json;
 use super::cluster::{Cost, Pool, Server, Trace};
 use super::program::{Echo, Program};
 use super::properties::Violation;
+use super::recovery::Recovery;
 use super::replay;
 use super::schedule::Stage;
 use super::search::{Outcome, run_seed};
@@ -17,7 +18,7 @@ use crate::lab::course::grader::RECORDING_ELEMENT;
 use crate::lab::course::handout;
 use crate::raft::types::ServerId;
 
-/// The steps that a report shows of a recovery that fails.
+/// The steps that a report shows after a recovery has stopped making progress.
 const RECOVERY_STEPS_SHOWN: usize = 30;
 
 pub struct Grading<'a> {
@@ -98,10 +99,17 @@ fn cost_per_write(runs: &[Cost]) -> Option<(usize, usize)> {
 fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> io::Result<()> {
     let Err(Violation { property, mut detail }) = outcome.result.clone() else { return Ok(()) };
     if outcome.is_stuck() {
-        let faulty = outcome.trace.recovery.scenes;
-        let guilty = outcome.trace.mistake.as_ref().map_or(0, |it| it.1);
-        outcome.trace.scenes.truncate(guilty.max(faulty + RECOVERY_STEPS_SHOWN));
-        detail += &format!(".\nThe recovery follows step {faulty}. Only its start is shown");
+        let Recovery { scenes: faulty, stuck_at, .. } = outcome.trace.recovery;
+        let Trace { scenes, mistake, .. } = &mut outcome.trace;
+        if let Some(request) = scenes[faulty..stuck_at].last().filter(|it| it.topic == "client") {
+            let text = "never serves this request, for a reason that no reported state shows";
+            mistake.get_or_insert((format!("{} {text}", request.server), stuck_at));
+        }
+        let guilty = mistake.as_ref().map_or(0, |it| it.1);
+        scenes.truncate(guilty.max(stuck_at + RECOVERY_STEPS_SHOWN));
+        detail += &format!(
+            ".\nThe recovery follows step {faulty}, and makes no progress after step {stuck_at}"
+        );
     }
     writeln!(output, "\n  {}\n", detail.replace('\n', "\n  "))?;
     let (seed, size, scenes) = (outcome.seed, outcome.size, &outcome.trace.scenes);

@@ -14,7 +14,7 @@ use crate::raft::types::ServerId;
 const ELECTION_SAFETY: &str = "Election Safety";
 const STATE_MACHINE_SAFETY: &str = "State Machine Safety";
 const ACKNOWLEDGED: &str = "An acknowledged set must be applied";
-const LINEARIZABILITY: &str = "Linearizability";
+pub const LINEARIZABILITY: &str = "Linearizability";
 pub const LIVENESS: &str = "Liveness";
 pub const DETERMINISM: &str = "The program must be deterministic";
 pub const NO_CRASH: &str = "The program must not crash";

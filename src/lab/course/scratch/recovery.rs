@@ -1,5 +1,7 @@
 //! A period without faults, in which the servers must make progress.
 
+use std::collections::BTreeMap;
+
 use super::cluster::{Cluster, Server};
 use super::properties::{Check, LIVENESS, Violation};
 use super::protocol::Role;
@@ -23,6 +25,8 @@ pub struct Recovery {
     pub steps: usize,
     pub condensed: usize,
     pub scenes: usize,
+    /// The scene from which the servers have made no more progress.
+    pub stuck_at: usize,
 }
 
 impl Cluster<'_, '_> {
@@ -30,7 +34,7 @@ impl Cluster<'_, '_> {
     pub fn recover(&mut self, is_last: bool) -> Check {
         let (steps, condensed) = (self.trace.steps.len(), self.trace.condensed.len());
         let scenes = self.trace.scenes.len();
-        self.trace.recovery = Recovery { is_last, steps, condensed, scenes };
+        self.trace.recovery = Recovery { is_last, steps, condensed, scenes, stuck_at: scenes };
         let (mut ids, mut rng) = (self.ids(), Rng(if is_last { !self.seed } else { self.seed }));
         if self.stage >= Stage::Persistence && rng.percent(40) {
             self.at_each(&ids, Action::Restart)?;
@@ -45,19 +49,13 @@ impl Cluster<'_, '_> {
     }
 
     fn check_progress(&mut self, ids: &[ServerId]) -> Check {
-        let writes = match self.stage {
-            Stage::Election => 0,
-            Stage::Replication | Stage::Persistence | Stage::Reads => 1,
-            Stage::Snapshots if ids.len() < self.servers.len() => WRITES_TO_FILL_A_DISK,
-            Stage::Retries | Stage::Snapshots => 3,
-        };
-        let write = if self.stage < Stage::Retries { "set" } else { "set or an append" };
-        let gets = vec!["get"; usize::from(self.stage >= Stage::Reads)];
-        let operations = [&gets[..], &vec![write; writes], &gets].concat();
+        let operations = self.operations(ids);
         let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
         self.delivered = self.network.len();
         let mut missing = "they agree on no leader".to_owned();
         let (mut reign, mut since, mut done, mut pending) = (None, 0, 0, None);
+        let mut first_scenes = BTreeMap::new();
+        self.trace.recovery.stuck_at = self.trace.scenes.len();
         for tick in 0..SCRATCH_RECOVERY_TICKS_MAX {
             self.at_each(ids, Action::Tick)?;
             self.settle(ids)?;
@@ -85,10 +83,25 @@ impl Cluster<'_, '_> {
             } else {
                 return Ok(());
             };
+            let first = first_scenes.entry((done, missing.clone()));
+            self.trace.recovery.stuck_at = *first.or_insert(self.trace.scenes.len());
         }
         let names = Vec::from_iter(ids.iter().map(ServerId::to_string)).join(", ");
         let period = format!("{SCRATCH_RECOVERY_TICKS_MAX} ticks pass without faults");
         Err(Violation::new(LIVENESS, format!("{period} among {names}, but {missing}")))
+    }
+
+    /// What the leader of these servers must serve, in order.
+    fn operations(&self, ids: &[ServerId]) -> Vec<&'static str> {
+        let writes = match self.stage {
+            Stage::Election => 0,
+            Stage::Replication | Stage::Persistence | Stage::Reads => 1,
+            Stage::Snapshots if ids.len() < self.servers.len() => WRITES_TO_FILL_A_DISK,
+            Stage::Retries | Stage::Snapshots => 3,
+        };
+        let write = if self.stage < Stage::Retries { "set" } else { "set or an append" };
+        let gets = vec!["get"; usize::from(self.stage >= Stage::Reads)];
+        [&gets[..], &vec![write; writes], &gets].concat()
     }
 
     fn needs_compaction(&self, id: ServerId) -> bool {

@@ -122,9 +122,11 @@ pub fn topic(step: Step, role: Role) -> &'static str {
 
 /// A `ServerChange` of `src/dashboard/web/replay/recording.js`.
 pub fn picture(id: ServerId, server: &Server, size: u32) -> String {
-    let State { log, commit_index: commit, voted_for, .. } = &server.state;
-    let (mut terms, mut last) = (Vec::new(), 0);
-    for run in log.chunk_by(PartialEq::eq) {
+    let State { log, commit_index: commit, voted_for, snapshot_index, .. } = &server.state;
+    let (compacted, entries) = log.split_at(*snapshot_index);
+    let snapshot = compacted.last().map(|term| json!({ "index": snapshot_index, "term": term }));
+    let (mut terms, mut last) = (Vec::new(), *snapshot_index as u64);
+    for run in entries.chunk_by(PartialEq::eq) {
         let (term, first) = (run[0], last + 1);
         last += run.len() as u64;
         terms.push(json!({ "term": term, "first": first, "last": last }));
@@ -133,7 +135,8 @@ pub fn picture(id: ServerId, server: &Server, size: u32) -> String {
     let state = json!({
         "id": id, "role": server.role.name(), "term": server.term, "leader": null,
         "voted_for": voted_for, "voters": Vec::from_iter(1..=size),
-        "learner": null, "timer": null, "snapshot": null, "receiving": null, "first_index": 1,
+        "learner": null, "timer": null, "snapshot": snapshot, "receiving": null,
+        "first_index": snapshot_index + 1,
         "last_index": last, "durable_index": durable, "commit_index": commit,
         "applied_index": commit, "terms": terms, "entries": [], "followers": [],
     });

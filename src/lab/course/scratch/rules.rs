@@ -1,4 +1,4 @@
-//! Finds the first step of a failing run that breaks a rule of Figure 2 or 3.
+//! Finds the first step of a failing run that breaks a rule of Figure 2, 3 or 13.
 //!
 //! The damage that fails a stage often comes long after that step, and on another server.
 
@@ -39,7 +39,24 @@ impl Rules {
         if new.commit_index > self.committed.len() {
             self.committed = new.log[..new.commit_index].to_vec();
         }
+        let mistake = self.check_snapshot(old, server).or(mistake);
         mistake.map(|it| format!("{id} {it}"))
+    }
+
+    fn check_snapshot(&self, old: &State, server: &Server) -> Option<String> {
+        let (index, commit) = (server.state.snapshot_index, old.commit_index);
+        if index == old.snapshot_index || server.has_just_started {
+            return None;
+        }
+        if server.state.commit_index < commit {
+            return Some(format!(
+                "goes back from entry {commit} to a snapshot of entry {index} (§7)"
+            ));
+        }
+        // A program need not report its commit index.
+        (1..index)
+            .contains(&self.committed.len())
+            .then(|| format!("compacts entry {index}, which is not committed (§7)"))
     }
 
     fn check_vote(&self, old: &State, new: &State) -> Option<String> {
@@ -62,7 +79,8 @@ impl Rules {
         let (kept, matching) = (new.shared(&old.log), new.shared(leader));
         let committed = new.shared(&self.committed);
         Some(if kept < old.shared(leader) {
-            format!("drops entry {}, which does not conflict with its leader (§5.3)", kept + 1)
+            let rule = if new.snapshot_index == old.snapshot_index { "§5.3" } else { "Figure 13" };
+            format!("drops entry {}, which does not conflict with its leader ({rule})", kept + 1)
         } else if kept.max(matching).max(committed) < new.log.len() {
             let (index, term) = (matching + 1, new.term);
             format!("appends, but its entry {index} does not match a leader of term {term} (§5.3)")
