@@ -29,3 +29,13 @@ fn the_small_server_has_the_replies_of_the_full_server() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/tests/mini/transcript.txt");
     replay(&std::fs::read_to_string(path).expect("the transcript"));
 }
+
+#[test]
+fn help_takes_the_categories_of_redis_as_topics() {
+    let cluster = Cluster::start(1);
+    let mut connection = Connection::open(&cluster.address(1));
+    for (topic, command) in [("@string", " APPEND "), ("@PubSub", " PUBLISH ")] {
+        let lines = connection.request(&format!("HELP {topic}")).concat();
+        assert!(lines.contains(command) && !lines.contains(" HSET "), "{lines}");
+    }
+}

@@ -2,6 +2,7 @@
 
 #[doc(hidden)]
 pub use crate::compat::protocol::commands::help::*;
+use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Section, Spec, is};
 use crate::protocol::types::Reply;
@@ -28,8 +29,8 @@ const FIRST_PAGE: &[&str] = &[
     "To learn more:",
     "  HELP SET               explains one command; HELP LOCK explains locks",
     "  HELP @keys             lists the commands of one topic. The others are",
-    "      @transaction @expiry @scan @server @connection",
-    "      @hash @list @set @sortedset @stream @bitmap @hyperloglog",
+    "      @transaction @expiry @scan @server @connection @pubsub @scripting",
+    "      @string @hash @list @set @sortedset @stream @bitmap @hyperloglog",
     "  HELP @all              lists every command",
     "  HELP @syntax           explains quotes, escapes and error codes",
 ];
@@ -56,8 +57,8 @@ const SYNTAX: &[&str] = &[
     "Escapes in double quotes: \\n \\r \\t \\0 \\\" \\\\ \\x41 (one byte each).",
     "There are three kinds of error. The first word of an error says what to do:",
     "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT",
-    "           OOM NOGROUP BUSYGROUP NOLEASE: not executed; correct the request",
-    "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
+    "           NOGROUP BUSYGROUP NOLEASE: not executed; correct the request",
+    "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE OOM LOADING SHUTDOWN,",
     "           ERR max number of clients reached: not executed; retry here or on another server",
     "  unknown  UNKNOWN: may have been executed; read the key, or use ONCE and send it again",
 ];
@@ -70,7 +71,10 @@ pub(crate) fn page(subject: Option<&Bytes>) -> Reply {
         Some(word) if is(word, "@syntax") => fixed(SYNTAX),
         Some(word) if is(word, "@all") => all_commands(),
         Some(word) if let Some((section, ..)) = SECTIONS.iter().find(|it| is(word, it.2)) => {
-            summaries(*section).collect()
+            summaries(|spec| spec.section == *section).collect()
+        }
+        Some(word) if let Some(category) = word.strip_prefix(b"@").and_then(AclCategory::named) => {
+            summaries(|spec| spec.is_in(category)).collect()
         }
         Some(word) => match find(word) {
             None => return Reply::from(unknown::command(word, &[], false)),
@@ -93,13 +97,13 @@ fn all_commands() -> Vec<String> {
     let mut lines = Vec::new();
     for (section, title, _) in SECTIONS {
         lines.push(format!("{title}:"));
-        lines.extend(summaries(section));
+        lines.extend(summaries(|spec| spec.section == section));
     }
     lines
 }
 
-fn summaries(section: Section) -> impl Iterator<Item = String> {
-    let specs = listed().filter(move |spec| spec.section == section);
+fn summaries(is_wanted: impl Fn(&Spec) -> bool) -> impl Iterator<Item = String> {
+    let specs = listed().filter(move |spec| is_wanted(spec));
     specs.map(|spec| format!("  {:<36} {}", short_usage(spec), spec.summary))
 }
 
