@@ -53,7 +53,7 @@ Exit codes:
   10  refused, not executed: try again
   11  reserved: no command returns it
   12  not found, or the condition is false
-  13  a lock was lost while its command ran";
+  13  a lock was lost while its command ran, or its leftover processes had to be stopped";
 
 /// A one-line error message and its exit code.
 #[derive(Debug, thiserror::Error)]
