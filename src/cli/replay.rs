@@ -1,14 +1,18 @@
 //! `--html FILE` of `sim` and `lab run`: writes a replay.
 
 use std::fs::{self, OpenOptions};
-use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use crate::dashboard::Recording;
 use clap::{Args, ValueHint};
 
 use super::exit::Failure;
 use super::output;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Args)]
 pub struct ReplayArguments {
@@ -43,12 +47,29 @@ impl ReplayArguments {
     ) -> Result<(), Failure> {
         let Some(path) = &self.html else { return Ok(()) };
         let seed = failed_seed.unwrap_or(first_seed);
-        let page = record(seed, self.html_from).to_html();
+        let page = with_progress(&format!("recording seed {seed}"), || {
+            record(seed, self.html_from).to_html()
+        });
         fs::write(path, page).map_err(|error| cannot_write(path, &error))?;
         let which = if failed_seed.is_some() { "" } else { " (no seed failed)" };
         output::confirm(&format!("wrote the replay of seed {seed}{which} to {}", path.display()));
         Ok(())
     }
+}
+
+/// A recording repeats the run an unknown number of times, so this shows only the time.
+fn with_progress<T>(activity: &str, work: impl FnOnce() -> T) -> T {
+    output::note(&format!("{activity}…"));
+    let start = Instant::now();
+    thread::scope(|scope| {
+        let (_is_working, done) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while done.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                output::note(&format!("{activity}: {} s", start.elapsed().as_secs()));
+            }
+        });
+        work()
+    })
 }
 
 fn cannot_write(path: &Path, error: &io::Error) -> Failure {

@@ -19,6 +19,7 @@ fn the_same_seed_gives_the_same_page() {
         let (code, stdout, stderr) = simulate(arguments, page);
         let line = format!("wrote the replay of seed 7 (no seed failed) to {}\n", page.display());
         assert!(code == Some(0) && stdout.ends_with(&line), "{stdout}{stderr}");
+        assert!(stderr.contains("recording seed "), "{stderr}");
     }
     let [one, other] = [one, other].map(|page| fs::read_to_string(page).expect("a page"));
     assert!(one == other, "the pages differ");
