@@ -47,7 +47,9 @@ fn report_during(cluster: &Cluster, options: &str, during: impl FnOnce()) -> Val
 
 fn checked_report(output: &Output) -> Value {
     assert!(output.status.success(), "{}", text(output));
-    assert!(output.stderr.is_empty(), "no progress without a terminal: {}", text(output));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let is_quiet = stderr.lines().all(|line| line.contains("unoptimized build"));
+    assert!(is_quiet, "no progress without a terminal: {}", text(output));
     let json: Value = serde_json::from_slice(&output.stdout).expect("stdout is one JSON object");
     check(&json);
     json
@@ -516,4 +518,15 @@ fn every_workload_writes_its_type_and_reads_it_back() {
             assert_eq!(client.call(&format!("TYPE bench:{value_bytes}:{key}")), format!("+{kind}"));
         }
     }
+}
+
+#[test]
+fn only_an_unoptimized_server_gets_a_warning() {
+    let cluster = Cluster::start(1);
+    let is_optimized = Connection::open(&cluster.address(1)).info("raft_server_optimized") == 1;
+    if std::env::var_os("RAFT_CLUSTER_BINARY").is_none() {
+        assert_eq!(is_optimized, !cfg!(unoptimized));
+    }
+    let output = text(&bench(&cluster.addresses(), "--clients 1 --requests 1"));
+    assert_eq!(output.contains("unoptimized build"), !is_optimized, "{output}");
 }

@@ -14,6 +14,9 @@ use clap::builder::RangedU64ValueParser;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
+use crate::cli::client::Connector;
+use crate::cli::client::blocking::Connection;
+use crate::cli::client::resp::Received;
 use crate::cli::connection::ConnectionArguments;
 use crate::cli::exit::{DENIED, FAILED, Failure, OK, failed};
 use crate::cli::{output, values};
@@ -162,10 +165,25 @@ pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
         })?;
     let text = if arguments.json { report.to_json() } else { report.to_string() };
     output::print_lines(&[text])?;
+    let mut addresses = options.addresses.iter();
+    if addresses.find_map(|address| is_unoptimized(address, &connector)) == Some(true) {
+        output::warn(
+            "the server is an unoptimized build, which is several times slower than a release. \
+             Start it with ./run_cluster.sh --release",
+        );
+    }
     match report.nonsense() {
         0 => Ok(OK),
         count => Err(Failure::new(FAILED, format!("{count} replies were invalid"))),
     }
+}
+
+/// `None` if the server is down, or the user may not ask.
+fn is_unoptimized(address: &str, connector: &Connector) -> Option<bool> {
+    let mut connection = Connection::open(address, connector).ok()?;
+    let reply = connection.call(&["INFO", "server"], Duration::from_secs(1));
+    let Ok(Received::Bulk(info)) = reply else { return None };
+    Some(String::from_utf8_lossy(&info).contains("raft_server_optimized:0"))
 }
 
 /// Returns a flag that the first SIGINT or SIGTERM sets. The second signal ends the process.

@@ -165,6 +165,7 @@ fn server_section(node: &Node, mode: &str, listen: &str) -> Vec<String> {
         "redis_git_dirty:0".to_owned(),
         format!("redis_mode:{mode}"),
         format!("raft_server_version:{}", env!("CARGO_PKG_VERSION")),
+        format!("raft_server_optimized:{}", u8::from(!cfg!(unoptimized))),
         format!("os:{}", system.map(|part| part.to_string_lossy()).join(" ")),
         format!("arch_bits:{}", usize::BITS),
         format!("process_id:{}", std::process::id()),
