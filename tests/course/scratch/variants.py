@@ -101,7 +101,10 @@ STYLES = {
     "figure-13": [
         install(IS_NEW, MATCHES),
         TRUST_ACKS,
-        ("self.disk_bytes > COMPACT_BYTES and index > self.log.start", "index > self.log.start + 3 * (self.disk_bytes < 9000)"),
+        (
+            "self.disk_bytes > COMPACT_BYTES and index > self.log.start",
+            "index > self.log.start + 3 * (self.disk_bytes < 9000)",
+        ),
     ],
     # As slow as the specification allows: one entry, or one step back, per heartbeat.
     "slow": [
@@ -239,7 +242,11 @@ SNAPSHOT_MISTAKES = {
     "last-index-is-a-position": [("len(self.log) - 1]", "len(self.log.entries) - 1]")],
     "append-below-the-snapshot": [
         ("index <= self.log.start or index <", "self.log.start <= index <"),
-        ("index = min(index, len(self.log))", "index = min(index, len(self.log)); self.log.replace(max(index, self.commit_index + 1), [])"),
+        (
+            "index = min(index, len(self.log))",
+            "index = min(index, len(self.log)); "
+            "self.log.replace(max(index, self.commit_index + 1), [])",
+        ),
     ],
     "install-an-old-snapshot": [install("True", "False")],
     "install-over-applied": [install("index > self.log.start", MATCHES)],
@@ -247,14 +254,21 @@ SNAPSHOT_MISTAKES = {
     "install-twice": [install(f"index == self.commit_index or not {MATCHES}", "False")],
     "install-ignores-conflicts": [install("index >= len(self.log)", "False")],
     "install-keeps-old-keys": [('dict(snapshot["keys"])', 'snapshot["keys"] | self.keys')],
-    "install-keeps-old-sessions": [('dict(snapshot["sessions"])', 'snapshot["sessions"] | self.sessions')],
+    "install-keeps-old-sessions": [
+        ('dict(snapshot["sessions"])', 'snapshot["sessions"] | self.sessions')
+    ],
     "install-from-old-leader": [
         ('Snapshot" if is_current:', 'Snapshot":\n                self.term = message["term"]'),
     ],
     "install-only-in-memory": [('"])\n            self.persist_snapshot()', '"])')],
     "install-acked-before-fsync": [
         TRUST_ACKS,
-        (INSTALL, INSTALL + '            self.post(sender, "AppendEntriesReply", success=True, index=index, round=0)\n'),
+        (
+            INSTALL,
+            INSTALL
+            + '            self.post(sender, "AppendEntriesReply", '
+            + "success=True, index=index, round=0)\n",
+        ),
     ],
 }
 MISTAKES |= {name: ("snapshots", *edits) for name, edits in SNAPSHOT_MISTAKES.items()}
@@ -263,6 +277,8 @@ STYLE_MISTAKES = {"solution": SOLUTION_MISTAKES, "figure-2": {}, "pre-vote": {}}
 
 # With PreVote, a follower that times out too early does not disturb its leader.
 HARMLESS = {("pre-vote", "heartbeat-keeps-timer")}
+# That style writes its whole log in any case.
+HARMLESS |= {("figure-2", "compact-drops-later-entries")}
 
 # What the step that the report marks has changed, and the rule that it has broken.
 CAUSES = {

@@ -36,13 +36,16 @@ impl Cluster<'_, '_> {
         let scenes = self.trace.scenes.len();
         self.trace.recovery = Recovery { is_last, steps, condensed, scenes, stuck_at: scenes };
         let (mut ids, mut rng) = (self.ids(), Rng(if is_last { !self.seed } else { self.seed }));
-        if self.stage >= Stage::Persistence && rng.percent(40) {
+        // A new leader would repair a follower that has lost a snapshot after acknowledging it.
+        let keeps_leader = self.stage == Stage::Snapshots && self.seed % 12 == 9;
+        if self.stage >= Stage::Persistence && !keeps_leader && rng.percent(40) {
             self.at_each(&ids, Action::Restart)?;
         }
-        let is_partitioned = self.seed > 3 && rng.percent(40);
+        let is_partitioned = keeps_leader || self.seed > 3 && rng.percent(40);
         if is_partitioned {
             // The majority that knows the least must still have everything that was applied.
             ids.sort_by_key(|id| (self.servers[id].applied, self.servers[id].role == Role::Leader));
+            ids.rotate_right(usize::from(keeps_leader));
             self.check_progress(&ids[..ids.len() / 2 + 1])?;
         }
         if is_last || !is_partitioned { self.check_progress(&self.ids()) } else { Ok(()) }

@@ -33,6 +33,8 @@ pub fn choose(stage: Stage, seed: u64) -> Option<(u32, Scenario)> {
         (Stage::Snapshots, 8) => (5, snapshots::on_compacted_logs),
         (Stage::Snapshots, 9) => (3, snapshots::conflicting_log),
         (Stage::Snapshots, 10) => (3, snapshots::late_snapshots),
+        (Stage::Snapshots, 11) if seed % 24 == 11 => (3, snapshots::snapshot_of_an_old_leader),
+        (Stage::Snapshots, 11) => (3, snapshots::snapshot_of_a_candidate),
         _ => return None,
     })
 }

@@ -5,6 +5,7 @@ use crate::lab::course::engine::Action;
 use crate::lab::course::scratch::clients::{is_large, key};
 use crate::lab::course::scratch::cluster::Cluster;
 use crate::lab::course::scratch::properties::Check;
+use crate::lab::course::scratch::protocol::Role;
 use crate::raft::types::ServerId;
 
 /// This many large values exceed the size at which the handout suggests a snapshot.
@@ -89,18 +90,23 @@ pub fn late_snapshots(cluster: &mut Cluster) -> Check {
     let [a, b, c, ..] = ALL;
     cluster.elect(&[a, b, c])?;
     cluster.replicate(&[a, b, c], 0)?;
-    for _ in 0..FULL_LOG {
+    let chance = [70, 40, 70, 0][cluster.variant(4)];
+    let are_large = |cluster: &Cluster| cluster.rng(b).percent(chance);
+    for _ in 0..2 * FULL_LOG {
         let start = cluster.network.len();
-        cluster.write(&[a], cluster.rng(a).pick(&[1, 1, 2]), true)?;
+        // With varying amounts, the two servers take their snapshots at different entries.
+        cluster.write(&[a], cluster.rng(a).pick(&[1, 1, 3]), are_large(cluster))?;
+        cluster.pass(a, &[b], start..cluster.network.len())?;
+        cluster.write(&[a], cluster.rng(a).pick(&[1, 2]), are_large(cluster))?;
         let sent = cluster.network.len();
-        cluster.pass(a, &[b, c], start..sent)?;
-        cluster.pass(b, &[a], sent..cluster.network.len())?;
-        cluster.write(&[a], 1, cluster.rng(a).percent(50))?;
+        cluster.pass(a, &[c], start..sent)?;
+        cluster.pass(b, &[a], start..sent)?;
+        cluster.write(&[a], cluster.rng(a).below(2), are_large(cluster))?;
         let late = sent..cluster.network.len();
         cluster.pass(c, &[a], late.clone())?;
-        cluster.time_out(&[a, b, c])?;
-        cluster.time_out(&[a, b, c])?;
+        cluster.time_out(&[a, c])?;
         cluster.pass(a, &[c], late)?;
+        cluster.time_out(&[a, b, c])?;
     }
     cluster.repeat_every_type()
 }
@@ -113,7 +119,12 @@ pub fn conflicting_log(cluster: &mut Cluster) -> Check {
     cluster.write(&[a], if cluster.variant(4) < 2 { 3 * FULL_LOG } else { 1 }, false)?;
     cluster.elect(&[b, c, a])?;
     cluster.deliver(&[a], |_| false)?;
+    if cluster.servers[&a].role == Role::Leader {
+        cluster.time_out(&[a, c])?;
+    }
     cluster.compact(&[b, c], true)?;
+    // A later snapshot would repair `a`, so this one should cover all that is committed.
+    cluster.write(&[b], FULL_LOG * cluster.variant(2), true)?;
     let start = cluster.network.len();
     cluster.send_until_snapshot(b, a)?;
     let snapshot = start..cluster.network.len();
@@ -121,13 +132,37 @@ pub fn conflicting_log(cluster: &mut Cluster) -> Check {
         cluster.with_stalled_disk(a, |it| it.replicate(&[b, a], 1))?;
         return cluster.next((a, Action::Restart));
     }
-    cluster.write(&[b, a], 2, false)?;
+    let applied = cluster.history.applied.len();
+    cluster.write(&[b], 2, false)?;
+    cluster.time_out_until(&[b, a], |it| it.applied > applied)?;
     cluster.next((a, Action::Restart))?;
     if cluster.variant(3) == 1 {
         cluster.pass(b, &[a], snapshot)?;
     }
     cluster.elect(&[c, a])?;
     cluster.replicate(&[c, a], 1)
+}
+
+/// `a` has been deposed, and still sends its snapshot to `c` (rule 1).
+pub fn snapshot_of_an_old_leader(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    cluster.compact(&[a, b], true)?;
+    cluster.elect(&[b, c])?;
+    cluster.write(&[b, c], 2, false)?;
+    cluster.write(&[a, c], FULL_LOG, false)
+}
+
+/// `c` lacks a committed entry, and its campaigns fill its disk. Its snapshot must not make its log
+/// look newer.
+pub fn snapshot_of_a_candidate(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    cluster.write(&[a, b, c], 1 + cluster.variant(8) / 2, true)?;
+    cluster.write(&[a, b], 1, true)?;
+    (0..2 * FULL_LOG).try_for_each(|_| cluster.time_out(&[c]))?;
+    cluster.elect(&[c, b])?;
+    cluster.replicate(&[c, b], 1)
 }
 
 /// The scenarios of the earlier stages, in which an index is now no position in the log.
@@ -152,9 +187,9 @@ impl Cluster<'_, '_> {
     /// Writes until the leader has taken a snapshot.
     fn compact(&mut self, group: &[ServerId], are_large: bool) -> Check {
         let snapshots = self.servers[&group[0]].snapshots;
-        for _ in 0..if are_large { FULL_LOG } else { BATCHES_MAX } {
+        for _ in 0..if are_large { 2 * FULL_LOG } else { BATCHES_MAX } {
             if self.servers[&group[0]].snapshots == snapshots {
-                self.write(group, if are_large { 2 } else { 4 }, are_large)?;
+                self.write(group, if are_large { 1 } else { 4 }, are_large)?;
             }
         }
         Ok(())
