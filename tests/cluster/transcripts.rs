@@ -1,10 +1,124 @@
 //! Sessions that are written down elsewhere get exactly the replies that they show.
 
+use std::collections::{BTreeMap, VecDeque};
+use std::fs;
+
 use crate::support::{Cluster, Connection};
 
-/// Replays a session in which each request is followed by the lines of its reply.
-fn replay(session: &str) {
-    let cluster = Cluster::start(1);
+const SEPARATORS: [char; 4] = [' ', ':', '>', '+'];
+
+pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
+    let all = page.split("```").skip(1).step_by(2);
+    all.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
+}
+
+/// A number of two digits stands for an id, a token or an index, and a long one for a stream id.
+fn is_placeholder(word: &str) -> bool {
+    matches!(word.parse(), Ok(10..=99_u8)) || word.len() > 13 && word.ends_with("-0")
+}
+
+/// A line of redis-cli's output, as netcat shows it.
+fn as_for_netcat(mut line: &str) -> String {
+    while let Some((number, rest)) = line.trim_start().split_once(") ")
+        && number.parse::<u8>().is_ok()
+    {
+        line = rest;
+    }
+    match line.strip_prefix("(integer) ") {
+        Some(number) => format!(":{number}"),
+        None => format!("+{}", line.trim_matches('"')),
+    }
+}
+
+/// Someone who types the sessions, and copies each placeholder from the first reply that has it.
+struct Reader<'a> {
+    cluster: &'a Cluster,
+    /// The earlier ones stay open, as in other terminals.
+    connections: Vec<Connection>,
+    values: BTreeMap<String, String>,
+    unread: VecDeque<String>,
+    has_redis_cli: bool,
+}
+
+impl Reader<'_> {
+    fn follow(&mut self, line: &str) {
+        if let Some(command) = line.strip_prefix("$ ") {
+            let (program, rest) = command.split_once(" 700").expect("a port");
+            let (id, request) = rest.split_at(1);
+            let address = self.cluster.address(id.parse().expect("a server"));
+            self.connections.push(Connection::open(&address));
+            self.has_redis_cli = program.starts_with("redis-cli");
+            self.unread.clear();
+            if !request.is_empty() {
+                self.send(request.trim());
+            }
+        } else if let Some(request) = line.strip_prefix("> ") {
+            self.send(request);
+        } else if self.has_redis_cli {
+            self.unread.retain(|line| !line.starts_with('*'));
+            self.expect(&as_for_netcat(line));
+        } else if line.starts_with(['+', '-', ':', '_', '*', '>']) {
+            self.expect(line);
+        } else {
+            self.send(line);
+        }
+    }
+
+    fn connection(&mut self) -> &mut Connection {
+        self.connections.last_mut().expect("a session begins with its command")
+    }
+
+    fn send(&mut self, request: &str) {
+        assert!(self.unread.is_empty(), "the session omits {:?}", self.unread);
+        let request = self.with_values(request);
+        self.connection().send(&format!("{request}\n"));
+        self.unread = self.connection().reply().into();
+    }
+
+    fn expect(&mut self, line: &str) {
+        let reply = self.unread.pop_front().unwrap_or_else(|| self.connection().line());
+        let words = line.split(SEPARATORS).zip(reply.split(SEPARATORS));
+        for (shown, actual) in words.filter(|(shown, _)| is_placeholder(shown)) {
+            self.values.entry(shown.to_owned()).or_insert_with(|| actual.to_owned());
+        }
+        assert_eq!(reply, self.with_values(line));
+    }
+
+    fn with_values(&self, line: &str) -> String {
+        String::from_iter(line.split_inclusive(SEPARATORS).map(|piece| {
+            let word = piece.trim_end_matches(SEPARATORS);
+            self.values.get(word).map_or(piece.to_owned(), |actual| piece.replace(word, actual))
+        }))
+    }
+}
+
+#[test]
+fn the_sessions_of_each_page_are_true_in_order_on_one_store() {
+    let pages = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/docs/use"));
+    let pages = pages.expect("the manual").map(|it| fs::read_to_string(it?.path()));
+    let pages = pages.map(|page| page.expect("a page"));
+    let (cluster, mut count) = (&Cluster::start_with_stable_leader(3), 0);
+    for page in pages.chain([include_str!("../../README.md").to_owned()]) {
+        assert_eq!(cluster.client(1).retry("FLUSHALL"), "+OK");
+        let mut lines = Vec::from_iter(blocks(&page, "console").into_iter().flat_map(str::lines));
+        // The README's lock has its replies in a second column.
+        let lock = blocks(&page, "text").into_iter().filter(|block| block.starts_with("LEASE"));
+        for line in lock.flat_map(str::lines) {
+            lines.extend(line.split("  ").map(str::trim).filter(|it| !it.is_empty()).take(2));
+        }
+        let (connections, values, unread) = Default::default();
+        let mut reader = Reader { cluster, connections, values, unread, has_redis_cli: false };
+        lines.iter().for_each(|line| reader.follow(line));
+        count += reader.connections.len();
+    }
+    assert!(count >= 18, "only {count} sessions were found");
+}
+
+/// The small server's own tests replay the same file.
+#[test]
+fn the_small_server_has_the_replies_of_the_full_server() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/tests/mini/transcript.txt");
+    let (session, cluster) = (fs::read_to_string(path).expect("the transcript"), Cluster::start(1));
     let mut connection = Connection::open(&cluster.address(1));
     let mut lines = session.lines().peekable();
     assert!(lines.peek().is_some(), "the session is empty");
@@ -14,20 +128,6 @@ fn replay(session: &str) {
         connection.send(&format!("{request}\n"));
         assert_eq!(connection.try_reply().expect("a reply"), expected, "{request}");
     }
-}
-
-#[test]
-fn the_session_in_the_readme_is_true() {
-    let readme = include_str!("../../README.md");
-    let (_, session) = readme.split_once("$ nc localhost 7001\n").expect("the session");
-    replay(session.split_once("```").expect("its end").0);
-}
-
-/// The small server's own tests replay the same file.
-#[test]
-fn the_small_server_has_the_replies_of_the_full_server() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/tests/mini/transcript.txt");
-    replay(&std::fs::read_to_string(path).expect("the transcript"));
 }
 
 #[test]
