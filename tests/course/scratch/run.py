@@ -79,7 +79,7 @@ class Exercise(unittest.TestCase):
         return json.loads(self.lab(code, "grade", ".", *RUN, "--json", *options).stdout)
 
     def mistake(self, style, name):
-        stage, *edits = (MISTAKES | STYLE_MISTAKES[style])[name]
+        stage, *edits = (MISTAKES | STYLE_MISTAKES.get(style, {}))[name]
         return stage, STYLES[style] + edits + ([] if stage == "snapshots" else [NO_SNAPSHOTS])
 
     def check_cause(self, name):
@@ -129,6 +129,7 @@ class Quick(Exercise):
 
     def test_scenarios_reach_a_snapshot_of_a_prefix_and_one_between_two_votes(self):
         self.check_mistake("solution", "install-drops-suffix")
+        self.check_mistake("pipelined", "install-drops-suffix")
         self.check_mistake("solution", "snapshot-without-vote")
 
     def test_the_report_marks_the_wrong_vote(self):

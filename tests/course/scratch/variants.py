@@ -83,6 +83,15 @@ TRUST_ACKS = (
     'max(self.match_index[sender] + 1, min(old_next, message["index"]))',
 )
 
+PIPELINE = [
+    WHOLE_SUFFIX,
+    (
+        "index = self.next_index[peer]",
+        "index = self.next_index[peer]; self.next_index[peer] = len(self.log)",
+    ),
+    ("= self.match_index[sender] + 1", "= max(old_next, self.match_index[sender] + 1)"),
+]
+
 STYLES = {
     "solution": [],
     "figure-2": [
@@ -106,6 +115,7 @@ STYLES = {
             "index > self.log.start + 3 * (self.disk_bytes < 9000)",
         ),
     ],
+    "pipelined": PIPELINE,
     # As slow as the specification allows: one entry, or one step back, per heartbeat.
     "slow": [
         ("ELECTION_TICKS = 10", "ELECTION_TICKS = 25"),
@@ -235,6 +245,7 @@ SNAPSHOT_MISTAKES = {
     "snapshot-without-y": [("dict(self.keys)", '{**self.keys, "y": None}')],
     "snapshot-shares-keys": [("dict(self.keys)", "self.keys")],
     "snapshot-without-vote": [(SAVE, "vote=None, " + SAVE)],
+    "compaction-forgets-vote": [("self.snapshot = {", "self.voted_for = None; self.snapshot = {")],
     "snapshot-without-term": [(SAVE, 'term=self.snapshot["last"][0], ' + SAVE)],
     "snapshot-has-current-term": [('[self.log[index]["term"], index]', "[self.term, index]")],
     "compact-drops-later-entries": [("persist(self.log.start + 1,", "persist(None,")],

@@ -1,7 +1,9 @@
 //! The scenarios of §7 and Figure 13.
 
+use std::ops::Range;
+
 use super::{ALL, contested_election, figure_8, reelection};
-use crate::lab::course::engine::Action;
+use crate::lab::course::engine::{Action, Packet};
 use crate::lab::course::scratch::clients::{is_large, key};
 use crate::lab::course::scratch::cluster::Cluster;
 use crate::lab::course::scratch::properties::Check;
@@ -12,6 +14,7 @@ use crate::raft::types::ServerId;
 const FULL_LOG: usize = 6;
 /// Enough small writes, four at a time, to fill any disk.
 const BATCHES_MAX: usize = 24;
+const LATE_ROUNDS: usize = 10;
 
 /// `c` gets the keys and the saved replies only from a snapshot, and must then serve them.
 pub fn restored_leader(cluster: &mut Cluster) -> Check {
@@ -19,8 +22,15 @@ pub fn restored_leader(cluster: &mut Cluster) -> Check {
     cluster.elect(&[a, b, c])?;
     cluster.replicate(&[a, b, c], 4)?;
     let is_last_large = cluster.variant(2) == 0;
-    cluster.write(&[a, b], 3, !is_last_large)?;
-    cluster.compact(&[a, b], is_last_large)?;
+    // It may get the first chunk of one snapshot, and the other chunks of the next (rules 2 to 4).
+    let loses_chunks = cluster.variant(3) == 2;
+    for is_first in if loses_chunks { vec![true, false] } else { vec![true] } {
+        cluster.write(&[a, b], 3, !is_last_large)?;
+        cluster.compact(&[a, b], is_last_large)?;
+        if loses_chunks {
+            (0..2).try_for_each(|_| cluster.send_part(a, c, is_first))?;
+        }
+    }
     cluster.replicate(&[a, b, c], 0)?;
     if cluster.variant(4) >= 2 {
         cluster.next((c, Action::Restart))?;
@@ -67,17 +77,15 @@ pub fn snapshot_of_a_prefix(cluster: &mut Cluster) -> Check {
     let [a, b, c, ..] = ALL;
     cluster.elect(&[a, b, c])?;
     cluster.replicate(&[a, b, c], 1)?;
-    let start = cluster.network.len();
-    cluster.write(&[a], [1, FULL_LOG, 2 * FULL_LOG][cluster.variant(3)], true)?;
-    cluster.pass(a, &[b], start..cluster.network.len())?;
-    cluster.write(&[a], FULL_LOG, true)?;
-    let sent = cluster.network.len();
-    cluster.pass(a, &[c], start..sent)?;
-    cluster.pass(b, &[a], start..sent)?;
-    cluster.time_out(&[a])?;
-    let compacted = cluster.network.len();
-    cluster.pass(c, &[a], start..compacted)?;
-    cluster.pass(a, &[c], sent..compacted)?;
+    let prefix = [1, FULL_LOG, 2 * FULL_LOG][cluster.variant(3)];
+    let late = delay_replies(cluster, [prefix, FULL_LOG, 0], 100)?;
+    // The messages after the snapshot would bring the entries again.
+    let snapshots = cluster.servers[&c].snapshots;
+    for at in late {
+        if cluster.network[at].to == c && cluster.servers[&c].snapshots == snapshots {
+            cluster.pass(a, &[c], at..at + 1)?;
+        }
+    }
     if cluster.variant(2) == 0 {
         cluster.next((c, Action::Restart))?;
     }
@@ -88,27 +96,52 @@ pub fn snapshot_of_a_prefix(cluster: &mut Cluster) -> Check {
 /// Whatever `a` sends while it waits for `c` arrives only after `c` has applied later entries.
 pub fn late_snapshots(cluster: &mut Cluster) -> Check {
     let [a, b, c, ..] = ALL;
-    cluster.elect(&[a, b, c])?;
+    cluster.elect(&[b, a])?;
+    cluster.replicate(&[b, a], 2)?;
+    cluster.elect(&[a, b])?;
+    let start = cluster.network.len();
     cluster.replicate(&[a, b, c], 0)?;
+    // `c` was behind, so its first reply is a rejection. Repeated, it may draw a snapshot too.
+    let rejection = cluster.network[start..].iter().find(|it| it.from == c).map(Packet::receive);
     let chance = [70, 40, 70, 0][cluster.variant(4)];
-    let are_large = |cluster: &Cluster| cluster.rng(b).percent(chance);
-    for _ in 0..2 * FULL_LOG {
-        let start = cluster.network.len();
+    for _ in 0..LATE_ROUNDS {
         // With varying amounts, the two servers take their snapshots at different entries.
-        cluster.write(&[a], cluster.rng(a).pick(&[1, 1, 3]), are_large(cluster))?;
-        cluster.pass(a, &[b], start..cluster.network.len())?;
-        cluster.write(&[a], cluster.rng(a).pick(&[1, 2]), are_large(cluster))?;
-        let sent = cluster.network.len();
-        cluster.pass(a, &[c], start..sent)?;
-        cluster.pass(b, &[a], start..sent)?;
-        cluster.write(&[a], cluster.rng(a).below(2), are_large(cluster))?;
-        let late = sent..cluster.network.len();
-        cluster.pass(c, &[a], late.clone())?;
+        let mut rng = cluster.rng(a);
+        let counts = [rng.pick(&[1, 1, 3]), rng.pick(&[1, 2]), rng.below(2)];
+        let late = delay_replies(cluster, counts, chance)?;
         cluster.time_out(&[a, c])?;
         cluster.pass(a, &[c], late)?;
-        cluster.time_out(&[a, b, c])?;
+        rejection.into_iter().try_for_each(|it| cluster.next(it))?;
+        cluster.write(&[a, b, c], 1, false)?;
     }
     cluster.repeat_every_type()
+}
+
+/// `a` gets three batches of writes. `b` commits the first, while `c` stores the first two, and its
+/// replies are delayed. Returns the packets that `a` has sent meanwhile, which have not arrived.
+fn delay_replies(
+    cluster: &mut Cluster,
+    counts: [usize; 3],
+    large_percent: usize,
+) -> Check<Range<usize>> {
+    let [a, b, c, ..] = ALL;
+    let write = |it: &mut Cluster, count| it.write(&[a], count, it.rng(b).percent(large_percent));
+    let start = cluster.network.len();
+    write(cluster, counts[0])?;
+    cluster.pass(a, &[b], start..cluster.network.len())?;
+    write(cluster, counts[1])?;
+    // A leader that pipelines goes back only after a rejection, so its newest packet comes first.
+    let (sent, disk) = (cluster.network.len(), cluster.servers[&c].disk.clone());
+    let newest = cluster.network.iter().rposition(|it| it.to == c).unwrap_or(sent);
+    cluster.pass(a, &[c], newest..sent)?;
+    let rejected = if cluster.servers[&c].disk == disk { cluster.network.len() } else { sent };
+    cluster.pass(a, &[c], start..sent)?;
+    cluster.pass(b, &[a], start..sent)?;
+    cluster.pass(c, &[a], sent..rejected)?;
+    write(cluster, counts[2])?;
+    let late = sent..cluster.network.len();
+    cluster.pass(c, &[a], rejected..late.end)?;
+    Ok(late)
 }
 
 /// The old leader `a` has a log that conflicts with the snapshot (rule 7). It crashes before the
@@ -200,6 +233,18 @@ impl Cluster<'_, '_> {
         self.write(&[leader, first], FULL_LOG * self.rng(leader).pick(&[1, 2]), true)?;
         self.replicate(&[leader, second], 0)?;
         self.time_out(&[leader, first, second])
+    }
+
+    /// If a heartbeat has several messages, delivers either only the first or only the others.
+    fn send_part(&mut self, leader: ServerId, follower: ServerId, is_first: bool) -> Check {
+        let start = self.network.len();
+        self.time_out(&[leader])?;
+        let end = self.network.len();
+        let second = (start..end).filter(|&at| self.network[at].to == follower).nth(1);
+        let part =
+            if is_first { start..second.unwrap_or(end) } else { second.unwrap_or(start)..end };
+        self.pass(leader, &[follower], part)?;
+        self.pass(follower, &[leader], end..self.network.len())
     }
 
     /// Ends as soon as the follower has a new snapshot.
