@@ -3,6 +3,7 @@
 
 use super::client::{Outcome, Request, request, request_with};
 use super::servers::Servers;
+use crate::support::{Connection, build_library};
 
 const DATA_BYTES: usize = 24_000_000;
 const SURVIVOR_INTERVAL: usize = 20;
@@ -71,4 +72,47 @@ fn a_start_defragments_while_it_applies_the_journal() {
     let compacted = servers.cluster.data(1).join("compacted.json");
     servers.wait_for("the log is compacted", || compacted.exists().then_some(()));
     servers.assert_survive_a_restart();
+}
+
+/// Once the file `$LEAK` exists, this fills the process to 116 MiB with pages that nothing frees.
+const LEAK: &str = r#"
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+static void *leak(void *unused) {
+    for (long resident, of_files;; usleep(10000)) {
+        FILE *file = fopen("/proc/self/statm", "r");
+        fscanf(file, "%*d %ld %ld", &resident, &of_files);
+        fclose(file);
+        if (access(getenv("LEAK"), F_OK) == 0 && (resident - of_files) * getpagesize() < 116 << 20)
+            mmap(0, 1 << 20, PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
+    }
+}
+
+__attribute__((constructor)) static void start(void) {
+    pthread_t thread;
+    pthread_create(&thread, 0, leak, 0);
+}
+"#;
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_follower_that_is_out_of_memory_stops_growth_through_the_other_servers() {
+    let servers = Servers::start(3, 128, &[]);
+    let (full, directory) = (servers.cluster.follower(), servers.cluster.path());
+    let (library, trigger) = (build_library(directory, LEAK), directory.join("leak"));
+    servers.kill(full);
+    servers.serve_after(full, &format!("export LD_PRELOAD={library:?} LEAK={trigger:?}"));
+    servers.cluster.wait_until_settled();
+    std::fs::write(trigger, "").expect("a writable directory");
+    let grow = format!("APPEND k {}", "v".repeat(1000));
+    for other in (1..=3).filter(|id| *id != full) {
+        let mut client = Connection::open(&servers.cluster.address(other));
+        servers.wait_for("a refusal", || client.call(&grow).starts_with("-NOSPACE").then_some(()));
+    }
+    servers.kill(full);
+    servers.call(servers.leader(), &grow);
 }
