@@ -234,8 +234,8 @@ fn a_follower_finishes_its_entries_before_it_loads_a_snapshot() {
 }
 
 /// A server of 128 MiB whose store is nearly full.
-fn nearly_full() -> Servers {
-    let servers = Servers::start(1, 128, &[]);
+fn nearly_full(cap_mib: usize) -> Servers {
+    let servers = Servers::start(1, cap_mib, &[]);
     send(&servers, 20, (0..servers.info(1, "maxmemory") / 100 * 88 / FILLER_BYTES).map(set_filler));
     servers
 }
@@ -244,7 +244,7 @@ fn nearly_full() -> Servers {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_largest_requests_are_answered_or_refused_beside_a_full_store() {
-    let servers = nearly_full();
+    let servers = nearly_full(128);
     let overwrite = |count| {
         let pairs = (0..count).flat_map(|number| set_filler(number).into_iter().skip(1));
         request_with("MSET", pairs)
@@ -287,7 +287,8 @@ fn writers_of_the_longest_value_take_turns_with_the_snapshots() {
 #[ignore = "slow: takes most descriptors of the process"]
 fn idle_connections_are_refused_before_they_fill_the_server() {
     const ATTEMPTS: usize = 9000;
-    let servers = nearly_full();
+    // With 128 MiB, about this many fit beside the memory for an entry.
+    let servers = nearly_full(96);
     let mut first = servers.connect(1);
     let is_served = |client: &mut Client| {
         client.call(&request("PING")).is_ok_and(|reply| reply.outcome() == Outcome::Done)
