@@ -69,6 +69,7 @@ fn the_manual_names_only_options_that_exist() {
         "profile",
         "release",
         "rm",
+        "services",
         "shell",
         "singledb",
         "system",
