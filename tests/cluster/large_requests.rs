@@ -103,7 +103,10 @@ fn all_default_limits_are_reached_and_survive_a_snapshot_and_a_restart() {
     for id in 1..=3 {
         wait_for("the data", 4 * REPLY_TIMEOUT, || {
             cluster.status(id)?;
-            let mut client = open(&cluster, id);
+            // A server that is still far behind would close the connection of a Redis client.
+            let client =
+                Connection::try_open(&cluster.address(id), Protocol::Line, 4 * REPLY_TIMEOUT);
+            let mut client = client.expect("connect");
             (client.call("LLEN list") == ":1048574").then_some(())?;
             (client.call("STRLEN c") == format!(":{}", 16 * MIB)).then_some(())
         });
