@@ -39,6 +39,8 @@ pub struct Status {
     /// It is connected to all its peers, and has applied the newest cluster version.
     pub is_settled: bool,
     #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "read only on Linux"))]
+    pub is_healthy: bool,
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "read only on Linux"))]
     pub peers: Vec<PeerReport>,
 }
 
@@ -395,6 +397,7 @@ impl Cluster {
             committed_in_term: report.committed_in_term,
             is_settled: details.cluster_version == details.cluster_version_max
                 && report.peers.iter().all(|peer| peer.state != PeerState::Down),
+            is_healthy: details.health.as_deref() == Some("ok"),
             peers: report.peers,
         })
     }

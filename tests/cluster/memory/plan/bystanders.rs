@@ -204,6 +204,9 @@ impl Shared<'_> {
         let address = self.servers.cluster.address(self.id);
         let read = || call(&mut connect(&address, Protocol::Resp)?, "GET nothing");
         self.servers.wait_for("a linearizable read", || read().ok());
+        // A server that was far behind refuses listeners until it has measured its lag again.
+        let status = || self.servers.cluster.status(self.id);
+        self.servers.wait_for("a healthy server", || status().filter(|it| it.is_healthy));
     }
 
     fn is_short(&self, resident_bytes: usize) -> bool {
