@@ -1,15 +1,17 @@
 //! The HTTP port with Prometheus, its `promtool`, and HAProxy.
 
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command};
 use std::time::Duration;
 
 use serde_json::Value;
+use socket2::{Domain, Socket, Type};
 
 use crate::support::{
-    Access, Cluster, Connection, LEADER_TIMEOUT, Protocol, free_ports, http_exchange, text,
-    wait_for, write_private,
+    Access, Cluster, LEADER_TIMEOUT, free_ports, http_exchange, text, wait_for, write_private,
 };
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -131,6 +133,26 @@ pub(super) fn start_haproxy(cluster: &Cluster) -> (Running, String) {
     (Running::start(Command::new("haproxy").arg("-f").arg(file), &log), proxy)
 }
 
+/// A connection through the proxy that has made a write.
+struct Proxied {
+    host: Ipv4Addr,
+    server: usize,
+    stream: TcpStream,
+}
+
+fn connect_from(host: Ipv4Addr, proxy: &str) -> Option<Proxied> {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
+    socket.bind(&SocketAddr::from((host, 0)).into()).expect("a loopback address");
+    socket.connect(&proxy.parse::<SocketAddr>().expect("an address").into()).ok()?;
+    let mut stream = TcpStream::from(socket);
+    stream.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
+    stream.write_all(b"SET a 1\nSTATUS\n").ok()?;
+    let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
+    lines.next().filter(|reply| reply == "+OK")?;
+    let server = lines.find_map(|line| line.strip_prefix("+server: ")?.parse().ok())?;
+    Some(Proxied { host, server, stream })
+}
+
 #[test]
 #[ignore = "tools: needs haproxy"]
 fn haproxy_routes_around_a_killed_and_a_frozen_server() {
@@ -139,22 +161,13 @@ fn haproxy_routes_around_a_killed_and_a_frozen_server() {
     cluster.start_all();
     let (_haproxy, proxy) = start_haproxy(&cluster);
 
-    // A new connection, if it can write, and the server that it has reached.
-    let connect = || {
-        let (access, timeout) = (cluster.access(1), Duration::from_secs(1));
-        let mut client =
-            Connection::try_open_with(&proxy, &access, Protocol::Line, timeout).ok()?;
-        client.try_send("SET a 1\nSTATUS\n").ok()?;
-        client.try_reply().ok().filter(|reply| reply == &["+OK"])?;
-        let status = client.try_reply().ok()?;
-        let id = status.iter().find_map(|line| line.strip_prefix("+server: ")?.parse().ok())?;
-        Some((id, client))
-    };
-    let wait_for_servers = |expected: &[usize]| {
-        wait_for(&format!("six connections reach {expected:?}"), LEADER_TIMEOUT, || {
-            let clients: Vec<(usize, Connection)> =
-                (0..6).map(|_| connect()).collect::<Option<_>>()?;
-            let is_reached = |id: &usize| clients.iter().any(|(reached, _)| reached == id);
+    let mut new_hosts = (Ipv4Addr::LOCALHOST.to_bits()..).map(Ipv4Addr::from_bits);
+    let mut wait_for_servers = |expected: &[usize]| {
+        wait_for(&format!("twenty hosts reach {expected:?}"), LEADER_TIMEOUT, || {
+            let hosts = new_hosts.by_ref().take(20);
+            let clients: Vec<_> =
+                hosts.map(|it| connect_from(it, &proxy)).collect::<Option<_>>()?;
+            let is_reached = |id: &usize| clients.iter().any(|client| client.server == *id);
             expected.iter().all(is_reached).then_some(clients)
         })
     };
@@ -163,14 +176,19 @@ fn haproxy_routes_around_a_killed_and_a_frozen_server() {
     wait_for_servers(&[1, 2, 3]);
     let killed = cluster.leader();
     cluster.kill(killed);
-    wait_for_servers(&except(killed));
+    let earlier_clients = wait_for_servers(&except(killed));
     cluster.serve(killed);
 
     let (clients, frozen) = (wait_for_servers(&[1, 2, 3]), cluster.leader());
+    for earlier in earlier_clients {
+        let later = wait_for("a write", LEADER_TIMEOUT, || connect_from(earlier.host, &proxy));
+        assert_eq!(later.server, earlier.server, "a host's connections reach one server");
+    }
+
     cluster.pause(frozen);
-    let (_, mut stuck) = clients.into_iter().find(|(id, _)| *id == frozen).expect("a client");
-    stuck.socket().set_read_timeout(Some(LEADER_TIMEOUT)).expect("an open socket");
-    assert_eq!(stuck.line(), "", "HAProxy closes the connections of a frozen server");
+    let mut stuck = clients.into_iter().find(|it| it.server == frozen).expect("a client").stream;
+    stuck.set_read_timeout(Some(LEADER_TIMEOUT)).expect("an open socket");
+    stuck.read_to_end(&mut Vec::new()).expect("HAProxy closes the connections of a frozen server");
     wait_for_servers(&except(frozen));
     cluster.resume(frozen);
     wait_for_servers(&[1, 2, 3]);

@@ -64,6 +64,10 @@ class Cluster(Servers):
 
         return wait_for(leaders, 30)[0]
 
+    def place_behind_proxy(self):
+        with redis.Redis("127.0.0.1", socket_timeout=20) as client:
+            return int(client.client_info()["laddr"][-1])
+
     def wait_until_ready(self):
         self.tool("status", "--wait-ready", 60)
 

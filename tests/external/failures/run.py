@@ -25,6 +25,7 @@ import harness
 WHOLE = {
     "sentinel": list(FAILURES),
     "proxy": list(FAILURES),
+    "proxied-celery": [],  # causes its own failures
     "tls": list(FAILURES),
     # The client ports serve as sentinels.
     "client-ports": ["leader-frozen", "leader-killed", "leader-cut-off", "leader-silent"],

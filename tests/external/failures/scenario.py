@@ -9,6 +9,7 @@ import sys
 import time
 
 import manual
+import proxied_celery
 import workload
 from cluster import Cluster, wait_for
 from failures import FAILURES
@@ -60,6 +61,8 @@ class Scenario:
     def survive(self, failure):
         for place in self.cluster.places:  # or each restart would take longer than the last
             self.cluster.call(place, "RAFT", "SNAPSHOT")
+        if self.mode == "proxy":  # the failures choose their server by its role
+            self.cluster.tool("leader", "transfer", self.cluster.place_behind_proxy())
         since = time.monotonic()
         with FAILURES[failure](self.cluster) as outage_s:
             time.sleep(FAILURE_S_MIN)
@@ -111,6 +114,8 @@ def main(binary, form, mode, *failures):
     if os.getpid() != 1:
         sys.exit("this changes the firewall, so it needs the namespaces that run.py creates")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    if mode == "proxied-celery":
+        return proxied_celery.check(Cluster(binary, mode))
     scenario = Scenario(binary, form, mode)
     for failure in failures:
         scenario.survive(failure)

@@ -10,15 +10,19 @@ from observers import Holder, LockCommand, Program, Queue
 from paths import LANGUAGES, PROGRAMS, PYTHON
 
 
-def start(cluster, mode, is_whole):
+def prepare(mode):
     manual.write_settings(mode)
     os.environ["PYTHONPATH"] = f"{os.getcwd()}:{PROGRAMS}:{paths.RECIPES}"
     os.environ["NODE_PATH"] = ":".join(map(str, paths.NODE_MODULES))
-    if mode == "long-timeouts":
-        return list(other_languages(7300, timeout_s=60))
     if mode == "proxy":
         with open("haproxy.log", "w") as log:
             subprocess.run(["haproxy", "-D", "-f", "haproxy.cfg"], stderr=log, check=True)
+
+
+def start(cluster, mode, is_whole):
+    prepare(mode)
+    if mode == "long-timeouts":
+        return list(other_languages(7300, timeout_s=60))
     programs = list(writers())
     if mode in ("sentinel", "proxy", "tls"):
         programs += [*coordination(cluster, mode), *queues(mode, is_whole)]
