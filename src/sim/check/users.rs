@@ -22,7 +22,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, Command, Proposal, encoding};
 use crate::kv::users::{DEFAULT_USER, Rule, UserChange, Users, UsersError};
-use crate::raft::types::{Entry, Index, Payload};
+use crate::raft::types::Payload;
 use crate::server::Server;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 use crate::sim::workload::{Claim, Rights};
@@ -33,8 +33,6 @@ use crate::storage::state_file;
 pub(crate) struct UsersChecker {
     /// Whether the command at each index was refused as revoked. Duplicates are left out.
     is_refused: BTreeMap<u64, bool>,
-    /// The changes of the users that no server had applied before a restart did.
-    pub(crate) changes_first_replayed: u64,
     /// The distinct users that servers had at each applied index.
     seen: BTreeMap<u64, Vec<(HostId, Users)>>,
     /// The answered reads: who has read which key, between which commit indexes.
@@ -55,18 +53,6 @@ impl UsersChecker {
     pub(crate) fn on_outcome(&mut self, index: u64, outcome: &Reply) {
         let is_refused = *outcome == UsersError::Revoked.into();
         self.is_refused.entry(index).or_insert(is_refused);
-    }
-
-    /// A restart applies the entries up to `last`, and may be the first to apply some of them.
-    pub(crate) fn on_restart(&mut self, mut state: StateMachine, entries: &[Entry], last: Index) {
-        for entry in entries.iter().take_while(|it| it.id.index <= last) {
-            let Some(outcome) = state_file::replay(&mut state, entry) else { continue };
-            let is_change =
-                matches!(&entry.payload, Payload::Command(it) if encoding::is_user_change(&it.0));
-            let is_first = !self.is_refused.contains_key(&entry.id.index.0);
-            self.changes_first_replayed += u64::from(is_change && is_first);
-            self.on_outcome(entry.id.index.0, &outcome);
-        }
     }
 
     pub(crate) fn on_state(&mut self, host: HostId, state: &StateMachine) {

@@ -149,7 +149,7 @@ impl World {
         let is_kept = Random::stream(self.plan.seed, stream::COMPACTION).chance(COMPACTION_RUNS);
         let mut restart =
             Restart::new(recovered, membership, self.host(host).compacted.filter(|_| is_kept));
-        self.users.on_restart(state.clone(), &entries, restart.compacted);
+        self.check_replayed(host, state.clone(), &entries, restart.compacted)?;
         entries.into_iter().for_each(|entry| restart.push(entry, &mut state, ()));
         let (options, gateway) = (self.plan.raft.clone(), self.plan.gateway.clone());
         let (id, seed) = (self.id(host), self.random.bits());

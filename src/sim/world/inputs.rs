@@ -3,10 +3,11 @@
 use super::moments::notice_incoming;
 use super::queue::Event;
 use super::{World, describe};
-use crate::kv::request::encoding;
-use crate::kv::store;
+use crate::kv::reply::Reply;
+use crate::kv::request::{RequestId, encoding};
+use crate::kv::{StateMachine, store};
 use crate::node::simulated::SimulatedNode;
-use crate::raft::types::{Entry, Payload};
+use crate::raft::types::{Entry, Index, Payload};
 use crate::server::apply::Task;
 use crate::server::coverage::{self, Branch};
 use crate::server::executed::{Executed, Finished};
@@ -15,6 +16,7 @@ use crate::sim::check::budget::check_store_limit;
 use crate::sim::check::{
     check_forwarded, check_no_divergence, check_read, check_well_formed, forwarded_requests,
 };
+use crate::storage::state_file;
 
 /// State machines are compared at indexes that are multiples of this, and after recovery. Hashing a
 /// state takes longer than most steps.
@@ -143,21 +145,19 @@ impl World {
                 self.rules(host).on_read_result((*client, *slot), result);
             }
         }
-        let process = self.hosts[usize::from(host)].running();
-        self.users.on_state(host, &process.state);
+        self.users.on_state(host, &self.hosts[usize::from(host)].running().state);
         for finished in &executed.finished {
             if let Finished::Applied { request, reply, .. } = finished {
-                let index = process.commands.pop_front().expect("each command has one result");
-                self.safety.after_apply(host, index, *request, reply.is_some())?;
-                if let Some(outcome) = reply {
-                    self.users.on_outcome(index, outcome);
-                    self.outcomes.on_outcome(host, index, outcome)?;
-                } else {
-                    coverage::reached(Branch::DuplicateApplied);
+                let commands = &mut self.process(host).commands;
+                let index = commands.pop_front().expect("each command has one result");
+                match reply {
+                    Some(outcome) => self.check_outcome(host, index, *request, outcome)?,
+                    None => coverage::reached(Branch::DuplicateApplied),
                 }
                 self.outcomes.on_events(host, index, events)?;
             }
         }
+        let process = self.hosts[usize::from(host)].running();
         let applied = process.state.applied_index();
         if executed.applied.is_some() && applied.is_multiple_of(STATE_CHECK_INTERVAL) {
             self.safety.check_state(host, &process.state)?;
@@ -166,6 +166,38 @@ impl World {
             self.safety.after_restore(host, process.server.gateway(), applied)?;
         }
         Ok(())
+    }
+
+    /// A restart applies the entries up to `last`, and may be the first to execute some of them.
+    pub(super) fn check_replayed(
+        &mut self,
+        host: HostId,
+        mut state: StateMachine,
+        entries: &[Entry],
+        last: Index,
+    ) -> CheckResult {
+        for entry in entries.iter().take_while(|it| it.id.index <= last) {
+            if let Some(outcome) = state_file::replay(&mut state, entry)
+                && let Payload::Command(command) = &entry.payload
+            {
+                let request = encoding::request_id(&command.0).expect("it was just executed");
+                self.first_replayed += u64::from(self.safety.executed_at(&request).is_none());
+                self.check_outcome(host, entry.id.index.0, request, &outcome)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_outcome(
+        &mut self,
+        host: HostId,
+        index: u64,
+        request: RequestId,
+        outcome: &Reply,
+    ) -> CheckResult {
+        self.safety.after_apply(host, index, request, true)?;
+        self.users.on_outcome(index, outcome);
+        self.outcomes.on_outcome(host, index, outcome)
     }
 
     /// Checks the state on which each read among `tasks` is about to execute.

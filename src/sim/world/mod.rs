@@ -124,6 +124,8 @@ pub struct World {
     true_time: TrueTimeChecker,
     users: UsersChecker,
     outcomes: OutcomeChecker,
+    /// How many requests no server had executed before a restart did.
+    first_replayed: u64,
     waits: WaitChecker,
     /// A violation that clients may not notice. It is reported at the end of the run, unless the
     /// history then shows one of its consequences.
@@ -193,6 +195,7 @@ impl World {
             true_time: TrueTimeChecker::new(&plan),
             users: UsersChecker::default(),
             outcomes: OutcomeChecker::default(),
+            first_replayed: 0,
             waits: WaitChecker::default(),
             latent: None,
             trial_reply: None,

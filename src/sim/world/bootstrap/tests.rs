@@ -53,10 +53,14 @@ fn damaged_servers_rejoin_only_if_the_others_are_a_majority() {
     }
 }
 
-/// The only voter commits a new user, and first applies that entry while it restarts.
+/// The only voter commits a new user in the first run and a SET in the second. It first applies
+/// that entry while it restarts.
 #[test]
 fn the_checkers_see_entries_that_only_a_restart_applies() {
-    let mut world = World::of(Scenario::draw(bootstrap_seed(393), None, Kinds::ALL), Trace::off());
-    assert_eq!(run_to_end(&mut world, &Options { steps: 10_000, ..Options::default() }), Ok(()));
-    assert!(world.users.changes_first_replayed > 0, "this seed no longer reaches the case");
+    for seed in [bootstrap_seed(393), 1200] {
+        let mut world = World::of(Scenario::draw(seed, None, Kinds::ALL), Trace::off());
+        let options = Options { steps: 10_000, ..Options::default() };
+        assert_eq!(run_to_end(&mut world, &options), Ok(()), "seed {seed}");
+        assert!(world.first_replayed > 0, "seed {seed} no longer reaches the case");
+    }
 }
