@@ -136,7 +136,7 @@ run_external_browser() {
 run_mutants() { cargo test --features lab --test lab -- --nocapture; }
 
 sim_seeds=${SIM_SEEDS:-1500}
-simulate() { RAFT_TEST_WIDE=1 SIM_SEEDS=$sim_seeds cargo test --test sim -- "$@"; }
+simulate() { RAFT_TEST_WIDE=1 SIM_SEEDS=$sim_seeds optimized_tests --test sim -- "$@"; }
 
 run_sim_faults() { simulate under_all_faults; }
 run_sim_bootstrap() { simulate and_lose_disks; }
@@ -145,8 +145,8 @@ run_sim_other() { simulate --skip under_all_faults --skip and_lose_disks --skip 
 
 # These seeds follow those of the tests. The rarest branches need this many.
 run_sim_coverage() {
-    use_test_build
-    "$RAFT_CLUSTER_BINARY" sim --coverage --threads "$(nproc)" --seeds 2000 \
+    optimized_tests --test sim --no-run
+    "$target/lab/raft-server" sim --coverage --threads "$(nproc)" --seeds 2000 \
         --seed $((${SIM_FIRST:-0} + sim_seeds))
 }
 
@@ -173,7 +173,10 @@ run_abort() {
 
 run_wide_raft() { RAFT_TEST_WIDE=1 cargo test --test raft; }
 run_wide_storage() { RAFT_TEST_WIDE=1 cargo test --test storage; }
-run_wide_fuzz() { RAFT_TEST_WIDE=1 cargo test --no-fail-fast --test request_fuzz --test rdb_fuzz; }
+
+run_wide_fuzz() {
+    RAFT_TEST_WIDE=1 optimized_tests --no-fail-fast --test request_fuzz --test rdb_fuzz
+}
 
 run_entries() { RAFT_TEST_WIDE=1 cargo test --lib capped:: -- --nocapture; }
 

@@ -39,6 +39,11 @@ use_release_build() {
     export RAFT_CLUSTER_BINARY=$target/release/raft-server
 }
 
+# For tests that compute for so long that a build of their own saves time.
+optimized_tests() {
+    cargo test --profile lab --config profile.lab.package.raft-server.overflow-checks=true "$@"
+}
+
 cluster_tests() { check cargo test --test cluster -- "$@"; }
 
 # Runs the ignored tests whose reason starts with WORD. The harness prints a reason only when it
