@@ -10,7 +10,8 @@ fn long_key(number: usize) -> String {
 #[test]
 fn the_table_and_the_unread_invalidations_are_bounded() {
     let cluster = Cluster::prepare(1);
-    cluster.limit("client_memory_bytes = 4000000");
+    // On a busy machine, the pipeline of scripts can take longer than the usual deadline.
+    cluster.limit("client_memory_bytes = 4000000\nrequest_deadline_ms = 60000");
     cluster.start_all();
     let mut reader = Client::tracking(&cluster, 1, "");
     reader.run("GET oldest");
