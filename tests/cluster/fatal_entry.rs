@@ -1,7 +1,7 @@
 //! The way past an entry that kills every server. These tests need Linux, where `ulimit -d` limits
 //! all the memory that a process allocates.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use rustix::process::Signal;
@@ -167,11 +167,14 @@ fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
         let index = entry["index"].as_u64().filter(|index| (last - 3..=last).contains(index))?;
         Some(format!("{index}@T{}", entry["term"]))
     };
+    let recoveries = || cluster.log_text(1).matches("recovered term=").count();
     for signal in [Signal::TERM, Signal::KILL] {
         // The process runs in short steps, so that the test cannot miss the scripts.
         let entry = wait_for("a start is caught in a script", TIMEOUT, || {
+            let (earlier, since) = (recoveries(), Instant::now());
             cluster.serve(1);
-            let caught = (0..2000).find_map(|_| {
+            let is_starting = |_: &u64| recoveries() == earlier && since.elapsed() < TIMEOUT;
+            let caught = (0..).take_while(is_starting).find_map(|_| {
                 cluster.resume(1);
                 thread::sleep(Duration::from_millis(1));
                 cluster.pause(1);
