@@ -158,7 +158,7 @@ fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
     let last = cluster.status(1).expect("a running server").applied;
     wait_for("a compaction", TIMEOUT, || {
         client.call(&format!("SET filler {}", "x".repeat(60_000)));
-        read("compacted.json").filter(|_| cluster.status(1).is_some_and(|it| it.first_index > last))
+        read("compacted.json")?["entry"]["index"].as_u64().filter(|index| *index >= last)
     });
     cluster.kill(1);
 
@@ -167,7 +167,8 @@ fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
         let index = entry["index"].as_u64().filter(|index| (last - 3..=last).contains(index))?;
         Some(format!("{index}@T{}", entry["term"]))
     };
-    let recoveries = || cluster.log_text(1).matches("recovered term=").count();
+    // A server logs this after it has applied the compacted entries.
+    let recoveries = || cluster.log_text(1).matches("the members are ").count();
     for signal in [Signal::TERM, Signal::KILL] {
         // The process runs in short steps, so that the test cannot miss the scripts.
         let entry = wait_for("a start is caught in a script", TIMEOUT, || {
@@ -180,7 +181,8 @@ fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
                 cluster.pause(1);
                 blamed_script()
             });
-            cluster.signal(1, signal);
+            // A start that has got past the scripts must leave no record of a later entry.
+            cluster.signal(1, if caught.is_some() { signal } else { Signal::TERM });
             cluster.resume(1);
             cluster.wait_exit(1, TIMEOUT);
             caught
