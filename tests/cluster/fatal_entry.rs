@@ -147,7 +147,8 @@ fn mistakes_are_refused_or_stop_the_server_that_disagrees() {
 #[test]
 fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
     let cluster = &Cluster::prepare(1);
-    cluster.set("storage", "log_tail_bytes = 0");
+    // A start searches the unused rest of the last segment, which would take many steps below.
+    cluster.set("storage", "log_tail_bytes = 0\nsegment_bytes = '1MiB'");
     cluster.start_all();
     let mut client = Connection::open(&cluster.address(1));
     for _ in 0..4 {
