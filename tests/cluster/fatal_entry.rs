@@ -35,6 +35,12 @@ fn assert_value(cluster: &Cluster, ids: &[usize], expected: &str) {
     }
 }
 
+/// A key's version is the index of the entry that wrote it.
+fn index_of_last_write(client: &mut Connection) -> u64 {
+    let reply = client.request("GETV k");
+    reply.iter().find_map(|it| it.strip_prefix(':')?.parse().ok()).expect("the key's version")
+}
+
 /// The entry that a server has named at a start.
 fn named_entry(cluster: &Cluster, id: usize) -> Option<String> {
     let log = cluster.log_text(id);
@@ -112,8 +118,7 @@ fn mistakes_are_refused_or_stop_the_server_that_disagrees() {
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("SET k v"), "+OK");
     let term = cluster.status(leader).expect("it runs").term;
-    let index = client.request("GETV k").iter().find_map(|it| it.strip_prefix(':')?.parse().ok());
-    let index: u64 = index.expect("the key's version");
+    let index = index_of_last_write(&mut client);
     let entry = format!("{index}@T{term}");
     wait_for("all have the entry", TIMEOUT, || {
         (1..=3)
@@ -151,12 +156,12 @@ fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
     cluster.set("storage", "log_tail_bytes = 0\nsegment_bytes = '1MiB'");
     cluster.start_all();
     let mut client = Connection::open(&cluster.address(1));
-    for _ in 0..4 {
+    let scripts @ [.., last] = [(); 4].map(|()| {
         client.integer("EVAL \"for i = 1, 300000 do end return redis.call('INCR', 'k')\" 0");
-    }
+        index_of_last_write(&mut client)
+    });
     let read =
         |name| serde_json::from_slice::<Value>(&fs::read(cluster.data(1).join(name)).ok()?).ok();
-    let last = cluster.status(1).expect("a running server").applied;
     wait_for("a compaction", TIMEOUT, || {
         client.call(&format!("SET filler {}", "x".repeat(60_000)));
         read("compacted.json")?["entry"]["index"].as_u64().filter(|index| *index >= last)
@@ -165,7 +170,7 @@ fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
 
     let blamed_script = || {
         let entry = read("applying.json")?["entry"].take();
-        let index = entry["index"].as_u64().filter(|index| (last - 3..=last).contains(index))?;
+        let index = entry["index"].as_u64().filter(|index| scripts.contains(index))?;
         Some(format!("{index}@T{}", entry["term"]))
     };
     // A server logs this after it has applied the compacted entries.
