@@ -237,6 +237,7 @@ SOLUTION_MISTAKES = {
 
 SAVE = "snapshot=self.snapshot)"
 LAST_TERM = 'self.log.entries[-1]["term"]'
+PERSIST_WITHOUT_VOTE = 'self.persist_snapshot(); self.actions["write"][0]["vote"] = None'
 SNAPSHOT_MISTAKES = {
     "never-compact": [NO_SNAPSHOTS],
     "never-send-a-snapshot": [('peer, "InstallSnapshot"', 'peer, "Nothing"')],
@@ -246,6 +247,11 @@ SNAPSHOT_MISTAKES = {
     "snapshot-shares-keys": [("dict(self.keys)", "self.keys")],
     "snapshot-without-vote": [(SAVE, "vote=None, " + SAVE)],
     "compaction-forgets-vote": [("self.snapshot = {", "self.voted_for = None; self.snapshot = {")],
+    # Whatever this leader sends includes an entry of its term, which protects the vote.
+    "own-snapshot-without-vote": [
+        ("[:BATCH_ENTRIES]", ""),
+        ("))\n            self.persist_snapshot()", "))\n            " + PERSIST_WITHOUT_VOTE),
+    ],
     "snapshot-without-term": [(SAVE, 'term=self.snapshot["last"][0], ' + SAVE)],
     "snapshot-has-current-term": [('[self.log[index]["term"], index]', "[self.term, index]")],
     "compact-drops-later-entries": [("persist(self.log.start + 1,", "persist(None,")],
@@ -270,6 +276,12 @@ SNAPSHOT_MISTAKES = {
     ],
     "install-from-old-leader": [
         ('Snapshot" if is_current:', 'Snapshot":\n                self.term = message["term"]'),
+    ],
+    "install-acks-whole-log": [
+        # The first two edits are harmless on their own.
+        ("index = min(index, len(self.log))", "index = self.commit_index + 1"),
+        ('[sender], message["index"])', '[sender], min(message["index"], len(self.log) - 1))'),
+        ('True, index=index, round=message["', 'True, index=self.last()[1], round=message["'),
     ],
     "install-only-in-memory": [('"])\n            self.persist_snapshot()', '"])')],
     "install-acked-before-fsync": [

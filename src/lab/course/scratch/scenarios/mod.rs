@@ -27,6 +27,8 @@ pub fn choose(stage: Stage, seed: u64) -> Option<(u32, Scenario)> {
         (Stage::Replication, 10) => (5, figure_8),
         (Stage::Persistence, 0) if seed.is_multiple_of(24) => (5, stalled_candidate),
         (Stage::Persistence, 10) | (Stage::Snapshots, 6) => (5, deposed_leader),
+        (Stage::Snapshots, 3) if seed % 24 == 15 => (3, snapshots::vote_fills_the_disk),
+        (Stage::Snapshots, 3) if seed > 3 => (5, snapshots::conflict_after_the_snapshot),
         (Stage::Snapshots, 4) => (3, snapshots::restored_leader),
         (Stage::Snapshots, 5) => (5, snapshots::snapshot_between_votes),
         (Stage::Snapshots, 7) => (3, snapshots::snapshot_of_a_prefix),

@@ -6,7 +6,7 @@ use super::{ALL, contested_election, figure_8, reelection};
 use crate::lab::course::engine::{Action, Packet};
 use crate::lab::course::scratch::clients::{is_large, key};
 use crate::lab::course::scratch::cluster::Cluster;
-use crate::lab::course::scratch::properties::Check;
+use crate::lab::course::scratch::properties::{Check, padding};
 use crate::lab::course::scratch::protocol::Role;
 use crate::raft::types::ServerId;
 
@@ -15,6 +15,9 @@ const FULL_LOG: usize = 6;
 /// Enough small writes, four at a time, to fill any disk.
 const BATCHES_MAX: usize = 24;
 const LATE_ROUNDS: usize = 10;
+/// A little less than the handout suggests. Each design counts its bytes in its own way.
+const NEARLY_FULL_BYTES: [usize; 4] = [4_400, 4_550, 4_700, 4_850];
+const VOTES_MAX: usize = 12;
 
 /// `c` gets the keys and the saved replies only from a snapshot, and must then serve them.
 pub fn restored_leader(cluster: &mut Cluster) -> Check {
@@ -69,6 +72,56 @@ pub fn snapshot_between_votes(cluster: &mut Cluster) -> Check {
     }
     cluster.repeat_messages(b, &[d, e])?;
     cluster.deliver(&[b, d, e], |_| false)
+}
+
+/// `c` votes for `a` in term after term, until a vote makes it take a snapshot. It crashes, and `b`
+/// asks for its vote in the same term.
+pub fn vote_fills_the_disk(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    let nearly_full = NEARLY_FULL_BYTES[cluster.variant(8) / 2];
+    for _ in 0..2 * FULL_LOG {
+        let Some(room) = nearly_full.checked_sub(cluster.servers[&c].disk_bytes()) else { break };
+        cluster.write(&[a, b, c], 1, room > padding().len())?;
+    }
+    cluster.next((a, Action::Restart))?;
+    let snapshots = cluster.servers[&c].snapshots;
+    for _ in 0..VOTES_MAX {
+        let (start, term) = (cluster.network.len(), cluster.servers[&c].term);
+        for candidate in [a, b] {
+            cluster.time_out_until(&[candidate, c], |it| it.term > term)?;
+            cluster.deliver(&[candidate], |_| false)?;
+        }
+        cluster.pass(a, &[c], start..cluster.network.len())?;
+        if cluster.servers[&c].snapshots > snapshots {
+            cluster.next((c, Action::Restart))?;
+            cluster.pass(b, &[c], start..cluster.network.len())?;
+            return cluster.pass(c, &[a, b], start..cluster.network.len());
+        }
+    }
+    Ok(())
+}
+
+/// The log of `a` matches the snapshot of `b`, and conflicts after it. `a` keeps those entries
+/// (rule 6), but its reply must not acknowledge them.
+pub fn conflict_after_the_snapshot(cluster: &mut Cluster) -> Check {
+    let [a, b, c, d, e] = ALL;
+    cluster.elect(&[e, a, b, c, d])?;
+    // `a` does not learn that these are committed, so its rejection may point before them.
+    cluster.write(&[e, a], FULL_LOG, true)?;
+    cluster.replicate(&[e, b, c, d], 0)?;
+    cluster.time_out(&[e, b, c, d])?;
+    cluster.elect(&[a, c, d])?;
+    cluster.write(&[a], 4, false)?;
+    // With entries from `c`, the first AppendEntries of `b` does not match the log of `a`.
+    cluster.elect(&[c, b, d])?;
+    cluster.write(&[c, b], 1, false)?;
+    cluster.elect(&[b, c, d])?;
+    cluster.write(&[b, c], 1, false)?;
+    let applied = cluster.history.applied.len();
+    cluster.time_out_until(&[b, a], |it| it.applied > applied)?;
+    cluster.elect(&[a, d, e])?;
+    cluster.replicate(&[a, d, e], 1)
 }
 
 /// The acknowledgements of `c` are late, so it is sent a snapshot of a prefix of its log. They then
