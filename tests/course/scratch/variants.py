@@ -247,7 +247,8 @@ SNAPSHOT_MISTAKES = {
     "snapshot-shares-keys": [("dict(self.keys)", "self.keys")],
     "snapshot-without-vote": [(SAVE, "vote=None, " + SAVE)],
     "compaction-forgets-vote": [("self.snapshot = {", "self.voted_for = None; self.snapshot = {")],
-    # Whatever this leader sends includes an entry of its term, which protects the vote.
+    # This leader sends all entries at once, so a follower that has heard from it refuses the other
+    # candidates of its term anyway. Only a snapshot right after the vote shows the mistake.
     "own-snapshot-without-vote": [
         ("[:BATCH_ENTRIES]", ""),
         ("))\n            self.persist_snapshot()", "))\n            " + PERSIST_WITHOUT_VOTE),

@@ -15,7 +15,8 @@ const FULL_LOG: usize = 6;
 /// Enough small writes, four at a time, to fill any disk.
 const BATCHES_MAX: usize = 24;
 const LATE_ROUNDS: usize = 10;
-/// A little less than the handout suggests. Each design counts its bytes in its own way.
+/// Just below the size at which the handout suggests a snapshot. There are several, because each
+/// design counts its bytes in its own way.
 const NEARLY_FULL_BYTES: [usize; 4] = [4_400, 4_550, 4_700, 4_850];
 const VOTES_MAX: usize = 12;
 
@@ -81,9 +82,10 @@ pub fn vote_fills_the_disk(cluster: &mut Cluster) -> Check {
     cluster.elect(&[a, b, c])?;
     let nearly_full = NEARLY_FULL_BYTES[cluster.variant(8) / 2];
     for _ in 0..2 * FULL_LOG {
-        let Some(room) = nearly_full.checked_sub(cluster.servers[&c].disk_bytes()) else { break };
-        cluster.write(&[a, b, c], 1, room > padding().len())?;
+        let Some(free) = nearly_full.checked_sub(cluster.servers[&c].disk_bytes()) else { break };
+        cluster.write(&[a, b, c], 1, free > padding().len())?;
     }
+    // A leader does not campaign.
     cluster.next((a, Action::Restart))?;
     let snapshots = cluster.servers[&c].snapshots;
     for _ in 0..VOTES_MAX {
