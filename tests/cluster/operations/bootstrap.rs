@@ -228,8 +228,14 @@ fn a_server_inside_a_data_directory_founds_no_cluster_but_may_join_one() {
         (1..=3).for_each(|place| assert_eq!(cluster.wait_exit(place, TIMEOUT).code(), Some(4)));
     }
     cluster.wait_for_log(1, "give its directory with --data");
+
+    // While the members are down, it waits for them.
+    let earlier = cluster.log_text(3).len();
+    cluster.spawn(3, nested("serve", 3));
+    wait_for("a round without answers", TIMEOUT, || {
+        cluster.log_text(3)[earlier..].contains("rounds waiting ").then_some(())
+    });
     (1..=2).for_each(|place| bootstrap(&cluster, place));
     assert_eq!(cluster.client(1).retry("INCR visits"), ":2");
-    cluster.spawn(3, nested("serve", 3));
     assert_eq!(cluster.client(3).retry("GET visits"), "+2");
 }

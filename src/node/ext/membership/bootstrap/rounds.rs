@@ -8,7 +8,9 @@ use super::inquirer::{Inquirers, Replies};
 use super::responder::EmptyService;
 use super::undecided::Undecided;
 use super::{Unnamed, damage};
-use crate::config::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
+use crate::config::limits::{
+    INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, INQUIRY_ROUND_MS_MAX, WAIT_REMINDER_MS,
+};
 use crate::config::{self, ServerConfig, naming};
 use crate::kv::roster::Record;
 use crate::node::error::{MajorityLost, NestedDirectory, ServeError};
@@ -16,11 +18,15 @@ use crate::node::ext::membership::for_roster;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::peers::port::PeerPort;
 use crate::raft::types::ServerId;
-use crate::server::bootstrap::{Answer, Decision, FoundingRecord, Mode, Setup, Wait};
+use crate::server::bootstrap::{Answer, Decision, FoundingRecord, Mode, Setup, Target, Wait};
 use crate::transport::handshake::inquiry::Party;
 use crate::transport::secure::PeerTls;
 
 const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
+
+/// A server that refuses to found answers one more round of the others, so that they can refuse
+/// too instead of waiting for it.
+const EXIT_DELAY: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX + INQUIRY_PAUSE_MS_MAX);
 
 pub(super) enum Conclusion {
     Found(FoundingRecord),
@@ -87,13 +93,13 @@ fn decide(
     let mut log = WaitLog { started: Instant::now(), recent: Vec::new() };
     loop {
         let (inquiry, targets) = rule.round();
-        let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets);
+        let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets.clone());
         if let Some(former) = &mut inquirers.former {
             answers.iter().try_for_each(|(_, it)| damage::check_answer(config, former, it))?;
         }
         // Before the rule sees the answers, so that no other server counts this one as a founder.
-        if may_found && !answers.iter().any(|(_, it)| matches!(it, Answer::Initialized(_))) {
-            NestedDirectory::check(&config.data)?;
+        if may_found && inquiry.admission.is_none() && are_all_empty(&targets, &answers) {
+            NestedDirectory::check(&config.data).inspect_err(|_| thread::sleep(EXIT_DELAY))?;
         }
         match rule.decide(answers) {
             Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
@@ -119,6 +125,14 @@ fn decide(
         }
         thread::sleep(log.pause());
     }
+}
+
+/// Only such a round counts towards founding. A silent place may have a cluster to join.
+fn are_all_empty(targets: &[Target], answers: &[(Target, Answer)]) -> bool {
+    let is_empty = |place| {
+        answers.iter().any(|(from, it)| from.place == place && matches!(it, Answer::Empty(_)))
+    };
+    targets.iter().all(|it| is_empty(it.place))
 }
 
 /// What clients and probes are told. They have not authenticated, so the details are only logged.
